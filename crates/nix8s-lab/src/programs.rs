@@ -106,6 +106,10 @@ fn build(name: &str, arguments: &[&str]) -> Result<PathBuf, LabError> {
         file(|| format!("write {}", sources.display()), SOURCES.extract(&sources))?;
         let mut command = Command::new("bash");
         command.arg("build.sh").arg(&made).args(arguments).current_dir(sources.join(name));
+        // The programs are stripped, so the compiler need not write debug information. It spends less time
+        // collecting garbage if it may use more memory.
+        let flags = std::env::var("GOFLAGS").unwrap_or_default();
+        command.env("GOFLAGS", format!("{flags} -gcflags=all=-dwarf=false")).env("GOGC", "400");
         base::made(&format!("build {name}"), command)?;
         // The cache may be on another file system, and an entry with its final name must be complete.
         let mut keep = Command::new("sh");
