@@ -7,7 +7,6 @@ use nix8s_lab::Lab;
 use crate::real::install;
 use crate::real::is_well;
 use crate::real::pods_reach_each_other;
-use crate::recovery::HOSTS;
 use crate::recovery::comes_back_from_a_backup;
 use crate::recovery::comes_back_from_one_member;
 
@@ -30,13 +29,6 @@ fn three_control_planes_and_a_worker_of_k0s() {
     let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
     is_well(&lab, &nodes, &Distribution::K0s.on_nodes(FIRST));
     pods_reach_each_other(&lab, nodes.len());
-}
-
-#[test]
-#[ignore = "needs k0s: docs/lab.md"]
-fn k0s_comes_back_from_a_backup_and_from_one_member() {
-    let Some(lab) = with_k0s(&HOSTS) else { return };
-    install(&lab, Distribution::K0s);
-    comes_back_from_a_backup(&lab, Distribution::K0s);
-    comes_back_from_one_member(&lab, Distribution::K0s);
+    comes_back_from_a_backup(&lab, &nodes, Distribution::K0s);
+    comes_back_from_one_member(&lab, &nodes, Distribution::K0s);
 }

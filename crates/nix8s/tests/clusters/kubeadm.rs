@@ -1,12 +1,17 @@
-//! Real kubeadm: from installers to a cluster, and its later life.
+//! Real kubeadm: from installers to a cluster, its certificates, and its recovery.
 
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
+use nix8s_lab::Host;
 use nix8s_lab::Lab;
 
+use crate::api::Watch;
 use crate::real::install;
 use crate::real::is_well;
+use crate::real::nix8s;
 use crate::real::pods_reach_each_other;
+use crate::recovery::comes_back_from_a_backup;
+use crate::recovery::comes_back_from_one_member;
 
 #[test]
 fn three_control_planes_and_two_workers_of_kubeadm() {
@@ -17,4 +22,36 @@ fn three_control_planes_and_two_workers_of_kubeadm() {
     let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"];
     is_well(&lab, &nodes, &Distribution::Kubeadm.version(FIRST));
     pods_reach_each_other(&lab, nodes.len());
+    certificates_are_renewed_one_after_the_other(&lab);
+    comes_back_from_a_backup(&lab, &nodes, Distribution::Kubeadm);
+    comes_back_from_one_member(&lab, &nodes, Distribution::Kubeadm);
+}
+
+/// kubeadm renews certificates only during upgrades, so a cluster that stays on its version would fail when they
+/// expire.
+fn certificates_are_renewed_one_after_the_other(lab: &Lab) {
+    const SHORT: &str = r#"
+        printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v%s\ncertificateValidityPeriod: 24h\n' "$1" > /tmp/short.yaml
+        kubeadm certs renew all --config /tmp/short.yaml"#;
+    let ends_soon = |host: &Host<'_>| {
+        let month =
+            ["openssl", "x509", "-checkend", "2592000", "-noout", "-in", "/etc/kubernetes/pki/apiserver.crt"];
+        host.run(&month).code != 0
+    };
+    let control_planes = || lab.hosts().filter(|host| host.name().contains("cp"));
+    for host in control_planes() {
+        let ran = host.run(&["sh", "-c", SHORT, "sh", FIRST]);
+        assert!(ran.code == 0 && ends_soon(&host), "{}{}", ran.stdout, ran.stderr);
+    }
+    let watch = Watch::begin(lab);
+    let said = nix8s(lab, &["apply", "--yes"], 0);
+    watch.was_answered();
+    for host in control_planes() {
+        assert!(!ends_soon(&host), "{}: {said}", host.name());
+    }
+    let events = nix8s(lab, &["events"], 0);
+    let renewals: Vec<&str> =
+        events.lines().filter(|line| line.contains(": renew its certificates")).collect();
+    let is_one = |pair: &[&str]| pair.len() == 2 && pair[0].contains("begins ") && pair[1].contains("done ");
+    assert!(renewals.len() == 6 && renewals.chunks(2).all(is_one), "one after the other: {events}");
 }

@@ -1,10 +1,13 @@
 //! Recovery: all control planes from a backup, and a cluster that has lost the majority of etcd.
 
+use std::io::Read;
+
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 use nix8s_lab::VERSIONS;
-use serde_json::Value;
 
 use crate::real::apply;
 use crate::real::edit;
@@ -13,10 +16,7 @@ use crate::real::is_well;
 use crate::real::json;
 use crate::real::kubectl;
 use crate::real::nix8s;
-
-const NODES: [&str; 4] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
-
-pub const HOSTS: [&str; 4] = ["cp1", "cp2", "cp3", "w1"];
+use crate::real::text;
 
 const WEB: &str = r#"{ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web" }, "spec": { "replicas": 2,
     "selector": { "matchLabels": { "app": "web" } }, "template": { "metadata": { "labels": { "app": "web" } }, "spec": {
@@ -32,8 +32,32 @@ fn runs(lab: &Lab) {
 const WIPE: &str = "systemctl stop k0s k3s kubelet; /run/current-system/sw/bin/k3s-killall.sh >/dev/null 2>&1; pkill -x etcd; pkill kube-
     rm -rf /var/lib/rancher/k3s/server /var/lib/k0s/etcd /var/lib/k0s/pki /var/lib/etcd/member /etc/kubernetes/pki /etc/kubernetes/*.conf /etc/kubernetes/manifests/*";
 
+/// Writes the backup in `bytes` with another value in its manifest, as another cluster or release would have made it.
+fn described(lab: &Lab, bytes: &[u8], key: &str, value: &str) -> String {
+    let keys = std::fs::read_to_string(lab.home().join(".config/nix8s/age/keys.txt")).unwrap();
+    let identity: age::x25519::Identity = keys.lines().find_map(|line| line.parse().ok()).unwrap();
+    let plain = age::decrypt(&identity, bytes).unwrap();
+    let mut changed = tar::Builder::new(GzEncoder::new(Vec::new(), flate2::Compression::none()));
+    for entry in tar::Archive::new(GzDecoder::new(plain.as_slice())).entries().unwrap() {
+        let (mut entry, mut content) = (entry.unwrap(), Vec::new());
+        entry.read_to_end(&mut content).unwrap();
+        let (path, mut header) = (entry.path().unwrap().into_owned(), entry.header().clone());
+        if path.ends_with("backup.json") {
+            let mut manifest: serde_json::Value = serde_json::from_slice(&content).unwrap();
+            manifest[key] = value.into();
+            content = manifest.to_string().into_bytes();
+        }
+        header.set_size(content.len() as u64);
+        changed.append_data(&mut header, path, content.as_slice()).unwrap();
+    }
+    let changed = changed.into_inner().unwrap().finish().unwrap();
+    let file = lab.home().join("described.tar.gz.age");
+    std::fs::write(&file, age::encrypt(&identity.to_public(), &changed).unwrap()).unwrap();
+    file.to_str().unwrap().to_owned()
+}
+
 /// All control planes are lost, and the user has a backup.
-pub fn comes_back_from_a_backup(lab: &Lab, distribution: Distribution) {
+pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distribution) {
     let version = distribution.on_nodes(FIRST);
     apply(lab, "web", WEB);
     kubectl(lab, &["create", "secret", "generic", "word", "--from-literal=word=hunter2"]);
@@ -64,6 +88,15 @@ pub fn comes_back_from_a_backup(lab: &Lab, distribution: Distribution) {
     std::fs::write(&cut, &bytes[..bytes.len() / 2]).unwrap();
     let said = nix8s(lab, &["restore", "prod", "--from", cut.to_str().unwrap(), "--confirm", "prod"], 1);
     assert!(said.contains("damaged or incomplete"), "{said}");
+    for (key, value, reason) in [
+        ("cluster", "other", "it is a backup of other, not of prod"),
+        ("kubernetes", "v1.99.0", "it comes from Kubernetes v1.99.0"),
+    ] {
+        let other = described(lab, &bytes, key, value);
+        let said = nix8s(lab, &["restore", "prod", "--from", &other, "--confirm", "prod"], 4);
+        assert!(said.contains(reason), "{said}");
+        std::fs::remove_file(other).unwrap();
+    }
 
     kubectl(lab, &["create", "deployment", "later", "--image=lab/web:1"]);
     if distribution == Distribution::K3s {
@@ -77,14 +110,14 @@ pub fn comes_back_from_a_backup(lab: &Lab, distribution: Distribution) {
     }
     let said = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
     println!("{said}");
-    is_well(lab, &NODES, &version);
+    is_well(lab, nodes, &version);
     runs(lab);
     let deployments = kubectl(lab, &["get", "deployments", "--output=name"]);
     assert_eq!(deployments.trim(), "deployment.apps/web", "{said}");
 }
 
 /// Two of three control planes are permanently lost: the third one continues with all data.
-pub fn comes_back_from_one_member(lab: &Lab, distribution: Distribution) {
+pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distribution) {
     kubectl(lab, &["create", "configmap", "written-last"]);
     lab.host("cp1").power_off();
     lab.host("cp2").power_off();
@@ -92,7 +125,7 @@ pub fn comes_back_from_one_member(lab: &Lab, distribution: Distribution) {
     assert!(said.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{said}");
     let recover = ["recover", "prod", "--lost", "cp1", "--lost", "cp2", "--confirm", "prod"];
     let output = crate::real::command(lab, &recover).output().unwrap();
-    let said = crate::real::text(&output);
+    let said = text(&output);
     println!("{said}");
     let cp3 = lab.host("cp3");
     let seen = cp3.sh("export PATH=$PATH:/run/current-system/sw/bin; for k in /etc/kubernetes/admin.conf /etc/rancher/k3s/k3s.yaml /var/lib/k0s/pki/admin.conf; do [ ! -e $k ] || break; done
@@ -105,30 +138,8 @@ pub fn comes_back_from_one_member(lab: &Lab, distribution: Distribution) {
         nix8s(lab, &["apply", "--yes", "--node", name], 0);
     }
     nix8s(lab, &["apply", "--yes"], 0);
-    is_well(lab, &NODES, &distribution.on_nodes(FIRST));
+    is_well(lab, nodes, &distribution.on_nodes(FIRST));
     runs(lab);
-}
-
-#[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
-fn k3s_comes_back_from_a_backup_and_from_one_member() {
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
-    lab.cluster(&[]);
-    install(&lab, Distribution::K3s);
-    comes_back_from_a_backup(&lab, Distribution::K3s);
-    comes_back_from_one_member(&lab, Distribution::K3s);
-    let status: Value = json(&lab, &["status", "-o", "json"]);
-    assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
-}
-
-#[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
-fn kubeadm_comes_back_from_a_backup_and_from_one_member() {
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
-    install(&lab, Distribution::Kubeadm);
-    comes_back_from_a_backup(&lab, Distribution::Kubeadm);
-    comes_back_from_one_member(&lab, Distribution::Kubeadm);
 }
 
 /// An upgrade is taken back: the machines return to the release before it, and the cluster to its state of that time.
@@ -150,7 +161,7 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
     kubectl(&lab, &["create", "deployment", "later", "--image=lab/web:1"]);
 
     edit(&lab, |configuration| configuration.replace(after.as_str(), &before));
-    let refused = crate::real::text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
+    let refused = text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
     assert!(refused.contains("`nix8s restore` and a backup from before the upgrade"), "{refused}");
     let plan = nix8s(&lab, &["restore", "prod", "--from", "newest"], 4);
     assert!(plan.contains("all machines: return to Kubernetes 1.34"), "{plan}");
@@ -198,7 +209,7 @@ fn a_cluster_returns_on_a_new_machine() {
         std::fs::write(path, text.replace(lab.host("cp1").address(), &new)).unwrap();
     }
     nix8s(&lab, &["node", "replace", "cp1"], 0);
-    let applied = crate::real::text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
+    let applied = text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
     assert!(applied.contains("nix8s restore prod"), "{applied}");
     let said = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
     println!("{said}");

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
-use nix8s_lab::Host;
 use nix8s_lab::Lab;
 use nix8s_lab::VERSIONS;
 
@@ -150,40 +149,6 @@ fn a_control_plane_of_kubeadm_alone_runs_pods_when_the_configuration_says_so() {
     edit(&lab, |configuration| configuration.replace("10.80.0.5", "10.80.0.6"));
     let plan = nix8s(&lab, &["plan"], 0);
     assert!(plan.contains("the API of prod is at 10.80.0.5:6443, which kubeadm cannot change"), "{plan}");
-}
-
-/// kubeadm renews certificates only during upgrades, so a cluster that stays on its version would fail when they
-/// expire.
-#[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
-fn certificates_of_three_control_planes_are_renewed_one_after_the_other() {
-    const SHORT: &str = r#"
-        printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v%s\ncertificateValidityPeriod: 240h\n' "$1" > /tmp/short.yaml
-        kubeadm certs renew all --config /tmp/short.yaml"#;
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3"]) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
-    install(&lab, Distribution::Kubeadm);
-    let ends_soon = |host: &Host<'_>| {
-        let month =
-            ["openssl", "x509", "-checkend", "2592000", "-noout", "-in", "/etc/kubernetes/pki/apiserver.crt"];
-        host.run(&month).code != 0
-    };
-    for host in lab.hosts() {
-        let ran = host.run(&["sh", "-c", SHORT, "sh", FIRST]);
-        assert!(ran.code == 0 && ends_soon(&host), "{}{}", ran.stdout, ran.stderr);
-    }
-    let watch = Watch::begin(&lab);
-    let said = nix8s(&lab, &["apply", "--yes"], 0);
-    watch.was_answered();
-    for host in lab.hosts() {
-        assert!(!ends_soon(&host), "{}: {said}", host.name());
-    }
-    let events = nix8s(&lab, &["events"], 0);
-    let renewals: Vec<&str> =
-        events.lines().filter(|line| line.contains(": renew its certificates")).collect();
-    let is_one = |pair: &[&str]| pair.len() == 2 && pair[0].contains("begins ") && pair[1].contains("done ");
-    assert!(renewals.len() == 6 && renewals.chunks(2).all(is_one), "one after the other: {events}");
-    is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3"], &Distribution::Kubeadm.version(FIRST));
 }
 
 /// Every certificate of the cluster has expired, those of the kubelets included, which renew theirs only while they run.
