@@ -3,6 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use crate::setting::Kind;
 use crate::syntax::tree::Tree;
 use crate::value::size::parse_duration;
 
@@ -41,4 +42,62 @@ pub fn texts(tree: &Tree, path: &[&str]) -> Vec<String> {
 pub fn word<T: Copy>(tree: &Tree, path: &[&str], words: &[(&str, T)]) -> Option<T> {
     let text = tree.at(path)?.text()?;
     words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value)
+}
+
+/// A table of the document. Its missing keys have the defaults of the schema.
+#[derive(Clone, Copy)]
+pub struct Table<'a> {
+    written: Option<&'a Tree>,
+    schema: &'static Kind,
+}
+
+impl<'a> Table<'a> {
+    /// A table as it is written, if it is, and its schema.
+    pub const fn new(written: Option<&'a Tree>, schema: &'static Kind) -> Self {
+        Self { written, schema }
+    }
+
+    /// A table in this one.
+    pub fn below(self, key: &str) -> Self {
+        let schema = self.schema.below(key).expect("the schema has this table");
+        Self { written: self.written.and_then(|tree| tree.get(key)), schema }
+    }
+
+    /// A boolean.
+    pub fn flag(self, key: &str) -> bool {
+        self.value(key, Tree::truth, |default| default.parse().ok())
+    }
+
+    /// An integer that fits `T`.
+    pub fn number<T: TryFrom<i64>>(self, key: &str) -> T {
+        let fitting = |number: i64| T::try_from(number).ok();
+        self.value(key, |tree| fitting(tree.integer()?), |default| fitting(default.parse().ok()?))
+    }
+
+    /// A duration.
+    pub fn duration(self, key: &str) -> Duration {
+        let parse = |text: &str| parse_duration(text).ok();
+        self.value(key, |tree| parse(&tree.text()?), parse)
+    }
+
+    /// A string parsed as `T`.
+    pub fn parsed<T: FromStr>(self, key: &str) -> T {
+        self.value(key, |tree| tree.text()?.parse().ok(), |default| default.parse().ok())
+    }
+
+    /// The value that belongs to a word in a table.
+    pub fn word<T: Copy>(self, key: &str, words: &[(&str, T)]) -> T {
+        let find = |text: &str| words.iter().find(|(word, _)| *word == text).map(|(_, value)| *value);
+        self.value(key, |tree| find(&tree.text()?), find)
+    }
+
+    fn value<T>(
+        self,
+        key: &str,
+        written: impl Fn(&Tree) -> Option<T>,
+        default: impl Fn(&'static str) -> Option<T>,
+    ) -> T {
+        let own = self.written.and_then(|tree| written(tree.get(key)?));
+        own.or_else(|| default(self.schema.default_of(key))).expect("the defaults of the schema are valid")
+    }
 }

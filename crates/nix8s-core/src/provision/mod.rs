@@ -21,7 +21,7 @@ mod nixos_anywhere;
 #[rustfmt::skip]
 mod nixos_rebuild;
 #[rustfmt::skip]
-mod pxe;
+pub mod pxe;
 #[rustfmt::skip]
 mod terraform;
 

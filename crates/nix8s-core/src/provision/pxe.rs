@@ -14,6 +14,9 @@ use crate::setting::later;
 use crate::setting::ROLE;
 use crate::setting::older;
 
+/// `provisioning.pxe`.
+pub const PXE: Kind = Kind::Table(ROW.settings);
+
 pub(super) const ROW: Row = Row {
     provisioner: Provisioner::Pxe,
     name: "pxe",
@@ -32,6 +35,7 @@ const SETTINGS: &[Key] = &[
     key("dhcp", DHCP, "The DHCP server."),
     key("tftp", TFTP, "The TFTP server, for firmware without HTTP boot."),
     key("http", HTTP, "The HTTP server, for kernels and images."),
+    // Servers with much memory test it for minutes before they boot.
     key_or("bootTimeout", Kind::Text(&form::MINUTES), "10m", "How long a machine may take to boot before it counts as failed."),
     key("discovery", DISCOVERY, "Machines that boot over the network and are not configured."),
 ];

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+use super::super::fleet::cozystack::join_network;
 use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::fleet::machine::addresses;
@@ -259,9 +260,9 @@ fn networks(cx: &Cx<'_>) -> Vec<Net> {
         all.extend(networks.iter().map(|net| Net { name: place.join("."), net, span: cx.span(&place) }));
     }
     let cozystack = cx.tree.get("cozystack").filter(|cozystack| is_asked_for(cozystack));
-    if cozystack.is_some() {
+    if let Some(cozystack) = cozystack {
         let path = ["cozystack", "network", "joinCidr"];
-        let net = get::parsed(cx.tree, &path).unwrap_or_else(|| "100.64.0.0/16".parse().expect("a network"));
+        let net = join_network(cozystack);
         all.push(Net { name: path.join("."), net, span: cx.span(&path) });
     }
     all

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use super::super::check;
 use super::super::get;
+use super::super::get::Table;
 use super::super::schema::cluster as schema;
+use super::super::schema::platform::COZYSTACK;
 use super::super::table;
 use super::Cx;
 use super::cni;
@@ -141,8 +143,8 @@ fn note_features(tree: &Tree, path: &Path<'_>, features: &mut Features) {
 }
 
 fn distribution(tree: &Tree) -> Distribution {
-    let named = get::text(tree, &["distribution"]).and_then(|name| Distribution::named(&name));
-    named.unwrap_or(Distribution::K3s)
+    let name: String = Table::new(Some(tree), &schema::CLUSTER).parsed("distribution");
+    Distribution::named(&name).unwrap_or(Distribution::K3s)
 }
 
 fn version(
@@ -284,7 +286,7 @@ fn wanted_platform(
     report: &mut Report,
 ) -> Option<Platform> {
     let cozystack = tree.get("cozystack").filter(|cozystack| is_asked_for(cozystack))?;
-    let written = cozystack.get("version").and_then(Tree::text).unwrap_or_else(|| "latest".into());
+    let written = Table::new(Some(cozystack), &COZYSTACK).parsed::<String>("version");
     let span = cozystack.get("version").map_or(cozystack.span, |tree| tree.span);
     let path = path.key("cozystack");
     let path = &path.key("version");

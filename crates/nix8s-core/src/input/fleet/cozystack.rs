@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use serde_json::json;
 
 use super::super::get;
+use super::super::get::Table;
+use super::super::schema::platform::COZYSTACK;
 use super::cni::Facts;
 use super::later_version::is_asked_for;
 use crate::model::Machine;
@@ -23,6 +26,11 @@ pub const METALLB: &str = "cozy-metallb";
 pub fn is_installed(cluster: &Tree) -> bool {
     let cozystack = cluster.get("cozystack").filter(|cozystack| is_asked_for(cozystack));
     cozystack.is_some_and(|cozystack| get::flag(cozystack, &["autoBootstrap"]) != Some(false))
+}
+
+/// The network that connects tenants.
+pub fn join_network(cozystack: &Tree) -> IpNet {
+    Table::new(Some(cozystack), &COZYSTACK).below("network").parsed("joinCidr")
 }
 
 /// Adds the label by which Cozystack finds control planes: kubeadm leaves its value empty.
@@ -49,7 +57,7 @@ pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
         "podCIDR": pods.to_string(),
         "podGateway": pods.hosts().next().map(|first| first.to_string()),
         "serviceCIDR": services.to_string(),
-        "joinCIDR": text(&["network", "joinCidr"]).unwrap_or_else(|| "100.64.0.0/16".to_owned()),
+        "joinCIDR": join_network(cozystack).to_string(),
         "kubeovn": { "MASTER_NODES": masters.join(",") },
     });
     let values = json!({ "networking": networking, "publishing": publishing });
@@ -58,7 +66,7 @@ pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
         "kind": "Package",
         "metadata": { "name": PACKAGE },
         "spec": {
-            "variant": text(&["variant"]).unwrap_or_else(|| "isp-full-generic".to_owned()),
+            "variant": Table::new(Some(cozystack), &COZYSTACK).parsed::<String>("variant"),
             "components": { "platform": { "values": values } },
         },
     });

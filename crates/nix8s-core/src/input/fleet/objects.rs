@@ -1,8 +1,9 @@
 //! Reads `manifests`, `helm` and `metallb`: the objects of a cluster, and their order.
 
-use std::time::Duration;
-
 use super::super::get;
+use super::super::get::Table;
+use super::super::schema::platform::CHART;
+use super::super::schema::platform::MANIFEST;
 use super::cni::NetworkChart;
 use super::cni::Row;
 use super::later_version::is_asked_for;
@@ -13,12 +14,6 @@ use crate::model::ObjectSource;
 use crate::syntax::json;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
-
-/// The default timeout for manifests to become ready.
-const MANIFESTS: Duration = Duration::from_secs(300);
-
-/// The default timeout for a chart to become ready.
-const CHARTS: Duration = Duration::from_secs(600);
 
 /// Every set of objects, after the one that it depends on. `network` is the chart of the pod network.
 pub fn read(cluster: &Tree, network: Option<&NetworkChart>) -> Vec<ObjectSet> {
@@ -44,6 +39,7 @@ fn charts(cluster: &Tree, network: Option<&NetworkChart>) -> Vec<ObjectSet> {
 /// Reads a chart. For the chart of the pod network, `tree` only has overrides.
 fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&NetworkChart>) -> Option<ObjectSet> {
     let row = own.map(|own| own.row);
+    let table = Table::new(Some(tree), &CHART);
     let text = |key: &str| get::text(tree, &[key]);
     let written = text("chart");
     let is_moved = written.is_some();
@@ -66,11 +62,11 @@ fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&NetworkChart>) ->
         name: format!("helm.{name}"),
         source: ObjectSource::Chart(chart),
         namespace: text("namespace").or_else(|| Some(row?.namespace.to_owned())),
-        force_conflicts: get::flag(tree, &["forceConflicts"]).unwrap_or(false),
+        force_conflicts: table.flag("forceConflicts"),
         prune: true,
-        replace: get::flag(tree, &["replace"]).unwrap_or(false),
-        wait: get::flag(tree, &["wait"]).unwrap_or(true).then(|| timeout(tree, CHARTS)),
-        rollback: get::flag(tree, &["rollback"]).unwrap_or(true),
+        replace: table.flag("replace"),
+        wait: table.flag("wait").then(|| table.duration("timeout")),
+        rollback: table.flag("rollback"),
         after: None,
     })
 }
@@ -78,6 +74,7 @@ fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&NetworkChart>) ->
 fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
     let read = |name: &str, tree: &Tree| {
         let path = |key: &str| get::text(tree, &[key]);
+        let table = Table::new(Some(tree), &MANIFEST);
         let source = path("file")
             .map(ObjectSource::File)
             .or_else(|| path("dir").map(ObjectSource::Directory))
@@ -88,11 +85,11 @@ fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
             name: format!("manifests.{name}"),
             source,
             namespace: path("namespace"),
-            force_conflicts: get::flag(tree, &["forceConflicts"]).unwrap_or(false),
-            prune: get::flag(tree, &["prune"]).unwrap_or(true),
-            replace: get::flag(tree, &["replace"]).unwrap_or(false),
-            wait: get::flag(tree, &["wait"]).unwrap_or(false).then(|| timeout(tree, MANIFESTS)),
-            rollback: get::flag(tree, &["rollback"]).unwrap_or(true),
+            force_conflicts: table.flag("forceConflicts"),
+            prune: table.flag("prune"),
+            replace: table.flag("replace"),
+            wait: table.flag("wait").then(|| table.duration("timeout")),
+            rollback: table.flag("rollback"),
             after: None,
         })
     };
@@ -105,10 +102,6 @@ fn content(tree: &Tree) -> ObjectSource {
         Value::List(items) => ObjectSource::Objects(items.iter().map(json::verbatim).collect()),
         _ => ObjectSource::Objects(vec![json::verbatim(tree)]),
     }
-}
-
-fn timeout(tree: &Tree, default: Duration) -> Duration {
-    get::duration(tree, &["timeout"]).unwrap_or(default)
 }
 
 /// Sets in the configured order: each set in `order` depends on the one before. The others follow by name, without dependencies.

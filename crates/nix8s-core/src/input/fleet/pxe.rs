@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::super::get;
+use super::super::get::Table;
 use super::settings::role;
 use crate::model::DhcpMode;
 use crate::model::Discovery;
@@ -10,25 +11,18 @@ use crate::model::DiscoveryRule;
 use crate::model::Heartbeat;
 use crate::model::Pxe;
 use crate::model::PxeDhcp;
+use crate::provision::pxe::PXE;
 use crate::setting::form;
 use crate::syntax::tree::Tree;
 
-/// The default port of HTTP.
-const HTTP_PORT: u16 = 8080;
-const HOUR: Duration = Duration::from_secs(3600);
-/// How often discovered machines are asked whether they are still there.
-const ASK: Duration = Duration::from_secs(60);
 /// Asking all of them takes some seconds.
 const SHORTEST: Duration = Duration::from_secs(1);
-/// When one that does not answer is reported.
-const GONE: Duration = Duration::from_secs(300);
-/// Servers with much memory test it for minutes before they boot.
-const BOOT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Reads the settings of network boot.
 pub fn read(document: &Tree) -> Pxe {
     let none = Tree::empty(document.span);
     let pxe = document.at(&["provisioning", "pxe"]).unwrap_or(&none);
+    let table = Table::new(Some(pxe), &PXE);
     let range = get::text(pxe, &["dhcp", "range"]).and_then(|text| form::range(&text));
     let modes = [("full", DhcpMode::Full), ("proxy", DhcpMode::Proxy), ("off", DhcpMode::Off)];
     // Some YAML writers turn `off` into `false`.
@@ -49,16 +43,16 @@ pub fn read(document: &Tree) -> Pxe {
             subnet: get::parsed(pxe, &["dhcp", "subnet"]),
             gateway: get::parsed(pxe, &["dhcp", "gateway"]),
             dns: dns.chain(more.iter().filter_map(|text| text.parse().ok())).collect(),
-            lease: get::duration(pxe, &["dhcp", "lease"]).unwrap_or(HOUR),
+            lease: table.below("dhcp").duration("lease"),
         },
-        tftp: get::flag(pxe, &["tftp", "enable"]).unwrap_or(true),
-        http_port: get::number(pxe, &["http", "port"]).unwrap_or(HTTP_PORT),
-        boot_timeout: get::duration(pxe, &["bootTimeout"]).unwrap_or(BOOT_TIMEOUT),
-        discovery: discovery(pxe.get("discovery").unwrap_or(&none)),
+        tftp: table.below("tftp").flag("enable"),
+        http_port: table.below("http").number("port"),
+        boot_timeout: table.duration("bootTimeout"),
+        discovery: discovery(pxe.get("discovery").unwrap_or(&none), table.below("discovery")),
     }
 }
 
-fn discovery(tree: &Tree) -> Discovery {
+fn discovery(tree: &Tree, table: Table<'_>) -> Discovery {
     let rules = tree.get("rules").map(Tree::items).unwrap_or_default();
     let text = |tree: &Tree| match tree.truth() {
         Some(truth) => Some(truth.to_string()),
@@ -72,12 +66,12 @@ fn discovery(tree: &Tree) -> Discovery {
         })
     };
     Discovery {
-        enable: get::flag(tree, &["enable"]).unwrap_or(true),
-        auto_approve: get::flag(tree, &["autoApprove"]).unwrap_or(false),
-        ttl: get::duration(tree, &["ttl"]).unwrap_or(HOUR),
+        enable: table.flag("enable"),
+        auto_approve: table.flag("autoApprove"),
+        ttl: table.duration("ttl"),
         heartbeat: Heartbeat {
-            interval: get::duration(tree, &["heartbeat", "interval"]).unwrap_or(ASK).max(SHORTEST),
-            timeout: get::duration(tree, &["heartbeat", "timeout"]).unwrap_or(GONE),
+            interval: table.below("heartbeat").duration("interval").max(SHORTEST),
+            timeout: table.below("heartbeat").duration("timeout"),
         },
         rules: rules.iter().filter_map(rule).collect(),
         role: tree.get("defaults").and_then(role),

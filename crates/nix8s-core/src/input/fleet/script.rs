@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use super::super::get;
+use super::super::get::Table;
+use super::super::schema::bootstrap::RECONCILER;
+use super::super::schema::script::SCRIPT_TABLE;
 use super::machine::Member;
 use crate::digest;
 use crate::model::BUILT_IN;
@@ -27,9 +29,6 @@ use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
-
-/// The default timeout of a script.
-const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The order of a user's phase without one: after all phases with an order.
 const ORDER_NONE: u32 = u32::MAX - 1;
@@ -143,9 +142,9 @@ impl Reader<'_, '_> {
         if nodes.as_ref().is_some_and(Vec::is_empty) {
             return;
         }
-        let place = get::word(tree, &["where"], &[("local", Place::Local), ("node", Place::Node)]);
-        let scope = self.scope(tree, owner, nodes.is_some() || place == Some(Place::Node), path);
-        let place = place.unwrap_or(Place::Local);
+        let table = Table::new(Some(tree), &SCRIPT_TABLE);
+        let place = table.word("where", &[("local", Place::Local), ("node", Place::Node)]);
+        let scope = self.scope(tree, owner, nodes.is_some() || place == Place::Node, path);
         if tree.get("repeat").is_some() && !matches!(when, Moment::Phase { .. }) {
             self.no_effect(tree, path, "repeat", "a hook runs once for each event");
         }
@@ -169,8 +168,8 @@ impl Reader<'_, '_> {
             body,
             deps,
             condition: tree.get("condition").and_then(self::body),
-            timeout: get::duration(tree, &["timeout"]).unwrap_or(TIMEOUT),
-            on_failure: get::word(tree, &["onFailure"], &failures).unwrap_or(OnFailure::Stop),
+            timeout: table.duration("timeout"),
+            on_failure: table.word("onFailure", &failures),
             repeat: get::word(tree, &["repeat"], &repeats).unwrap_or(Repeat::Never),
         });
     }
@@ -265,7 +264,7 @@ fn sorted(mut left: Vec<Script>) -> Vec<Script> {
 fn reconcilers(document: &Tree) -> BTreeMap<String, UserReconciler> {
     let entries = document.at(&["bootstrap", "reconcilers"]).map(Tree::entries).unwrap_or_default();
     let read = |tree: &Tree| UserReconciler {
-        enable: get::flag(tree, &["enable"]).unwrap_or(true),
+        enable: Table::new(Some(tree), &RECONCILER).flag("enable"),
         after: get::texts(tree, &["after"]),
         run: get::texts(tree, &["run"]),
         interval: get::duration(tree, &["interval"]),

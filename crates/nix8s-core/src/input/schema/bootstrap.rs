@@ -3,10 +3,11 @@
 use crate::setting::form;
 use crate::setting::Kind;
 use crate::setting::key;
+use crate::setting::key_or;
 use super::script::COMMAND;
-use super::script::SCRIPT;
+use super::script::SCRIPT_TABLE;
 
-const SCRIPTS: Kind = Kind::Named(&form::PLAIN, &Kind::Table(&[SCRIPT]));
+const SCRIPTS: Kind = Kind::Named(&form::PLAIN, &SCRIPT_TABLE);
 
 /// `bootstrap`.
 pub const BOOTSTRAP: Kind = Kind::Table(&[&[
@@ -21,8 +22,9 @@ const PHASE: Kind = Kind::Table(&[&[
     key("activationScripts", SCRIPTS, "Scripts of the phase, by name."),
 ]]);
 
-const RECONCILER: Kind = Kind::Table(&[&[
-    key("enable", Kind::Flag, "Run this program."),
+/// `bootstrap.reconcilers.*`.
+pub const RECONCILER: Kind = Kind::Table(&[&[
+    key_or("enable", Kind::Flag, "true", "Run this program."),
     key("after", Kind::List(&Kind::Text(&form::PLAIN)), "Reconcilers, yours or built-in, that must have finished once."),
     key("run", crate::setting::TEXTS, "The command and its arguments."),
     key("interval", Kind::Text(&form::DURATION), "How often the program is started. Without `interval` and `watchPaths`, it runs as long as `nix8s run` does."),

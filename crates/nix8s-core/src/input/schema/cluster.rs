@@ -19,7 +19,7 @@ use crate::provision;
 /// A cluster.
 pub const CLUSTER: Kind = Kind::Table(&[
     &[
-        key("distribution", Kind::Words(distribution::NAMES, &[]), "The Kubernetes distribution: k3s (the default), kubeadm or k0s."),
+        key_or("distribution", Kind::Words(distribution::NAMES, &[]), "k3s", "The Kubernetes distribution."),
         key_or("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\" for any patch of it, or one exact version in the distribution's spelling. Changing it is an upgrade."),
         key("domain", Kind::Text(&form::DOMAIN), "The domain of the machines and of the API, for example `cp1.k8s.example.com`."),
         key("clusterDomain", Kind::Text(&form::DOMAIN), "The DNS domain of Services. With Cozystack, the default is cozy.local."),

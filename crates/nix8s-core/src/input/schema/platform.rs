@@ -64,7 +64,8 @@ pub const HELM: Kind = Kind::Table(&[&[
     older("autoDeployOnBootstrap", Kind::Flag, "nothing: charts come when the cluster is there"),
 ]]);
 
-const CHART: Kind = Kind::Table(&[&[
+/// `helm.charts.*`.
+pub const CHART: Kind = Kind::Table(&[&[
     key("chart", Kind::Text(&form::CHART), "The chart: REPOSITORY/NAME, an `oci://` address, or a directory or archive such as ./charts/web."),
     key("version", Kind::Text(&form::RELEASE_VERSION), "The version of the chart. Required for charts that are downloaded."),
     key("namespace", Kind::Text(&form::LABEL), "The namespace to install the chart in."),
@@ -72,11 +73,11 @@ const CHART: Kind = Kind::Table(&[&[
     key("values", Kind::AnyMap, "Values for the chart."),
     key("valuesFile", Kind::Text(&form::FILE), "A file with values for the chart."),
     key("apiVersions", Kind::List(&Kind::Text(&form::API_VERSION)), "APIs of other charts that this one may use. Some charts only create such objects if they know that the API exists."),
-    key("forceConflicts", Kind::Flag, "Take over fields that other programs have set."),
-    key("replace", Kind::Flag, "Delete and create objects again if a changed field cannot be changed in place."),
-    key("wait", Kind::Flag, "Wait until the objects are ready."),
-    key("timeout", Kind::Text(&form::DURATION), "How long to wait until the objects are ready."),
-    key("rollback", Kind::Flag, "Roll back if the objects do not become ready in time."),
+    key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
+    key_or("replace", Kind::Flag, "false", "Delete and create objects again if a changed field cannot be changed in place."),
+    key_or("wait", Kind::Flag, "true", "Wait until the objects are ready."),
+    key_or("timeout", Kind::Text(&form::DURATION), "10m", "How long to wait until the objects are ready."),
+    key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
 ]]);
 
 /// `manifests`.
@@ -86,7 +87,8 @@ pub const MANIFESTS: Kind = Kind::Table(&[&[
     older("autoApplyOnBootstrap", Kind::Flag, "nothing: manifests come when the cluster is there"),
 ]]);
 
-const MANIFEST: Kind = Kind::Table(&[&[
+/// `manifests.resources.*`.
+pub const MANIFEST: Kind = Kind::Table(&[&[
     key("file", Kind::Text(&form::FILE), "A file with objects."),
     key("dir", Kind::Text(&form::FILE), "A directory with files of objects."),
     key("url", Kind::Text(&form::URL), "A URL to download objects from."),
@@ -94,10 +96,10 @@ const MANIFEST: Kind = Kind::Table(&[&[
     key("kustomize", Kind::Text(&form::FILE), "A directory with a kustomization.yaml."),
     key("namespace", Kind::Text(&form::LABEL), "The namespace for objects that name none."),
     key("serverSide", Kind::Flag, "Use server-side apply."),
-    key("forceConflicts", Kind::Flag, "Take over fields that other programs have set."),
-    key("prune", Kind::Flag, "Delete objects that are no longer in the manifest."),
-    key("replace", Kind::Flag, "Delete and create objects again if a changed field cannot be changed in place."),
-    key("wait", Kind::Flag, "Wait until the objects are ready."),
-    key("timeout", Kind::Text(&form::DURATION), "How long to wait until the objects are ready."),
-    key("rollback", Kind::Flag, "Roll back if the objects do not become ready in time."),
+    key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
+    key_or("prune", Kind::Flag, "true", "Delete objects that are no longer in the manifest."),
+    key_or("replace", Kind::Flag, "false", "Delete and create objects again if a changed field cannot be changed in place."),
+    key_or("wait", Kind::Flag, "false", "Wait until the objects are ready."),
+    key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long to wait until the objects are ready."),
+    key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
 ]]);

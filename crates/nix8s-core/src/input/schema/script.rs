@@ -5,6 +5,7 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::key;
+use crate::setting::key_or;
 use crate::setting::older;
 
 /// A command: a list of arguments, or a script for bash.
@@ -32,16 +33,19 @@ pub const SCRIPT: &[Key] = &[
     key("phase", Kind::Text(&form::PLAIN), "The phase of the script, for `when: phase`."),
     key("scope", Kind::Words(&["cluster", "node"], &[]), "Run the script once for the cluster, or once for each machine."),
     key("nodes", Kind::List(&Kind::Text(&form::TEXT)), "The machines to run the script for. By default all."),
-    key("where", Kind::Words(&["local", "node"], &[]), "Run the script on this computer (`local`) or on the machine (`node`)."),
+    key_or("where", Kind::Words(&["local", "node"], &[]), "local", "Run the script on this computer (`local`) or on the machine (`node`)."),
     key("run", TEXTS, "The command and its arguments."),
     key("text", Kind::Text(&form::PROSE), "A bash script, instead of `run`."),
     key("deps", Kind::List(&Kind::Text(&form::PLAIN)), "Scripts that must be completed first."),
     key("condition", COMMAND, "A command; the script runs only if it succeeds."),
-    key("timeout", Kind::Text(&form::DURATION), "How long the script may take."),
-    key("onFailure", Kind::Words(&["stop", "continue"], &[]), "After a failure, `stop` or `continue` with what follows."),
+    key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
+    key_or("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "After a failure, `stop` or `continue` with what follows."),
     key("repeat", Kind::Words(&["each-apply"], &[]), "`each-apply`: run with every apply. By default a script runs once, and again when it has changed."),
     older("supportsDryRun", Kind::Flag, "nothing: a dry run runs no scripts"),
 ];
 
+/// `scripts[]`.
+pub const SCRIPT_TABLE: Kind = Kind::Table(&[SCRIPT]);
+
 /// `scripts`.
-pub const SCRIPTS: Kind = Kind::List(&Kind::Table(&[SCRIPT]));
+pub const SCRIPTS: Kind = Kind::List(&SCRIPT_TABLE);
