@@ -13,7 +13,7 @@ CARGO ?= cargo
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-needs: ## install what is needed (Debian, as root), or say what is lacking
+needs: ## install what is needed (Debian, as root), or say what is missing
 	@scripts/needs.sh
 
 needs-lab:
@@ -22,7 +22,7 @@ needs-lab:
 build: needs ## build the release binary
 	$(CARGO) build --release --locked --package nix8s
 
-static: needs ## what machines can run: target/static/bin/nix8s, and for other architectures beside it
+static: needs ## what machines can run: target/static/bin/nix8s, and for other architectures next to it
 	@scripts/static.sh target/static
 
 dist: needs ## what a release offers, in target/dist: archive, Debian package and image, with the static program
@@ -66,7 +66,7 @@ lint: needs ## formatting, clippy, tidy; shellcheck, nixfmt, deadnix and cargo-d
 docs: needs ## make a book of docs/ in target/book/html, with mdBook if it is installed
 	$(CARGO) xtask book
 
-bench: needs ## measure time, memory and size of what is published, beside their limits
+bench: needs ## measure time, memory and size of what is published, next to their limits
 	$(CARGO) build --profile published --locked --package nix8s
 	$(CARGO) xtask bench
 

@@ -55,7 +55,7 @@ clusters:
       pause: 10s
 
     gates:
-      # What must hold on a machine, for so long, before it counts as good; otherwise it goes back.
+      # What must hold on a machine, for so long, before it counts as good; otherwise it rolls back.
       ready: true
       soak: 30s
 

@@ -1,5 +1,5 @@
-# Three control planes behind a virtual address, workers with GPUs and with storage: nix8s v0.6's HA example as it was.
-# The warnings are about what the example leaves to luck; fleet.yaml shows how to say it.
+# Three control planes behind a virtual address, workers with GPUs and with storage: the HA example of the earlier nix8s 0.6, unchanged.
+# The warnings are about what the example leaves open; fleet.yaml shows how to say it.
 nodes:
   server-nvme:
     network:

@@ -1,5 +1,5 @@
-# The kubeadm design's full cluster: every way of installing, every disk profile that it shows, Cozystack on top.
-# Where that design was wrong, the comment says what stands here instead.
+# The full cluster of cozystack-bootstrap: every way of installing, every disk profile that it has, Cozystack on top.
+# Where that tool was wrong, a comment says what is used instead.
 nodes:
   base:
     profiles: [base, kubernetes]

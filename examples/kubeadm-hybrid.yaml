@@ -1,5 +1,5 @@
-# The kubeadm design's hybrid cluster: machines that are installed over SSH, over the network in another data centre,
-# that run NixOS already, and that a person has installed.
+# The hybrid cluster of cozystack-bootstrap: machines that are installed over SSH, over the network in another data centre,
+# that run NixOS already, and that were installed by hand.
 nodes:
   base:
     profiles: [base, kubernetes]

@@ -1,4 +1,4 @@
-# The kubeadm design's minimal cluster: one control plane, one worker, Cozystack on top.
+# The minimal cluster of cozystack-bootstrap: one control plane, one worker, Cozystack on top.
 nodes:
   base:
     profiles: [base, kubernetes]

@@ -1,4 +1,4 @@
-# A cluster of Lima virtual machines for development: nix8s v0.6's Lima example as it was.
+# A cluster of Lima virtual machines for development: the Lima example of the earlier nix8s 0.6, unchanged.
 # On Linux, take addresses in 192.168.104.0/24 and leave `network` out.
 nodes:
   lima-node:

@@ -1,5 +1,5 @@
-# One control plane and one worker: the smallest cluster, and nix8s v0.6's minimal example as it was.
-# nix8s warns about the MAC address: two machines share the template that it stands on.
+# One control plane and one worker: the smallest cluster, and the minimal example of the earlier nix8s 0.6, unchanged.
+# nix8s warns about the MAC address: two machines share the template that contains it.
 nodes:
   standard:
     network:

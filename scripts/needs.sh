@@ -4,7 +4,7 @@
 # what it lacks (crates/nix8s-lab/src/missing.rs).
 set -euo pipefail
 
-lacking=()
+missing=()
 
 # The minimum version of Rust, from Cargo.toml.
 oldest=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$(dirname "$0")/../Cargo.toml")
@@ -16,7 +16,7 @@ if ! command -v cc >/dev/null; then
     apt-get update -qq >&2
     apt-get install -qq --yes --no-install-recommends gcc libc6-dev >&2
   else
-    lacking+=("a C compiler. Debian: apt-get install gcc libc6-dev; others: your compiler package")
+    missing+=("a C compiler. Debian: apt-get install gcc libc6-dev; others: your compiler package")
   fi
 fi
 
@@ -40,15 +40,15 @@ END
 fi
 
 if ! command -v cargo >/dev/null; then
-  lacking+=("Rust $oldest or newer. Get it from https://rustup.rs: curl --proto '=https' -sSf https://sh.rustup.rs | sh")
+  missing+=("Rust $oldest or newer. Get it from https://rustup.rs: curl --proto '=https' -sSf https://sh.rustup.rs | sh")
 else
   found=$(rustc --version | cut -d' ' -f2)
   if [ "$(printf '%s\n' "$oldest" "${found%%-*}" | sort -V | head -n1)" != "$oldest" ]; then
-    lacking+=("Rust $oldest or newer; this is $found. With rustup: rustup update stable")
+    missing+=("Rust $oldest or newer; this is $found. With rustup: rustup update stable")
   fi
 fi
 
-if [ "${#lacking[@]}" -gt 0 ]; then
-  printf 'error: lacking: %s\n' "${lacking[@]}" >&2
+if [ "${#missing[@]}" -gt 0 ]; then
+  printf 'error: missing: %s\n' "${missing[@]}" >&2
   exit 5
 fi

@@ -13,17 +13,17 @@ profile=${PROFILE:-release}
 own=$(uname -m)
 musl_gcc=${CC_MUSL:-musl-gcc}
 
-lacking() {
-  printf 'error: lacking: %s\n' "$1" >&2
+missing() {
+  printf 'error: missing: %s\n' "$1" >&2
   exit 5
 }
 
-command -v rustup >/dev/null || lacking "rustup, which has the standard library for other targets: https://rustup.rs"
+command -v rustup >/dev/null || missing "rustup, which has the standard library for other targets: https://rustup.rs"
 if ! command -v "$musl_gcc" >/dev/null; then
   if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
     DEBIAN_FRONTEND=noninteractive apt-get install -qq --yes --no-install-recommends musl-tools >&2
   else
-    lacking "a C compiler for musl. Debian: apt-get install musl-tools"
+    missing "a C compiler for musl. Debian: apt-get install musl-tools"
   fi
 fi
 

@@ -32,7 +32,7 @@ lib.mkIf
       # Every user can read the root directory of a new file system, and systemd-tmpfiles may run before it is
       # mounted.
       nix8s-etcd-folder = {
-        description = "etcd's folder is for root alone";
+        description = "Only root can read etcd's directory";
         wantedBy = [ "${service}.service" ];
         before = [ "${service}.service" ];
         unitConfig.RequiresMountsFor = [ parts.etcdFolder ];

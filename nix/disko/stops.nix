@@ -94,7 +94,7 @@ rec {
       done)
       printf '%s\n' "$groups" | while read -r group path; do
         if [ -b "$path" ] && printf '%s\n' "$there" | grep -qxF "$group" && ! printf '%s\n' "$erased" | grep -qxF "$(realpath "$path")"; then
-          ${stop "The volume group $group lies on a disk that is to be erased and on $path, which is not: it would be gone from both. Take the one out of the group (vgreduce), or erase the other yourself (wipefs --all)"}
+          ${stop "The volume group $group is on a disk that is to be erased and on $path, which is not: it would be gone from both. Take the one out of the group (vgreduce), or erase the other yourself (wipefs --all)"}
         fi
       done
     '';
@@ -166,7 +166,7 @@ rec {
       if [ "$type" = zfs_member ]; then member=$path; fi
     done < ${paths}
     if [ -n "$member" ] && ! zpool list ${pool} >/dev/null 2>&1 && ! ${import}; then
-      ${stop "$member is part of a pool, and ${pool} cannot be imported: see zpool import. It is not made anew: plug in all disks of the pool and name them in install.disks.data, or ${giveUp}"}
+      ${stop "$member is part of a pool, and ${pool} cannot be imported: see zpool import. It is not created again: plug in all disks of the pool and name them in install.disks.data, or ${giveUp}"}
     fi
   '';
 

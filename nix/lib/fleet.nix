@@ -234,7 +234,7 @@ let
     let
       path = "clusters.${name}";
       said = over { } written;
-      distribution = said.distribution or "k3s";
+      distribution = said.distribution or defaults.cluster.distribution;
       configured = version.read "${path}.version" (said.version or version.default);
       # The intermediate version during an upgrade, else the configured one.
       current = version.read "${path}.version" (versions.${name} or configured.text);

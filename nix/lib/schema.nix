@@ -91,7 +91,7 @@ let
               type = types.raw;
               internal = true;
               readOnly = true;
-              description = "The keys that somebody has set.";
+              description = "The keys that are set.";
             };
           };
           config._set = lib.mapAttrs (_: known: known.value) (

@@ -108,7 +108,7 @@ in
 
   # If a machine rebooted during a switch, this unit decides whether it rolls back.
   systemd.services.nix8s-switch = {
-    description = "What a boot makes of a switch that nobody has confirmed";
+    description = "Roll back a switch that was not confirmed before this boot";
     # It runs before any unit that may hang: a system that never finishes booting is rolled back, too.
     wantedBy = [ "sysinit.target" ];
     after = [ "local-fs.target" ];

@@ -62,7 +62,7 @@ in
     };
     extensions = mkOption {
       type = schema.table (known [ "nvidia" ] template.extensions);
-      description = "What is switched on beside Kubernetes.";
+      description = "What is enabled in addition to Kubernetes.";
       example.monitoring.enable = true;
     };
     disko = mkOption {

@@ -41,7 +41,7 @@ in
       inherit (config.users.users.root.openssh.authorizedKeys) keys keyFiles;
     in
     lib.optional (keys == [ ] && keyFiles == [ ])
-      "this image lets nobody in: the configuration names no public key. Add one under ssh.authorizedKeys of the machine or users.root.authorizedKeys; `nix8s secrets show --public` shows the deploy key's";
+      "this image accepts no login: the configuration names no public key. Add one under ssh.authorizedKeys of the machine or users.root.authorizedKeys; `nix8s secrets show --public` shows the deploy key's";
 
   users = {
     mutableUsers = lib.mkDefault false;

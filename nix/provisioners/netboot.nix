@@ -31,7 +31,7 @@ in
   systemd.services = {
     # The boot server passes further keys in the kernel arguments: the one that nix8s logs in with.
     nix8s-keys = {
-      description = "Keys that the boot server lets in";
+      description = "SSH keys of the boot server";
       wantedBy = [ "multi-user.target" ];
       before = [ "sshd.service" ];
       serviceConfig.Type = "oneshot";

@@ -107,14 +107,14 @@
       # backup = { schedule = "24h"; to = [ "/srv/backups" ]; };
 
       # Secrets (join tokens, keys) are made by nix8s and kept in an encrypted file, secrets/home.yaml. They do not
-      # belong into this file: a flake is copied to the Nix store, which everybody on the machine can read. Who can
-      # decrypt them, as recipients of age; where nobody is named, you can.
+      # belong in this file: a flake is copied to the Nix store, which every user of the computer can read. Who can
+      # decrypt them, as recipients of age; if none is named, only you can.
       # secrets.recipients = [ "RECIPIENT" ];
     };
 
     # ── provisioning: how machines get their first system ─────────────────────────────────────────────────────────
     # Over SSH, from any Linux or from an installer. Others: nixos-rebuild, for machines that run NixOS already, and
-    # manual, for those that somebody installs by hand.
+    # manual, for those that you install by hand.
     nix8s.provisioning.nixos-anywhere.ssh.user = "root";
 
     # What may happen without a person, with `apply --yes`. Machines leave without being asked about only if you say so

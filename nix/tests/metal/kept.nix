@@ -239,7 +239,7 @@ lib.concatMapAttrs (profile: plain: {
       }).disko.devices.disk.main._create
       "vg0";
 
-  "kept/a pool with too few of its disks is not made anew" =
+  "kept/a pool with too few of its disks is not created again" =
     let
       pool = said: (data (said // { profile = "zfs"; })).disko.devices.zpool;
       create = (pool { }).nix8sdata._create;

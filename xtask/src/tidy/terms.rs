@@ -11,7 +11,6 @@ const TERMS: &[(&str, &str)] = &[
     ("mending", "fixing"),
     ("lacking", "missing"),
     ("the system before", "the previous system"),
-    ("goes back by itself", "rolls back by itself"),
     ("its gates", "its health checks"),
     ("your leave", "your approval"),
     ("without leave", "without approval"),
@@ -34,31 +33,31 @@ const TERMS: &[(&str, &str)] = &[
     ("goes astray", "is lost"),
     ("go back", "return, roll back"),
     ("comes to", "reaches, or name the result"),
-];
-
-/// Words that are not used in comments either. Messages may still contain them, because tests and users know
-/// their wording.
-const COMMENT_TERMS: &[(&str, &str)] = &[
     ("come to", "reach, or name the result"),
     ("goes back", "rolls back"),
-    ("stand", "are"),
-    ("stands", "is"),
     ("let in", "accept, join"),
     ("lets in", "accepts, joins"),
     ("one look", "one check, probe or observation"),
     ("beside", "next to, in addition to"),
     ("with leave", "with approval"),
-    ("folder", "directory"),
     ("folders", "directories"),
-    ("gate", "health check"),
-    ("gates", "health checks"),
-    ("foreign", "unmanaged, other"),
     ("bad system", "failed system"),
     ("bad systems", "failed systems"),
 ];
 
+/// Words that are not used in comments either. Messages may still contain them, because tests and users know
+/// their wording.
+const COMMENT_TERMS: &[(&str, &str)] = &[
+    ("stand", "are"),
+    ("stands", "is"),
+    ("folder", "directory"),
+    ("gate", "health check"),
+    ("gates", "health checks"),
+    ("foreign", "unmanaged, other"),
+];
+
 /// Where comments are checked.
-const COMMENTED: &[&str] = &["crates/", "nix/", "scripts/", "xtask/"];
+const COMMENTED: &[&str] = &["crates/", "examples/", "nix/", "scripts/", "templates/", "xtask/"];
 
 /// Where they are not. The lab names its cached builds by a digest of these scripts and sources: changing a
 /// comment would build Kubernetes again.
@@ -76,21 +75,29 @@ pub fn check(repository: &Repository) -> Vec<String> {
 fn in_prose(file: &File) -> Vec<String> {
     let is_program =
         file.path.starts_with("crates/nix8s") && file.path.contains("/src/") && file.path.ends_with(".rs");
+    let is_nix = file.path.starts_with("nix/") && file.path.ends_with(".nix");
     let is_prose = file.path.ends_with(".md") || file.path.contains("/explain/");
     // The lab and the simulation print messages for people who change nix8s.
     let is_for_users =
         !["docs/lab.md", "-lab/", "-sim/", "/tests", "/testing"].iter().any(|part| file.path.contains(part));
-    if !is_for_users || !(is_program || is_prose) {
+    if !is_for_users || !(is_program || is_nix || is_prose) {
         return Vec::new();
     }
     let shipped = file.text.split("#[cfg(test)]").next().unwrap_or_default();
-    let read = |line: &str| if is_program { printed(line) } else { line.to_lowercase() };
+    // A string that continues on the next line ends its own with a backslash.
+    let mut continues = false;
+    let read = |line: &str| {
+        let begins = if std::mem::replace(&mut continues, line.ends_with('\\')) { "\"" } else { "" };
+        if is_prose { line.to_lowercase() } else { printed(&format!("{begins}{line}")) }
+    };
     complaints(&file.path, shipped, read, TERMS)
 }
 
 fn in_comments(file: &File) -> Vec<String> {
     let is_in = |places: &[&str]| places.iter().any(|place| file.path.starts_with(place));
-    let is_source = [".rs", ".nix", ".sh", ".toml"].iter().any(|ending| file.path.ends_with(ending));
+    let is_source = [".rs", ".nix", ".sh", ".toml", ".yaml", ".gitignore"]
+        .iter()
+        .any(|ending| file.path.ends_with(ending));
     if !is_source || !is_in(COMMENTED) || is_in(NOT_COMMENTED) {
         return Vec::new();
     }
@@ -102,7 +109,12 @@ fn in_comments(file: &File) -> Vec<String> {
     complaints(&file.path, &file.text, comment, &[TERMS, COMMENT_TERMS].concat())
 }
 
-fn complaints(path: &str, text: &str, read: impl Fn(&str) -> String, terms: &[(&str, &str)]) -> Vec<String> {
+fn complaints(
+    path: &str,
+    text: &str,
+    mut read: impl FnMut(&str) -> String,
+    terms: &[(&str, &str)],
+) -> Vec<String> {
     let mut complaints = Vec::new();
     for (line, number) in text.lines().zip(1..) {
         let words = read(line);
@@ -113,9 +125,9 @@ fn complaints(path: &str, text: &str, read: impl Fn(&str) -> String, terms: &[(&
     complaints
 }
 
-/// The strings in a line of Rust that are for people: those with a space.
+/// The strings in a line of code that are for people: those with a space.
 fn printed(line: &str) -> String {
-    if line.trim_start().starts_with("//") {
+    if line.trim_start().starts_with("//") || line.trim_start().starts_with("# ") {
         return String::new();
     }
     let texts = line.split('"').skip(1).step_by(2).filter(|text| text.contains(' '));
@@ -140,9 +152,14 @@ mod tests {
     #[test]
     fn old_words_are_found_in_docs_and_messages() {
         let page = ("docs/a.md", "Install it anew.\nWhoever asks.\nrenewed\n");
-        let code = ("crates/nix8s/src/a.rs", "// nobody\nlet nobody = \"nobody\";\nsay(\"mend it\");\n");
+        let code = (
+            "crates/nix8s/src/a.rs",
+            "// nobody\nlet nobody = \"nobody\";\nsay(\"mend it\");\nsay(\"a long \\\n  anew\");\n",
+        );
         let found = check(&with(&[page, code]));
-        assert_eq!(found.len(), 4, "{found:?}");
+        let message = ("nix/a.nix", "# nobody\n{\n  description = \"is made anew\";\n}\n");
+        assert_eq!(found.len(), 5, "{found:?}");
+        assert_eq!(check(&with(&[message])).len(), 2);
     }
 
     #[test]
@@ -155,7 +172,7 @@ mod tests {
             ("crates/nix8s-core/tests/a.rs", rust, 2),
             ("crates/nix8s-lab/go/a.rs", rust, 0),
             ("nix/a.nix", nix, 2),
-            ("nix/a.md", "# Folders\n", 0),
+            ("nix/a.md", "# Gates\n", 0),
         ] {
             let found = check(&with(&[(path, text)]));
             assert_eq!(found.len(), count, "{path}: {found:?}");

@@ -52,12 +52,12 @@ const LEFT: &[(&[&str], &str, &str)] = &[
     (&["services", "k3s", "serverAddr"], "nix8s knows where to join", "nothing to do"),
     (
         &["services", "k3s", "configPath"],
-        "a file on the machine cannot be read here",
+        "files on machines are not read",
         "write its settings under k3s.config of the cluster",
     ),
     (
         &["services", "k3s", "environmentFile"],
-        "a file on the machine cannot be read here",
+        "files on machines are not read",
         "write what it sets under nixos.systemd.services.k3s",
     ),
 ];

@@ -216,7 +216,7 @@ pub(super) fn obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)> {
     (!seen.unknown_approvals.is_empty()).then(|| {
         let words = seen.unknown_approvals.join(", ");
         let message =
-            format!("The annotation {} has words that approve nothing: {words}", annotation::ANNOTATION);
+            format!("The annotation {} has values that approve nothing: {words}", annotation::ANNOTATION);
         ("UnknownApproval", message)
     })
 }

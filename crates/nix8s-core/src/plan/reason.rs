@@ -53,7 +53,7 @@ sentences! {
     [NotNamed] ObjectsAreNotNamed "objects of the configuration have pending changes, and --node names machines";
     [NotNamed] OtherPhase { phase: String, only: String } "the phase {phase} has pending steps, and --phase names {only}";
     [ForeignNode] IsUnmanaged { name: MachineName }
-        "the node {name} is not in the configuration, and there is no record here that nix8s joined it: it is left alone";
+        "the node {name} is not in the configuration, and no record on this computer says that nix8s joined it: it is left alone";
     [LaterVersion] ComesLater { what: String, path: String } "not implemented yet: {what} ({path})";
 
     // Machines that do not answer.

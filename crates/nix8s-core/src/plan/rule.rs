@@ -95,7 +95,7 @@ pub const RULES: &[Row] = rows! {
     11 OnePlanner "one planner" [Executor];
     12 SafeSwitch "unconfirmed switches roll back" [Machine];
     13 NoStoredTokens "no stored tokens" [Executor];
-    14 CordonOwner "who cordons, uncordons" [Plan, Executor];
+    14 CordonOwner "your cordons stay" [Plan, Executor];
     15 DiskConfirmed "the disk is the planned one" [Machine];
     16 BadSystems "failed systems are not retried" [Plan];
     17 BlastRadius "few machines at a time" [Plan];

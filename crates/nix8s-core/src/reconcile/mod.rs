@@ -180,7 +180,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "kubeconfig",
-        does: "an admin kubeconfig that works from here",
+        does: "an admin kubeconfig that works on this computer",
         reads: &[Kind::ControlPlane],
         writes: Kind::Kubeconfig,
         phase: Some(phase_name::KUBERNETES),

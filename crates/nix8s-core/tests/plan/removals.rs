@@ -116,7 +116,7 @@ fn unmanaged_nodes_are_reported_and_left_alone() {
     for n in ["cp1", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
-    assert_snapshot!(world.planned(), @"- ForeignNode: the node w9 is not in the configuration, and there is no record here that nix8s joined it: it is left alone");
+    assert_snapshot!(world.planned(), @"- ForeignNode: the node w9 is not in the configuration, and no record on this computer says that nix8s joined it: it is left alone");
 }
 
 #[test]

@@ -97,7 +97,7 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         Format::Text => {
             let row = |(name, end, now): &(nix8s_core::model::MachineName, Timestamp, Timestamp)| {
                 let days = end.duration_since(*now).as_hours() / 24;
-                let left = if *end < *now { "ended".to_owned() } else { format!("in {days} days") };
+                let left = if *end < *now { "expired".to_owned() } else { format!("in {days} days") };
                 vec![
                     Cell::new(name.as_str()),
                     Cell::new(end.strftime("%Y-%m-%d").to_string()),
@@ -105,7 +105,7 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                 ]
             };
             let rows: Vec<_> = all.iter().map(row).collect();
-            let lines = table::render(&["MACHINE", "FIRST ENDS", ""], &rows, "", cx.out.paint);
+            let lines = table::render(&["MACHINE", "EXPIRES", ""], &rows, "", cx.out.paint);
             cx.out.data(&format!("{}\n", lines.join("\n")));
         }
     }

@@ -100,8 +100,8 @@ fn page(Known { path, key, about }: &Known, tree: Option<&Tree>, defaults: &Defa
             see.push(now.to_owned());
         }
         Note::Later(what) => text.push(format!(
-            "It is read and checked now, and carried out by a later version: until then the plan shows {what} as a wait \
-             (later-version)."
+            "It is read and checked now, and carried out by a later version: until then the plan lists {what} as \
+             later-version."
         )),
         Note::Secret => text.push("It is never shown, nor written anywhere by nix8s.".to_owned()),
         Note::Now => {}

@@ -89,7 +89,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
         ms if !is_simulated => format!(" in {}", lines::took(ms)),
         ms => {
             format!(
-                " in {} of simulated time, {} here",
+                " in {} of simulated time, {} of real time",
                 lines::took(ms),
                 lines::took(real.as_millis() as u64)
             )

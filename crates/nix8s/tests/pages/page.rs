@@ -177,7 +177,9 @@ impl Page {
 /// A line without real durations, which differ between computers.
 fn steady(line: &str) -> String {
     match line.rsplit_once(" of simulated time, ") {
-        Some((before, took)) if took.ends_with(" here.") => format!("{before} of simulated time, 30ms here."),
+        Some((before, took)) if took.ends_with(" of real time.") => {
+            format!("{before} of simulated time, 30ms of real time.")
+        }
         _ => line.to_owned(),
     }
 }

@@ -117,7 +117,7 @@ fn body(part: &mut Part<'_>, path: &[&str], index: usize, item: &Tree) -> Option
     let key: &str = &key;
     if let Some(what) = mark(item) {
         let message = format!("is {what}, which YAML cannot represent");
-        let help = "write the program and its arguments as a list, or a text for bash";
+        let help = "write the program and its arguments as a list, or a script for bash";
         part.note(Why::Left, &[above, &[key]].concat(), message, help);
         return None;
     }
