@@ -89,10 +89,7 @@ fn elsewhere(cx: &Cx<'_>, flake: &str) -> Result<String, CliError> {
 fn not_here(flake: &str) -> CliError {
     CliError::new(
         ErrorKind::Configuration,
-        format!(
-            "the systems are in {flake}, which is not a local \
-                                                     directory"
-        ),
+        format!("the systems are in {flake}, which is not a local directory"),
     )
     .hint("Clone it, and set `provisioning.nixos-rebuild.flakeRef` to the directory.")
 }
@@ -113,14 +110,20 @@ pub fn flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
 /// Generates the flake of a cluster from the current configuration, if the user has none. A cluster without a machine
 /// to manage needs none.
 pub fn prepare(cx: &Cx<'_>, cluster: &Cluster, past: &Past) -> Result<(), CliError> {
-    if cx.global.simulate || cluster.flake.is_some() || looked_at(cluster, past).is_empty() {
+    if cx.global.simulate || looked_at(cluster, past).is_empty() {
         return Ok(());
+    }
+    if let Some(flake) = &cluster.flake {
+        let flake = elsewhere(cx, flake)?;
+        return if flake.starts_with('/') {
+            keeps_keys_private(cx, Path::new(&flake), cluster)
+        } else {
+            Ok(())
+        };
     }
     let unfound = |error| failed("could not find the directory of the configuration", error);
     if let Some(flake) = users(cx).map_err(unfound)? {
-        let mut exposed = source::exposed::keys(&flake);
-        exposed.extend(source::exposed::named(&flake, key_files(cluster)));
-        return source::keep_private(&exposed).map_err(sources::unreadable);
+        return keeps_keys_private(cx, &flake, cluster);
     }
     let project = project(cx)?;
     let dir = written(cx, &cluster.name)?;
@@ -140,6 +143,16 @@ pub fn prepare(cx: &Cx<'_>, cluster: &Cluster, past: &Past) -> Result<(), CliErr
     user_file::replace(&lock, text.as_bytes())?;
     cx.out.say(&format!("Wrote {LOCK}: {}. Commit it with the configuration.", says(&text)));
     Ok(())
+}
+
+/// Refuses a flake with which Nix would copy private keys to its store.
+fn keeps_keys_private(cx: &Cx<'_>, flake: &Path, cluster: &Cluster) -> Result<(), CliError> {
+    let project = project(cx)?;
+    let named: Vec<String> =
+        key_files(cluster).map(|name| project.join(name).display().to_string()).collect();
+    let mut exposed = source::exposed::keys(flake);
+    exposed.extend(source::exposed::named(flake, named.iter().map(String::as_str)));
+    source::keep_private(&exposed).map_err(sources::unreadable)
 }
 
 /// Copies this program next to the generated flake, so that images contain it: an installer without it reports nothing.

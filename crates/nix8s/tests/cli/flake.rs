@@ -196,6 +196,26 @@ fn private_keys_next_to_a_flake_are_not_copied_to_the_nix_store() {
 }
 
 #[test]
+fn private_keys_in_the_flake_of_flake_ref_are_not_copied_either() {
+    let project = Project::new(
+        "nodes: { metal: {} }
+provisioning: { nixos-rebuild: { flakeRef: ./systems } }
+clusters: { prod: { members: { cp1: { node: metal, role: control-plane, ip: 127.0.0.11 } } } }
+",
+    );
+    record(&project, 0, "", "");
+    project.write("systems/flake.nix", b"{ outputs = _: { }; }");
+    project.write("systems/deploy", b"-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXk\n");
+    let ran = run(&project, &["plan"]);
+    assert!(
+        ran.code == 3 && ran.stderr.contains("systems/deploy: without a Git repository"),
+        "{}",
+        ran.all()
+    );
+    assert!(!project.path().join("bin/arguments").exists(), "nix was not asked");
+}
+
+#[test]
 fn what_is_not_json_is_refused() {
     let project = flake();
     record(&project, 0, "Welcome to nix, the other program.\n", "");
