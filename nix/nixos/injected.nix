@@ -29,6 +29,18 @@ let
     builtins.attrValues cluster.machines
   );
   address = ip: if lib.hasInfix ":" ip then "[${ip}]" else ip;
+  role = ''
+    file=/var/lib/nix8s/k3s.yaml
+    say() { echo "$1" >$file.new && mv $file.new $file; }
+  '';
+  joinOthers = ''
+    for server in ${lib.concatMapStringsSep " " (other: address other.ip) controlPlanes}; do
+      if ${lib.getExe pkgs.curl} --silent --insecure --max-time 5 --output /dev/null "https://$server:6443/ping"; then
+        say "server: https://$server:6443"
+        exit
+      fi
+    done
+  '';
   membership = pkgs.writeText "membership.json" (
     builtins.toJSON {
       hosts = map (other: { inherit (other) ip name role; }) (builtins.attrValues cluster.machines);
@@ -73,10 +85,7 @@ in
           # This unit must notice the new file.
           "nix8s-turn.path"
         ];
-        path = [
-          pkgs.curl
-          pkgs.diffutils
-        ];
+        path = [ pkgs.diffutils ];
         serviceConfig = {
           Type = "oneshot";
           UMask = "0077";
@@ -89,21 +98,15 @@ in
           if ! cmp --silent ${membership} /var/lib/nix8s/membership.json; then
             install -m 0600 ${membership} /var/lib/nix8s/membership.json
           fi
-          file=/var/lib/nix8s/k3s.yaml
+          ${role}
           if [ -e $file ]; then exit; fi
-          say() { echo "$1" >$file.new && mv $file.new $file; }
         ''
         + (
           if isFirst then
             ''
               # After a reinstallation the machine joins the existing ones: it must not initialise another cluster.
               for try in 1 2 3; do
-                for server in ${lib.concatMapStringsSep " " (other: address other.ip) controlPlanes}; do
-                  if curl --silent --insecure --max-time 5 --output /dev/null "https://$server:6443/ping"; then
-                    say "server: https://$server:6443"
-                    exit
-                  fi
-                done
+                ${joinOthers}
                 sleep 5
               done
               say "cluster-init: true"
@@ -114,6 +117,14 @@ in
             ''
         );
       };
+    })
+    (lib.mkIf (token != null && isFirst && controlPlanes != [ ]) {
+      # Nor may it do so after it has lost the data of etcd (k3s-io/k3s#13623).
+      systemd.services.k3s.preStart = ''
+        ${role}
+        if [ -e /var/lib/rancher/k3s/server/db/etcd/member ] || [ "$(cat $file)" != "cluster-init: true" ]; then exit; fi
+        ${joinOthers}
+      '';
     })
   ];
 }

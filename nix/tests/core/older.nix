@@ -91,6 +91,8 @@ in
       [ ];
   "cluster.nix: the first control plane begins the cluster, unless there is one" =
     t.contains (turn "b") ''say "cluster-init: true"'';
+  "cluster.nix: the first control plane joins the others when its data is lost" =
+    t.contains (services "b").k3s.preStart ''say "server: https://$server:6443"'';
   "cluster.nix: the others join" = t.contains (turn "a") ''say "server: https://10.0.0.11:6443"'';
   "cluster.nix: what lies in the store is said to" =
     t.equal (builtins.length (builtins.filter (lib.hasInfix "copied to the Nix store") injected.nixosConfigurations.w.config.warnings)) 2;
