@@ -127,9 +127,13 @@ async fn restarted(machines: &Machines, machine: &Machine, out: &Output) -> Resu
     if older.trim() != "yes" {
         return Ok(());
     }
-    let members = probe(machines, machine).await?.etcd.unwrap_or_default();
-    if is_needed(&members, &machine.name) {
-        return Err("it has the new token but was not restarted, because etcd needs its vote".to_owned());
+    let before = probe(machines, machine).await?;
+    let may_be_needed = match &before.etcd {
+        Some(members) => is_needed(members, &machine.name),
+        None => before.kubelet && before.datastore && !before.sqlite,
+    };
+    if may_be_needed {
+        return Err("it has the new token but was not restarted, because etcd may need its vote".to_owned());
     }
     out.say(&format!("restarting k3s on {}", machine.name));
     output_of(machines, &k3s::restart(machine)).await?;
