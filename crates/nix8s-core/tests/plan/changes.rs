@@ -111,7 +111,7 @@ fn kubeadm_upgrades_components_before_the_kubelet_and_applies_once() {
 }
 
 /// `kubeadm upgrade apply` writes the manifests first, and only much later the version for the other
-/// machines.
+/// machines. The add-ons come last.
 #[test]
 fn an_interrupted_upgrade_of_components_is_repeated() {
     let mut world = ready(Kubeadm, &["cp1", "cp2", "cp3"]);
@@ -129,11 +129,12 @@ fn an_interrupted_upgrade_of_components_is_repeated() {
     assert_eq!(planned(&world), Some(("cp1".to_owned(), true)));
     let Known::Known(api) = &mut world.seen.api else { panic!("there is an API") };
     api.kubeadm = Some(new.clone());
-    assert_eq!(planned(&world), None, "cp1 has everything but its kubelet");
-    world.node("cp1").version = new;
+    assert_eq!(planned(&world), Some(("cp1".to_owned(), false)), "it may have failed at the add-ons");
     let system = world.seen.wanted.known().unwrap()[&name("cp1")].clone();
     world.past("cp1").good = Some(system.path.clone());
     world.probe("cp1").running = Some(system);
+    assert_ne!(planned(&world), Some(("cp1".to_owned(), false)), "its kubelet is starting");
+    world.node("cp1").version = new;
     assert_eq!(planned(&world), Some(("cp2".to_owned(), false)));
 }
 

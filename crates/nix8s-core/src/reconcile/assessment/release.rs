@@ -3,6 +3,7 @@
 use super::machines::Machines;
 use super::view::MachineView;
 use crate::effect::Effect;
+use crate::effect::EffectKind;
 use crate::model::Cluster;
 use crate::model::Distribution;
 use crate::model::MachineName;
@@ -85,7 +86,13 @@ pub fn etcd_is_too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reas
         let patch = version.and_then(|version| version.strip_prefix("3.5.")?.parse::<u32>().ok());
         patch.is_some_and(|patch| patch < SAFE)
     };
-    let first = cx.views.values().find(old)?;
+    let is_unknown = |other: &&MachineView<'_>| {
+        cx.member(other.name).is_some() && other.probe.is_none_or(|probe| probe.etcd_version.is_none())
+    };
+    let Some(first) = cx.views.values().find(old) else {
+        let other = cx.views.values().find(is_unknown).filter(|_| !cx.foresee)?.name.clone();
+        return Some(Reason::EtcdVersionIsUnknown { name: view.name.clone(), other });
+    };
     let runs = first.probe.and_then(|probe| probe.etcd_version.clone()).unwrap_or_default();
     let (name, other) = (view.name.clone(), first.name.clone());
     Some(match cx.cluster.distribution {
@@ -103,10 +110,15 @@ pub fn components(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) ->
     // They are never downgraded: if a later system failed and was rolled back, they stay newer than the
     // kubelet.
     let has_older = view.probe.is_some_and(|p| p.components.as_ref().is_none_or(|now| now < version));
-    let behind = node.version != *version && (has_older || !node.control_plane);
-    // The first machine that is upgraded to a version also upgrades the cluster's configuration, and that
-    // marks it as finished: an interrupted upgrade is started again. If the configuration's version is
-    // unknown, the components decide.
+    // The new API server is not the end of an upgrade: the other components, kube-proxy and CoreDNS follow
+    // (kubeadm, cmd/upgrade/apply.go and node.go). Only the switch after it shows that it has succeeded.
+    let has_same = view.probe.is_some_and(|p| p.components.as_ref() == Some(version));
+    let is_switched = view.running().is_some_and(|runs| runs.version.as_ref() == Some(version));
+    let has_failed = has_same && view.past.failures.contains_key(&EffectKind::UpgradeComponents);
+    let is_unfinished = has_older || (has_same && !is_switched) || !node.control_plane;
+    let behind = (node.version != *version && is_unfinished) || has_failed;
+    // The first machine that is upgraded to a version also upgrades the cluster's configuration, from which the
+    // others take that version. If the configuration's version is unknown, the components decide.
     let configured = cx.api.and_then(|api| api.kubeadm.as_ref());
     let is_there = |v: &MachineView<'_>| v.probe.is_some_and(|p| p.components.as_ref() >= Some(version));
     let carried = configured.map_or_else(|| cx.views.values().any(is_there), |at| at >= version);
