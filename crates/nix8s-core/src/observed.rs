@@ -199,7 +199,7 @@ pub struct Probe {
     /// Its clock at the time of the probe, in seconds since 1970; `None` if it is unknown.
     #[serde(default)]
     pub clock: Option<i64>,
-    /// The free space at some paths. Only `doctor` uses it.
+    /// The free space at some paths.
     #[serde(default)]
     pub space: Vec<Space>,
 }
@@ -213,6 +213,13 @@ pub struct Space {
     pub free: u64,
     /// Its size, in bytes.
     pub size: u64,
+}
+
+impl Space {
+    /// Whether Kubernetes or etcd has its data there.
+    pub fn is_for_kubernetes(&self) -> bool {
+        self.path.starts_with("/var/lib")
+    }
 }
 
 impl Probe {

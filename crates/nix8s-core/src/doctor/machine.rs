@@ -16,6 +16,7 @@ use crate::model::MachineName;
 use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::Reach;
+use crate::observed::Space;
 use crate::tool::ssh::known_hosts;
 use crate::tool::ssh::way_advice;
 
@@ -188,20 +189,25 @@ fn space(name: &MachineName, probe: &Probe) -> Vec<Finding> {
         return Vec::new();
     }
     // Several of these paths may be on one disk: it is reported once, for the path that is shortest of space.
-    let mut lacking: BTreeMap<(u64, u64), Finding> = BTreeMap::new();
-    for wanted in &ROOM {
-        let Some(place) = probe.space.iter().find(|space| space.path == wanted.path) else { continue };
+    let mut short: BTreeMap<(u64, u64), Finding> = BTreeMap::new();
+    for place in &probe.space {
+        let Some(wanted) = ROOM.iter().find(|wanted| place.path.starts_with(wanted.path)) else { continue };
         let Some(found) = room(place, wanted) else { continue };
-        let there = lacking.entry((place.size, place.free)).or_insert_with(|| found.clone());
+        let there = short.entry((place.size, place.free)).or_insert_with(|| found.clone());
         if there.verdict < found.verdict {
             *there = found;
         }
     }
-    if !lacking.is_empty() {
-        return lacking.into_values().map(|f| Finding { text: format!("{name}: {}", f.text), ..f }).collect();
+    if !short.is_empty() {
+        return short.into_values().map(|f| Finding { text: format!("{name}: {}", f.text), ..f }).collect();
     }
-    let free: Vec<String> =
-        probe.space.iter().map(|s| format!("{} in {}", super::bytes(s.free), s.path)).collect();
+    // etcd's directory is listed if it has a disk of its own.
+    let is_listed = |space: &&Space| {
+        let is_same_disk = |other: &Space| other.path == "/var/lib" && other.size == space.size;
+        !space.path.starts_with("/var/lib/") || !probe.space.iter().any(is_same_disk)
+    };
+    let free = probe.space.iter().filter(is_listed);
+    let free: Vec<String> = free.map(|s| format!("{} in {}", super::bytes(s.free), s.path)).collect();
     if free.is_empty() {
         return Vec::new();
     }

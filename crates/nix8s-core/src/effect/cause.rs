@@ -69,6 +69,8 @@ pub enum Cause {
     LostData,
     /// The machine's clock is so wrong that certificates and tokens are not valid on it.
     WrongClock,
+    /// The disk on which Kubernetes or etcd has its data is full.
+    DiskFull,
     /// A pause between two machines of a rollout.
     Pause,
 }
@@ -115,6 +117,7 @@ impl Cause {
             | Self::NotReady
             | Self::NoPodNetwork
             | Self::LostData
+            | Self::DiskFull
             | Self::WrongClock => Ends::Outside,
             Self::NeedsErase | Self::NeedsPermit => Ends::Approval,
         }

@@ -390,6 +390,9 @@ sentences! {
         "the script {script} ({when}) failed: {message}. Change it, or fix the cause and run `nix8s node retry {retry}`";
     [NotReady] RestartsDidNotHelp { name: MachineName, why: Purpose }
         "restarting {name} several times did not help ({why}): see `nix8s logs {name}`";
+    [DiskFull] DiskIsFull { name: MachineName, path: String }
+        "the disk of {path} on {name} is full, and Kubernetes stops when it cannot write. Free some space on it (`nix-collect-garbage -d`, `crictl rmi \
+         --prune`, `journalctl --vacuum-size=100M`), and leave etcd's files alone";
     [NoPodNetwork] PodNetworkStarts { name: MachineName, cni: String }
         "{name} is not Ready until {cni} runs there: `kubectl get pods -A` shows why its pods wait";
     [NoPodNetwork] LacksPodNetwork { name: MachineName, pods: Networks }

@@ -12,6 +12,7 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::MachineName;
+use crate::observed::Space;
 use crate::observed::votes;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -61,6 +62,16 @@ pub fn other_control_plane<'c>(
     cx.views.keys().copied().filter(|name| *name != view.name && has_datastore(name)).find(busy)
 }
 
+/// Less free space than this is used up by the next writes of etcd or the kubelet.
+const FULL_BYTES: u64 = 8 << 20;
+
+/// Why Kubernetes cannot work on a machine, if the disk with its data is full.
+pub fn full_disk(view: &MachineView<'_>) -> Option<Reason> {
+    let is_full = |space: &&Space| space.is_for_kubernetes() && space.free < FULL_BYTES;
+    let path = view.probe?.space.iter().find(is_full)?.path.clone();
+    Some(Reason::DiskIsFull { name: view.name.clone(), path })
+}
+
 /// Plans what to do about a node that is not Ready, or reports what it waits for.
 pub fn plan(
     cx: &PlanContext<'_>,
@@ -70,6 +81,9 @@ pub fn plan(
     out: &mut PlanBuilder<'_, '_>,
 ) {
     let name = view.name;
+    if let Some(reason) = full_disk(view) {
+        return out.wait(Some(name), reason);
+    }
     match heal(view, since, cx.now) {
         Heal::Restart => {
             if let Some(reason) = restarts::vote_needed(cx, view) {

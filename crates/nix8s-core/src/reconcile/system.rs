@@ -351,6 +351,12 @@ pub(super) fn drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) 
 
 /// Restarts nodes that are not Ready, a limited number of times.
 fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    // The node of a control plane may be Ready although its etcd has stopped.
+    if view.is_control_plane_node()
+        && let Some(reason) = super::heal::full_disk(view)
+    {
+        return out.wait(Some(view.name), reason);
+    }
     let is_mended = cx.disruptions.granted.get(view.name) == Some(&Disruption::Components);
     if view.situation != Situation::NotReady || is_mended || !cx.is_named(view.name) {
         return;

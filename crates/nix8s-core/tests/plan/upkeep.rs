@@ -10,6 +10,8 @@ use nix8s_core::model::Distribution::K0s;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::observed::Known;
+use nix8s_core::observed::Space;
+use nix8s_core::plan::Reason;
 
 use crate::world::*;
 
@@ -142,4 +144,22 @@ fn certificates_are_renewed_when_the_user_asks() {
     assert_eq!(renewed(&world), "cp2");
     done(&mut world, Effect::Restart { machine: name("cp2"), voted: true, renew: true });
     assert_eq!(renewed(&world), "");
+}
+
+/// With kubeadm the node stays Ready when etcd stops, and with k3s no restart helps.
+#[test]
+fn a_full_disk_is_named_and_nothing_is_restarted() {
+    let full = |path: &str| vec![Space { path: path.to_owned(), free: 0, size: 1 << 30 }];
+    let reasons = |world: &World| world.plan().waits.into_iter().map(|wait| wait.reason).collect::<Vec<_>>();
+    let reason =
+        |machine, path: &str| Some(Reason::DiskIsFull { name: name(machine), path: path.to_owned() });
+    let mut world = ready(Kubeadm, &["cp1", "cp2", "cp3", "w1"]);
+    world.probe("w1").space = full("/var/lib");
+    world.probe("cp1").space = full("/boot");
+    world.probe("cp2").space = full("/var/lib/etcd");
+    assert_eq!(reasons(&world), [reason("cp2", "/var/lib/etcd")]);
+    world.node("w1").ready = false;
+    world.past("w1").not_ready_since = Some(now() - SignedDuration::from_hours(1));
+    assert_eq!(reasons(&world), [reason("cp2", "/var/lib/etcd"), reason("w1", "/var/lib")]);
+    assert!(world.plan().steps.is_empty(), "{}", world.planned());
 }

@@ -98,6 +98,7 @@ fn resolves_itself(cause: Cause) -> bool {
         | Cause::OtherCluster
         | Cause::VersionSkew
         | Cause::NotNamed
+        | Cause::DiskFull
         | Cause::LostData => false,
     }
 }

@@ -110,6 +110,7 @@ fn wait_untrue(
                 || (is_script && !world.check.scripts.failed.is_empty())
                 || has_bare_pod(world, wait.machine.as_ref())
         }
+        Cause::DiskFull => metal.is_some_and(|m| world.now < m.full),
         Cause::LostData => !world.api_answers(),
         Cause::Unknown => !world.api_answers() || metal.is_some_and(|m| !m.answers(world.now)),
         Cause::NotReady => !world.api_answers() || node.is_none_or(|n| !n.ready),

@@ -314,6 +314,7 @@ pub fn rule(cause: Cause) -> Option<Rule> {
         | Cause::NoPodNetwork
         | Cause::LostData
         | Cause::WrongClock
+        | Cause::DiskFull
         | Cause::Pause => None,
     }
 }

@@ -131,7 +131,10 @@ fi
 
 section space
 set --
-for d in /nix /boot /tmp /var/lib; do [ ! -d "$root$d" ] || set -- "$@" "$root$d"; done
+# etcd may have a disk of its own.
+for d in /nix /boot /tmp /var/lib /var/lib/etcd /var/lib/k0s/etcd /var/lib/rancher/k3s/server/db; do
+  [ ! -d "$root$d" ] || set -- "$@" "$root$d"
+done
 # df prints one line for each path, in order, below a heading. If it fails for one of them, it is unknown
 # which line is missing, so each path is asked for separately.
 if [ $# -gt 0 ] && all=$(df -Pk "$@"); then
@@ -245,7 +248,7 @@ elif [ -r "$etcd_keys/$etcd_ca.crt" ]; then
   if [ -r "$1" ]; then
     # shellcheck disable=SC2012
     tail -n 100 "$(ls -t "$@" | head -n 1)" | grep -q "$lost" && section data-lost
-  elif [ -n "$(journalctl --quiet --unit=k3s --unit=k0scontroller --since=-5min --lines=1 --grep="$lost")" ]; then
+  elif [ -n "$(journalctl --quiet --unit=k3s --unit=k0s --unit=k0scontroller --since=-5min --lines=1 --grep="$lost")" ]; then
     section data-lost
   fi
 fi
