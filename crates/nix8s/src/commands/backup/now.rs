@@ -28,7 +28,6 @@ use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::askpass;
 use crate::commands::changed;
-use crate::commands::identity;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::state_dir;
@@ -75,7 +74,8 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     let places = place::all(cx, &cluster)?;
-    let recipients = vault::open(cx, &cluster)?.recipients(&[])?;
+    let vault = vault::open(cx, &cluster)?;
+    let recipients = vault.readers()?;
     let configuration = changed::resolved(cx, &cluster.name)?;
     askpass::ask(cx.global)?;
     let machines = world::machines(cx, &cluster)?;
@@ -89,8 +89,8 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     let at = Timestamp::now();
     let part = Part::new(cx, &cluster, at)?;
     let uid = taken(&machines, &candidates, wanted, &part.0)?;
-    // Without an identity (a service that only makes backups), the digest has to be enough.
-    if identity::there().is_some() {
+    // For a service that only makes backups, the digest has to be enough.
+    if vault.own_recipients()?.iter().any(|own| recipients.contains(own)) {
         find::read(&part.0)?;
     }
     let name = backup::name(&cluster.name, at, uid.as_deref());

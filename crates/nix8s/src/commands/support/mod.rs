@@ -117,7 +117,7 @@ fn recipients(cx: &Cx<'_>, cluster: &Arc<Cluster>, named: &[String]) -> Result<V
     } else if cx.global.simulate {
         identity::there().as_deref().map(age::own_recipients).transpose()?.unwrap_or_default()
     } else {
-        vault::open(cx, cluster)?.recipients(&[])?
+        vault::open(cx, cluster)?.readers()?
     };
     if recipients.is_empty() {
         let message = "the bundle has no recipient";

@@ -223,8 +223,20 @@ impl Vault {
     /// # Errors
     /// When there are none, or the user is not among them.
     pub fn recipients(&self, before: &[String]) -> Result<Vec<String>, CliError> {
-        let own = self.identity.as_deref().map(age::own_recipients).transpose()?.unwrap_or_default();
-        recipients::of(self, &own, before)
+        recipients::of(self, &self.own_recipients()?, before)
+    }
+
+    /// The recipients of backups and support bundles: those who can read the secrets.
+    ///
+    /// # Errors
+    /// When there are none.
+    pub fn readers(&self) -> Result<Vec<String>, CliError> {
+        recipients::readers(self, &self.own_recipients()?)
+    }
+
+    /// The recipients of the local identity.
+    pub fn own_recipients(&self) -> Result<Vec<String>, CliError> {
+        Ok(self.identity.as_deref().map(age::own_recipients).transpose()?.unwrap_or_default())
     }
 
     /// Creates an identity for the user if there is none and the project names no recipients, because a new file could

@@ -13,10 +13,7 @@ use crate::error::ErrorKind;
 /// The recipients of a vault; `own` are those of the local identity, and `before` those of the existing file. They stay if the project names
 /// none: it may be a copy without its `.sops.yaml`, and others would lose their access.
 pub fn of(vault: &Vault, own: &[String], before: &[String]) -> Result<Vec<String>, CliError> {
-    let given = &vault.cluster.secrets.recipients;
-    let is_sops = vault.provider() == SecretProvider::Sops;
-    let all = if given.is_empty() { from_sops_yaml(vault, is_sops)? } else { Some(given.clone()) };
-    let Some(all) = all else {
+    let Some(all) = named(vault)? else {
         if own.is_empty() {
             let hint = "`nix8s secrets generate` creates an identity for you; or list recipients in \
                         `secrets.recipients`.";
@@ -26,7 +23,7 @@ pub fn of(vault: &Vault, own: &[String], before: &[String]) -> Result<Vec<String
         return Ok(if is_among { before } else { own }.to_vec());
     };
     // sops may decrypt with keys of other kinds, which cannot be checked here.
-    if !is_sops && !own.iter().any(|key| all.contains(key)) {
+    if vault.provider() != SecretProvider::Sops && !own.iter().any(|key| all.contains(key)) {
         let message = match own {
             [] => "you would not be able to read the secrets: there is no age identity",
             _ => "you would not be able to read the secrets: your recipient is not in the list",
@@ -40,20 +37,42 @@ pub fn of(vault: &Vault, own: &[String], before: &[String]) -> Result<Vec<String
     Ok(all)
 }
 
-/// Whether the project names no recipients, so that the user who creates the file is the only one.
-pub fn are_own(vault: &Vault) -> Result<bool, CliError> {
-    let is_sops = vault.provider() == SecretProvider::Sops;
-    Ok(vault.cluster.secrets.recipients.is_empty() && from_sops_yaml(vault, is_sops)?.is_none())
+/// The recipients of what is encrypted like the secrets, such as a backup. The user need not be among them: a service
+/// that makes backups has no reason to read them.
+pub fn readers(vault: &Vault, own: &[String]) -> Result<Vec<String>, CliError> {
+    let all = match named(vault)? {
+        Some(all) => all,
+        None if own.is_empty() => Vec::new(),
+        // The file may be the very thing that is lost.
+        None => of(vault, own, &vault.read().map(|content| content.kept.recipients).unwrap_or_default())?,
+    };
+    if all.is_empty() {
+        let message = "there is no age recipient to encrypt for";
+        let hint = "List recipients in `secrets.recipients`; `nix8s init` creates an age identity for you.";
+        return Err(CliError::new(ErrorKind::Configuration, message).hint(hint));
+    }
+    Ok(all)
 }
 
-fn from_sops_yaml(vault: &Vault, is_sops: bool) -> Result<Option<Vec<String>>, CliError> {
+/// Whether the project names no recipients, so that the user who creates the file is the only one.
+pub fn are_own(vault: &Vault) -> Result<bool, CliError> {
+    Ok(named(vault)?.is_none())
+}
+
+/// The recipients that the project names, if it does.
+fn named(vault: &Vault) -> Result<Option<Vec<String>>, CliError> {
+    let given = &vault.cluster.secrets.recipients;
+    if given.is_empty() { from_sops_yaml(vault) } else { Ok(Some(given.clone())) }
+}
+
+fn from_sops_yaml(vault: &Vault) -> Result<Option<Vec<String>>, CliError> {
     let Some(path) = vault.sops_yaml() else { return Ok(None) };
     let text = std::fs::read(&path).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
     })?;
     match sops_yaml::recipients(&text, &vault.shown) {
         Ok(all) => Ok(Some(all)),
-        Err(_) if is_sops => Ok(Some(Vec::new())),
+        Err(_) if vault.provider() == SecretProvider::Sops => Ok(Some(Vec::new())),
         Err(Unusable::NoRule) => Ok(None),
         Err(error) => {
             let hint = "List recipients in `secrets.recipients`, or set `secrets.provider: sops`.";
