@@ -56,9 +56,22 @@ pub struct LastBackup {
     pub size: u64,
     /// The places that it was copied to.
     pub places: Vec<String>,
+    /// The configured places that it did not reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<String>,
+    /// If it missed a place: when the last backup was made that missed none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_complete: Option<Timestamp>,
     /// The last successful check, of this backup or of an earlier one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checked: Option<BackupCheck>,
+}
+
+impl LastBackup {
+    /// When the newest backup was made that is in every place.
+    pub fn complete_at(&self) -> Option<Timestamp> {
+        if self.missed.is_empty() { Some(self.at) } else { self.last_complete }
+    }
 }
 
 /// A successful test restore of a backup.
@@ -77,6 +90,8 @@ pub struct BackupCheck {
 pub struct Times {
     /// When the newest one was made.
     pub made: Option<Timestamp>,
+    /// Whether the newest one is missing in one of its places.
+    pub is_incomplete: bool,
     /// When one last passed its check.
     pub checked: Option<Timestamp>,
 }
@@ -85,13 +100,15 @@ impl Times {
     /// Takes the times from the record.
     pub fn of(last: Option<&LastBackup>) -> Self {
         let checked = last.and_then(|last| Some(last.checked.as_ref()?.at));
-        Self { made: last.map(|last| last.at), checked }
+        let is_incomplete = last.is_some_and(|last| !last.missed.is_empty());
+        Self { made: last.map(|last| last.at), is_incomplete, checked }
     }
 }
 
 /// The record after a new backup was made.
 pub fn with_made(before: Option<LastBackup>, made: LastBackup) -> LastBackup {
-    LastBackup { checked: before.and_then(|before| before.checked), ..made }
+    let last_complete = before.as_ref().and_then(LastBackup::complete_at).filter(|_| !made.missed.is_empty());
+    LastBackup { checked: before.and_then(|before| before.checked), last_complete, ..made }
 }
 
 /// The record after a check. `None` if no backup is recorded that the check could belong to.
@@ -222,10 +239,30 @@ mod tests {
         assert!(others.iter().all(|name| named(&prod(), name).is_none()));
     }
 
+    fn made(day: u32, missed: &[&str]) -> LastBackup {
+        let at = format!("2026-12-0{day}T00:00:00Z");
+        let record =
+            serde_json::json!({ "at": at, "name": "b", "size": 1, "places": ["/srv"], "missed": missed });
+        serde_json::from_value(record).unwrap()
+    }
+
+    #[test]
+    fn a_backup_that_missed_a_place_is_not_complete() {
+        let after = |all: Vec<LastBackup>| {
+            all.into_iter().fold(None, |before, made| Some(with_made(before, made))).unwrap().complete_at()
+        };
+        assert_eq!(after(vec![made(1, &["s3://b"])]), None);
+        assert_eq!(
+            after(vec![made(1, &[]), made(2, &["s3://b"]), made(3, &["s3://b"])]),
+            Some(made(1, &[]).at)
+        );
+        assert_eq!(after(vec![made(1, &["s3://b"]), made(2, &[])]), Some(made(2, &[]).at));
+    }
+
     #[test]
     fn a_new_backup_keeps_the_record_of_the_last_check() {
-        let at: Timestamp = "2026-12-20T23:34:00Z".parse().unwrap();
-        let made = LastBackup { at, name: "b".to_owned(), size: 1, places: Vec::new(), checked: None };
+        let made = made(1, &[]);
+        let at = made.at;
         let checked = BackupCheck { at, name: "a".to_owned(), keys: 7 };
         let before = with_checked(Some(made.clone()), checked.clone());
         assert_eq!(with_made(before, made).checked.as_ref(), Some(&checked));

@@ -233,7 +233,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
             }
         }
         Effect::Defragment { machine } => change_probe(seen, machine, |probe| probe.etcd_data = None),
-        Effect::BackUp { .. } => seen.backup.made = Some(now),
+        Effect::BackUp { .. } => (seen.backup.made, seen.backup.is_incomplete) = (Some(now), false),
         Effect::CheckBackup => seen.backup.checked = Some(now),
         Effect::ElectFirstServer { .. }
         | Effect::Build { .. }

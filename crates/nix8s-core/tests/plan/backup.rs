@@ -49,6 +49,8 @@ fn control_planes_are_upgraded_after_a_backup_and_workers_need_none() {
     assert_eq!(planned(&world), (true, false));
     world.seen.backup.made = Some(world.now - hours(0));
     assert_eq!(planned(&world), (false, true));
+    world.seen.backup.is_incomplete = true;
+    assert_eq!(planned(&world), (true, false));
     // Without `backup` in the configuration no step waits for one.
     world.seen.backup.made = None;
     world.cluster.backup = Backup::default();

@@ -301,7 +301,15 @@ fn back_up(world: &World, cluster: &str, machine: &str) -> Output {
     let at = Timestamp::from_millisecond(world.now).expect("the present is a time");
     let name = cluster.parse().map_or_else(|_| String::new(), |cluster| backup::name(&cluster, at, None));
     let places = vec!["the simulated world".to_owned()];
-    let last = LastBackup { at, name, size: 1 << 20, places, checked: None };
+    let last = LastBackup {
+        at,
+        name,
+        size: 1 << 20,
+        places,
+        missed: Vec::new(),
+        last_complete: None,
+        checked: None,
+    };
     said(serde_json::to_string(&last).expect("plain data"))
 }
 

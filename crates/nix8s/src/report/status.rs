@@ -90,8 +90,12 @@ const ENDS: SignedDuration = SignedDuration::from_hours(21 * 24);
 fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
     let backup = overview.backup.as_ref().map(|last| {
         let checked = last.checked.as_ref();
+        let missed = match last.missed.as_slice() {
+            [] => String::new(),
+            missed => paint.red(format!(", but not in {}", clean(&missed.join(", ")))),
+        };
         format!(
-            "{}: {} ago, in {}; {}",
+            "{}: {} ago, in {}{missed}; {}",
             paint.bold("newest backup"),
             age(now, last.at),
             clean(&last.places.join(", ")),

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
+use nix8s_core::backup::LastBackup;
 use nix8s_engine::state::overview::Overview;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
@@ -76,8 +77,13 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     let last = "Time when everything was last as configured (Unix time), 0 if never";
     gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, seconds(board.converged));
     let backup = overview.and_then(|overview| overview.backup.as_ref());
-    let last = "Time of the newest backup (Unix time), 0 if none is known";
-    gauge(&mut all, "nix8s_last_backup_timestamp_seconds", last, seconds(backup.map(|last| last.at)));
+    let last = "Time of the newest backup that is in every place (Unix time), 0 if none is known";
+    gauge(
+        &mut all,
+        "nix8s_last_backup_timestamp_seconds",
+        last,
+        seconds(backup.and_then(LastBackup::complete_at)),
+    );
     let checked = backup.and_then(|last| Some(last.checked.as_ref()?.at));
     let last = "Time of the last successful check of a backup (Unix time), 0 if never";
     gauge(&mut all, "nix8s_last_backup_check_timestamp_seconds", last, seconds(checked));

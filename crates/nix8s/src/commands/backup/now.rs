@@ -95,20 +95,28 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     }
     let name = backup::name(&cluster.name, at, uid.as_deref());
     let size = fs::metadata(&part.0).map_or(0, |file| file.len());
-    let (mut there, mut failed) = (Vec::new(), Vec::new());
+    let (mut there, mut missed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for (place, kept) in &places {
-        match kept.put(&part.0, &name).and_then(|()| prune(&cluster, &name, kept)) {
-            Ok(()) => there.push(place.clone()),
-            Err(error) => failed.push(error),
-        }
+        let stored = kept.put(&part.0, &name);
+        if stored.is_ok() { &mut there } else { &mut missed }.push(place.clone());
+        failed.extend(stored.err());
     }
-    let last = LastBackup { at, name, size, places: there, checked: None };
+    // A backup that failed is repeated, and the repetitions must not take the places of older ones.
+    if missed.is_empty() {
+        failed.extend(places.iter().filter_map(|(_, kept)| prune(&cluster, &name, kept).err()));
+    }
+    let last = LastBackup { at, name, size, places: there, missed, last_complete: None, checked: None };
     if !last.places.is_empty() {
         record::note(cx, &cluster, &backup::with_made(record::last(cx, &cluster)?, last.clone()))?;
     }
     let complaints: Vec<String> = failed.iter().map(ToString::to_string).collect();
     if let Some(first) = failed.into_iter().next() {
-        let message = format!("the backup was not stored everywhere: {}", complaints.join("; "));
+        let what = if last.missed.is_empty() {
+            "old backups were not removed"
+        } else {
+            "the backup was not stored everywhere"
+        };
+        let message = format!("{what}: {}", complaints.join("; "));
         return Err(CliError { message, source: None, ..first });
     }
     match cx.out.format {
