@@ -110,14 +110,28 @@ pub fn open(
         }
         return Err(suggest::unknown("backup", from, names));
     };
+    for error in silent.iter().filter(|_| from == NEWEST) {
+        cx.out.say(&format!("warning: there may be a newer backup than {}: {error}", one.name));
+    }
     let mut places: Vec<_> =
         place::all(cx, cluster)?.into_iter().filter(|(place, _)| one.places.contains(place)).collect();
     // Prefer a local directory, which needs no download.
     places.sort_by_key(|(_, kept)| !matches!(kept, place::BackupPlace::Directory(_)));
-    let Some((place, kept)) = places.first() else {
-        return Err(CliError::new(ErrorKind::File, format!("{} no longer exists", one.name)));
-    };
-    let name = one.name.clone();
+    let mut copies = places.iter().map(|(place, kept)| open_copy(cx, cluster, &one.name, place, kept));
+    let gone = || Err(CliError::new(ErrorKind::File, format!("{} no longer exists", one.name)));
+    let first = copies.next().unwrap_or_else(gone);
+    // A copy in another place may be whole.
+    first.or_else(|error| copies.find(Result::is_ok).unwrap_or(Err(error)))
+}
+
+fn open_copy(
+    cx: &Cx<'_>,
+    cluster: &Cluster,
+    name: &str,
+    place: &str,
+    kept: &place::BackupPlace<'_>,
+) -> Result<Opened, CliError> {
+    let name = name.to_owned();
     if let place::BackupPlace::Directory(directory) = kept {
         let file = directory.join(&name);
         return Ok(Opened { held: read(&file)?, name, file, _fetched: None });
