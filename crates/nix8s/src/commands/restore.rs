@@ -108,12 +108,18 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     let switches = goes_back.then(|| earlier::prepare(cx, &there, &state, &machine.name)).transpose()?;
     // Read the backup while every control plane is still unchanged.
     let (plain, digest) = opened.plain()?;
-    let sent = real_time::wait(machines.send(machine, &plain, &digest, ARCHIVE))?;
-    match sent {
-        Ok(output) if output.status == 0 => {}
-        Ok(output) => return Err(not_sent(machine, output.stderr.trim())),
-        Err(error) => return Err(not_sent(machine, &access::not_reached(&error))),
+    let send = || match real_time::wait(machines.send(machine, &plain, &digest, ARCHIVE))? {
+        Ok(output) if output.status == 0 => Ok(()),
+        Ok(output) => Err(not_sent(machine, output.stderr.trim())),
+        Err(error) => Err(not_sent(machine, &access::not_reached(&error))),
+    };
+    // A cluster that still has data is stopped only for a backup that this machine can restore. Trying it
+    // removes it there.
+    if present.iter().any(|one| one.probe.datastore) {
+        send()?;
+        control_planes::done(&machines, &nix8s_core::tool::backup::check(machine), &machine.name)?;
     }
+    send()?;
     control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
     if let Some(switches) = switches {
         control_planes::set_aside(cx, &cluster, &machines, first)?;
