@@ -21,7 +21,7 @@ use crate::on_node::machine::Machine;
 pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), CliError> {
     set_aside(machine, Distribution::K0s)?;
     put_authorities(machine, directory, "/var/lib/k0s/pki")?;
-    put_encryption_keys(machine, directory, "/var/lib/k0s/pki")?;
+    put_encryption_keys(machine, directory)?;
     let (name, address) = member(machine)?;
     let host = if address.contains(':') { format!("[{address}]") } else { address };
     let url = format!("https://{host}:2380");

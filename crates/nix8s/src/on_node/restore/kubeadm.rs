@@ -25,7 +25,7 @@ use crate::on_node::machine::Machine;
 pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), CliError> {
     set_aside(machine, Distribution::Kubeadm)?;
     put_authorities(machine, directory, "/etc/kubernetes/pki")?;
-    put_encryption_keys(machine, directory, "/etc/kubernetes/pki")?;
+    put_encryption_keys(machine, directory)?;
     let (name, url) = member(machine)?;
     let member = [
         format!("--name={name}"),

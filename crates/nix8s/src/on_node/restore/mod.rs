@@ -109,7 +109,7 @@ fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Resul
             if entry.path().is_file() {
                 let path = format!("{pki}/{name}/{file}").replace("//", "/");
                 // The API server of k0s has a user of its own, who reads the certificates.
-                let mode = if file.ends_with(".key") { PRIVATE } else { PUBLIC };
+                let mode = if file.ends_with(".crt") || file.ends_with(".pub") { PUBLIC } else { PRIVATE };
                 machine.write_as(&path, mode, &fs::read(entry.path()).map_err(cannot)?).map_err(cannot)?;
             }
         }
@@ -118,7 +118,7 @@ fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Resul
 }
 
 /// Puts the keys of encrypted objects where the API server expects them, on a machine that has none there.
-fn put_encryption_keys(machine: &Machine, directory: &Directory, pki: &str) -> Result<(), CliError> {
+fn put_encryption_keys(machine: &Machine, directory: &Directory) -> Result<(), CliError> {
     let cannot = |error: io::Error| failed("could not restore the keys of encrypted objects").because(error);
     let root = directory.at(archive::FILES);
     let mut next = vec![root.clone()];
@@ -130,9 +130,8 @@ fn put_encryption_keys(machine: &Machine, directory: &Directory, pki: &str) -> R
             continue;
         }
         let name = format!("/{}", path.strip_prefix(&root).unwrap_or(&path).display());
-        // What is in the Nix store comes with the system.
-        let is_elsewhere = name.starts_with(pki) || name.starts_with("/nix/store/");
-        if !is_elsewhere && !machine.at(&name).exists() {
+        // What is in the Nix store comes with the system, and the authorities are there by now.
+        if !name.starts_with("/nix/store/") && !machine.at(&name).exists() {
             machine.write(&name, &fs::read(&path).map_err(cannot)?).map_err(cannot)?;
         }
     }
@@ -224,4 +223,30 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
 
 fn words(argv: &[String]) -> Vec<&str> {
     argv.iter().map(String::as_str).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn keys_of_encrypted_objects_return_among_the_authorities_and_are_private() {
+        let root = tempfile::tempdir().unwrap();
+        let machine = Machine::new(root.path().to_owned());
+        let directory = Directory::new(&machine, UNPACKED).unwrap();
+        let files = [("etcd/ca.crt", PUBLIC), ("keys.yaml", PRIVATE), ("encryption/keys.yaml", PRIVATE)];
+        for (name, _) in files {
+            let path = directory.at(archive::FILES).join("pki").join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, name).unwrap();
+        }
+        put_authorities(&machine, &directory, "/pki").unwrap();
+        put_encryption_keys(&machine, &directory).unwrap();
+        for (name, mode) in files {
+            let restored = fs::metadata(machine.at("/pki").join(name)).unwrap();
+            assert_eq!(restored.permissions().mode() & 0o777, mode, "{name}");
+        }
+    }
 }
