@@ -71,7 +71,10 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
         )));
     }
     let mut ends: Vec<(End, &Present<'_>)> = Vec::new();
-    for one in present.iter().filter(|one| one.probe.datastore) {
+    // etcd cannot continue with a learner alone.
+    let members = || present.iter().flat_map(|one| one.probe.etcd.iter().flatten());
+    let is_learner = |name: &str| members().any(|member| member.learner && member.name == name);
+    for one in present.iter().filter(|one| one.probe.datastore && !is_learner(one.machine.name.as_str())) {
         let said = control_planes::done(&machines, &backup::etcd_end(one.machine), &one.machine.name)?;
         ends.extend(serde_json::from_str::<Option<End>>(&said).ok().flatten().map(|end| (end, one)));
     }
