@@ -36,8 +36,8 @@ etcd_curl() {
     --cert "$etcd_keys/$etcd_client.crt" --key "$etcd_keys/$etcd_client.key" "$@"
 }
 
-# etcdctl with these keys and this address. Not for k3s, whose HTTP address accepts no other requests.
+# etcdctl with these keys. The HTTP port of k3s accepts no other requests.
 etcd_ctl() {
-  etcdctl --endpoints="$etcd_url" --cacert="$etcd_keys/$etcd_ca.crt" --cert="$etcd_keys/$etcd_client.crt" \
+  etcdctl --endpoints="${etcd_url%:*}:2379" --cacert="$etcd_keys/$etcd_ca.crt" --cert="$etcd_keys/$etcd_client.crt" \
     --key="$etcd_keys/$etcd_client.key" "$@"
 }

@@ -14,7 +14,7 @@ pub(super) const ROW: Row = Row {
     first_build: Some("k0s.0"),
     kubeconfig: "/var/lib/k0s/pki/admin.conf",
     etcd_data: "/var/lib/k0s/etcd",
-    etcd_arguments: Some("k0s.config.spec.storage.etcd.extraArgs"),
+    etcd_arguments: "k0s.config.spec.storage.etcd.extraArgs",
     units: &["k0s.service"],
     upgrades_components: false,
     has_tokens: false,

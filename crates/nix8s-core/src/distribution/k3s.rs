@@ -19,7 +19,7 @@ pub(super) const ROW: Row = Row {
     kubeconfig: "/etc/rancher/k3s/k3s.yaml",
     etcd_data: "/var/lib/rancher/k3s/server/db/etcd",
     // It defragments whenever it starts (pkg/etcd/etcd.go, Test and defragment).
-    etcd_arguments: None,
+    etcd_arguments: "k3s.config.etcd-arg",
     units: &["k3s.service"],
     upgrades_components: false,
     has_tokens: true,

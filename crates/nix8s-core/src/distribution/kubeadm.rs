@@ -13,7 +13,7 @@ pub(super) const ROW: Row = Row {
     first_build: None,
     kubeconfig: "/etc/kubernetes/admin.conf",
     etcd_data: "/var/lib/etcd",
-    etcd_arguments: Some("kubeadm.config.etcd.local.extraArgs"),
+    etcd_arguments: "kubeadm.config.etcd.local.extraArgs",
     units: &["kubelet.service", "containerd.service"],
     upgrades_components: true,
     has_tokens: false,

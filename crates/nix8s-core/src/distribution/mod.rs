@@ -46,8 +46,8 @@ pub struct Row {
     pub kubeconfig: &'static str,
     /// The data directory of etcd on a control plane.
     pub etcd_data: &'static str,
-    /// The setting with the arguments of etcd, if nix8s defragments etcd; `None` if the distribution does it itself.
-    pub etcd_arguments: Option<&'static str>,
+    /// The setting with the arguments of etcd.
+    pub etcd_arguments: &'static str,
     /// The systemd units that run Kubernetes on a machine.
     pub units: &'static [&'static str],
     /// Whether the control plane components are upgraded by a separate command, before the system with the kubelet.

@@ -17,8 +17,7 @@ const WORTH_IT_BYTES: u64 = 200 << 20;
 
 /// Plans defragmenting one member at a time.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    // k3s does that itself when it starts.
-    if cx.cluster.distribution.row().etcd_arguments.is_none() || cx.api.is_none() {
+    if cx.api.is_none() {
         return;
     }
     let data = |view: &MachineView<'_>| view.probe.and_then(|probe| probe.etcd_data);

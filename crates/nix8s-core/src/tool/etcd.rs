@@ -1,4 +1,4 @@
-//! The members of etcd, for kubeadm and k0s: removing one, and making room in a full database.
+//! The members of etcd: removing one (kubeadm and k0s), and making room in a full database.
 //!
 //! A full database is read-only (alarm NOSPACE). Deleting objects frees nothing until their earlier revisions are
 //! compacted, and the API server cannot do that while etcd takes no writes. So nix8s compacts it, then defragments one member
@@ -26,9 +26,10 @@ pub fn status(via: &Machine) -> Command {
     etcdctl(via, ["endpoint", "status", "--cluster", "--write-out=json"])
 }
 
-/// Removes all revisions up to this one. It fails if they were removed before.
+/// Removes all revisions up to this one, and waits until their space is free. It fails if they were removed before.
 pub fn compact(via: &Machine, revision: u64) -> Command {
-    etcdctl(via, ["compact", &revision.to_string()])
+    let revision = revision.to_string();
+    Command { timeout: LONG, ..etcdctl(via, ["--command-timeout=5m", "compact", "--physical", &revision]) }
 }
 
 /// Defragments the data of this member, which frees unused disk space.

@@ -322,7 +322,7 @@ fn members_are_defragmented_one_at_a_time_if_it_saves_enough_space() {
     world.unhealthy("cp3");
     assert!(!world.planned().contains("defragment:cp1"), "{}", world.planned());
     // Another one is not restarted meanwhile.
-    for distribution in [Kubeadm, K0s] {
+    for distribution in [K3s, Kubeadm, K0s] {
         let mut world = ready(distribution, &["cp1", "cp2", "cp3"]);
         world.probe("cp1").etcd_data = data(900, 100, false);
         world.node("cp2").ready = false;

@@ -209,7 +209,7 @@ pub async fn defragment(world: &World, name: &MachineName) -> StepResult {
     }
     run(world, "letting etcd accept writes again", &etcd::disarm(machine)).await?;
     if look().await?.is_full {
-        let settings = world.cluster.distribution.row().etcd_arguments.unwrap_or_default();
+        let settings = world.cluster.distribution.row().etcd_arguments;
         return Err(transient(format!(
             "etcd is read-only: its database is full even without earlier revisions. Delete objects that are not needed, or \
              raise `quota-backend-bytes` (`{settings}`)"
