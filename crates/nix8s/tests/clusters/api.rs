@@ -54,8 +54,11 @@ impl Watch {
     /// The longest time without an answer.
     pub fn longest_outage(&self) -> Duration {
         let log = fs::read_to_string(&self.log).unwrap();
-        let answers = log.lines().filter_map(|line| line.strip_suffix(" yes")?.parse::<u64>().ok());
-        let answers: Vec<u64> = answers.collect();
+        let lines: Vec<(&str, &str)> = log.lines().filter_map(|line| line.split_once(' ')).collect();
+        // An outage may last from the first request, or until the last.
+        let counts = |at: usize| lines[at].1 == "yes" || at == 0 || at + 1 == lines.len();
+        let answers: Vec<u64> =
+            (0..lines.len()).filter(|at| counts(*at)).map(|at| lines[at].0.parse().unwrap()).collect();
         assert!(answers.len() > 10, "the API was asked: {log}");
         let longest = answers.windows(2).map(|pair| pair[1] - pair[0]).max();
         Duration::from_millis(longest.unwrap_or_default())

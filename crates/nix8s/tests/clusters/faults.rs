@@ -2,11 +2,13 @@
 
 use std::process::Command;
 
+use nix8s_core::tool::on_node::ETCD;
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 
-use crate::real::command;
+use crate::background::Apply;
+use crate::place::done;
 use crate::real::edit;
 use crate::real::install;
 use crate::real::is_well;
@@ -16,76 +18,129 @@ use crate::real::nix8s;
 use crate::real::secrets;
 use crate::real::text;
 
-/// Checks that `apply` prints these words and exits with this code, and that the API still answers.
+const NODES: [&str; 3] = ["prod-cp1", "prod-cp2", "prod-cp3"];
+
+/// Checks that `apply` fails with these words, and that the API still answers.
 #[track_caller]
-fn says(lab: &Lab, code: i32, words: &[&str]) {
-    let said = nix8s(lab, &["apply", "--yes", "--timeout", "3m"], code);
+fn says(lab: &Lab, words: &[&str]) {
+    let said = nix8s(lab, &["apply", "--yes", "--timeout", "45s"], 1);
     assert!(words.iter().all(|word| said.contains(word)), "{words:?} in\n{said}");
     kubectl(lab, &["get", "nodes"]);
 }
 
-#[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
-fn faults_of_three_control_planes_are_reported() {
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3"]) else { return };
-    let nodes = ["prod-cp1", "prod-cp2", "prod-cp3"];
-    lab.cluster(&[]);
-    secrets(&lab);
-    nix8s(&lab, &["apply", "--yes"], 0);
-    is_well(&lab, &nodes, &k3s());
+/// Waits until the API server of a host is ready, for five minutes at most.
+const UNTIL_READY: &str = r#"
+    export KUBECONFIG=/etc/rancher/k3s/k3s.yaml:/etc/kubernetes/admin.conf PATH=$PATH:/run/current-system/sw/bin
+    timeout 300 sh -c 'until kubectl --server=https://127.0.0.1:6443 --request-timeout=10s get --raw /readyz; do sleep 1; done'"#;
 
-    // A version that does not exist.
-    edit(&lab, |configuration| configuration.replace(&k3s(), "v1.35.99+k3s1"));
-    says(&lab, 1, &["v1.35.99+k3s1"]);
-    edit(&lab, |configuration| configuration.replace("v1.35.99+k3s1", &k3s()));
+/// Checks that `apply` repairs what is left to repair, and that nothing was lost.
+#[track_caller]
+fn comes_back(lab: &Lab, distribution: Distribution) -> String {
+    let said = nix8s(lab, &["apply", "--yes"], 0);
+    // A server of k3s that could not renew its leases starts again by itself, a moment later.
+    lab.hosts().for_each(|host| drop(host.sh(UNTIL_READY)));
+    nix8s(lab, &["apply", "--yes"], 0);
+    is_well(lab, &NODES, &distribution.version(FIRST));
+    kubectl(lab, &["get", "configmap", "from-before"]);
+    said
+}
 
-    // A server that accepts connections and never answers.
+fn a_version_does_not_exist(lab: &Lab, distribution: Distribution) {
+    let (version, unknown) = (distribution.version(FIRST), distribution.version("1.35.99"));
+    edit(lab, |configuration| configuration.replace(&version, &unknown));
+    says(lab, &[&unknown]);
+    edit(lab, |configuration| configuration.replace(&unknown, &version));
+}
+
+/// First an API server, then a whole machine accepts connections and never answers.
+fn a_server_hangs(lab: &Lab, distribution: Distribution) {
+    let cp1 = lab.host("cp1");
+    cp1.sh("pkill -STOP -x kube-apiserver");
+    // The others answer.
+    let plan = nix8s(lab, &["plan"], 0);
+    // k3s may have started again meanwhile.
+    cp1.sh("pkill -CONT -x kube-apiserver || true");
+    assert!(!plan.contains("unknown"), "{plan}");
+
     let cp3 = lab.host("cp3");
     cp3.freeze();
-    says(&lab, 1, &["prod-cp3", "does not answer"]);
+    says(lab, &["prod-cp3 does not answer", "start it or repair its network"]);
     cp3.thaw();
-    nix8s(&lab, &["apply", "--yes"], 0);
-    is_well(&lab, &nodes, &k3s());
+    comes_back(lab, distribution);
+}
 
-    // There is no space for etcd, or for a new system.
-    lab.cluster(&[("cp2", r#""release": "26.11""#)]);
+/// Writes this many revisions of an object of 500 kB.
+fn write_revisions(lab: &Lab, revisions: usize) {
+    done(
+        lab,
+        &format!(
+            r#"export KUBECONFIG=$HOME/.local/state/nix8s/prod/k8s/kubeconfig
+            for _ in $(seq {revisions}); do
+              printf '{{"apiVersion":"v1","kind":"ConfigMap","metadata":{{"name":"large"}},"data":{{"a":"%s"}}}}' \
+                "$(head -c 375000 /dev/urandom | base64 --wrap=0)" | kubectl apply --server-side --filename - || true
+            done"#
+        ),
+    );
+}
+
+/// The member stops when it cannot write.
+fn the_disk_under_etcd_is_full(lab: &Lab, distribution: Distribution) {
     let cp2 = lab.host("cp2");
     cp2.fill_disk();
-    // Other programs there may free space before the minute is over.
-    let said = text(&command(&lab, &["apply", "--yes", "--timeout", "1m"]).output().unwrap());
-    assert!(said.contains("No space left on device") && said.contains("nix-collect-garbage"), "{said}");
+    write_revisions(lab, 20);
+    cp2.sh("timeout 300 sh -c 'while ss --listening --numeric --tcp | grep -q :2379; do sleep 0.5; done'");
+    says(lab, &["the disk of /var/lib on prod-cp2 is full", "nix-collect-garbage"]);
     cp2.free_disk();
-    nix8s(&lab, &["node", "retry", "cp2"], 0);
-    nix8s(&lab, &["apply", "--yes"], 0);
-    is_well(&lab, &nodes, &k3s());
+    comes_back(lab, distribution);
+}
+
+/// Raises the alarm with which etcd refuses writes when its database has reached its limit, 2 GiB.
+const NO_SPACE: &str = r#"
+    etcd_find ""
+    member=$(etcd_curl --data '{}' "$etcd_url/v3/maintenance/status" | jq .header.member_id)
+    etcd_curl --data "{\"action\": \"ACTIVATE\", \"alarm\": \"NOSPACE\", \"memberID\": $member}" "$etcd_url/v3/maintenance/alarm"
+    etcd_ctl alarm list | grep NOSPACE"#;
+
+fn the_database_is_full(lab: &Lab, distribution: Distribution) {
+    lab.host("cp1").sh(&format!("set +e\n{ETCD}{NO_SPACE}"));
+    let said = comes_back(lab, distribution);
+    println!("{said}");
+    // k3s clears the alarm itself when it starts again, which may come first.
+    assert!(said.contains(": defragment") || distribution == Distribution::K3s, "{said}");
+    kubectl(lab, &["delete", "configmap", "large"]);
 }
 
 /// A control plane whose data is gone starts no cluster of its own, not even the one that initialised this one. It joins
 /// again, and gets the data of the others.
-fn lost_data_comes_back(distribution: Distribution, wipe: &str) {
+fn the_data_of_etcd_is_gone(lab: &Lab, distribution: Distribution, wipe: &str) {
+    lab.host("cp1").sh(wipe);
+    let said = comes_back(lab, distribution);
+    println!("{said}");
+}
+
+fn three_control_planes_survive_faults(distribution: Distribution, wipe: &str) {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3"]) else { return };
     lab.cluster_of(distribution, FIRST, &[]);
     install(&lab, distribution);
     kubectl(&lab, &["create", "configmap", "from-before"]);
-    for name in ["cp3", "cp1"] {
-        lab.host(name).sh(wipe);
-        nix8s(&lab, &["apply", "--yes"], 0);
-        is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3"], &distribution.version(FIRST));
-        kubectl(&lab, &["get", "configmap", "from-before"]);
-    }
+    a_version_does_not_exist(&lab, distribution);
+    a_server_hangs(&lab, distribution);
+    the_disk_under_etcd_is_full(&lab, distribution);
+    the_database_is_full(&lab, distribution);
+    the_data_of_etcd_is_gone(&lab, distribution, wipe);
 }
 
 #[test]
 #[ignore = "takes minutes: make test-clusters ALL=1"]
-fn the_data_of_a_server_of_k3s_is_lost() {
+fn faults_of_k3s_are_named_and_nothing_is_lost() {
     let wipe = "systemctl stop k3s; rm -rf /var/lib/rancher/k3s/server/db; systemctl start --no-block k3s";
-    lost_data_comes_back(Distribution::K3s, wipe);
+    three_control_planes_survive_faults(Distribution::K3s, wipe);
 }
 
 #[test]
 #[ignore = "takes minutes: make test-clusters ALL=1"]
-fn the_data_of_a_control_plane_of_kubeadm_is_lost() {
-    lost_data_comes_back(Distribution::Kubeadm, "rm -r /var/lib/etcd/member; pkill -x etcd");
+fn faults_of_kubeadm_are_named_and_nothing_is_lost() {
+    three_control_planes_survive_faults(Distribution::Kubeadm, "rm -r /var/lib/etcd/member; pkill -x etcd");
 }
 
 /// Their file is gone, and there is no copy. The user has a key of their own for SSH.
@@ -134,15 +189,20 @@ fn a_token_that_the_cluster_refuses_is_reported() {
     // The lab's hosts share the computer's clock, so only the displayed time is an hour late.
     let w1 = lab.host("w1");
     w1.sh("printf '#!/bin/sh\\nexec /bin/date --date=-1hour \"$@\"\\n' > /usr/local/bin/date; chmod 755 /usr/local/bin/date");
-    let said = text(&command(&lab, &["apply", "--yes", "--timeout", "1m"]).output().unwrap());
-    assert!(said.contains("its clock is 60 minutes behind") && said.contains("timedatectl"), "{said}");
+    let mut apply = Apply::begin(&lab);
+    apply.wait_for("minutes behind, so certificates and tokens are not valid there");
+    apply.wait_for("timedatectl");
     w1.sh("rm /usr/local/bin/date");
 
-    let said = text(&command(&lab, &["apply", "--yes", "--timeout", "3m"]).output().unwrap());
-    assert!(
-        said.contains("not authorized")
-            && said
-                .contains("the token in the secrets is not that of the cluster: replace it with the one in"),
-        "{said}"
-    );
+    apply.wait_for("not authorized");
+    apply.wait_for("the token in the secrets is not that of the cluster: replace it with the one in");
+    println!("{}", apply.output());
+    drop(apply);
+
+    let token = lab.host("cp1").sh("cat /var/lib/nix8s/secrets/agent-token");
+    edit_secrets(&lab, &format!("sed -i '/^agentToken:/{{n;s/value:.*/value: \"{token}\"/}}' \"$1\""));
+    nix8s(&lab, &["secrets", "deliver", "--yes"], 0);
+    nix8s(&lab, &["node", "retry", "w1"], 0);
+    nix8s(&lab, &["apply", "--yes"], 0);
+    is_well(&lab, &["prod-cp1", "prod-w1"], &k3s());
 }

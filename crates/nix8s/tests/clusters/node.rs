@@ -10,6 +10,7 @@ use nix8s_lab::Lab;
 use crate::background::Apply;
 use crate::place::done;
 use crate::real::command;
+use crate::real::edit;
 use crate::real::k3s;
 use crate::real::runs_k3s;
 
@@ -66,6 +67,10 @@ fn a_reinstalled_worker_is_removed_erased_and_joins_again() {
     let kubernetes = lab.kubernetes();
     systems(&lab);
     configure(&lab, "disk: /dev/sda", "nixos-anywhere");
+    // Its host key will be known for this port only, and an installer answers at 22.
+    edit(&lab, |text| text.replace("role: worker,", "role: worker, ssh: { port: 2222 },"));
+    lab.host("prod-w1")
+        .sh("printf 'Port 22\\nPort 2222\\n' > /etc/ssh/sshd_config.d/ports.conf; systemctl restart ssh");
     nix8s(&lab, &["init", "../other"]);
     let apply = Apply::begin(&lab);
     kubernetes.wait_until("/api/v1/nodes", READY);
