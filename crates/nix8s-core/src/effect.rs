@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 pub use cause::Cause;
-pub use cause::Ends;
+pub use cause::ResolvedBy;
 pub use kind::EffectKind;
 
 use crate::created::ResourceChange;

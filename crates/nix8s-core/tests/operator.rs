@@ -149,7 +149,7 @@ fn c_02_c_16_cluster_nix_is_a_set_in_which_nothing_is_code() {
 }
 
 #[test]
-fn two_machines_with_one_address_are_told() {
+fn two_machines_with_one_address_are_reported() {
     let mut machines = machines();
     machines.get_mut("cp-02").unwrap().spec.ip_address = Some("192.168.1.101".to_owned());
     let (document, left_out) = convert::inventory(&machines);

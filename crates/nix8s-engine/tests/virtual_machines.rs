@@ -109,7 +109,7 @@ async fn opentofu_does_what_it_has_planned() {
 fn install_lima(place: &Path) -> Option<()> {
     let path = std::env::var_os("PATH")?;
     let program =
-        std::env::split_paths(&path).map(|folder| folder.join("limactl")).find(|path| path.exists())?;
+        std::env::split_paths(&path).map(|directory| directory.join("limactl")).find(|path| path.exists())?;
     std::fs::copy(program, place.join("limactl")).unwrap();
     Some(())
 }

@@ -31,7 +31,7 @@ use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::on_node;
 use nix8s_core::tool::script;
 use nix8s_engine::converge::PATIENCE;
-use nix8s_engine::converge::PriorConsent;
+use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::port::Ports;
@@ -253,8 +253,8 @@ async fn converge(
             waits.clone_from(&plan.waits);
         }
     };
-    let (mut consent, mut stop) = (PriorConsent(Risk::Erases), Stop::never());
-    let ended = nix8s_engine::converge::converge(&world, &settings, &mut consent, &mut stop, &mut hear);
+    let (mut approver, mut stop) = (PreApproved(Risk::Erases), Stop::never());
+    let ended = nix8s_engine::converge::converge(&world, &settings, &mut approver, &mut stop, &mut hear);
     assert_eq!(ended.await.unwrap().ending, Ending::Converged);
     assert_eq!(sim.violations(), []);
     waits

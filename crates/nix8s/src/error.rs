@@ -113,7 +113,7 @@ pub enum ErrorKind {
     /// The file exists already, and is not overwritten.
     Exists,
     /// The user did not confirm.
-    Consent,
+    NotApproved,
     /// The remaining steps need approval.
     Approval,
     /// A plan broke a rule, or would break one.
@@ -148,7 +148,7 @@ impl ErrorKind {
         Self::Later,
         Self::State,
         Self::Exists,
-        Self::Consent,
+        Self::NotApproved,
         Self::Approval,
         Self::Rule,
         Self::Secrets,
@@ -173,7 +173,7 @@ impl ErrorKind {
             Self::Later => ("N8S-0206", "a later version of nix8s is needed"),
             Self::State => ("N8S-0207", "the state directory cannot be used for this"),
             Self::Exists => ("N8S-0208", "it already exists"),
-            Self::Consent => ("N8S-0209", "not approved"),
+            Self::NotApproved => ("N8S-0209", "not approved"),
             Self::Approval => ("N8S-0210", "the remaining steps need your approval"),
             Self::Rule => ("N8S-0211", "a safety rule would be broken"),
             Self::Secrets => ("N8S-0212", "secrets are missing or cannot be read or changed"),
@@ -210,7 +210,7 @@ impl ErrorKind {
             Self::NoProgram | Self::Later => Exit::Program,
             Self::State
             | Self::Exists
-            | Self::Consent
+            | Self::NotApproved
             | Self::Approval
             | Self::Rule
             | Self::Secrets

@@ -30,9 +30,9 @@ pub enum Format {
 pub enum Colour {
     /// On a terminal, unless NO_COLOR is set.
     Auto,
-    /// Always.
+    /// Also in files and pipes.
     Always,
-    /// Never.
+    /// Not even on a terminal.
     Never,
 }
 

@@ -55,8 +55,8 @@ fn missing(repository: &Repository, table: &Table) -> Vec<String> {
     if names.is_empty() {
         return vec![format!("{}: nothing is listed after `{}`", table.source, table.begins)];
     }
-    let lacking = names.into_iter().filter(|name| !document.contains(name.as_str()));
-    lacking.map(|name| format!("{}: lacks `{name}` of {}", table.document, table.source)).collect()
+    let absent = names.into_iter().filter(|name| !document.contains(name.as_str()));
+    absent.map(|name| format!("{}: lacks `{name}` of {}", table.document, table.source)).collect()
 }
 
 /// The text between quotes.

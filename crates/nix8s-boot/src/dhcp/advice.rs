@@ -9,7 +9,7 @@ use crate::loader::Loaders;
 pub enum Other {
     /// dnsmasq, which many routers use.
     Dnsmasq,
-    /// Kea.
+    /// Kea, the successor of the DHCP server of ISC.
     Kea,
     /// ISC dhcpd.
     Isc,

@@ -152,7 +152,7 @@ fn a_machine_is_known_by_any_of_its_cards() {
 }
 
 #[test]
-fn a_machine_without_an_image_for_its_processor_is_told_so() {
+fn a_machine_without_an_image_for_its_processor_is_reported() {
     let directory = tempfile::tempdir().unwrap();
     let image = directory.path().join("installer");
     std::fs::create_dir(&image).unwrap();

@@ -63,10 +63,10 @@ fn state(facts: &Facts) -> Finding {
 
 fn space(facts: &Facts) -> Vec<Finding> {
     let wanted = |path: &str| if path == NIX.path { &NIX } else { &ELSEWHERE };
-    let lacking: Vec<Finding> =
+    let missing: Vec<Finding> =
         facts.space.iter().filter_map(|space| room(space, wanted(&space.path))).collect();
-    if !lacking.is_empty() || facts.space.is_empty() {
-        return lacking;
+    if !missing.is_empty() || facts.space.is_empty() {
+        return missing;
     }
     let free: Vec<String> = facts.space.iter().map(|s| format!("{} in {}", bytes(s.free), s.path)).collect();
     vec![Finding::ok(Check::Space, format!("there is enough disk space here: {}", listed(free)))]

@@ -78,7 +78,7 @@ pub enum Cause {
 /// What resolves a wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Ends {
+pub enum ResolvedBy {
     /// Nothing has to happen: it is only information.
     Info,
     /// Time, or work that is in progress.
@@ -91,15 +91,17 @@ pub enum Ends {
 
 impl Cause {
     /// What resolves a wait with this cause.
-    pub fn ends(self) -> Ends {
+    pub fn ends(self) -> ResolvedBy {
         match self {
             Self::LaterVersion
             | Self::ForeignNode
             | Self::Skipped
             | Self::Tombstone
             | Self::AsAsked
-            | Self::NotNamed => Ends::Info,
-            Self::BackOff | Self::Earlier | Self::Unavailable | Self::Pause | Self::Quorum => Ends::Time,
+            | Self::NotNamed => ResolvedBy::Info,
+            Self::BackOff | Self::Earlier | Self::Unavailable | Self::Pause | Self::Quorum => {
+                ResolvedBy::Time
+            }
             Self::Silent
             | Self::NotThereYet
             | Self::WrongKey
@@ -118,8 +120,8 @@ impl Cause {
             | Self::NoPodNetwork
             | Self::LostData
             | Self::DiskFull
-            | Self::WrongClock => Ends::Outside,
-            Self::NeedsErase | Self::NeedsPermit => Ends::Approval,
+            | Self::WrongClock => ResolvedBy::Outside,
+            Self::NeedsErase | Self::NeedsPermit => ResolvedBy::Approval,
         }
     }
 }

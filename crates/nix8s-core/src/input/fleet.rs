@@ -69,7 +69,8 @@ pub fn build(document: &Tree, templates: &Templates, report: &mut Report) -> Fle
     let mut names = BTreeMap::new();
     let empty = Tree::empty(document.span);
     for entry in document.get("clusters").unwrap_or(&empty).entries() {
-        if schema::walk::is_extension(&entry.key) || entry.tree.value == crate::syntax::tree::Value::Null {
+        if schema::validate::is_extension(&entry.key) || entry.tree.value == crate::syntax::tree::Value::Null
+        {
             continue;
         }
         let above = Path::Root.key("clusters");

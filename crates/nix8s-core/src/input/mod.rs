@@ -101,7 +101,7 @@ fn read(sources: &[Source]) -> (Tree, Report) {
         }
     }
     let mut document = merge::merge(parts, &mut report);
-    schema::walk::check(&document, &schema::DOCUMENT, &Path::Root, &mut report);
+    schema::validate::check(&document, &schema::DOCUMENT, &Path::Root, &mut report);
     schema::coerce::coerce(&mut document, &schema::DOCUMENT);
     deprecated_keys::rewrite(&mut document, &mut report);
     check::level::check(&document, &mut report);

@@ -5,7 +5,7 @@ pub mod coerce;
 pub mod json_schema;
 pub mod keys;
 mod misplaced;
-pub mod walk;
+pub mod validate;
 
 // One line per key, however long.
 #[rustfmt::skip]

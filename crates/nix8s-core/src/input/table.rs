@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 
 use super::schema::cluster;
 use super::schema::document;
-use super::schema::walk;
+use super::schema::validate;
 use crate::model::Backup;
 use crate::model::Gates;
 use crate::model::Policy;
@@ -55,7 +55,7 @@ fn written(said: &Tree, kind: &'static Kind) -> Json {
 
 fn fits(said: &Tree, kind: &Kind) -> bool {
     let mut report = Report::default();
-    walk::check(said, kind, &Path::Root, &mut report);
+    validate::check(said, kind, &Path::Root, &mut report);
     report.is_clean()
 }
 

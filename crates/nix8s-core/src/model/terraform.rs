@@ -40,10 +40,10 @@ pub struct Terraform {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TerraformProgram {
-    /// HashiCorp's.
+    /// The program `terraform` of HashiCorp.
     #[default]
     Terraform,
-    /// OpenTofu.
+    /// The program `tofu` of OpenTofu.
     Tofu,
 }
 

@@ -13,7 +13,7 @@ use super::machine::Selector;
 pub struct Claim {
     /// Control planes, the first one first.
     pub control_planes: Chosen,
-    /// Workers.
+    /// The machines that are chosen as workers.
     pub workers: Chosen,
 }
 

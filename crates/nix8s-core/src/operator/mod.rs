@@ -108,9 +108,9 @@ pub struct Metadata {
     pub creation_timestamp: Option<Timestamp>,
     /// When its deletion was asked for.
     pub deletion_timestamp: Option<Timestamp>,
-    /// Labels.
+    /// Its labels, which selectors match.
     pub labels: BTreeMap<String, String>,
-    /// Annotations.
+    /// Its annotations, which approve and pause.
     pub annotations: BTreeMap<String, String>,
     /// What has to be done before it can go.
     pub finalizers: Vec<String>,

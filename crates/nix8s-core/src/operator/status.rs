@@ -19,7 +19,7 @@ use super::kubernetes_cluster::Machines;
 use super::kubernetes_cluster::Phase;
 use super::kubernetes_cluster::PlanStatus;
 use crate::effect::Cause;
-use crate::effect::Ends;
+use crate::effect::ResolvedBy;
 use crate::lifecycle::Stage;
 use crate::plan::Plan;
 pub use machine::Look;
@@ -95,7 +95,7 @@ pub(super) fn in_short(plan: &Plan) -> PlanStatus {
         }
         lines
     };
-    let open = plan.waits.iter().filter(|wait| wait.cause.ends() != Ends::Info);
+    let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
     let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::asked).collect();
     approve.sort();
     approve.dedup();
@@ -112,7 +112,7 @@ fn is_full(machines: Option<&Machines>) -> bool {
 
 /// Whether the last plan has nothing to do and waits for nothing.
 pub(super) fn is_settled(seen: &ClusterSeen) -> bool {
-    let open = |plan: &Plan| plan.waits.iter().any(|wait| wait.cause.ends() != Ends::Info);
+    let open = |plan: &Plan| plan.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
     seen.plan.as_ref().is_some_and(|plan| plan.steps.is_empty() && !open(plan))
 }
 
@@ -267,7 +267,7 @@ fn up_to_date(seen: &ClusterSeen) -> Finding {
     if is_settled(seen) {
         return Finding::new("UpToDate", true, "UpToDate", "");
     }
-    let open = plan.waits.iter().filter(|wait| wait.cause.ends() != Ends::Info).count();
+    let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info).count();
     let message = format!("{} steps can be carried out, {open} are blocked", plan.steps.len());
     Finding::new("UpToDate", false, "Changing", message)
 }

@@ -17,7 +17,7 @@ use crate::created::ResourceAction;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
-use crate::effect::Ends;
+use crate::effect::ResolvedBy;
 use crate::model::MachineName;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
@@ -165,7 +165,9 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         let Belongs::To(phase) = phase::belongs(links) else { return true };
         let cx = self.cx;
         let machine = links.iter().find_map(|(effect, _)| effect.machine());
-        let begun = machine.and_then(|name| cx.of(name)).is_some_and(|v| v.is_our_cordon() || v.is_armed());
+        let begun = machine
+            .and_then(|name| cx.of(name))
+            .is_some_and(|v| v.is_our_cordon() || v.has_unconfirmed_switch());
         // Secrets are generated in the first phase that needs them.
         let needed = links.iter().any(|(effect, _)| effect.kind() == EffectKind::GenerateSecrets);
         let others = |only: &&String| *only != phase && !begun && !(needed && *only == "provisioning");
@@ -200,7 +202,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         let (Some(only), Some(phase)) = (&cx.approval.phase, self.phase) else {
             return true;
         };
-        if only == phase || cause.ends() == Ends::Info {
+        if only == phase || cause.ends() == ResolvedBy::Info {
             return true;
         }
         self.other_phase(phase, only);

@@ -22,7 +22,7 @@ use crate::secret::Secret;
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let installs_only = cx.approval.phase.as_deref() == Some(phase_name::PROVISIONING);
     let left_out = super::control_plane::left_out(cx);
-    let lacking = super::secrets::lacking(cx);
+    let missing = super::secrets::missing(cx);
     for view in cx.views.values() {
         // Membership is checked in a later phase than the selected one.
         if installs_only && view.situation == Situation::Unknown {
@@ -47,7 +47,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         }
         let Some(machine) = view.machine else { continue };
         let lacks = |secret: &Secret| !matches!(secret, Secret::HostKey(other) if other != view.name);
-        if lacking.iter().any(lacks) && matches!(view.situation, Situation::Provision(_) | Situation::Adopt) {
+        if missing.iter().any(lacks) && matches!(view.situation, Situation::Provision(_) | Situation::Adopt) {
             out.wait(Some(view.name), Reason::LacksSecrets { name: view.name.clone() });
             continue;
         }

@@ -47,7 +47,7 @@ fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
     if let Some(reason) = cannot_leave(cx, view) {
         return out.wait(Some(name), reason);
     }
-    if view.is_armed() {
+    if view.has_unconfirmed_switch() {
         return super::system::undone(cx, view, out);
     }
     if Rule::UnknownIsNotAbsent.forbids(!cx.disruptions.granted.contains_key(name)) {

@@ -14,7 +14,7 @@ use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
 use crate::effect::EffectKind;
-use crate::effect::Ends;
+use crate::effect::ResolvedBy;
 use crate::model::MachineName;
 use crate::model::Moment;
 use crate::model::Repeat;
@@ -205,7 +205,7 @@ fn on_the_way(cx: &PlanContext<'_>, at: u32) -> bool {
         return true;
     }
     let rolls = |view: &MachineView<'_>| match cx.disruptions.refused.get(view.name) {
-        Some(refusal) => refusal.cause().ends() == Ends::Time,
+        Some(refusal) => refusal.cause().ends() == ResolvedBy::Time,
         None => cx.disruptions.granted.contains_key(view.name),
     };
     if at >= phase::order(cx, phase_name::KUBERNETES)
@@ -217,7 +217,7 @@ fn on_the_way(cx: &PlanContext<'_>, at: u32) -> bool {
     platform.is_some_and(|wanted| {
         let differs = cx.api.is_some_and(|api| api.platforms.get(&wanted.name) != Some(&wanted.version));
         let blocked = blocked(cx, None, EffectKind::InstallPlatform);
-        differs && blocked.is_none_or(|refusal| refusal.cause().ends() == Ends::Time)
+        differs && blocked.is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
     })
 }
 
@@ -233,7 +233,7 @@ fn settles(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     }
     let asks = !view.past.bad.contains_key(&running.path) && view.past.good.as_ref() != Some(&running.path);
     let gates = blocked(cx, Some(view.name), EffectKind::CheckGates);
-    asks && gates.is_none_or(|refusal| refusal.cause().ends() == Ends::Time)
+    asks && gates.is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
 }
 
 /// Reports that a script failed and what to do about it.

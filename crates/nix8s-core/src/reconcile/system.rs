@@ -36,7 +36,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     for view in cx.views.values() {
         let Some(machine) = view.machine.filter(|_| view.situation != Situation::Paused) else { continue };
-        if view.is_armed() {
+        if view.has_unconfirmed_switch() {
             match unconfirmed(cx, view) {
                 Some(system) => {
                     let effect = Effect::Confirm { machine: view.name.clone(), system: system.path.clone() };

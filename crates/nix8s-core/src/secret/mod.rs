@@ -4,22 +4,22 @@
 pub mod delivery;
 pub mod document;
 pub mod first_boot;
-pub mod follow;
-pub mod kept;
 pub mod known_hosts;
 mod name;
+pub mod rotation_plan;
 pub mod scrub;
+pub mod store;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-pub use kept::ClusterSecrets;
-pub use kept::FormerToken;
-pub use kept::Public;
-pub use kept::Publics;
-pub use kept::Value;
 pub use name::NoSecret;
 pub use name::Secret;
+pub use store::ClusterSecrets;
+pub use store::FormerToken;
+pub use store::Public;
+pub use store::Publics;
+pub use store::Value;
 
 use crate::model::Cluster;
 use crate::model::Machine;

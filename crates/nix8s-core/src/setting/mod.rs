@@ -50,7 +50,7 @@ pub struct Key {
 /// The status of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Note {
-    /// Supported.
+    /// This release carries it out.
     Now,
     /// Checked now, and implemented in a later version. The plan lists the feature under this name.
     Later(&'static str),

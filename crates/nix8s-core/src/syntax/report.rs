@@ -163,7 +163,7 @@ impl Report {
 
     /// Reports something that these tables lack, unless one of them has an unknown key: that has been reported, and may
     /// be a misspelling of the missing one.
-    pub fn lacking(&mut self, tables: &[Path<'_>], problem: Problem<'_>) {
+    pub fn missing(&mut self, tables: &[Path<'_>], problem: Problem<'_>) {
         if !tables.iter().any(|path| self.has_unknown(path)) {
             self.error(problem);
         }

@@ -2,7 +2,7 @@
 //! passed their health checks.
 
 use nix8s_core::effect::Cause;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::observed::Cordon;
@@ -79,7 +79,7 @@ fn a_configuration_that_nix_cannot_evaluate_changes_no_machine() {
     let waits: Vec<_> = plan.waits.iter().map(|wait| (wait.cause, wait.text.as_str())).collect();
     let text = "the configuration cannot be evaluated: attribute 'disk' missing";
     assert_eq!(waits, [(Cause::NoSystem, text)]);
-    assert_eq!(Cause::NoSystem.ends(), Ends::Outside);
+    assert_eq!(Cause::NoSystem.ends(), ResolvedBy::Outside);
     // Before the first installation it is reported once, too.
     let mut new = blank(K3s, &["cp1", "w1"]);
     new.seen.wanted = Known::Unknown;
@@ -374,7 +374,10 @@ fn a_cluster_is_not_changed_into_another_one() {
         let plan = world.plan();
         assert_eq!(plan.steps, [], "{}", world.planned());
         assert_eq!(plan.waits.len(), 1, "{}", world.planned());
-        assert_eq!((plan.waits[0].cause, plan.waits[0].cause.ends()), (Cause::OtherCluster, Ends::Outside));
+        assert_eq!(
+            (plan.waits[0].cause, plan.waits[0].cause.ends()),
+            (Cause::OtherCluster, ResolvedBy::Outside)
+        );
         assert!(plan.waits[0].text.starts_with(says), "{}", plan.waits[0].text);
         // Before there is a cluster, the configuration defines it.
         let mut world = blank(K3s, &["cp1", "w1"]);

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::sync::watch;
 
 use super::PATIENCE;
-use super::PriorConsent;
+use super::PreApproved;
 use super::Report;
 use super::Run;
 use super::Settings;
@@ -72,7 +72,7 @@ async fn round(world: &World, wake: &Wake, stop: &mut Stop, hear: &mut dyn Obser
             return Ok(LoopEnd::Reconfigured);
         }
         run.deadline = clock.now() + world.cluster.reconciler.timeout;
-        let Some(ending) = run.cycle(&mut journal, &mut PriorConsent(Risk::Erases), stop, hear).await? else {
+        let Some(ending) = run.cycle(&mut journal, &mut PreApproved(Risk::Erases), stop, hear).await? else {
             continue;
         };
         match &ending {

@@ -94,7 +94,7 @@ impl Report {
 
 /// Asks the user, or policy, whether a plan may be carried out.
 #[async_trait]
-pub trait Consent: Send {
+pub trait Approves: Send {
     /// Whether to carry out this plan and the steps that are expected to follow. `risk` is the highest of them.
     async fn ask(&mut self, plan: &Plan, forecast: &[Step], risk: Risk) -> Answer;
 }
@@ -112,10 +112,10 @@ pub enum Answer {
 
 /// Approval that was given in advance.
 #[derive(Debug, Clone, Copy)]
-pub struct PriorConsent(pub Risk);
+pub struct PreApproved(pub Risk);
 
 #[async_trait]
-impl Consent for PriorConsent {
+impl Approves for PreApproved {
     async fn ask(&mut self, _plan: &Plan, _forecast: &[Step], risk: Risk) -> Answer {
         if risk <= self.0 { Answer::UpTo(self.0) } else { Answer::No }
     }
@@ -144,7 +144,7 @@ const WINDOW_LARGE_MAX: Duration = Duration::from_secs(3600);
 pub async fn converge(
     world: &World,
     settings: &Settings,
-    consent: &mut dyn Consent,
+    approver: &mut dyn Approves,
     stop: &mut Stop,
     hear: &mut dyn Observer,
 ) -> io::Result<Report> {
@@ -153,7 +153,7 @@ pub async fn converge(
     let mut run = Run::new(world, settings, ports.clock.now());
     run.open(&mut journal)?;
     let ending = loop {
-        if let Some(ending) = run.cycle(&mut journal, consent, stop, hear).await? {
+        if let Some(ending) = run.cycle(&mut journal, approver, stop, hear).await? {
             break ending;
         }
     };
@@ -277,7 +277,7 @@ impl<'a> Run<'a> {
     async fn cycle(
         &mut self,
         journal: &mut Journal,
-        consent: &mut dyn Consent,
+        approver: &mut dyn Approves,
         stop: &mut Stop,
         hear: &mut dyn Observer,
     ) -> io::Result<Option<Ending>> {
@@ -314,7 +314,7 @@ impl<'a> Run<'a> {
         if self.is_repeated(before.as_deref(), &plan) {
             return Ok(self.hold_back(stop).await);
         }
-        let covered = match self.consented(&plan, &seen, consent).await {
+        let covered = match self.approved_risk(&plan, &seen, approver).await {
             Ok(covered) => covered,
             Err(ending) => return Ok(Some(ending)),
         };
@@ -343,11 +343,11 @@ impl<'a> Run<'a> {
         if stop.level() != Level::Go { Ok(Some(Ending::Interrupted)) } else { Ok(None) }
     }
 
-    async fn consented(
+    async fn approved_risk(
         &mut self,
         plan: &Plan,
         seen: &Observed,
-        consent: &mut dyn Consent,
+        approver: &mut dyn Approves,
     ) -> Result<Risk, Ending> {
         let risk_now = plan.steps.iter().map(|step| step.risk).max().unwrap_or(Risk::None);
         let is_shown_first = plan.steps.iter().any(|step| step.effect.is_shown_first());
@@ -356,7 +356,7 @@ impl<'a> Run<'a> {
         }
         let forecast = reconcile::forecast(&self.world.cluster, seen.clone(), plan, &self.world.approval);
         let risk = forecast.iter().map(|step| step.risk).max().unwrap_or(Risk::None).max(risk_now);
-        match consent.ask(plan, &forecast, risk).await {
+        match approver.ask(plan, &forecast, risk).await {
             Answer::UpTo(covered) if covered >= risk_now => {
                 self.covered = Some(covered);
                 Ok(covered)

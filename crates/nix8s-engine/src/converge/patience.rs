@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::SignedDuration;
 use jiff::Timestamp;
 use nix8s_core::effect::Cause;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::plan::Wait;
 
 use crate::ending::Ending;
@@ -18,8 +18,8 @@ const EXPECTED_MIN: SignedDuration = SignedDuration::from_secs(2);
 
 /// The ending of a run that has stopped waiting.
 pub(super) fn given_up(waits: Vec<Wait>) -> Ending {
-    let needs_permit = waits.iter().any(|wait| wait.cause.ends() == Ends::Approval);
-    let outside = waits.iter().any(|wait| wait.cause.ends() == Ends::Outside);
+    let needs_permit = waits.iter().any(|wait| wait.cause.ends() == ResolvedBy::Approval);
+    let outside = waits.iter().any(|wait| wait.cause.ends() == ResolvedBy::Outside);
     if needs_permit && !outside { Ending::NeedsPermit { waits } } else { Ending::WaitsOutside { waits } }
 }
 
@@ -48,13 +48,13 @@ pub(super) fn patience(waits: &[Wait], interval: Duration, patience: Duration) -
     let mut longest = Patience::NoneLeft;
     for wait in waits {
         let limit = match (wait.cause.ends(), wait.until) {
-            (Ends::Info, _) => continue,
-            (Ends::Time, Some(_)) => return Patience::UntilTimeout,
+            (ResolvedBy::Info, _) => continue,
+            (ResolvedBy::Time, Some(_)) => return Patience::UntilTimeout,
             // It depends on the steps before it, whose own waits set the limit; two intervals in case none is listed.
-            (Ends::Time, None) => interval * 2,
-            (Ends::Approval, _) => Duration::ZERO,
-            (Ends::Outside, _) if resolves_itself(wait.cause) => patience,
-            (Ends::Outside, _) => Duration::ZERO,
+            (ResolvedBy::Time, None) => interval * 2,
+            (ResolvedBy::Approval, _) => Duration::ZERO,
+            (ResolvedBy::Outside, _) if resolves_itself(wait.cause) => patience,
+            (ResolvedBy::Outside, _) => Duration::ZERO,
         };
         longest = match longest {
             Patience::For(before) => Patience::For(before.max(limit)),
@@ -124,7 +124,7 @@ pub(super) fn expected(
 /// When to observe again: after the interval, or when the earliest wait ends, whichever is first. The interval is
 /// ignored only if every wait has a known end.
 pub(super) fn next_look(waits: &[Wait], now: Timestamp, interval: Duration) -> Timestamp {
-    let open = |wait: &&Wait| wait.cause.ends() != Ends::Info;
+    let open = |wait: &&Wait| wait.cause.ends() != ResolvedBy::Info;
     let earliest = waits.iter().filter(open).filter_map(|wait| wait.until).min();
     let all_timed = waits.iter().filter(open).all(|wait| wait.until.is_some());
     let at = match earliest {

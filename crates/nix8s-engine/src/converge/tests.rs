@@ -53,7 +53,7 @@ fn blank() -> Fakes {
 async fn run(fakes: &Fakes, settings: &Settings, stop: &mut Stop) -> (Report, Vec<String>, Timestamp) {
     let world = fakes.world(cluster(Distribution::K3s, &[]));
     let mut heard = Heard::default();
-    let mut given = PriorConsent(Risk::None);
+    let mut given = PreApproved(Risk::None);
     let report = converge(&world, settings, &mut given, stop, &mut heard).await.unwrap();
     (report, heard.0, world.ports.clock.now())
 }
@@ -110,7 +110,7 @@ struct Asked {
 }
 
 #[async_trait]
-impl Consent for Asked {
+impl Approves for Asked {
     async fn ask(&mut self, _plan: &Plan, _forecast: &[Step], _risk: Risk) -> Answer {
         self.times += 1;
         self.answer
@@ -119,11 +119,11 @@ impl Consent for Asked {
 
 async fn asked(fakes: &Fakes, answer: Answer, covered: Option<Risk>) -> (Report, u32) {
     let world = fakes.world(cluster(Distribution::K3s, &[]));
-    let mut consent = Asked { answer, times: 0 };
+    let mut approver = Asked { answer, times: 0 };
     let settings = Settings { covered, ..settings() };
     let report =
-        converge(&world, &settings, &mut consent, &mut Stop::never(), &mut Heard::default()).await.unwrap();
-    (report, consent.times)
+        converge(&world, &settings, &mut approver, &mut Stop::never(), &mut Heard::default()).await.unwrap();
+    (report, approver.times)
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,8 +159,8 @@ async fn a_state_directory_that_cannot_be_written_ends_the_run_and_nothing_is_do
     let fakes = blank();
     fakes.store.set_faults(Some(Box::new(|_| Fate::Fails)));
     let world = fakes.world(cluster(Distribution::K3s, &[]));
-    let (mut consent, mut heard) = (PriorConsent(Risk::Erases), Heard::default());
-    let result = converge(&world, &settings(), &mut consent, &mut Stop::never(), &mut heard).await;
+    let (mut approver, mut heard) = (PreApproved(Risk::Erases), Heard::default());
+    let result = converge(&world, &settings(), &mut approver, &mut Stop::never(), &mut heard).await;
     assert!(result.is_err());
     assert!(fakes.exec.ran.lock().unwrap().is_empty());
 }

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use nix8s_core::effect::Cause;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Wait;
@@ -38,7 +38,7 @@ impl Waiting {
     pub(super) fn changes(&mut self, waits: &[Wait], now: Timestamp) -> Vec<What> {
         let mut seen: Vec<(Option<&MachineName>, Cause, &Wait)> = waits
             .iter()
-            .filter(|wait| wait.cause.ends() != Ends::Info)
+            .filter(|wait| wait.cause.ends() != ResolvedBy::Info)
             .map(|wait| (wait.machine.as_ref(), kind(wait.cause), wait))
             .collect();
         seen.sort_by_key(|(machine, kind, _)| (*machine, *kind));

@@ -229,7 +229,7 @@ async fn why_not(
         return Some("its etcd works again");
     }
     let members = match own {
-        None => told_by_another(world, name).await,
+        None => members_by_another(world, name).await,
         own => own,
     };
     match members {
@@ -244,7 +244,7 @@ async fn why_not(
 }
 
 /// The member list from the first other control plane that knows it.
-async fn told_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
+async fn members_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
     let others = world.cluster.managed_control_planes().filter(|machine| machine.name != *name);
     let asked: FuturesUnordered<_> = others.map(|machine| look(world, &machine.name)).collect();
     pin!(asked.filter_map(async |seen| seen.probe?.etcd)).next().await

@@ -80,7 +80,7 @@ const LEFT_OUT_OF_MACHINES: &[&str] = &["state.json", "install.log"];
 /// A directory or a file that is kept, and its name in the Secrets.
 #[derive(Debug, Clone)]
 pub struct Root {
-    /// Letters.
+    /// Its name in the archive, in letters only.
     pub name: &'static str,
     /// Where it is on disk.
     pub path: PathBuf,

@@ -118,8 +118,8 @@ mod tests {
 
     #[test]
     fn a_refused_password_is_not_tried_until_the_file_changes() {
-        let folder = tempfile::tempdir().unwrap();
-        let passwords = Passwords::new(folder.path().to_owned(), &folder.path().join("state"));
+        let directory = tempfile::tempdir().unwrap();
+        let passwords = Passwords::new(directory.path().to_owned(), &directory.path().join("state"));
         let name: MachineName = "cp1".parse().unwrap();
         let ssh = Ssh { password_file: Some("pass".to_owned()), ..Ssh::root_at(Some("10.0.0.1".to_owned())) };
         let asked = |question: &str| {
@@ -129,7 +129,7 @@ mod tests {
             String::from_utf8(output.stdout).unwrap()
         };
         let answer = || asked("root@10.0.0.1's password: ");
-        fs::write(folder.path().join("pass"), "old").unwrap();
+        fs::write(directory.path().join("pass"), "old").unwrap();
         assert_eq!((answer().as_str(), asked("(root@10.0.0.1) Password: ").as_str()), ("old", "old"));
         for other in
             ["root@gate's password: ", "root@10.0.0.10's password: ", "Enter passphrase for key 'id': "]
@@ -139,12 +139,12 @@ mod tests {
         let said = passwords.refused(&name, &ssh, "Permission denied (publickey,password).").unwrap();
         assert!(said.contains("the password in pass was refused"), "{said}");
         assert_eq!(answer(), "");
-        let program = fs::File::open(folder.path().join("state/passwords/cp1")).unwrap();
+        let program = fs::File::open(directory.path().join("state/passwords/cp1")).unwrap();
         program.set_modified(std::time::SystemTime::now() - REST * 2).unwrap();
         assert_eq!(answer(), "old", "the machine may accept it by now");
         passwords.refused(&name, &ssh, "Permission denied (publickey,password).");
-        assert!(!fs::read_to_string(folder.path().join("state/passwords/cp1")).unwrap().contains("old"));
-        fs::write(folder.path().join("pass"), "new").unwrap();
+        assert!(!fs::read_to_string(directory.path().join("state/passwords/cp1")).unwrap().contains("old"));
+        fs::write(directory.path().join("pass"), "new").unwrap();
         assert_eq!(answer(), "new");
         let said = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
         assert!(said.contains("accepts no password"), "{said}");

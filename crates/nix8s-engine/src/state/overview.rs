@@ -12,8 +12,8 @@ use nix8s_core::approval::Approval;
 use nix8s_core::backup::LastBackup;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::Ends;
 use nix8s_core::effect::FailureClass;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_core::lifecycle;
@@ -384,7 +384,7 @@ impl Overview {
                 // The machine no longer waits for its turn.
                 let is_over =
                     |wait: &Wait| wait.machine.is_some() && wait.machine.as_ref() == effect.machine();
-                self.waits.retain(|wait| !(is_over(wait) && wait.cause.ends() == Ends::Time));
+                self.waits.retain(|wait| !(is_over(wait) && wait.cause.ends() == ResolvedBy::Time));
             }
             What::Done { effect, .. } => {
                 self.moves(effect, done(effect), event.at);

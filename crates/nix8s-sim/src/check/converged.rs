@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::membership;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
@@ -30,8 +30,10 @@ const OURS: &str = "example.com/";
 pub fn untrue(world: &World, waits: &[Wait], away: &BTreeSet<MachineName>) -> Vec<String> {
     let nodes = world.nodes.iter().map(|(name, node)| (name.clone(), node.seen())).collect();
     let membership = membership::render(&world.fleet, Some(&ApiSeen { nodes, ..ApiSeen::default() })).digest;
-    let blocking: Vec<&Wait> =
-        waits.iter().filter(|w| matches!(w.cause.ends(), Ends::Outside | Ends::Approval)).collect();
+    let blocking: Vec<&Wait> = waits
+        .iter()
+        .filter(|w| matches!(w.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval))
+        .collect();
     // Others may wait for a skipped control plane, or for a machine that is configured and not as it should
     // be.
     let mut skipped = world.fleet.machines.values().filter(|m| m.skip && !away.contains(&m.name));
@@ -42,8 +44,11 @@ pub fn untrue(world: &World, waits: &[Wait], away: &BTreeSet<MachineName>) -> Ve
     let mut wrong: Vec<String> =
         waits.iter().filter_map(|w| wait_untrue(world, w, away, others_block)).collect();
     let all_wait = blocking.iter().any(|w| w.machine.is_none());
-    let waiting: BTreeSet<&MachineName> =
-        waits.iter().filter(|w| w.cause.ends() != Ends::Info).filter_map(|w| w.machine.as_ref()).collect();
+    let waiting: BTreeSet<&MachineName> = waits
+        .iter()
+        .filter(|w| w.cause.ends() != ResolvedBy::Info)
+        .filter_map(|w| w.machine.as_ref())
+        .collect();
     for machine in world.fleet.machines.values().filter(|m| !m.skip && !away.contains(&m.name)) {
         if !waiting.contains(&machine.name) && !all_wait {
             wrong.extend(

@@ -16,7 +16,7 @@ use nix8s_core::model::Role;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
 use nix8s_engine::converge::PATIENCE;
-use nix8s_engine::converge::PriorConsent;
+use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::converge;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::progress::Progress;
@@ -280,11 +280,11 @@ impl Life {
                 show(clock.ms() - BEGINNING, progress);
             }
         };
-        let (mut consent, mut stop) = (PriorConsent(Risk::Erases), Stop::never());
+        let (mut approver, mut stop) = (PreApproved(Risk::Erases), Stop::never());
         let ended = tokio::select! {
             biased;
             () = shared.death() => None,
-            ended = converge(&world, &settings, &mut consent, &mut stop, &mut hear) => Some(ended),
+            ended = converge(&world, &settings, &mut approver, &mut stop, &mut hear) => Some(ended),
         };
         let dead = shared.is_dead();
         shared.revive(Death::Never);

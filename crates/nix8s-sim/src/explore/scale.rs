@@ -10,7 +10,7 @@ use nix8s_core::model::Distribution;
 use nix8s_core::plan::check;
 use nix8s_core::reconcile;
 use nix8s_engine::converge::PATIENCE;
-use nix8s_engine::converge::PriorConsent;
+use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Report;
 use nix8s_engine::converge::converge;
 use nix8s_engine::ending::Ending;
@@ -114,5 +114,5 @@ async fn settle(world: &World) -> std::io::Result<Report> {
         covered: Some(Risk::None),
         patience: PATIENCE,
     };
-    converge(world, &settings, &mut PriorConsent(Risk::None), &mut Stop::never(), &mut Silent).await
+    converge(world, &settings, &mut PreApproved(Risk::None), &mut Stop::never(), &mut Silent).await
 }

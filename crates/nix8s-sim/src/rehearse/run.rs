@@ -7,13 +7,13 @@ use std::sync::Arc;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::StepId;
 use nix8s_core::plan::Wait;
 use nix8s_engine::converge::PATIENCE;
-use nix8s_engine::converge::PriorConsent;
+use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Report;
 use nix8s_engine::converge::Settings;
 use nix8s_engine::converge::converge;
@@ -201,7 +201,7 @@ async fn apply(
     let world = nix8s_engine::world::World::new(cluster, ports, ".".to_owned(), start.approval.clone())?;
     let settings =
         Settings { command: "rehearse".to_owned(), covered: Some(Risk::Erases), patience: PATIENCE };
-    converge(&world, &settings, &mut PriorConsent(Risk::Erases), stop, hear).await
+    converge(&world, &settings, &mut PreApproved(Risk::Erases), stop, hear).await
 }
 
 fn end(sim: &Simulation, ended: std::io::Result<Report>, run: &mut Run) -> End {
@@ -290,7 +290,7 @@ impl Observer for RunObserver<'_> {
         match progress {
             Progress::CycleBegan { plan, .. } => {
                 self.close();
-                let open = plan.waits.iter().filter(|wait| wait.cause.ends() != Ends::Info);
+                let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
                 self.open = open.cloned().collect();
             }
             Progress::StepStarted { step, .. } => {

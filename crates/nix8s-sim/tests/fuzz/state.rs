@@ -11,7 +11,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::past::Past;
 use nix8s_engine::converge::PATIENCE;
-use nix8s_engine::converge::PriorConsent;
+use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
 use nix8s_engine::converge::converge;
 use nix8s_engine::ending::Ending;
@@ -122,8 +122,8 @@ fn converged(cluster: &Arc<Cluster>) -> Arc<Memory> {
         let world = World::new(Arc::clone(cluster), ports, ".".to_owned(), Approval::default()).unwrap();
         let settings =
             Settings { command: "apply".to_owned(), covered: Some(Risk::Erases), patience: PATIENCE };
-        let (mut consent, mut stop) = (PriorConsent(Risk::Erases), Stop::never());
-        let report = converge(&world, &settings, &mut consent, &mut stop, &mut Silent).await.unwrap();
+        let (mut approver, mut stop) = (PreApproved(Risk::Erases), Stop::never());
+        let report = converge(&world, &settings, &mut approver, &mut stop, &mut Silent).await.unwrap();
         assert_eq!(report.ending, Ending::Converged);
         store
     })

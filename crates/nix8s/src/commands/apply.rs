@@ -28,9 +28,9 @@ use crate::commands::approval;
 use crate::commands::approval::ApprovalArgs;
 use crate::commands::changed;
 use crate::commands::complete;
-use crate::commands::consent;
-use crate::commands::consent::Approver;
-use crate::commands::consent::Asker;
+use crate::commands::confirmation;
+use crate::commands::confirmation::Approver;
+use crate::commands::confirmation::Asker;
 use crate::commands::host_key;
 use crate::commands::host_key::Accepted;
 use crate::commands::plan;
@@ -139,7 +139,7 @@ fn each(cx: &Cx<'_>, args: &ApplyArgs, fleet: &Fleet) -> Result<Exit, CliError> 
         [one] => vec![project::changing(fleet, Some(one))?],
         several => chosen(fleet, several, approval)?,
     };
-    let asked = consent::who(*yes);
+    let asked = confirmation::who(*yes);
     if let [cluster] = clusters.as_slice() {
         host_key::accept(cx, fleet, cluster, accept_host_key)?;
         return one(cx, Job::new(cx, args, fleet, cluster, asked)?, asked);
@@ -211,7 +211,7 @@ fn one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
         let view = View { cluster: &cluster, changed: &changed, plan: &plan, forecast: &forecast };
         cx.out.data(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
         let risk = plan.steps.iter().chain(&forecast).map(|step| step.risk).max().unwrap_or(Risk::Interrupts);
-        consent::agreed(cx.out, asked, risk, consent::BY_POLICY)?;
+        confirmation::agreed(cx.out, asked, risk, confirmation::BY_POLICY)?;
         approval.max_affected = Some(count);
         let report = carry_out(cx, &cluster, &state, approval, asked, Some(risk))?;
         return ended(&report, asked, &cluster);
@@ -284,7 +284,7 @@ pub fn ended(report: &Report, asked: Approver, cluster: &Cluster) -> Result<Exit
     let name = &cluster.name;
     match &report.ending {
         Ending::Interrupted => Ok(Exit::Interrupted),
-        Ending::Refused { .. } => Err(consent::refusal(asked, consent::BY_POLICY)),
+        Ending::Refused { .. } => Err(confirmation::refusal(asked, confirmation::BY_POLICY)),
         Ending::Bug { violations } => {
             let broken: Vec<String> = violations
                 .iter()

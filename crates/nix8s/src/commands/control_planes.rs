@@ -21,7 +21,7 @@ use nix8s_engine::state::dir::StateDir;
 use crate::commands::Cx;
 use crate::commands::access::output_of;
 use crate::commands::apply;
-use crate::commands::consent::Approver;
+use crate::commands::confirmation::Approver;
 use crate::commands::real_time;
 use crate::commands::state_dir;
 use crate::commands::systems;

@@ -23,8 +23,8 @@ use serde_json::json;
 use crate::commands::Cx;
 use crate::commands::apply;
 use crate::commands::complete;
-use crate::commands::consent;
-use crate::commands::consent::Approver;
+use crate::commands::confirmation;
+use crate::commands::confirmation::Approver;
 use crate::commands::owner;
 use crate::commands::reset;
 use crate::commands::state_dir;
@@ -67,7 +67,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let cluster = unconfigured::any(cx, cluster)?;
     let name = &cluster.name;
     let said = reported(&cluster, &*state_dir::open_to_read(cx, name)?)?;
-    consent::by_name(cx.out, name.as_str(), confirm.as_deref(), said, "destroyed")?;
+    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), said, "destroyed")?;
     let state = state_dir::open_to_plan(cx, name, "destroy")?;
     if cluster.machines.is_empty() {
         // Without a configured machine, the owner cannot be determined; the user has named the cluster.

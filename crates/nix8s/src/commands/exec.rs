@@ -69,7 +69,7 @@ pub struct ExecArgs {
 enum Which {
     /// API server and etcd
     ControlPlane,
-    /// Pods
+    /// Runs pods
     Worker,
     /// Outside Kubernetes
     None,

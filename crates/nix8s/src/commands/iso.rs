@@ -19,8 +19,8 @@ use nix8s_engine::port::ExecError;
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::complete;
-use crate::commands::consent;
-use crate::commands::consent::Approver;
+use crate::commands::confirmation;
+use crate::commands::confirmation::Approver;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::state_dir;
@@ -150,14 +150,15 @@ fn built(flake: &str, found: &Installs) -> Result<PathBuf, CliError> {
 
 /// The image in what Nix has built.
 fn image_in(built: &Path) -> Result<PathBuf, CliError> {
-    let folder = built.join("iso");
-    let unread =
-        |error| CliError::new(ErrorKind::File, format!("could not read {}", folder.display())).because(error);
+    let directory = built.join("iso");
+    let unread = |error| {
+        CliError::new(ErrorKind::File, format!("could not read {}", directory.display())).because(error)
+    };
     let mut images =
-        std::fs::read_dir(&folder).map_err(unread)?.filter_map(Result::ok).map(|entry| entry.path());
+        std::fs::read_dir(&directory).map_err(unread)?.filter_map(Result::ok).map(|entry| entry.path());
     let image = images.find(|path| path.extension().is_some_and(|end| end == "iso"));
     image.ok_or_else(|| {
-        CliError::new(ErrorKind::ProgramFailed, format!("there is no image in {}", folder.display()))
+        CliError::new(ErrorKind::ProgramFailed, format!("there is no image in {}", directory.display()))
     })
 }
 
@@ -206,7 +207,7 @@ fn put(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) -> Result<(), CliErr
         return Err(CliError::new(ErrorKind::Approval, message)
             .hint("Nothing was written. Without `--yes`, nix8s asks whether it may be erased."));
     }
-    let is_agreed = match consent::who(yes) {
+    let is_agreed = match confirmation::who(yes) {
         Approver::Policy => true,
         Approver::NoTerminal => {
             let message = format!("{what} would be erased, and there is no terminal to ask for approval");
@@ -215,7 +216,7 @@ fn put(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) -> Result<(), CliErr
         Approver::Person => {
             let question = cx.out.paint_err.red(format!("Erase {what}, and write the image to it?"));
             matches!(
-                consent::typed(cx.out, &format!("{question} [y/N] ")).to_ascii_lowercase().as_str(),
+                confirmation::typed(cx.out, &format!("{question} [y/N] ")).to_ascii_lowercase().as_str(),
                 "y" | "yes"
             )
         }

@@ -11,7 +11,7 @@ pub mod cli;
 mod complete;
 pub mod completions;
 pub mod config;
-mod consent;
+mod confirmation;
 mod control_planes;
 mod created;
 pub mod destroy;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::approval::Approval;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::plan::Plan;
@@ -170,7 +170,7 @@ impl PlannedCluster {
 
     /// Whether the cluster differs from its configuration, even if nothing can be done about that now.
     fn differs(&self) -> bool {
-        let waits = self.plan.waits.iter().any(|wait| wait.cause.ends() != Ends::Info);
+        let waits = self.plan.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
         waits || !self.plan.steps.is_empty() || !self.forecast.is_empty()
     }
 }

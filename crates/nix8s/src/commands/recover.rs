@@ -12,7 +12,7 @@ use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::askpass;
 use crate::commands::complete;
-use crate::commands::consent;
+use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::control_planes::Present;
 use crate::commands::exclusive;
@@ -110,7 +110,7 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
             sentence_list(lost)
         ));
     }
-    consent::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "recovered")?;
+    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "recovered")?;
     let state = state_dir::open_to_plan(cx, name, "recover")?;
     let _held = exclusive::hold(cx, &cluster, &state)?;
     control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;

@@ -153,7 +153,7 @@ fn refused(name: &ClusterName, memory: &Memory, confirm: Option<&str>) -> CliErr
     };
     let said = std::iter::once("What would be forgotten:".to_owned());
     let about = memory.about.iter().map(|line| format!("  {line}"));
-    CliError::new(ErrorKind::Consent, why).said(said.chain(about).collect()).hint(format!(
+    CliError::new(ErrorKind::NotApproved, why).said(said.chain(about).collect()).hint(format!(
         "The cluster keeps running: only this computer forgets it. To remove the cluster itself: `nix8s \
              destroy {name}`."
     ))

@@ -27,7 +27,7 @@ use crate::commands::askpass;
 use crate::commands::backup::Opened;
 use crate::commands::backup::open;
 use crate::commands::complete;
-use crate::commands::consent;
+use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::control_planes::Present;
 use crate::commands::created;
@@ -100,7 +100,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
         secrets::was_rotated(cx, &cluster, token)?;
     }
     let lines = reported(&opened, &cluster, &machines, &present, first);
-    consent::by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
+    confirmation::by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
     let state = state_dir::open_to_plan(cx, &cluster.name, "restore")?;
     let held = exclusive::hold(cx, &cluster, &state)?;
     let machine = first.machine;

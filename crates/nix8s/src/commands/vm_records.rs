@@ -21,11 +21,11 @@ use crate::commands::state_dir;
 /// The fleet with machines at the addresses that Terraform or Lima gave them.
 pub fn located(cx: &Cx<'_>, mut fleet: Fleet) -> Fleet {
     for cluster in fleet.clusters.values_mut().filter(|cluster| has_vm(cluster)) {
-        let folder = sources::directory(cx).unwrap_or_default();
+        let project = sources::directory(cx).unwrap_or_default();
         if let Some(terraform) = &mut Arc::make_mut(cluster).terraform
             && let TerraformFiles::Own { dir, digest } = &mut terraform.files
         {
-            *digest = digest_of(&folder.join(dir)).ok();
+            *digest = digest_of(&project.join(dir)).ok();
         }
         let state = state_dir::state_base(cx.global).ok();
         let state = state.map(|base| base.join(state_dir::kind(cx.global).directory(&cluster.name)));
@@ -86,17 +86,17 @@ mod tests {
 
     #[test]
     fn files_of_terraform_are_told_apart_by_what_is_in_them() {
-        let folder = tempfile::tempdir().unwrap();
-        let at = |name: &str| folder.path().join(name);
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name: &str| directory.path().join(name);
         std::fs::create_dir_all(at("modules/vm")).unwrap();
         std::fs::create_dir(at(".terraform")).unwrap();
         std::fs::write(at("modules/vm/main.tf"), "a").unwrap();
-        let before = digest_of(folder.path()).unwrap();
+        let before = digest_of(directory.path()).unwrap();
         std::fs::write(at("terraform.tfstate"), "state").unwrap();
         std::fs::write(at(".terraform/copy.tf"), "copy").unwrap();
-        assert_eq!(digest_of(folder.path()).unwrap(), before, "nix8s does not ask again for that");
+        assert_eq!(digest_of(directory.path()).unwrap(), before, "nix8s does not ask again for that");
         std::fs::write(at("modules/vm/main.tf"), "b").unwrap();
-        assert_ne!(digest_of(folder.path()).unwrap(), before);
+        assert_ne!(digest_of(directory.path()).unwrap(), before);
         assert!(digest_of(&at("nowhere")).is_err());
     }
 }

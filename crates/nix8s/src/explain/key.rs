@@ -2,7 +2,7 @@
 
 use nix8s_core::input::schema::keys;
 use nix8s_core::input::schema::keys::Known;
-use nix8s_core::input::schema::walk;
+use nix8s_core::input::schema::validate;
 use nix8s_core::setting::Note;
 use nix8s_core::syntax::parse::parse;
 use nix8s_core::syntax::report::Report;
@@ -106,7 +106,7 @@ fn page(Known { path, key, about }: &Known, tree: Option<&Tree>, defaults: &Defa
         Note::Secret => text.push("It is never shown, nor written anywhere by nix8s.".to_owned()),
         Note::Now => {}
     }
-    text.push(format!("Value: {}.", walk::describe(&key.kind)));
+    text.push(format!("Value: {}.", validate::describe(&key.kind)));
     text.extend(defaults.of(path, key).map(|value| format!("{DEFAULT} {value}.")));
     let keys = keys::keys_below(&key.kind);
     if !keys.is_empty() {

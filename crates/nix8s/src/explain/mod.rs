@@ -195,10 +195,12 @@ fn rules() -> Vec<Page> {
 fn waits() -> Vec<Page> {
     let texts = section::parse(include_str!("waits.txt"));
     let ends = |cause: Cause| match cause.ends() {
-        nix8s_core::effect::Ends::Info => "Information only.",
-        nix8s_core::effect::Ends::Time => "Ends by itself.",
-        nix8s_core::effect::Ends::Outside => "Ends when you have fixed it, or when what is missing is back.",
-        nix8s_core::effect::Ends::Approval => "Ends with your approval.",
+        nix8s_core::effect::ResolvedBy::Info => "Information only.",
+        nix8s_core::effect::ResolvedBy::Time => "Ends by itself.",
+        nix8s_core::effect::ResolvedBy::Outside => {
+            "Ends when you have fixed it, or when what is missing is back."
+        }
+        nix8s_core::effect::ResolvedBy::Approval => "Ends with your approval.",
     };
     let page = |name: &&str| {
         let cause: Cause = serde_json::from_value((*name).into()).expect("a test walks the list");

@@ -122,7 +122,7 @@ enum Verb {
         /// Move the data of etcd away first
         #[arg(long)]
         keep_data: bool,
-        /// Which
+        /// The distribution that runs on this machine
         #[arg(value_parser = distribution)]
         distribution: Distribution,
     },
@@ -167,7 +167,7 @@ enum Verb {
     /// Lets k0s begin the cluster, join it with the token on stdin, or stay in it
     #[command(after_help = EXAMPLES)]
     K0s {
-        /// Which
+        /// Whether it initialises the cluster, joins it or stays in it
         turn: k0s::Turn,
     },
     /// Changes the certificate authorities that every k3s of the cluster takes over when it starts

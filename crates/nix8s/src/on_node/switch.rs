@@ -166,7 +166,7 @@ fn keep(machine: &Machine, name: &str, system: &StorePath) -> Result<(), CliErro
 fn live(machine: &Machine, armed: &PendingSwitch, reboot: Reboot) -> Result<Exit, CliError> {
     let activated = activate(machine, armed)?;
     // An activation that hung and was stopped by the rollback has the same result as a successful one.
-    if !is_armed(machine, &armed.nonce)? {
+    if !has_unconfirmed_switch(machine, &armed.nonce)? {
         return went_back(machine, armed);
     }
     match activated {
@@ -207,7 +207,7 @@ pub fn activated(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<
 }
 
 /// Whether a switch is still unconfirmed; waits for a rollback in progress.
-fn is_armed(machine: &Machine, nonce: &str) -> Result<bool, CliError> {
+fn has_unconfirmed_switch(machine: &Machine, nonce: &str) -> Result<bool, CliError> {
     let _lock = record::lock(machine)?;
     Ok(record::armed(machine)?.is_some_and(|armed| armed.nonce == nonce))
 }

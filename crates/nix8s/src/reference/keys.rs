@@ -5,7 +5,7 @@ use std::fmt::Write;
 
 use nix8s_core::input::schema::keys;
 use nix8s_core::input::schema::keys::Known;
-use nix8s_core::input::schema::walk;
+use nix8s_core::input::schema::validate;
 use nix8s_core::setting::Note;
 
 use super::MADE;
@@ -128,7 +128,7 @@ fn part_of(name: &str) -> &'static str {
 }
 
 fn row(out: &mut String, name: &str, Known { path, key, about }: &Known, defaults: &Defaults) {
-    let kind = match walk::describe(&key.kind) {
+    let kind = match validate::describe(&key.kind) {
         kind if kind.ends_with("and holds a map") => "a map by name".to_owned(),
         kind => kind,
     };

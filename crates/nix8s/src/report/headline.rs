@@ -7,7 +7,7 @@ use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
@@ -158,9 +158,9 @@ fn waiting(view: View<'_>) -> String {
     };
     // Steps that are retried automatically are not blocked.
     let serious = view.plan.waits.iter().filter(|wait| match wait.cause.ends() {
-        Ends::Outside => wait.until.is_none() && !follows(wait),
-        Ends::Approval => wait.until.is_none(),
-        Ends::Info | Ends::Time => false,
+        ResolvedBy::Outside => wait.until.is_none() && !follows(wait),
+        ResolvedBy::Approval => wait.until.is_none(),
+        ResolvedBy::Info | ResolvedBy::Time => false,
     });
     match waits::different(serious) {
         0 => String::new(),

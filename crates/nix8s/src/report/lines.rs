@@ -5,9 +5,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use nix8s_core::effect::Effect;
-use nix8s_core::effect::Ends;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::effect::Lane;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::value::size::show_duration;
@@ -63,7 +63,7 @@ impl Lines {
                     format!("{} {} {steps}", time(plan.at, paint), paint.dim(format_args!("round {cycle}:")))
                 })
             }
-            Progress::StepStarted { at, step } => self.is_told(step).then(|| {
+            Progress::StepStarted { at, step } => self.is_printed(step).then(|| {
                 format!(
                     "{} {}  {} {}",
                     time(*at, paint),
@@ -83,7 +83,8 @@ impl Lines {
                 // The next pause of the loop is printed again, because it shows that a repair is complete.
                 self.rested = None;
                 // If the reason was printed when the step started, it is not repeated.
-                let why = if self.is_told(step) { String::new() } else { format!(" {}", why(step, paint)) };
+                let why =
+                    if self.is_printed(step) { String::new() } else { format!(" {}", why(step, paint)) };
                 let note = note.as_ref().map(|note| format!(": {}", clean(note))).unwrap_or_default();
                 let took = after(*took_ms);
                 Some(format!(
@@ -119,7 +120,7 @@ impl Lines {
         }
     }
 
-    fn is_told(&self, step: &Step) -> bool {
+    fn is_printed(&self, step: &Step) -> bool {
         match self.starts {
             Starts::All => true,
             Starts::None => false,
@@ -168,7 +169,7 @@ impl Lines {
     }
 
     fn waiting(&mut self, waits: &[Wait], until: Timestamp) -> Option<String> {
-        let serious = |wait: &&Wait| wait.cause.ends() != Ends::Info;
+        let serious = |wait: &&Wait| wait.cause.ends() != ResolvedBy::Info;
         let news: Vec<&Wait> = waits
             .iter()
             .filter(serious)

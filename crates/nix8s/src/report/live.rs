@@ -7,7 +7,7 @@ use indicatif::MultiProgress;
 use indicatif::ProgressBar;
 use indicatif::ProgressStyle;
 use jiff::Timestamp;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::StepId;
 use nix8s_engine::progress::Progress;
@@ -89,7 +89,7 @@ impl Live {
             }
             Progress::StepFailed { at, step, .. } => self.ended(*at, step),
             Progress::Waiting { waits, until } => {
-                let open = waits.iter().filter(|wait| wait.cause.ends() != Ends::Info);
+                let open = waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
                 self.waits = format!("until {}: {}", lines::clock(*until), waits::in_short(open));
             }
             Progress::Rested { ending, until } => {

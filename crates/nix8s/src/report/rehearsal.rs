@@ -294,7 +294,7 @@ fn left(out: &mut String, rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String,
     for run in rehearsal.not_converged.iter().take(ROWS_MAX) {
         let _ = writeln!(out, "  seed {}: {}", run.seed, ending_name(run.ending));
         for wait in
-            run.left.iter().filter(|w| w.cause.ends() != nix8s_core::effect::Ends::Info).take(WORST_MAX)
+            run.left.iter().filter(|w| w.cause.ends() != nix8s_core::effect::ResolvedBy::Info).take(WORST_MAX)
         {
             let _ =
                 writeln!(out, "    {} {}", waits::cause_name(wait.cause), clean(&waits::sentence_of(wait)));

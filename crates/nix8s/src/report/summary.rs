@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::Cluster;
 use nix8s_core::plan::Wait;
 use nix8s_engine::converge::Report;
@@ -104,7 +104,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
         let _ = writeln!(out, "Left for a later version of nix8s: {}.", sentence_list(&later));
     }
     let is_in_part = matches!(report.ending, Ending::InPart { .. });
-    let is_open = |wait: &&Wait| is_in_part || wait.cause.ends() != Ends::Info;
+    let is_open = |wait: &&Wait| is_in_part || wait.cause.ends() != ResolvedBy::Info;
     let open: Vec<Wait> = waits(&report.ending).iter().filter(is_open).cloned().collect();
     for line in waits::lines(&open, detail, paint) {
         let _ = writeln!(out, "  {line}");

@@ -1,7 +1,7 @@
 //! Waits as text: machines that wait for the same thing share a line.
 
 use nix8s_core::effect::Cause;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Wait;
 
@@ -73,8 +73,8 @@ pub fn in_short<'a>(waits: impl Iterator<Item = &'a Wait>) -> String {
 fn name(cause: Cause, width: usize, paint: Paint) -> String {
     let name = format!("{:width$}", cause_name(cause));
     match cause.ends() {
-        Ends::Info | Ends::Time => paint.dim(name),
-        Ends::Outside | Ends::Approval => paint.yellow(name),
+        ResolvedBy::Info | ResolvedBy::Time => paint.dim(name),
+        ResolvedBy::Outside | ResolvedBy::Approval => paint.yellow(name),
     }
 }
 

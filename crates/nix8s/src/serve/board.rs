@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::plan::Plan;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::progress::Observer;
@@ -154,7 +154,7 @@ impl Board {
     /// Whether everything was as configured at the last observation. The last ending alone is not enough, because it
     /// may be older.
     pub fn is_converged(&self) -> bool {
-        let is_open = self.waits.keys().any(|cause| cause.ends() != Ends::Info);
+        let is_open = self.waits.keys().any(|cause| cause.ends() != ResolvedBy::Info);
         self.steps == 0 && !is_open && self.rested.is_some_and(|(how, _)| how == "converged")
     }
 
@@ -162,11 +162,11 @@ impl Board {
     pub fn needs_a_person(&self) -> u64 {
         // The others end automatically: machines return, time passes, earlier steps are completed.
         let person = |cause: Cause| match cause.ends() {
-            Ends::Approval => true,
-            Ends::Outside => {
+            ResolvedBy::Approval => true,
+            ResolvedBy::Outside => {
                 !matches!(cause, Cause::Silent | Cause::NotThereYet | Cause::Unknown | Cause::NotReady)
             }
-            Ends::Info | Ends::Time => false,
+            ResolvedBy::Info | ResolvedBy::Time => false,
         };
         self.waits.iter().filter(|(cause, _)| person(**cause)).map(|(_, number)| number).sum()
     }

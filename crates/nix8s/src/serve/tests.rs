@@ -115,7 +115,7 @@ fn answers_of_the_boot_server_are_counted_by_kind() {
 }
 
 #[test]
-fn metrics_are_told_in_the_form_that_is_documented() {
+fn metrics_are_reported_as_documented() {
     let mut board = board();
     board.hear(&look(&[Cause::Silent, Cause::Silent, Cause::NeedsErase]), at(5));
     board.hear(&Progress::StepDone { at: at(6), step: step(), took_ms: 1, note: None }, at(6));

@@ -21,7 +21,7 @@ pub fn check(cx: &Cx<'_>, facts: &Facts<'_>, report: &mut Report) {
     if cx.tree.get("cozystack").is_some_and(is_asked_for) {
         return unfit("Cozystack installs its own pod network".to_owned(), "remove it");
     }
-    if let Some(other) = told_otherwise(cx, &cni) {
+    if let Some(other) = configured_otherwise(cx, &cni) {
         return unfit(format!("it is {cni}, and {other}"), "keep one of the two");
     }
     let Some(row) = row(cx.tree, cx.distribution) else { return };
@@ -40,7 +40,7 @@ pub fn check(cx: &Cx<'_>, facts: &Facts<'_>, report: &mut Report) {
 }
 
 /// The setting of the distribution that contradicts `network.cni`, if there is one.
-fn told_otherwise(cx: &Cx<'_>, cni: &str) -> Option<String> {
+fn configured_otherwise(cx: &Cx<'_>, cni: &str) -> Option<String> {
     match cx.distribution {
         Distribution::K3s => {
             let (backend, _) = FLANNEL.reported(cx.tree, cx.distribution)?;

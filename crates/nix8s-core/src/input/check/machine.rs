@@ -3,7 +3,7 @@
 use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::get;
-use super::super::schema::walk::is_extension;
+use super::super::schema::validate::is_extension;
 use super::context::Cx;
 use crate::model::Distribution;
 use crate::model::Role;
@@ -101,7 +101,7 @@ fn layout(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         let above = Path::Root.key("nodes");
         let above = above.key(&template);
         let tables = [*path, path.key("install"), above, above.key("install")];
-        report.lacking(&tables, Problem { code: code::NO_DISK, span, path, message, help });
+        report.missing(&tables, Problem { code: code::NO_DISK, span, path, message, help });
     }
     let Some(profile) = tree.at(&["install", "profile"]) else { return };
     let is_laid_out = installs || (member.settings.install && disks.main.is_some());

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::super::check;
 use super::super::get;
-use super::super::schema::walk::is_extension;
-use super::super::schema::walk::one_of;
+use super::super::schema::validate::is_extension;
+use super::super::schema::validate::one_of;
 use super::Cx;
 use super::network::joined;
 use super::parts;
@@ -217,7 +217,7 @@ impl<'d> Common<'_, 'd> {
         let vm = terraform::vm(self.cx.document, provisioner, &settings.tree);
         let vm =
             vm.map(|vm| Arc::new(Vm { settings: vm, ip, host: settings.ssh.named_host(), ..Vm::default() }));
-        let hardware = self.hardware.get(&provisioner).map(|folder| format!("{folder}/{name}.nix"));
+        let hardware = self.hardware.get(&provisioner).map(|directory| format!("{directory}/{name}.nix"));
         let machine = Machine {
             member: entry.key.parse().ok()?,
             name,
@@ -294,7 +294,7 @@ impl<'d> Common<'_, 'd> {
             let help = Some(help.to_owned());
             let tables = [*path, *self.cluster.path, Path::Root.key("provisioning")];
             let span = entry.key_span;
-            report.lacking(&tables, Problem { code: code::NO_PROVISIONER, span, path, message, help });
+            report.missing(&tables, Problem { code: code::NO_PROVISIONER, span, path, message, help });
         }
         self.provisioner
     }
@@ -327,7 +327,7 @@ fn role(entry: &Entry, settings: Option<&Settings>, path: &Path<'_>, report: &mu
         let template = entry.tree.get("node").and_then(Tree::text).unwrap_or_default();
         let above = Path::Root.key("nodes");
         let (tables, span) = ([*path, above.key(&template)], entry.key_span);
-        report.lacking(&tables, Problem { code: code::NO_ROLE, span, path, message, help });
+        report.missing(&tables, Problem { code: code::NO_ROLE, span, path, message, help });
     }
     role
 }
@@ -351,7 +351,7 @@ fn ip(
             let message = "has no ip".to_owned();
             let help = Some("set ip to its address in the cluster's network".to_owned());
             let span = entry.key_span;
-            report.lacking(&[*path], Problem { code: code::NO_IP, span, path, message, help });
+            report.missing(&[*path], Problem { code: code::NO_IP, span, path, message, help });
         }
         return None;
     };

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::walk::meant;
+use super::validate::meant;
 use crate::setting::Kind;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;

@@ -4,8 +4,8 @@ use super::DOCUMENT;
 use super::node::SETTINGS;
 use super::node::SSH;
 use super::script::SCRIPT;
-use super::walk::Below;
-use super::walk::each_key;
+use super::validate::Below;
+use super::validate::each_key;
 use crate::distribution::FLAGS;
 use crate::distribution::k3s::DEPRECATED;
 use crate::provision;
@@ -37,7 +37,7 @@ const SHARED: &[(&str, &[&str], Kind)] = &[
 /// A key and its path.
 #[derive(Debug)]
 pub struct Known {
-    /// In the notation of [`super::walk::known_paths`].
+    /// In the notation of [`super::validate::known_paths`].
     pub path: String,
     /// The key.
     pub key: &'static Key,

@@ -60,7 +60,7 @@ impl<'a> Facts<'a> {
         // activate it.
         let is_left_at_that = self.cluster.upgrade.reboot == Reboot::Never
             && !view.past.rebuild
-            && !view.is_armed()
+            && !view.has_unconfirmed_switch()
             && view.running().is_some_and(|running| running.path != wanted.path)
             && view.probe.is_some_and(|probe| probe.boots.as_ref() == Some(&wanted.path));
         asked.or(is_left_at_that.then_some(Action::Boot))
@@ -84,7 +84,8 @@ impl<'a> Facts<'a> {
             return Class::Same;
         }
         let boots = view.probe.and_then(|probe| probe.boots.as_ref());
-        let asked = view.past.rebuild || boots.is_some_and(|boots| *boots != wanted.path && !view.is_armed());
+        let asked = view.past.rebuild
+            || boots.is_some_and(|boots| *boots != wanted.path && !view.has_unconfirmed_switch());
         let class = class_of(running, wanted).max(if asked { Class::InPlace } else { Class::Same });
         let reboots = self.cluster.upgrade.reboot == Reboot::Always;
         match (class, view.action) {

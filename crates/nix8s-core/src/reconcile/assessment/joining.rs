@@ -18,7 +18,7 @@ use crate::plan::rule::Rule;
 /// Whether a machine is ready to join with the system that it runs. One with a running kubelet joins as it is
 /// and is updated as a member. The system of one that is rolling back does not count.
 pub fn is_current(view: &MachineView<'_>) -> bool {
-    if view.is_armed() {
+    if view.has_unconfirmed_switch() {
         return false;
     }
     if view.starts_later() && !may_register(view) {

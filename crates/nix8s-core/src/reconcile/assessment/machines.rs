@@ -113,7 +113,7 @@ impl<'a> Machines<'a> {
             // If a system has failed on a machine, or the end of a switch was not observed, its version is
             // unknown while it is silent: its Node reports an old state.
             let unseen = v.probe.is_none() && (!v.past.bad.is_empty() || v.past.updating.is_some());
-            v.is_armed() || unseen || (back && self.cluster.upgrade.rollback)
+            v.has_unconfirmed_switch() || unseen || (back && self.cluster.upgrade.rollback)
         };
         self.control_planes().find(in_doubt).map(|v| v.name)
     }

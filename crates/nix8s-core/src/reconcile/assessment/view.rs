@@ -132,7 +132,7 @@ impl<'a> MachineFacts<'a> {
     }
 
     /// Whether the machine is about to roll back an unconfirmed switch.
-    pub fn is_armed(&self) -> bool {
+    pub fn has_unconfirmed_switch(&self) -> bool {
         self.probe.is_some_and(|p| p.armed)
     }
 

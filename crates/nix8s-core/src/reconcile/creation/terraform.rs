@@ -53,7 +53,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         return;
     }
     let gone = gone(cx);
-    if (created.applied.as_ref() != Some(&digest) || gone.is_some()) && !secrets::lacking(cx).is_empty() {
+    if (created.applied.as_ref() != Some(&digest) || gone.is_some()) && !secrets::missing(cx).is_empty() {
         return out.wait(None, Reason::CreationLacksSecrets);
     }
     if created.applied.as_ref() != Some(&digest) {

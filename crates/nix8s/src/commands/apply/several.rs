@@ -12,8 +12,8 @@ use super::Job;
 use super::carry_out;
 use super::ended;
 use crate::commands::Cx;
-use crate::commands::consent;
-use crate::commands::consent::Approver;
+use crate::commands::confirmation;
+use crate::commands::confirmation::Approver;
 use crate::commands::plan;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -76,7 +76,7 @@ fn agreed(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<Option<Risk>
     }
     let steps = || plans.iter().flat_map(|planned| planned.plan.steps.iter().chain(&planned.forecast));
     let Some(risk) = steps().map(|step| step.risk).max() else { return Ok(None) };
-    consent::agreed(cx.out, asked, risk, consent::BY_POLICY)?;
+    confirmation::agreed(cx.out, asked, risk, confirmation::BY_POLICY)?;
     for (job, planned) in jobs.iter_mut().zip(&plans) {
         job.approval.max_affected = planned.over_limit.or(job.approval.max_affected);
     }

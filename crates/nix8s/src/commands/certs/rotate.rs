@@ -28,7 +28,7 @@ use crate::commands::access;
 use crate::commands::access::output_of;
 use crate::commands::askpass;
 use crate::commands::complete;
-use crate::commands::consent;
+use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::created;
 use crate::commands::exclusive;
@@ -90,7 +90,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let lines = reported(&cluster, &machines, &past, goal);
-    consent::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "given new authorities")?;
+    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "given new authorities")?;
     let state = state_dir::open_to_plan(cx, name, "certs rotate")?;
     let _held = exclusive::hold(cx, &cluster, &state)?;
     if goal == Goal::NewAlone {

@@ -1,6 +1,6 @@
 //! `nix8s doctor`.
 
-mod knock;
+mod reachability;
 mod this_computer;
 
 use std::sync::Arc;
@@ -51,7 +51,7 @@ pub struct DoctorArgs {
 pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
     let DoctorArgs { cluster, knock } = args;
     if *knock {
-        return knock::run(cx);
+        return reachability::run(cx);
     }
     let fleet = project::fleet(cx)?;
     let clusters = project::reading(&fleet, cluster.as_deref())?;

@@ -70,8 +70,8 @@ mod tests {
 
     #[test]
     fn an_image_is_on_the_disk_from_its_beginning_on() {
-        let folder = tempfile::tempdir().unwrap();
-        let [image, disk] = ["image", "disk"].map(|name| folder.path().join(name));
+        let directory = tempfile::tempdir().unwrap();
+        let [image, disk] = ["image", "disk"].map(|name| directory.path().join(name));
         let bytes: Vec<u8> = (0..PART + 1000).map(|at| (at % 251) as u8).collect();
         std::fs::write(&image, &bytes).unwrap();
         std::fs::write(&disk, vec![7; 2 * PART]).unwrap();
@@ -83,12 +83,12 @@ mod tests {
 
     #[test]
     fn a_disk_that_takes_no_more_is_said_with_how_far_it_came() {
-        let folder = tempfile::tempdir().unwrap();
-        let image = folder.path().join("image");
+        let directory = tempfile::tempdir().unwrap();
+        let image = directory.path().join("image");
         std::fs::write(&image, [1; 1000]).unwrap();
         let full = write(&image, Path::new("/dev/full")).unwrap_err();
         assert_eq!(full.to_string(), "it stopped after 0 MB");
-        assert!(matches!(write(&image, &folder.path().join("gone")), Err(WriteError::Open(_))));
-        assert!(matches!(write(&folder.path().join("gone"), &image), Err(WriteError::Image(_))));
+        assert!(matches!(write(&image, &directory.path().join("gone")), Err(WriteError::Open(_))));
+        assert!(matches!(write(&directory.path().join("gone"), &image), Err(WriteError::Image(_))));
     }
 }

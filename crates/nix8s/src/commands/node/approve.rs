@@ -6,8 +6,8 @@ use nix8s_core::model::MacAddr;
 use nix8s_core::model::MemberName;
 
 use crate::commands::Cx;
-use crate::commands::consent;
-use crate::commands::consent::Approver;
+use crate::commands::confirmation;
+use crate::commands::confirmation::Approver;
 use crate::commands::new_member;
 use crate::commands::new_member::Wish;
 use crate::error::CliError;
@@ -66,10 +66,10 @@ pub fn run(cx: &Cx<'_>, args: &ApproveArgs) -> Result<Exit, CliError> {
 }
 
 fn agreed(cx: &Cx<'_>, yes: bool, path: &Path) -> Result<(), CliError> {
-    let is_agreed = match consent::who(yes) {
+    let is_agreed = match confirmation::who(yes) {
         Approver::Policy => true,
         Approver::Person => matches!(
-            consent::typed(cx.out, &format!("Write this to {}? [y/N] ", path.display())).as_str(),
+            confirmation::typed(cx.out, &format!("Write this to {}? [y/N] ", path.display())).as_str(),
             "y" | "yes"
         ),
         Approver::NoTerminal => false,
@@ -77,5 +77,6 @@ fn agreed(cx: &Cx<'_>, yes: bool, path: &Path) -> Result<(), CliError> {
     if is_agreed {
         return Ok(());
     }
-    Err(CliError::new(ErrorKind::Consent, "nothing was written").hint("`--yes` writes it without asking."))
+    Err(CliError::new(ErrorKind::NotApproved, "nothing was written")
+        .hint("`--yes` writes it without asking."))
 }

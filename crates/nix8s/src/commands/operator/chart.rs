@@ -119,11 +119,11 @@ mod tests {
 
     #[test]
     fn helm_makes_of_the_chart_what_the_manifests_are() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::create_dir(folder.path().join("templates")).unwrap();
-        files().into_iter().for_each(|(name, text)| fs::write(folder.path().join(name), text).unwrap());
+        let directory = tempfile::tempdir().unwrap();
+        fs::create_dir(directory.path().join("templates")).unwrap();
+        files().into_iter().for_each(|(name, text)| fs::write(directory.path().join(name), text).unwrap());
         let mut helm = std::process::Command::new("helm");
-        helm.args(["template", "nix8s", "--namespace", "nix8s-system"]).arg(folder.path());
+        helm.args(["template", "nix8s", "--namespace", "nix8s-system"]).arg(directory.path());
         let Ok(output) = helm.output() else {
             nix8s_lab::skipped("there is no helm on the PATH");
             return;

@@ -22,7 +22,7 @@ use super::git::Repository;
 use super::order::Order;
 use super::order::Wanted;
 use super::project;
-use super::project::Folder;
+use super::project::Workspace;
 use crate::commands::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -40,22 +40,22 @@ pub struct Written {
 
 /// Writes the configuration; `Err` inside: it has values that cannot be used.
 pub fn write(
-    folder: &Folder,
+    workspace: &Workspace,
     global: &Global,
     order: &Order,
     counts: &Counts,
 ) -> Result<Result<Written, Vec<Refusal>>, CliError> {
-    let check_out = |from: &Repository| check_out(folder, order, from, counts);
+    let check_out = |from: &Repository| check_out(workspace, order, from, counts);
     match &order.wanted {
-        Wanted::Cluster(cluster, claim) => of_cluster(folder, global, order, (cluster, claim), check_out),
+        Wanted::Cluster(cluster, claim) => of_cluster(workspace, global, order, (cluster, claim), check_out),
         Wanted::System(configuration, files) => {
-            of_system(folder, global, order, (configuration, files), check_out)
+            of_system(workspace, global, order, (configuration, files), check_out)
         }
     }
 }
 
 fn of_cluster(
-    folder: &Folder,
+    workspace: &Workspace,
     global: &Global,
     order: &Order,
     (cluster, claim): (&KubernetesCluster, &Claim),
@@ -63,7 +63,7 @@ fn of_cluster(
 ) -> Result<Result<Written, Vec<Refusal>>, CliError> {
     let Order { machines, keys, .. } = order;
     let (mut more, mut base, mut commit) = (BTreeMap::new(), None, None);
-    let mut place = folder.place(order.subdir())?;
+    let mut place = workspace.place(order.subdir())?;
     // A cluster is taken down also when its repository is gone.
     if let Some(repository) = order.repository.as_ref().filter(|_| !cluster.is_leaving()) {
         let found = check_out(repository)?;
@@ -73,7 +73,7 @@ fn of_cluster(
         project::write(&place, &json!({}), &more, keys)?;
         repository.show(&place, &["cluster.nix"])?;
         flake::lock(repository, &place)?;
-        base = Some(evaluated(folder, global, &place, project::own)?);
+        base = Some(evaluated(workspace, global, &place, project::own)?);
     }
     match convert::cluster(cluster, claim, machines, base) {
         Ok(document) => {
@@ -85,7 +85,7 @@ fn of_cluster(
 }
 
 fn of_system(
-    folder: &Folder,
+    workspace: &Workspace,
     global: &Global,
     order: &Order,
     (configuration, files): (&NixosConfiguration, &BTreeMap<String, Redacted>),
@@ -93,7 +93,7 @@ fn of_system(
 ) -> Result<Result<Written, Vec<Refusal>>, CliError> {
     let Order { machines, keys, .. } = order;
     let (mut base, mut commit) = (None, None);
-    let mut place = folder.place(order.subdir())?;
+    let mut place = workspace.place(order.subdir())?;
     if order.repository.is_none() && !global.simulate && !configuration.is_leaving() {
         let message =
             "no Git repository is set for its system, here or with the operator's --default-git-repo";
@@ -106,14 +106,14 @@ fn of_system(
         commit = found.commit;
         let bytes = |(path, text): (&String, &Redacted)| (path.clone(), text.expose().as_bytes().to_vec());
         let mut more: BTreeMap<String, Vec<u8>> = files.iter().map(bytes).collect();
-        let former = folder.additional(files.keys())?;
+        let former = workspace.additional(files.keys())?;
         repository.restore(&place, &former)?;
         flake::around(repository, &place, configuration, &output, &mut more)?;
         project::write(&place, &json!({}), &more, keys)?;
         let names: Vec<&str> = more.keys().map(String::as_str).collect();
         repository.show(&place, &names)?;
         flake::lock(repository, &place)?;
-        base = Some(evaluated(folder, global, &place, project::printed)?);
+        base = Some(evaluated(workspace, global, &place, project::printed)?);
     }
     match standalone::document(configuration, machines, base) {
         Ok(document) => {
@@ -126,16 +126,16 @@ fn of_system(
 
 /// Checks out the commit that a reference names now, unless it is there.
 fn check_out(
-    folder: &Folder,
+    workspace: &Workspace,
     order: &Order,
     from: &Repository,
     counts: &Counts,
 ) -> Result<Written, CliError> {
-    file::make_directory(&folder.project)
+    file::make_directory(&workspace.project)
         .map_err(|error| CliError::new(ErrorKind::File, "could not create a directory").because(error))?;
     let began = Instant::now();
-    let fetched = from.commit(&folder.project).and_then(|commit| {
-        let is_new = from.check_out(&commit, &folder.project)?;
+    let fetched = from.commit(&workspace.project).and_then(|commit| {
+        let is_new = from.check_out(&commit, &workspace.project)?;
         Ok((commit, is_new))
     });
     if !matches!(fetched, Ok((_, false))) {
@@ -143,16 +143,16 @@ fn check_out(
         counts.fetched(namespace, &from.address(), fetched.is_ok(), began.elapsed());
     }
     let (commit, _) = fetched?;
-    Ok(Written { place: folder.inside(from, order.subdir())?, commit: Some(commit) })
+    Ok(Written { place: workspace.inside(from, order.subdir())?, commit: Some(commit) })
 }
 
 /// The configuration that the repository has itself.
 fn evaluated(
-    folder: &Folder,
+    workspace: &Workspace,
     global: &Global,
     place: &Path,
     read: fn(&Cx<'_>, &Path) -> Result<Value, CliError>,
 ) -> Result<Value, CliError> {
     let out = Output::new(global.output, Detail::Quiet, Colour::Never);
-    read(&Cx { global: &folder.flags(global, place), out: &out }, place)
+    read(&Cx { global: &workspace.flags(global, place), out: &out }, place)
 }

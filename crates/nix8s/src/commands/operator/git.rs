@@ -53,14 +53,14 @@ impl Repository {
     ///
     /// # Errors
     /// When the repository does not answer, or has no such reference.
-    pub fn commit(&self, folder: &Path) -> Result<String, CliError> {
+    pub fn commit(&self, directory: &Path) -> Result<String, CliError> {
         let name = self.reference.as_deref().unwrap_or("HEAD");
         if is_commit(name) {
             return Ok(name.to_owned());
         }
         // A tag with a message is an object of its own; `^{}` is the commit that it names.
         let peeled = format!("{name}^{{}}");
-        let said = self.run(folder, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
+        let said = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
         let lines: Vec<(&str, &str)> = said.lines().filter_map(|line| line.split_once('\t')).collect();
         let order = [
             format!("refs/tags/{name}^{{}}"),
@@ -78,48 +78,49 @@ impl Repository {
     ///
     /// # Errors
     /// When git refuses.
-    pub fn show(&self, folder: &Path, files: &[&str]) -> Result<(), CliError> {
+    pub fn show(&self, directory: &Path, files: &[&str]) -> Result<(), CliError> {
         let arguments = [&["add", "--intent-to-add", "--force", "--"], files].concat();
-        self.run(folder, &arguments, ASK).map(drop)
+        self.run(directory, &arguments, ASK).map(drop)
     }
 
     /// A file in `folder` as it is in the commit that is checked out, whatever was written over it.
     ///
     /// # Errors
     /// When there is none.
-    pub fn file(&self, folder: &Path, name: &str) -> Result<String, CliError> {
-        self.run(folder, &["show", &format!("HEAD:./{name}")], ASK)
+    pub fn file(&self, directory: &Path, name: &str) -> Result<String, CliError> {
+        self.run(directory, &["show", &format!("HEAD:./{name}")], ASK)
     }
 
     /// Makes `folder` hold exactly the files of a commit. Returns whether it did not before.
     ///
     /// # Errors
     /// When the commit cannot be had, or files cannot be written.
-    pub fn check_out(&self, commit: &str, folder: &Path) -> Result<bool, CliError> {
+    pub fn check_out(&self, commit: &str, directory: &Path) -> Result<bool, CliError> {
         let place = digest::of(self.url.as_bytes());
-        let mark = folder.join(".git").join("nix8s-commit");
+        let mark = directory.join(".git").join("nix8s-commit");
         if fs::read_to_string(&mark).is_ok_and(|known| known == format!("{place} {commit}")) {
             return Ok(false);
         }
         let failed = |error: io::Error| {
-            CliError::new(ErrorKind::File, format!("could not write {}", folder.display())).because(error)
+            CliError::new(ErrorKind::File, format!("could not write {}", directory.display())).because(error)
         };
-        file::make_directory(folder).map_err(failed)?;
-        self.run(folder, &["init", "--quiet"], ASK)?;
-        self.fetch(commit, folder)?;
-        self.run(folder, &["checkout", "--quiet", "--force", "--detach", commit], ASK)?;
+        file::make_directory(directory).map_err(failed)?;
+        self.run(directory, &["init", "--quiet"], ASK)?;
+        self.fetch(commit, directory)?;
+        self.run(directory, &["checkout", "--quiet", "--force", "--detach", commit], ASK)?;
         fs::write(&mark, format!("{place} {commit}")).map_err(failed)?;
         Ok(true)
     }
 
     /// Fetches a commit. Over plain SSH, many servers only give what a branch or a tag names, and its history.
-    fn fetch(&self, commit: &str, folder: &Path) -> Result<(), CliError> {
+    fn fetch(&self, commit: &str, directory: &Path) -> Result<(), CliError> {
         let fetch = |how: &[&str], what: &[&str]| {
             let words = [&["fetch", "--quiet", "--no-tags"], how, &["--", &self.url], what].concat();
-            self.run(folder, &words, FETCH)
+            self.run(directory, &words, FETCH)
         };
         let Err(refused) = fetch(&["--depth=1"], &[commit]) else { return Ok(()) };
-        let is_there = || self.run(folder, &["cat-file", "-e", &format!("{commit}^{{commit}}")], ASK).is_ok();
+        let is_there =
+            || self.run(directory, &["cat-file", "-e", &format!("{commit}^{{commit}}")], ASK).is_ok();
         let named = self.reference.as_deref().filter(|name| !is_commit(name)).unwrap_or("HEAD");
         let all = ["+refs/heads/*:refs/nix8s/heads/*", "+refs/tags/*:refs/nix8s/tags/*"];
         let is_fetched = (fetch(&["--depth=1"], &[named]).is_ok() && is_there())
@@ -131,18 +132,18 @@ impl Repository {
     ///
     /// # Errors
     /// When they cannot be removed.
-    pub fn restore(&self, folder: &Path, names: &[String]) -> Result<(), CliError> {
+    pub fn restore(&self, directory: &Path, names: &[String]) -> Result<(), CliError> {
         for name in names {
             let path = format!("./{name}");
-            if self.run(folder, &["checkout", "--quiet", "HEAD", "--", &path], ASK).is_err() {
-                self.run(folder, &["rm", "--quiet", "--force", "--ignore-unmatch", "--", &path], ASK)?;
+            if self.run(directory, &["checkout", "--quiet", "HEAD", "--", &path], ASK).is_err() {
+                self.run(directory, &["rm", "--quiet", "--force", "--ignore-unmatch", "--", &path], ASK)?;
             }
         }
         Ok(())
     }
 
     /// Runs git without anything that the user or the computer configured, and without a question to a person.
-    fn run(&self, folder: &Path, arguments: &[&str], limit: Duration) -> Result<String, CliError> {
+    fn run(&self, directory: &Path, arguments: &[&str], limit: Duration) -> Result<String, CliError> {
         let failed = |error: io::Error| {
             let kind = if error.kind() == io::ErrorKind::NotFound {
                 ErrorKind::NoProgram
@@ -164,15 +165,15 @@ impl Repository {
             // As with many servers over SSH, which give only what a branch or a tag names.
             command.args(["-c", "protocol.version=0"]);
         }
-        command.args(arguments).current_dir(folder);
+        command.args(arguments).current_dir(directory);
         command
             .env("GIT_TERMINAL_PROMPT", "0")
             .env("GIT_CONFIG_NOSYSTEM", "1")
             .env("GIT_CONFIG_GLOBAL", "/dev/null");
         command.env("GIT_ALLOW_PROTOCOL", if cfg!(test) { "file" } else { PROTOCOLS });
-        let key = self.key(folder).map_err(failed)?;
+        let key = self.key(directory).map_err(failed)?;
         let identity = key.as_ref().map(|key| format!("-i {} -o IdentitiesOnly=yes", quoted(key)));
-        let hosts = self.known_hosts(folder).map_err(failed)?;
+        let hosts = self.known_hosts(directory).map_err(failed)?;
         let ssh =
             format!("ssh -o BatchMode=yes -o ConnectTimeout=15 {hosts} {}", identity.unwrap_or_default());
         command.env("GIT_SSH_COMMAND", ssh);
@@ -208,8 +209,8 @@ impl Repository {
     }
 
     /// The host keys that ssh accepts: those in the Secret, or else the one that the server shows first.
-    fn known_hosts(&self, folder: &Path) -> io::Result<String> {
-        let path = folder.with_extension("known_hosts");
+    fn known_hosts(&self, directory: &Path) -> io::Result<String> {
+        let path = directory.with_extension("known_hosts");
         let check = match self.credentials.get("known_hosts") {
             Some(hosts) => {
                 let text = format!("{}\n", hosts.expose().trim_end());
@@ -222,9 +223,9 @@ impl Repository {
     }
 
     /// Writes the private key for ssh, which takes no other.
-    fn key(&self, folder: &Path) -> io::Result<Option<PathBuf>> {
+    fn key(&self, directory: &Path) -> io::Result<Option<PathBuf>> {
         let Some(key) = self.credentials.get("ssh-privatekey") else { return Ok(None) };
-        let path = folder.with_extension("key");
+        let path = directory.with_extension("key");
         let text = format!("{}\n", key.expose().trim_end());
         file::replace(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
         Ok(Some(path))
@@ -284,20 +285,21 @@ mod tests {
     use super::*;
 
     /// A repository with a branch, a tag with a message, and a later commit.
-    fn repository(folder: &Path) -> Repository {
+    fn repository(directory: &Path) -> Repository {
         let git = |arguments: &[&str]| {
             let names = ["-c", "user.name=a", "-c", "user.email=a@example.com"];
-            let run = Command::new("git").args(names).args(arguments).current_dir(folder).output().unwrap();
+            let run =
+                Command::new("git").args(names).args(arguments).current_dir(directory).output().unwrap();
             assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
         };
         git(&["init", "--quiet", "--initial-branch=main"]);
         for (file, more) in [("one", Some("v1")), ("two", None)] {
-            fs::write(folder.join(file), file).unwrap();
+            fs::write(directory.join(file), file).unwrap();
             git(&["add", "."]);
             git(&["commit", "--quiet", "-m", file]);
             more.iter().for_each(|tag| git(&["tag", "-a", tag, "-m", tag]));
         }
-        let url = format!("file://{}", folder.display());
+        let url = format!("file://{}", directory.display());
         Repository { url, reference: None, credentials: BTreeMap::new() }
     }
 
@@ -341,10 +343,10 @@ mod tests {
 
     #[test]
     fn n_09_a_token_is_in_no_message() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let credentials = BTreeMap::from([("token".to_owned(), Redacted::from("s3cret"))]);
         let repository = Repository { url: "file:///nowhere".to_owned(), reference: None, credentials };
-        let error = repository.commit(folder.path()).unwrap_err();
+        let error = repository.commit(directory.path()).unwrap_err();
         assert!(!format!("{error} {:?} {repository:?}", error.said).contains("s3cret"));
     }
 

@@ -19,7 +19,7 @@ use serde_json::Value;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::counts::Counts;
-use super::project::Folder;
+use super::project::Workspace;
 use crate::commands::Cx;
 use crate::commands::project;
 use crate::commands::state_dir;
@@ -56,12 +56,12 @@ impl Inventory {
     /// Begins to look. The thread ends with the process: it only reads.
     pub fn begin(
         global: &Global,
-        folder: Folder,
+        workspace: Workspace,
         namespace: &str,
         tell: UnboundedSender<String>,
         counts: Counts,
     ) -> Self {
-        let global = folder.flags(global, &folder.project);
+        let global = workspace.flags(global, &workspace.project);
         let (order, seen, caller) = (Arc::<Mutex<Order>>::default(), Arc::default(), Caller::new());
         let inventory = Self { order, seen, caller };
         let (order, seen) =
@@ -72,7 +72,7 @@ impl Inventory {
                 let mut wake = caller.listen();
                 let order = lock(&order).clone();
                 if order.document.is_object() {
-                    match look(&global, &folder, &order) {
+                    match look(&global, &workspace, &order) {
                         Ok(machines) => {
                             for (name, seen) in &machines {
                                 counts.asked(&namespace, name.as_str(), seen.probe.is_some());
@@ -126,12 +126,12 @@ fn rest(global: &Global, wake: &mut Wake) {
 
 fn look(
     global: &Global,
-    folder: &Folder,
+    workspace: &Workspace,
     order: &Order,
 ) -> Result<BTreeMap<MachineName, MachineSeen>, CliError> {
     let out = Output::new(global.output, global.detail(), global.color);
     let cx = Cx { global, out: &out };
-    super::project::write(&folder.project, &order.document, &BTreeMap::new(), &order.keys)?;
+    super::project::write(&workspace.project, &order.document, &BTreeMap::new(), &order.keys)?;
     let fleet = project::fleet(&cx)?;
     let cluster = project::changing(&fleet, None)?;
     let state = state_dir::open_to_read(&cx, &cluster.name)?;

@@ -24,7 +24,7 @@ use super::inventory;
 use super::inventory::Inventory;
 use super::keeper::Keeper;
 use super::order::Report;
-use super::project::Folder;
+use super::project::Workspace;
 use super::reconcile::Operator;
 use super::reconcile::json;
 use super::standalone;
@@ -43,8 +43,8 @@ impl Operator {
             left_out.entry(name).or_default().push(refusal);
         }
         let inventory = self.inventories.entry(namespace.to_owned()).or_insert_with(|| {
-            let folder = Folder::new(&self.base, namespace, ".machines");
-            Inventory::begin(&self.global, folder, namespace, self.tell.clone(), self.counts.clone())
+            let workspace = Workspace::new(&self.base, namespace, ".machines");
+            Inventory::begin(&self.global, workspace, namespace, self.tell.clone(), self.counts.clone())
         });
         inventory.order(match machines.len() > left_out.len() {
             true => inventory::Order { document, keys },

@@ -26,7 +26,7 @@ use crate::output::Format;
 
 /// Where a cluster has its files.
 #[derive(Debug, Clone)]
-pub struct Folder {
+pub struct Workspace {
     /// The configuration, or the repository that it is in.
     pub project: PathBuf,
     /// State directories.
@@ -38,7 +38,7 @@ pub struct Folder {
 /// The name of the configuration: the repository has none with it.
 const FILE: &str = "nix8s.operator.yaml";
 
-impl Folder {
+impl Workspace {
     /// The directories of a cluster.
     pub fn new(base: &Path, namespace: &str, cluster: &str) -> Self {
         let own = base.join(namespace).join(cluster);
@@ -139,17 +139,17 @@ fn is_plain(part: Component<'_>) -> bool {
 }
 
 /// A path below a directory; `None` if it leads out of it, by itself or through a link.
-fn inside(folder: &Path, path: &Path) -> Option<PathBuf> {
+fn inside(directory: &Path, path: &Path) -> Option<PathBuf> {
     if !path.components().all(is_plain) {
         return None;
     }
     if !path.components().any(|part| matches!(part, Component::Normal(_))) {
-        return Some(folder.to_owned());
+        return Some(directory.to_owned());
     }
-    let full = folder.join(path);
+    let full = directory.join(path);
     // What is there already of the way to it.
     let there = full.ancestors().skip(1).find(|above| above.exists())?;
-    let root = folder.canonicalize().ok()?;
+    let root = directory.canonicalize().ok()?;
     let real = there.canonicalize().ok()?;
     let is_link_out = full.is_dir() && !full.canonicalize().ok()?.starts_with(&root);
     (real.starts_with(&root) && !is_link_out).then_some(full)
@@ -182,8 +182,8 @@ mod tests {
 
     #[test]
     fn n_10_no_file_leaves_the_repository() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = folder.path().join("project");
+        let directory = tempfile::tempdir().unwrap();
+        let place = directory.path().join("project");
         fs::create_dir_all(place.join("config")).unwrap();
         std::os::unix::fs::symlink("/tmp", place.join("out")).unwrap();
         let write = |name: &str| {
@@ -204,13 +204,13 @@ mod tests {
 
     #[test]
     fn keys_that_are_needed_no_more_are_removed() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let keys = |name: &str| BTreeMap::from([(name.to_owned(), Redacted::from("key"))]);
         for name in ["a", "b"] {
-            write(folder.path(), &json!({}), &BTreeMap::new(), &keys(name)).unwrap();
+            write(directory.path(), &json!({}), &BTreeMap::new(), &keys(name)).unwrap();
         }
         let there: Vec<_> =
-            fs::read_dir(folder.path().join(KEYS)).unwrap().flatten().map(|e| e.file_name()).collect();
+            fs::read_dir(directory.path().join(KEYS)).unwrap().flatten().map(|e| e.file_name()).collect();
         assert_eq!(there, ["b"]);
     }
 }

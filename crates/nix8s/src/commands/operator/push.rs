@@ -22,7 +22,7 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::file;
 
 use super::manifests::name;
-use super::project::Folder;
+use super::project::Workspace;
 use crate::commands::Cx;
 use crate::commands::complete;
 use crate::commands::identity;
@@ -76,8 +76,9 @@ pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
     let state = state_dir::open_to_plan(cx, &cluster.name, "state push")?;
     // No cluster has a dot in its name.
     let base = state.root().with_extension("push");
-    let folder = Folder::new(&base, &args.namespace, cluster.name.as_str());
-    let pushed = secrets(cx, &cluster, &folder).and_then(|()| hand_over(cx, &state, &folder, described));
+    let workspace = Workspace::new(&base, &args.namespace, cluster.name.as_str());
+    let pushed =
+        secrets(cx, &cluster, &workspace).and_then(|()| hand_over(cx, &state, &workspace, described));
     // It has the secrets' new key.
     let _ = std::fs::remove_dir_all(&base);
     pushed?;
@@ -92,21 +93,26 @@ pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
 }
 
 /// Encrypts the secrets for a key of the cluster's own: the user's key stays here.
-fn secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>, folder: &Folder) -> Result<(), CliError> {
+fn secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>, workspace: &Workspace) -> Result<(), CliError> {
     if cx.global.simulate {
         return Ok(());
     }
     let kept = vault::open(cx, cluster)?.read()?.all();
-    let identity = identity::ensure_at(folder.identity.clone())?;
+    let identity = identity::ensure_at(workspace.identity.clone())?;
     let recipients = vec![identity.recipient];
     let plain = document::write(&cluster.name, &ClusterSecrets { recipients: recipients.clone(), ..kept });
     let text = vault::age::encrypt(&plain, &recipients)?;
-    let path = folder.project.join("secrets").join(format!("{}.yaml", cluster.name));
+    let path = workspace.project.join("secrets").join(format!("{}.yaml", cluster.name));
     file::replace(&[(path, text.as_bytes())], Durability::PageCache)
         .map_err(|error| CliError::new(ErrorKind::File, "could not write the secrets").because(error))
 }
 
-fn hand_over(cx: &Cx<'_>, state: &StateDir, folder: &Folder, described: Described) -> Result<(), CliError> {
+fn hand_over(
+    cx: &Cx<'_>,
+    state: &StateDir,
+    workspace: &Workspace,
+    described: Described,
+) -> Result<(), CliError> {
     let refused = |error: KubeError| {
         CliError::new(ErrorKind::ProgramFailed, "the API server did not accept the cluster")
             .because(error)
@@ -120,8 +126,8 @@ fn hand_over(cx: &Cx<'_>, state: &StateDir, folder: &Folder, described: Describe
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
     let mut roots = vec![Root { name: "state", path: state.root().to_owned() }];
     if !cx.global.simulate {
-        roots.push(Root { name: "secrets", path: folder.project.join("secrets") });
-        roots.push(Root { name: "identity", path: folder.identity.clone() });
+        roots.push(Root { name: "secrets", path: workspace.project.join("secrets") });
+        roots.push(Root { name: "identity", path: workspace.identity.clone() });
     }
     runtime.block_on(async {
         let resources = Resources::connect("state-push").await.map_err(refused)?;

@@ -39,7 +39,7 @@ use super::keeper::Keeper;
 use super::known::Known;
 use super::order::Order;
 use super::order::Report;
-use super::project::Folder;
+use super::project::Workspace;
 use super::secrets;
 use super::secrets::Secrets;
 use super::standalone;
@@ -191,7 +191,7 @@ impl Operator {
             None => {
                 let beginning = Beginning {
                     global: self.global.clone(),
-                    folder: Folder::new(&self.base, &key.0, &key.1),
+                    workspace: Workspace::new(&self.base, &key.0, &key.1),
                     resources: self.resources.clone(),
                     runtime: self.runtime.clone(),
                     owner,

@@ -20,7 +20,7 @@ use nix8s_core::operator::annotation;
 use nix8s_core::redacted::Redacted;
 use nix8s_engine::converge;
 use nix8s_engine::converge::LoopEnd;
-use nix8s_engine::converge::PriorConsent;
+use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::operator::mirrored::Mirrored;
@@ -49,7 +49,7 @@ use super::document::Written;
 use super::git::Repository;
 use super::order::Order;
 use super::order::Report;
-use super::project::Folder;
+use super::project::Workspace;
 use crate::commands::Cx;
 use crate::commands::approval;
 use crate::commands::approval::ApprovalArgs;
@@ -72,7 +72,7 @@ use crate::serve::board::Shared;
 /// What a keeper needs to begin.
 pub struct Beginning {
     pub global: Global,
-    pub folder: Folder,
+    pub workspace: Workspace,
     pub resources: Resources,
     /// The runtime of the main thread: requests about state run there.
     pub runtime: Handle,
@@ -133,15 +133,15 @@ impl Worker {
 
     /// Takes the state over and keeps the cluster until that fails, or it is to end.
     fn attempt(&self, stop: &mut Stop) -> Result<(), CliError> {
-        let Beginning { global, folder, .. } = &self.beginning;
+        let Beginning { global, workspace, .. } = &self.beginning;
         let out = Output::new(global.output, Detail::Quiet, Colour::Never);
-        let place = self.beginning.folder.place(lock(&self.order).subdir())?;
+        let place = self.beginning.workspace.place(lock(&self.order).subdir())?;
         let kept = self.open(&place)?;
         loop {
             // Created before the order is read: a change in between causes another round.
             let mut wake = self.caller.listen();
             let order = lock(&self.order).clone();
-            if self.beginning.folder.place(order.subdir())? != place {
+            if self.beginning.workspace.place(order.subdir())? != place {
                 // Its secrets are in another directory: the state is opened again.
                 return Ok(());
             }
@@ -149,7 +149,7 @@ impl Worker {
                 self.idle(&mut wake, stop, None)?;
                 if stop.level() == Level::Go { continue } else { return Ok(()) }
             };
-            let flags = folder.flags(global, &project);
+            let flags = workspace.flags(global, &project);
             let cx = Cx { global: &flags, out: &out };
             let fleet = project::fleet(&cx)?;
             let cluster = project::changing(&fleet, Some(&order.metadata().name))?;
@@ -195,8 +195,8 @@ impl Worker {
 
     /// Writes the configuration; returns where, and the commit that it is from. `None`: it has values that cannot be used.
     fn lay(&self, order: &Order) -> Result<Option<(PathBuf, Option<String>)>, CliError> {
-        let Beginning { folder, global, counts, .. } = &self.beginning;
-        match document::write(folder, global, order, counts)? {
+        let Beginning { workspace, global, counts, .. } = &self.beginning;
+        match document::write(workspace, global, order, counts)? {
             Ok(Written { place, commit }) => Ok(Some((place, commit))),
             Err(refusals) => {
                 refusals.iter().for_each(|refusal| self.say(&refusal.to_string()));
@@ -219,7 +219,7 @@ impl Worker {
     }
 
     fn open(&self, place: &Path) -> Result<Arc<state::SavedState>, CliError> {
-        let Beginning { folder, resources, runtime, owner, instance, .. } = &self.beginning;
+        let Beginning { workspace, resources, runtime, owner, instance, .. } = &self.beginning;
         let mut roots = vec![
             Root { name: "state", path: self.state_dir() },
             Root { name: "secrets", path: place.join("secrets") },
@@ -227,7 +227,7 @@ impl Worker {
         ];
         let is_real = !self.beginning.global.simulate;
         if is_real {
-            roots.push(Root { name: "identity", path: folder.identity.clone() });
+            roots.push(Root { name: "identity", path: workspace.identity.clone() });
         }
         let opening = Opening {
             resources: resources.clone(),
@@ -244,15 +244,15 @@ impl Worker {
         })?;
         if is_real {
             // The first time, there is none to open. It is saved before it is used.
-            identity::ensure_at(folder.identity.clone())?;
+            identity::ensure_at(workspace.identity.clone())?;
         }
         Ok(kept)
     }
 
     fn state_dir(&self) -> PathBuf {
-        let Beginning { folder, owner, global, .. } = &self.beginning;
+        let Beginning { workspace, owner, global, .. } = &self.beginning;
         let suffix = if global.simulate { ".sim" } else { "" };
-        folder.state.join(format!("{}{suffix}", owner.1.name))
+        workspace.state.join(format!("{}{suffix}", owner.1.name))
     }
 
     /// Keeps the cluster as it is ordered. Returns whether that is over.
@@ -277,8 +277,8 @@ impl Worker {
         let Some((repository, commit)) = work.follows else { return std::future::pending().await };
         loop {
             tokio::time::sleep(FOLLOW).await;
-            let (repository, folder) = (repository.clone(), self.beginning.folder.project.clone());
-            let asked = tokio::task::spawn_blocking(move || repository.commit(&folder)).await;
+            let (repository, directory) = (repository.clone(), self.beginning.workspace.project.clone());
+            let asked = tokio::task::spawn_blocking(move || repository.commit(&directory)).await;
             // A repository that does not answer changes nothing.
             if asked.is_ok_and(|asked| asked.is_ok_and(|now| now != commit)) {
                 self.caller.reload();
@@ -319,8 +319,8 @@ impl Worker {
         let settings = Settings { command: command.to_owned(), covered: Some(risk), patience };
         let report = world::runtime(work.cx.global)?.block_on(async {
             let behind = work.behind(approval)?;
-            let mut consent = PriorConsent(risk);
-            let report = converge::converge(&behind.world, &settings, &mut consent, stop, &mut hear).await;
+            let mut approver = PreApproved(risk);
+            let report = converge::converge(&behind.world, &settings, &mut approver, stop, &mut hear).await;
             behind.close().map_err(|error| state_dir::unreadable(work.state, error))?;
             behind.check()?;
             report.map_err(|error| state_dir::unreadable(work.state, error))

@@ -15,7 +15,7 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::SECRETS;
-use nix8s_core::secret::follow;
+use nix8s_core::secret::rotation_plan;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::SHORT;
 use nix8s_core::tool::on_node;
@@ -31,8 +31,8 @@ use super::tokens;
 use crate::commands::Cx;
 use crate::commands::access::output_of;
 use crate::commands::askpass;
-use crate::commands::consent;
-use crate::commands::consent::Approver;
+use crate::commands::confirmation;
+use crate::commands::confirmation::Approver;
 use crate::commands::exclusive;
 use crate::commands::real_time;
 use crate::commands::state_dir;
@@ -80,7 +80,7 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
     if vault.is_read_only() {
         return Err(vault.read_only());
     }
-    let failed = deliver_to(cx, &cluster, &vault, consent::who(*yes))?;
+    let failed = deliver_to(cx, &cluster, &vault, confirmation::who(*yes))?;
     if failed.is_empty() {
         return Ok(Exit::Done);
     }
@@ -106,7 +106,7 @@ pub(super) fn deliver_to(
         shown(cx, cluster, vault, &changed);
     }
     let risk = if tokens.is_empty() { Risk::None } else { Risk::Interrupts };
-    consent::agreed(cx.out, approver, risk, "`--yes` carries it out.")?;
+    confirmation::agreed(cx.out, approver, risk, "`--yes` carries it out.")?;
     askpass::ask(cx.global)?;
     let machines = world::machines(cx, cluster)?;
     // No other run may restart anything meanwhile.
@@ -156,7 +156,7 @@ fn changed(kept: &ClusterSecrets) -> BTreeSet<Secret> {
 
 /// Prints the planned steps.
 fn shown(cx: &Cx<'_>, cluster: &Cluster, vault: &Vault, changed: &BTreeSet<Secret>) {
-    let follows = follow::follows(cluster, changed);
+    let follows = rotation_plan::follows(cluster, changed);
     if cx.out.format == Format::Json {
         return cx.out.json(&json!({
             "version": 1, "file": vault.shown, "changed": names(changed), "follows": as_json(&follows),

@@ -31,9 +31,9 @@ pub struct FilesArgs {
 /// The public key of Lima, which waits until it can log in whenever it starts a machine.
 fn lima_key() -> Result<String, (PathBuf, std::io::Error)> {
     let home = || std::env::home_dir().unwrap_or_default().join(".lima");
-    let folder =
+    let directory =
         std::env::var_os("LIMA_HOME").filter(|value| !value.is_empty()).map_or_else(home, PathBuf::from);
-    let path = folder.join("_config/user.pub");
+    let path = directory.join("_config/user.pub");
     std::fs::read_to_string(&path).map_err(|error| (path, error))
 }
 

@@ -21,13 +21,13 @@ use nix8s_core::model::Cluster;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::follow::Follow;
+use nix8s_core::secret::rotation_plan::Follow;
 use nix8s_core::tool::k3s;
 use serde_json::json;
 
 use crate::commands::Cx;
 use crate::commands::complete;
-use crate::commands::consent::Approver;
+use crate::commands::confirmation::Approver;
 use crate::commands::project;
 use crate::commands::suggest;
 use crate::commands::vault;

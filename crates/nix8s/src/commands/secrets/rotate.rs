@@ -1,8 +1,8 @@
 //! `nix8s secrets rotate`.
 
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::follow;
-use nix8s_core::secret::kept::Unchanged;
+use nix8s_core::secret::rotation_plan;
+use nix8s_core::secret::store::Unchanged;
 use serde_json::json;
 
 use super::Of;
@@ -75,7 +75,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     drop(lock);
     match (cx.out.format, delivered) {
         (Format::Json, _) => {
-            let follows = if *delivered { Vec::new() } else { follow::follows(&cluster, &chosen) };
+            let follows = if *delivered { Vec::new() } else { rotation_plan::follows(&cluster, &chosen) };
             cx.out.json(&json!({
                 "version": 1, "file": vault.shown, "delivered": delivered, "secrets": names(&chosen),
                 "follows": as_json(&follows),
@@ -92,7 +92,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
             cx.out.data(&format!(
                 "{} {has}. What `nix8s secrets deliver` does:\n{}",
                 sentence_list(&names(&chosen)),
-                as_text(&follow::follows(&cluster, &chosen)),
+                as_text(&rotation_plan::follows(&cluster, &chosen)),
             ));
         }
     }

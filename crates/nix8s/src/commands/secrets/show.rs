@@ -9,7 +9,7 @@ use nix8s_core::secret::FormerToken;
 use nix8s_core::secret::NoSecret;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
-use nix8s_core::secret::kept::FORMER_TOKEN;
+use nix8s_core::secret::store::FORMER_TOKEN;
 use serde_json::json;
 
 use super::FOR_SNAPSHOTS;

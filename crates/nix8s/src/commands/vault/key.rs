@@ -7,7 +7,7 @@ use ssh_key::LineEnding;
 use ssh_key::PrivateKey;
 use ssh_key::private::Ed25519Keypair;
 
-/// The characters of tokens: k3s handles only these safely (facts: 3.3).
+/// The characters of tokens: k3s handles only these safely.
 const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
 /// The length of a token: 285 bits.

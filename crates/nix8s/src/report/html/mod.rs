@@ -15,7 +15,7 @@ use maud::DOCTYPE;
 use maud::Markup;
 use maud::PreEscaped;
 use maud::html;
-use nix8s_core::effect::Ends;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::plan::Step;
 use nix8s_core::value::size::show_duration;
@@ -130,8 +130,10 @@ fn cards(overview: &Overview, runs: &[Run]) -> Markup {
     }
     // Machines that have left are still shown, but do not count as missing.
     let all = overview.machines.len() - in_stage(Stage::Gone);
-    let urgent =
-        overview.waits.iter().any(|wait| matches!(wait.cause.ends(), Ends::Outside | Ends::Approval));
+    let urgent = overview
+        .waits
+        .iter()
+        .any(|wait| matches!(wait.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval));
     let noun =
         |number: usize, one: &str, many: &str| if number == 1 { one.to_owned() } else { many.to_owned() };
     let card = |number: String, words: String, class: &str| {

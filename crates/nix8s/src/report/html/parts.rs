@@ -7,8 +7,8 @@ use maud::Markup;
 use maud::html;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
-use nix8s_core::effect::Ends;
 use nix8s_core::effect::FailureClass;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Step;
@@ -46,11 +46,11 @@ const MACHINES_MAX: usize = 40;
 
 /// The waits, and what ends each of them.
 pub fn waits(overview: &Overview) -> Markup {
-    let ends = |ends: Ends| match ends {
-        Ends::Info => ("", "information: nothing has to happen"),
-        Ends::Time => ("", "time ends it, or what runs already"),
-        Ends::Outside => ("bad-edge", "something outside of nix8s has to happen"),
-        Ends::Approval => ("warn-edge", "your approval ends it"),
+    let ends = |ends: ResolvedBy| match ends {
+        ResolvedBy::Info => ("", "information: nothing has to happen"),
+        ResolvedBy::Time => ("", "time ends it, or what runs already"),
+        ResolvedBy::Outside => ("bad-edge", "something outside of nix8s has to happen"),
+        ResolvedBy::Approval => ("warn-edge", "your approval ends it"),
     };
     let reported = grouped::reported(&overview.waits);
     html! {
@@ -140,7 +140,7 @@ fn stage_class(stage: Stage) -> &'static str {
 
 /// The steps that can be carried out now, and the following ones.
 pub fn plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
-    let is_blocked = overview.waits.iter().any(|wait| wait.cause.ends() != Ends::Info);
+    let is_blocked = overview.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
     html! {
         h2 { "Plan" }
         @match planned {

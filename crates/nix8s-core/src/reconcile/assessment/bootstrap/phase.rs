@@ -9,7 +9,7 @@ use super::can_run;
 use super::is_done;
 use super::skipped_place;
 use crate::effect::EffectKind;
-use crate::effect::Ends;
+use crate::effect::ResolvedBy;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::Moment;
@@ -187,8 +187,9 @@ pub fn is_ready_for(cx: &Machines<'_>, script: &Script, at: u32, view: &MachineV
 /// Whether a machine will become ready for scripts of this order: not if a step was given up or waits for the
 /// user.
 pub fn is_coming(cx: &Machines<'_>, at: u32, view: &MachineView<'_>) -> bool {
-    let goes =
-        |kind| blocked(cx, Some(view.name), kind).is_none_or(|refusal| refusal.cause().ends() == Ends::Time);
+    let goes = |kind| {
+        blocked(cx, Some(view.name), kind).is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
+    };
     let Some(machine) = view.machine.filter(|m| !m.skip && cx.is_named(&m.name)) else { return false };
     let installs = match view.situation {
         Situation::Provision(_) => machine.install && goes(EffectKind::Install),

@@ -42,10 +42,9 @@ impl Budget {
         };
         // A control plane that an earlier run left cordoned, or that is rolling back, is in progress even if
         // its system is the wanted one.
-        let busy = cx
-            .views
-            .values()
-            .filter(|v| (v.is_our_cordon() || v.is_armed()) && v.role_now() == Some(Role::ControlPlane));
+        let busy = cx.views.values().filter(|v| {
+            (v.is_our_cordon() || v.has_unconfirmed_switch()) && v.role_now() == Some(Role::ControlPlane)
+        });
         let is_candidate = |name: &MachineName| candidates.iter().any(|c| c.view.name == name);
         Self {
             control_plane_taken: busy.map(|v| v.name).find(|n| !is_candidate(n)).cloned(),

@@ -23,7 +23,7 @@ pub(super) fn refusal(
     let goes = |node: &String| {
         let is_it = |name: &MachineName| name.as_str() == node;
         granted.iter().any(|(name, kind)| is_it(name) && !kind.leaves_pods())
-            || cx.views.values().any(|view| is_it(view.name) && view.is_armed())
+            || cx.views.values().any(|view| is_it(view.name) && view.has_unconfirmed_switch())
     };
     let volumes = &c.view.probe?.volumes;
     volumes.iter().find_map(|volume| why_not(c, volume, &goes))

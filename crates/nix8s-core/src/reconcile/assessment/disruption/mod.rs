@@ -139,7 +139,7 @@ fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -
 /// Why a machine has to be interrupted, if it has to be.
 fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
     let answers = matches!(view.reach, Reach::Answered);
-    if view.is_armed() {
+    if view.has_unconfirmed_switch() {
         return None;
     }
     match view.situation {

@@ -49,7 +49,7 @@ impl<'a> Order<'a> {
             cx.views.values().find(|v| {
                 let worker =
                     v.machine.is_some_and(|m| m.role == Role::Worker && !m.skip) && cx.is_named(v.name);
-                worker && v.is_armed() && !v.wanted_is_bad()
+                worker && v.has_unconfirmed_switch() && !v.wanted_is_bad()
             })
         };
         Self {

@@ -146,7 +146,7 @@ impl<'a> Unproven<'a> {
             };
             let ill = v.is_our_cordon() || v.node_seen().is_some_and(|n| !n.ready);
             let bad = v.running().is_some_and(|r| v.past.bad.contains_key(&r.path));
-            let waits = bad || v.is_armed() || (v.class == Class::Same && ill && !proven);
+            let waits = bad || v.has_unconfirmed_switch() || (v.class == Class::Same && ill && !proven);
             waits && !is_leaving(v) && v.situation != Situation::Paused && v.machine.is_some_and(|m| !m.skip)
         };
         let waiting: Vec<&MachineView<'a>> = cx.views.values().filter(waits_for_gates).collect();

@@ -9,7 +9,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 use nix8s_engine::converge::Answer;
-use nix8s_engine::converge::Consent;
+use nix8s_engine::converge::Approves;
 use rustix::event::PollFd;
 use rustix::event::PollFlags;
 use rustix::event::Timespec;
@@ -65,7 +65,7 @@ fn at_terminal() -> Approver {
 }
 
 #[async_trait]
-impl Consent for Asker<'_> {
+impl Approves for Asker<'_> {
     async fn ask(&mut self, plan: &Plan, forecast: &[Step], risk: Risk) -> Answer {
         self.show(plan, forecast);
         match self.asked {
@@ -151,10 +151,10 @@ pub fn agreed(out: &Output, asked: Approver, risk: Risk, hint: &str) -> Result<(
 pub fn refusal(asked: Approver, hint: &str) -> CliError {
     match asked {
         Approver::Person => {
-            CliError::new(ErrorKind::Consent, "you did not approve the plan: nothing was done")
+            CliError::new(ErrorKind::NotApproved, "you did not approve the plan: nothing was done")
         }
         Approver::Policy | Approver::NoTerminal => {
-            CliError::new(ErrorKind::Consent, "there is no terminal to ask for approval").hint(hint)
+            CliError::new(ErrorKind::NotApproved, "there is no terminal to ask for approval").hint(hint)
         }
     }
 }
@@ -180,7 +180,7 @@ pub fn by_name(
                 return Ok(());
             }
             return Err(CliError::new(
-                ErrorKind::Consent,
+                ErrorKind::NotApproved,
                 format!("{name} was not {done}: you did not confirm"),
             ));
         }
@@ -188,5 +188,5 @@ pub fn by_name(
             format!("{name} can only be {done} with --confirm {name}")
         }
     };
-    Err(CliError::new(ErrorKind::Consent, why).said(said))
+    Err(CliError::new(ErrorKind::NotApproved, why).said(said))
 }
