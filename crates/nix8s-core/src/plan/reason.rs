@@ -207,8 +207,9 @@ sentences! {
     [Unknown] MembershipIsUnknown { name: MachineName }
         "it is unknown whether {name} is a member, because the API server does not answer";
     [Unknown] ClusterIsNotStarted { name: MachineName } "{name}: the cluster has not been started yet";
-    [Unknown] EtcdVersionIsUnknown { name: MachineName, other: MachineName }
-        "{name} waits: Kubernetes 1.34 has etcd 3.6, which needs 3.5.26 or later on every member first, and {other} did not report its version";
+    [Earlier] EtcdVersionIsUnknown { name: MachineName, other: MachineName }
+        "{name} waits: Kubernetes 1.34 has etcd 3.6, which needs 3.5.26 or later on every member first, and {other} did not report its \
+         version. It has to answer, and `skip` must not be set for it";
     [Unknown] EtcdIsUnknown { name: MachineName } "{name} waits: no control plane could report the state of etcd";
     [Unknown] VoteIsUnknown { name: MachineName }
         "{name} is not restarted: etcd may need its vote, and no control plane could report the state of etcd";

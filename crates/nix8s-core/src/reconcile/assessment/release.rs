@@ -3,7 +3,6 @@
 use super::machines::Machines;
 use super::view::MachineView;
 use crate::effect::Effect;
-use crate::effect::EffectKind;
 use crate::model::Cluster;
 use crate::model::Distribution;
 use crate::model::MachineName;
@@ -114,9 +113,8 @@ pub fn components(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) ->
     // (kubeadm, cmd/upgrade/apply.go and node.go). Only the switch after it shows that it has succeeded.
     let has_same = view.probe.is_some_and(|p| p.components.as_ref() == Some(version));
     let is_switched = view.running().is_some_and(|runs| runs.version.as_ref() == Some(version));
-    let has_failed = has_same && view.past.failures.contains_key(&EffectKind::UpgradeComponents);
     let is_unfinished = has_older || (has_same && !is_switched) || !node.control_plane;
-    let behind = (node.version != *version && is_unfinished) || has_failed;
+    let behind = node.version != *version && is_unfinished;
     // The first machine that is upgraded to a version also upgrades the cluster's configuration, from which the
     // others take that version. If the configuration's version is unknown, the components decide.
     let configured = cx.api.and_then(|api| api.kubeadm.as_ref());
