@@ -51,11 +51,13 @@ fn check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.step(Risk::None, Effect::CheckBackup, reason);
 }
 
-/// Plans a backup before the change that `what` describes, unless the newest one is recent and in every place. Returns whether the
+/// Plans a backup before the change that `what` describes, unless the newest one is recent. Returns whether the
 /// change has to wait for it.
 pub(super) fn comes_first(cx: &PlanContext<'_>, what: Purpose, out: &mut PlanBuilder<'_, '_>) -> bool {
     let is_fresh = cx.seen.backup.made.is_some_and(|last| cx.now.duration_since(last) < FRESH);
-    cx.cluster.backup.is_on && (!is_fresh || cx.seen.backup.is_incomplete) && take(cx, what, out)
+    // An upgrade can wait for a place that is away. The removal of a failed control plane cannot.
+    let is_incomplete = cx.seen.backup.is_incomplete && what == Purpose::BackupBeforeUpgrade;
+    cx.cluster.backup.is_on && (!is_fresh || is_incomplete) && take(cx, what, out)
 }
 
 /// Plans a backup, if there is a control plane to take it from. If it failed recently, the steps after it

@@ -89,7 +89,7 @@ fn a_control_plane_leaves_after_a_backup() {
     world.cluster.backup = Backup { is_on: true, ..Backup::default() };
     world.past("cp3").delete = true;
     assert_eq!(planned(&world), (true, false));
-    world.seen.backup.made = Some(world.now);
+    (world.seen.backup.made, world.seen.backup.is_incomplete) = (Some(world.now), true);
     let plan = world.planned();
     assert!(plan.contains("leave-etcd:cp3") && !plan.contains("back-up"), "{plan}");
 }

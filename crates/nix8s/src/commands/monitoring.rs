@@ -93,6 +93,13 @@ const ALERTS: &[Alert] = &[
         "the newest backup is older than two days",
     ),
     alert(
+        "Nix8sBackupFailed",
+        "increase(nix8s_steps_total{kind=\"back-up\",result=\"failed\"}[1d]) > 0",
+        "0m",
+        "warning",
+        "a backup failed, or did not reach every place: `nix8s backup now`",
+    ),
+    alert(
         "Nix8sBackupUnusable",
         "increase(nix8s_steps_total{kind=\"check-backup\",result=\"failed\"}[1d]) > 0",
         "0m",

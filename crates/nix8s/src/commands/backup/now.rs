@@ -101,14 +101,13 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
         if stored.is_ok() { &mut there } else { &mut missed }.push(place.clone());
         failed.extend(stored.err());
     }
-    // A backup that failed is repeated, and the repetitions must not take the places of older ones.
-    if missed.is_empty() {
-        failed.extend(places.iter().filter_map(|(_, kept)| prune(&cluster, &name, kept).err()));
-    }
-    let last = LastBackup { at, name, size, places: there, missed, last_complete: None, checked: None };
+    let made = LastBackup { at, name, size, places: there, missed, last_complete: None, checked: None };
+    let last = backup::with_made(record::last(cx, &cluster)?, made);
     if !last.places.is_empty() {
-        record::note(cx, &cluster, &backup::with_made(record::last(cx, &cluster)?, last.clone()))?;
+        record::note(cx, &cluster, &last)?;
     }
+    let reached = places.iter().filter(|(place, _)| last.places.contains(place));
+    failed.extend(reached.filter_map(|(_, kept)| prune(&cluster, &last, kept).err()));
     let complaints: Vec<String> = failed.iter().map(ToString::to_string).collect();
     if let Some(first) = failed.into_iter().next() {
         let what = if last.missed.is_empty() {
@@ -183,11 +182,13 @@ fn taken(
     Err(CliError::new(ErrorKind::MachineFailed, "no control plane could make a backup").said(why))
 }
 
-/// Removes the backups beyond the configured number, of the cluster that was just backed up as `new`.
-fn prune(cluster: &Cluster, new: &str, place: &BackupPlace<'_>) -> Result<(), CliError> {
+/// Removes the backups beyond the configured number, of the cluster that was just backed up as `new`. If that missed
+/// a place it may be repeated soon, so it replaces only others that missed one.
+fn prune(cluster: &Cluster, new: &LastBackup, place: &BackupPlace<'_>) -> Result<(), CliError> {
     let stored = place.list()?;
     let names = stored.iter().map(|stored| stored.name.as_str());
-    backup::surplus(&cluster.name, new, names, cluster.backup.keep)
+    let is_later = |name: &&str| backup::named(&cluster.name, name).map(|named| named.at) > new.last_complete;
+    backup::surplus(&cluster.name, &new.name, names.filter(is_later), cluster.backup.keep)
         .into_iter()
         .try_for_each(|name| place.remove(name))
 }
