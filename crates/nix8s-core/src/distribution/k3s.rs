@@ -18,7 +18,6 @@ pub(super) const ROW: Row = Row {
     first_build: Some("k3s1"),
     kubeconfig: "/etc/rancher/k3s/k3s.yaml",
     etcd_data: "/var/lib/rancher/k3s/server/db/etcd",
-    // It defragments whenever it starts (pkg/etcd/etcd.go, Test and defragment).
     etcd_arguments: "k3s.config.etcd-arg",
     units: &["k3s.service"],
     upgrades_components: false,

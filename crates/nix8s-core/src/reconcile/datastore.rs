@@ -27,7 +27,11 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for (view, EtcdData { size, used, is_full }) in all {
         let unused = size.saturating_sub(used);
         let (size_mb, used_mb) = (size >> 20, used >> 20);
-        if !is_full && (unused < WORTH_IT_BYTES || unused < size / 2) {
+        // Defragmenting writes a copy of what is used.
+        let mut disks =
+            view.probe.iter().flat_map(|probe| &probe.space).filter(|space| space.is_for_kubernetes());
+        let has_room = disks.next_back().is_none_or(|space| space.free > used);
+        if !is_full && (unused < WORTH_IT_BYTES || unused < size / 2 || !has_room) {
             continue;
         }
         if restarts::vote_needed(cx, view).is_some() || heal::other_control_plane(cx, view, out).is_some() {

@@ -11,6 +11,7 @@ use nix8s_core::observed::EtcdMember;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Reach;
+use nix8s_core::observed::Space;
 use nix8s_core::plan::Purpose;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
@@ -318,6 +319,11 @@ fn members_are_defragmented_one_at_a_time_if_it_saves_enough_space() {
     let plan = world.planned();
     assert_eq!(plan.matches("defragment:").count(), 1, "{plan}");
     assert!(plan.contains("its database takes 900 MB for 100 MB of data"), "{plan}");
+    // There is no space for the copy.
+    world.probe("cp1").space =
+        vec![Space { path: "/var/lib/etcd".to_owned(), free: 50 << 20, size: 1 << 30 }];
+    assert!(world.planned().contains("defragment:cp2"), "{}", world.planned());
+    world.probe("cp1").space.clear();
     // Its vote is needed.
     world.unhealthy("cp3");
     assert!(!world.planned().contains("defragment:cp1"), "{}", world.planned());
