@@ -53,8 +53,8 @@ mod tests {
             (&["nix", "copy"], "writing: No space left on device", Some(FailureClass::Transient)),
             (&["nixos-anywhere"], "root@x: Permission denied (publickey).", Some(FailureClass::Permanent)),
             (&["nixos-anywhere"], "hash mismatch in fixed-output derivation", Some(FailureClass::Permanent)),
-            (&["kubeadm", "init"], "[ERROR Swap]: running with swap on", Some(FailureClass::Permanent)),
-            (&["nix8s", "on-node", "kubeadm-join"], "[ERROR Swap]: swap", Some(FailureClass::Permanent)),
+            (&["kubeadm", "init"], "[ERROR NumCPU]: 1 is less than 2", Some(FailureClass::Permanent)),
+            (&["nix8s", "on-node", "kubeadm-join"], "[ERROR Mem]: 900 MB", Some(FailureClass::Permanent)),
             (
                 &["nix8s", "on-node", "kubeadm", "init"],
                 "error: another kubeadm still runs on this machine",

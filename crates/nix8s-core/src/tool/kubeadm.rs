@@ -251,8 +251,8 @@ pub const KNOWN: &[Known] = &[
     // From systemd-run, if the unit was started a moment earlier.
     passing("Unit nix8s-runs-kubeadm.service was already loaded", WAITED_FOR),
     lasting(
-        "[ERROR Swap]",
-        "turn swap off on the machine, or let its kubelet run with swap, then `nix8s node retry`",
+        "[ERROR CoreDNS",
+        "kubeadm cannot migrate your Corefile: change it, or list this check in `ignorePreflightErrors` of `kubeadm.config`",
     ),
     lasting("[ERROR NumCPU]", "a control plane needs two CPUs"),
     lasting("[ERROR Mem]", "a control plane needs 1700 MB of memory"),

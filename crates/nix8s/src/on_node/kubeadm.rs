@@ -26,26 +26,30 @@ pub fn kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[String]) 
     is_free(machine)?;
     let of = of.map(|system| machine.at(system.as_str()).join("sw/bin/kubeadm").display().to_string());
     let program = of.as_deref().unwrap_or("kubeadm");
-    let borne = arguments.first().filter(|verb| *verb == "upgrade").and_then(|_| borne(machine));
-    let arguments = arguments.iter().chain(&borne).map(String::as_str);
+    let ignored = arguments.first().filter(|verb| *verb == "upgrade").map(|_| ignored_checks(machine));
+    let arguments = arguments.iter().chain(&ignored).map(String::as_str);
     let argv: Vec<&str> = [program].into_iter().chain(arguments).collect();
     run(machine, &argv).map(|()| Exit::Done)
 }
 
 /// The failed checks that `kubeadm upgrade` should ignore: those that were configured for joining the cluster, or for
 /// initialising it. kubeadm repeats these checks and reads neither file.
-fn borne(machine: &Machine) -> Option<String> {
+fn ignored_checks(machine: &Machine) -> String {
     let texts = [JOIN, INIT].into_iter().filter_map(|path| fs::read_to_string(machine.at(path)).ok());
     let texts: Vec<String> = texts.collect();
     let documents = texts.iter().flat_map(|text| text.split("\n---\n"));
     let documents = documents.filter_map(|text| serde_json::from_str::<serde_json::Value>(text).ok());
-    let errors: BTreeSet<String> = documents
+    let mut errors: BTreeSet<String> = documents
         .filter_map(|document| document["nodeRegistration"]["ignorePreflightErrors"].as_array().cloned())
         .flatten()
         .filter_map(|error| error.as_str().map(str::to_owned))
         .collect();
-    let errors: Vec<String> = errors.into_iter().collect();
-    (!errors.is_empty()).then(|| format!("--ignore-preflight-errors={}", errors.join(",")))
+    // This check starts a pod, for which there is no place if this node is drained and all others are tainted
+    // (kubeadm, phases/upgrade/health.go). kubeadm refuses other names next to `all`.
+    if !errors.iter().any(|error| error.eq_ignore_ascii_case("all")) {
+        errors.insert("CreateJob".to_owned());
+    }
+    format!("--ignore-preflight-errors={}", Vec::from_iter(errors).join(","))
 }
 
 /// The configuration for joining, from the machine's own system; it contains no secrets.

@@ -334,7 +334,8 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
     };
     let (ran, begun) =
         on_node(&["kubeadm", "--of", "/nix/store/a-system", "upgrade", "apply", "--yes", "v1.35.0"]);
-    let expected = "NAME\n--setenv=PATH=PATH\n--setenv=https_proxy\n/nix/store/a-system/sw/bin/kubeadm\nupgrade\napply\n--yes\nv1.35.0";
+    let expected = "NAME\n--setenv=PATH=PATH\n--setenv=https_proxy\n/nix/store/a-system/sw/bin/kubeadm\nupgrade\napply\n--yes\nv1.35.0\n\
+                    --ignore-preflight-errors=CreateJob";
     assert_eq!(begun, expected);
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("[ERROR Swap]: swap is on\n"), "{}", ran.stderr);
@@ -347,7 +348,10 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
     project.write("etc/kubernetes/kubeadm-join.json", bears(r#"["Mem","Swap"]"#).as_bytes());
     project.write("etc/kubernetes/kubeadm.yaml", init.as_bytes());
     let (_, begun) = on_node(&["kubeadm", "upgrade", "node"]);
-    assert!(begun.ends_with("\nkubeadm\nupgrade\nnode\n--ignore-preflight-errors=Mem,Swap"), "{begun}");
+    assert!(
+        begun.ends_with("\nkubeadm\nupgrade\nnode\n--ignore-preflight-errors=CreateJob,Mem,Swap"),
+        "{begun}"
+    );
     std::fs::remove_file(project.path().join("etc/kubernetes/kubeadm-join.json")).unwrap();
 
     // systemd would expand a variable in braces.

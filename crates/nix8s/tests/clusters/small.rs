@@ -97,6 +97,8 @@ fn is_away_no_longer_than_announced(distribution: Distribution) {
     lab.cluster_of(distribution, releases[0], &[]);
     install(&lab, distribution);
     is_well(&lab, &["prod-cp1", "prod-w1"], &before);
+    // There is no place for a new pod while the control plane is drained.
+    kubectl(&lab, &["taint", "node", "prod-w1", "example.com/gpu=yes:NoSchedule"]);
     edit(&lab, |configuration| configuration.replace(&before, &after) + "policy: { interrupt: true }\n");
     let plan = nix8s(&lab, &["plan"], 0);
     let announced = plan.lines().find(|line| line.contains("the API does not answer")).expect(&plan);
