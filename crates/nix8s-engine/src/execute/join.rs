@@ -139,6 +139,7 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
     let not_understood = |e: nix8s_core::tool::NotUnderstood| permanent(e.to_string());
     let key = match role {
         Role::ControlPlane => {
+            remove_unstarted_members(world, via).await?;
             let doing = format!("making a certificate key on {}", via.name);
             let output = run(world, &doing, &kubeadm::upload_certs(via)).await?;
             Some(kubeadm::certificate_key(&output.stdout).map_err(not_understood)?)
@@ -152,16 +153,21 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
     Ok(())
 }
 
-/// etcd refuses a new member at an address that it already has a member for, and k0s does not check that
-/// (pkg/etcd/client.go, AddMemberAsLearner). A member without a name has never started. It is left over from an
-/// interrupted join, because control planes join one at a time.
+/// Removes members of etcd without a name. They have never started, and are left over from a failed join, because
+/// control planes join one at a time. etcd accepts only one learner, and one member for each address; of the
+/// distributions only k3s removes them by itself.
+async fn remove_unstarted_members(world: &World, via: &Machine) -> Result<(), Failure> {
+    let members = look(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
+    for member in members.iter().filter(|member| member.name.is_empty()) {
+        let command = etcd::remove_member(via, &member.id);
+        run(world, "removing a member of etcd that has never started", &command).await?;
+    }
+    Ok(())
+}
+
 async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -> Result<(), Failure> {
     if role == Role::ControlPlane {
-        let members = look(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
-        for member in members.iter().filter(|member| member.name.is_empty()) {
-            let command = etcd::remove_member(via, &member.id);
-            run(world, "removing a member of etcd that has never started", &command).await?;
-        }
+        remove_unstarted_members(world, via).await?;
     }
     let doing = format!("making a join token on {}", via.name);
     let output = run(world, &doing, &k0s::make_token(via, role)).await?;

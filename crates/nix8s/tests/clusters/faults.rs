@@ -113,6 +113,11 @@ fn the_database_is_full(lab: &Lab, distribution: Distribution) {
 /// A control plane whose data is gone starts no cluster of its own, not even the one that initialised this one. It joins
 /// again, and gets the data of the others.
 fn the_data_of_etcd_is_gone(lab: &Lab, distribution: Distribution, wipe: &str) {
+    if distribution == Distribution::Kubeadm {
+        // What a join of another machine leaves behind when its etcd never starts.
+        let add = "etcd_find ''; etcd_ctl member add other --learner --peer-urls=https://10.80.0.99:2380";
+        lab.host("cp2").sh(&format!("set +e\n{ETCD}{add}"));
+    }
     lab.host("cp1").sh(wipe);
     let said = comes_back(lab, distribution);
     println!("{said}");

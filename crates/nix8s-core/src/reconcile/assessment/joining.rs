@@ -107,7 +107,7 @@ pub fn next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'a>, &
 
 /// Members of etcd that must be dealt with before a machine can join: voters that are not healthy, and
 /// another member that is joining, because etcd accepts only one learner at a time. A member without a name
-/// is left from an earlier attempt, by this machine or another one: joining continues with it.
+/// is left from an earlier attempt, by this machine or another one: joining removes it first.
 pub fn in_the_way<'m>(
     members: &'m [EtcdMember],
     joining: &MachineName,

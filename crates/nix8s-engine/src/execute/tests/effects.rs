@@ -130,6 +130,7 @@ async fn d_05_join_tokens_are_created_for_every_join_and_are_in_no_argument() {
     let key = "a".repeat(64);
     fakes.exec.on("upload-certs", [says(format!("[upload-certs]\n{key}\n"))]);
     fakes.exec.on("token create", [says("kubeadm join 10.0.0.1:6443 --token secret.token\n")]);
+    fakes.exec.on("probe", [says(serde_json::to_string(&probe("cp1")).unwrap())]);
     fakes.api.set("w1", node("u1"));
     let join = Effect::Join { machine: name("w1"), role: Role::ControlPlane, via: name("cp1") };
     assert_eq!(run(&fakes, Distribution::Kubeadm, join.clone()).await, Ok(None));
