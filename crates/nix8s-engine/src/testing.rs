@@ -219,6 +219,8 @@ pub struct Api {
     pub evictions: Mutex<Vec<String>>,
     /// Nodes that finalizers keep once they are deleted, and how many more looks show them.
     pub finalizers: Mutex<BTreeMap<MachineName, u32>>,
+    /// Volumes in use; one fewer after each request for them.
+    pub volumes: Mutex<usize>,
     /// Whether it does not answer.
     pub is_away: Mutex<bool>,
 }
@@ -252,6 +254,12 @@ impl Kube for Api {
             *left > 0
         });
         Ok(seen.clone())
+    }
+
+    async fn volumes_in_use(&self, _node: &MachineName) -> Result<usize, KubeError> {
+        let mut volumes = self.volumes.lock().unwrap();
+        *volumes = volumes.saturating_sub(1);
+        Ok(*volumes)
     }
 
     async fn cordon(&self, node: &MachineName, _owner: &str) -> Result<(), KubeError> {

@@ -112,7 +112,10 @@ async fn evict_all(
             pods
         });
         let obstacle = match listed {
-            Ok(pods) if pods.is_empty() => return Ok(counts.note()),
+            Ok(pods) if pods.is_empty() => {
+                wait_for_volumes(world, name).await;
+                return Ok(counts.note());
+            }
             Ok(pods) => match pods.iter().find(|pod| pod.bare && !pod.ending) {
                 Some(bare) => return Err(blocked(bare)),
                 None => round(world, &pods, deadline, &mut counts).await,
@@ -125,6 +128,19 @@ async fn evict_all(
             return Err(hint(transient(message), advice));
         }
         hold.is(&obstacle, world.ports.clock.now());
+        world.sleep(POLL).await;
+    }
+}
+
+/// How long a drained node gets to release its volumes. Those of DaemonSets stay in use.
+const RELEASE: Duration = Duration::from_secs(60);
+
+/// Waits until the kubelet has reported that it has unmounted the volumes of evicted pods. If it is stopped before, no
+/// other node gets them for six minutes (Kubernetes, pkg/controller/volume/attachdetach/reconciler).
+async fn wait_for_volumes(world: &World, name: &MachineName) {
+    let deadline = world.ports.clock.now() + RELEASE;
+    let in_use = async || world.kube(REQUEST, world.ports.kube.volumes_in_use(name)).await;
+    while in_use().await.is_ok_and(|volumes| volumes > 0) && world.ports.clock.now() < deadline {
         world.sleep(POLL).await;
     }
 }

@@ -34,6 +34,11 @@ pub trait Kube: Send + Sync {
     /// Pods on a node that a drain has to evict: no mirror pods, no DaemonSet pods, none that have ended.
     async fn pods(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError>;
 
+    /// How many attached volumes the kubelet of a node reports as mounted.
+    async fn volumes_in_use(&self, _node: &MachineName) -> Result<usize, KubeError> {
+        Ok(0)
+    }
+
     /// Requests the eviction of this pod, which respects PodDisruptionBudgets, and never of another pod that has its
     /// name by now. Does nothing if the pod is ending already.
     async fn evict(&self, pod: &Pod) -> Result<Evicted, KubeError>;

@@ -179,6 +179,17 @@ async fn only_one_of_the_pods_that_a_budget_blocks_is_retried() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_drain_waits_for_volumes_but_not_for_ever() {
+    for (volumes, are_released) in [(5, true), (1000, false)] {
+        let fakes = Fakes::new();
+        *fakes.api.volumes.lock().unwrap() = volumes;
+        cordoned(&fakes, vec![pod("database")]);
+        assert_eq!(run(&fakes, Distribution::K3s, drain()).await, Ok(Some("1 pod evicted".to_owned())));
+        assert_eq!(*fakes.api.volumes.lock().unwrap() == 0, are_released);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_pod_that_returns_to_the_cordoned_node_is_evicted_once() {
     let fakes = Fakes::new();
     cordoned(&fakes, vec![pod("web"), Pod { tolerates_cordon: true, ..pod("agent") }]);

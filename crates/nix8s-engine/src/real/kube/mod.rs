@@ -157,6 +157,10 @@ impl Kube for Api {
         node::one(&self.client().await?, node).await
     }
 
+    async fn volumes_in_use(&self, node: &MachineName) -> Result<usize, KubeError> {
+        node::volumes_in_use(&self.client().await?, node).await
+    }
+
     async fn cordon(&self, node: &MachineName, owner: &str) -> Result<(), KubeError> {
         node::cordon(&self.client().await?, node, owner).await
     }

@@ -68,9 +68,18 @@ pub async fn all(client: &Client) -> Result<BTreeMap<MachineName, NodeSeen>, Kub
 
 /// The node with this name, if it exists.
 pub async fn one(client: &Client, name: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
+    get(client, name).await?.as_ref().map(seen).transpose()
+}
+
+/// How many attached volumes the kubelet of a node reports as mounted.
+pub async fn volumes_in_use(client: &Client, name: &MachineName) -> Result<usize, KubeError> {
+    let status = get(client, name).await?.and_then(|node| node.status);
+    Ok(status.and_then(|status| status.volumes_in_use).map_or(0, |volumes| volumes.len()))
+}
+
+async fn get(client: &Client, name: &MachineName) -> Result<Option<Node>, KubeError> {
     let api: Api<Node> = Api::all(client.clone());
-    let found = api.get_opt(name.as_str()).await.map_err(|why| failure::of(&called(name), &why))?;
-    found.as_ref().map(seen).transpose()
+    api.get_opt(name.as_str()).await.map_err(|why| failure::of(&called(name), &why))
 }
 
 /// Marks a node as unschedulable and as cordoned by `owner`, unless another user cordoned it.
