@@ -289,13 +289,13 @@ async fn systems(world: &World, api: &Known<ApiSeen>) -> (Version, Result<System
     let (version, end) = (next_version(&world.cluster, api), &world.cluster.version);
     let later = nix::evaluate_one(&world.flake, &world.cluster, end).filter(|_| version.minor < end.minor);
     if let Some(command) = later
-        && let Err(why) = evaluated(world, &command).await
+        && let Err(why) = evaluated(world, &command, end).await
         && why.lasts
     {
         return (version, Err(why));
     }
     let all = nix::evaluate(&world.flake, &world.cluster, &version);
-    let systems = evaluated(world, &all).await.and_then(|stdout| {
+    let systems = evaluated(world, &all, &version).await.and_then(|stdout| {
         nix::evaluated(&stdout).map_err(|why| Unevaluated { error: why.to_string(), lasts: false })
     });
     (version, systems)
@@ -312,10 +312,23 @@ fn other_release(configured: &Version, systems: &Systems) -> Option<String> {
     ))
 }
 
-/// The output of an evaluation.
-async fn evaluated(world: &World, command: &nix8s_core::tool::Command) -> Result<String, Unevaluated> {
+/// The output of an evaluation at a version.
+async fn evaluated(
+    world: &World,
+    command: &nix8s_core::tool::Command,
+    version: &Version,
+) -> Result<String, Unevaluated> {
     match world.exec(command).await {
         Ok(output) if output.status == 0 => Ok(output.stdout),
+        Ok(output) if nix::refusal(&output) == nix::Refusal::NoOutput => Err(Unevaluated {
+            error: format!(
+                "the flake has no systems of {} with Kubernetes {version}: correct `version`, or add the cluster to the \
+                 flake. Nix says: {}",
+                world.cluster.name,
+                nix::error(&output.stderr)
+            ),
+            lasts: true,
+        }),
         Ok(output) => Err(Unevaluated {
             error: nix::evaluation_error(&output.stderr).unwrap_or_else(|| nix::error(&output.stderr)),
             lasts: nix::is_refused(&output.stderr),

@@ -48,7 +48,7 @@ fn comes_back(lab: &Lab, distribution: Distribution) -> String {
 fn a_version_does_not_exist(lab: &Lab, distribution: Distribution) {
     let (version, unknown) = (distribution.version(FIRST), distribution.version("1.35.99"));
     edit(lab, |configuration| configuration.replace(&version, &unknown));
-    says(lab, &[&unknown]);
+    says(lab, &["no-system", &format!("with Kubernetes {unknown}: correct `version`")]);
     edit(lab, |configuration| configuration.replace(&unknown, &version));
 }
 
