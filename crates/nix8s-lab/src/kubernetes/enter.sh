@@ -8,6 +8,9 @@ program=${0##*/}
 version=${0%/*}
 version=${version##*/}
 export PATH="$all/stand-ins:$all/programs/$version:$all/programs/k3s:$all/programs/k0s:$all/programs/runtime:$all/programs/runtime/plugins:$all/programs/etcd:/usr/sbin:/usr/bin"
+# Dozens of programs share the processors of one computer. With a thread for each processor, they would spend much
+# of their time waking each other.
+export GOMAXPROCS=1 GOGC=200
 # The version that k3s and its kubelet report.
 export LAB_K3S_VERSION="v$version+k3s1"
 case $program in

@@ -1,5 +1,6 @@
 #!/bin/bash
-# runc(8), with additional mounts for the lab's containers: the programs to which the links in images lead.
+# runc(8), with additional mounts for the lab's containers: the programs to which the links in images lead. They
+# get the settings of Go that enter.sh has.
 set -eu
 previous=
 arguments=()
@@ -10,6 +11,7 @@ for word; do
         .mounts += [
           {destination: "/opt/kubernetes", type: "bind", source: "/opt/kubernetes", options: ["rbind", "ro"]},
           {destination: "/opt/host/usr", type: "bind", source: "/usr", options: ["rbind", "ro"]}]
+        | .process.env += ["GOMAXPROCS=1", "GOGC=200"]
         | .process.oomScoreAdj |= (if . == null then . else ([., 0] | max) end)' "$word/config.json" >"$word/config.new"
       mv "$word/config.new" "$word/config.json"
       ;;
