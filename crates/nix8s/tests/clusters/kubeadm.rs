@@ -1,4 +1,4 @@
-//! Real kubeadm: from installers to a cluster, its certificates, and its recovery.
+//! Real kubeadm: from installers to a cluster, and its certificates.
 
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
@@ -10,8 +10,6 @@ use crate::real::install;
 use crate::real::is_well;
 use crate::real::nix8s;
 use crate::real::pods_reach_each_other;
-use crate::recovery::comes_back_from_a_backup;
-use crate::recovery::comes_back_from_one_member;
 
 #[test]
 fn three_control_planes_and_two_workers_of_kubeadm() {
@@ -22,14 +20,11 @@ fn three_control_planes_and_two_workers_of_kubeadm() {
     let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"];
     is_well(&lab, &nodes, &Distribution::Kubeadm.version(FIRST));
     pods_reach_each_other(&lab, nodes.len());
-    certificates_are_renewed_one_after_the_other(&lab);
-    comes_back_from_a_backup(&lab, &nodes, Distribution::Kubeadm);
-    comes_back_from_one_member(&lab, &nodes, Distribution::Kubeadm);
 }
 
 /// kubeadm renews certificates only during upgrades, so a cluster that stays on its version would fail when they
 /// expire.
-fn certificates_are_renewed_one_after_the_other(lab: &Lab) {
+pub fn certificates_are_renewed_one_after_the_other(lab: &Lab) {
     const SHORT: &str = r#"
         printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v%s\ncertificateValidityPeriod: 24h\n' "$1" > /tmp/short.yaml
         kubeadm certs renew all --config /tmp/short.yaml"#;
@@ -38,7 +33,7 @@ fn certificates_are_renewed_one_after_the_other(lab: &Lab) {
             ["openssl", "x509", "-checkend", "2592000", "-noout", "-in", "/etc/kubernetes/pki/apiserver.crt"];
         host.run(&month).code != 0
     };
-    let control_planes = || lab.hosts().filter(|host| host.name().contains("cp"));
+    let control_planes = || ["cp1", "cp2", "cp3"].map(|name| lab.host(name));
     for host in control_planes() {
         let ran = host.run(&["sh", "-c", SHORT, "sh", FIRST]);
         assert!(ran.code == 0 && ends_soon(&host), "{}{}", ran.stdout, ran.stderr);

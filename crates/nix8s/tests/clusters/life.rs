@@ -8,6 +8,7 @@ use nix8s_lab::VERSIONS;
 
 use crate::api::Watch;
 use crate::background::Apply;
+use crate::kubeadm::certificates_are_renewed_one_after_the_other;
 use crate::real::edit;
 use crate::real::install_rest;
 use crate::real::is_well;
@@ -136,8 +137,10 @@ fn k3s_rolls_out_under_a_budget_and_loses_control_planes() {
 
 #[test]
 #[ignore = "takes many minutes: make test-clusters ALL=1"]
-fn kubeadm_rolls_out_under_a_budget_and_loses_control_planes() {
+fn kubeadm_renews_certificates_rolls_out_under_a_budget_and_loses_control_planes() {
     let Some(lab) = installed(Distribution::Kubeadm, &[FIRST]) else { return };
+    certificates_are_renewed_one_after_the_other(&lab);
+    is_well(&lab, &NODES, &Distribution::Kubeadm.version(FIRST));
     rolls_out_under_a_budget(&lab, Distribution::Kubeadm);
     is_well(&lab, &NODES, &Distribution::Kubeadm.version(FIRST));
     loses_control_planes(&lab, Distribution::Kubeadm);

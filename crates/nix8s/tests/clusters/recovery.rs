@@ -142,6 +142,29 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     runs(lab);
 }
 
+fn comes_back_from_a_backup_and_from_one_member(distribution: Distribution) {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
+    let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
+    lab.cluster_of(distribution, FIRST, &[]);
+    install(&lab, distribution);
+    comes_back_from_a_backup(&lab, &nodes, distribution);
+    comes_back_from_one_member(&lab, &nodes, distribution);
+    let status = json(&lab, &["status", "-o", "json"]);
+    assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
+}
+
+#[test]
+#[ignore = "takes minutes: make test-clusters ALL=1"]
+fn k3s_comes_back_from_a_backup_and_from_one_member() {
+    comes_back_from_a_backup_and_from_one_member(Distribution::K3s);
+}
+
+#[test]
+#[ignore = "takes minutes: make test-clusters ALL=1"]
+fn kubeadm_comes_back_from_a_backup_and_from_one_member() {
+    comes_back_from_a_backup_and_from_one_member(Distribution::Kubeadm);
+}
+
 /// An upgrade is taken back: the machines return to the release before it, and the cluster to its state of that time.
 fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
     let Some(lab) = Lab::with_kubernetes_or_skip(&VERSIONS[..2], hosts) else { return };

@@ -22,8 +22,6 @@ use crate::real::nix8s;
 use crate::real::pods_reach_each_other;
 use crate::real::secrets;
 use crate::real::text;
-use crate::recovery::comes_back_from_a_backup;
-use crate::recovery::comes_back_from_one_member;
 
 /// An activation script that enables the network, even if the previous system has disabled it.
 const UP: &str = r#""activation": "ip link set eth0 up""#;
@@ -34,7 +32,7 @@ fn project(lab: &Lab) {
     secrets(lab);
 }
 
-/// A new user's first steps, from installers to a cluster, and its worst days: all control planes are lost, and then two of three.
+/// A new user's first steps: from installers to a cluster.
 #[test]
 fn three_control_planes_and_two_workers() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1", "w2"]) else {
@@ -55,10 +53,6 @@ fn three_control_planes_and_two_workers() {
     let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"];
     is_well(&lab, &nodes, &Distribution::K3s.version(FIRST));
     pods_reach_each_other(&lab, nodes.len());
-    comes_back_from_a_backup(&lab, &nodes, Distribution::K3s);
-    comes_back_from_one_member(&lab, &nodes, Distribution::K3s);
-    let status = json(&lab, &["status", "-o", "json"]);
-    assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
 }
 
 /// Updates the kernel of every machine, while a budget blocks the eviction of a pod. nix8s is killed during that drain.
