@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help needs needs-lab build static dist demo lab test test-hosts test-clusters lint docs bench mutate
+.PHONY: help needs needs-lab build static dist demo lab test test-hosts test-clusters test-features lint docs bench mutate
 .NOTPARALLEL:
 
 # rustup puts cargo here and asks for a new shell to find it; make does not need one.
@@ -44,12 +44,19 @@ test: needs ## every test that needs neither root nor hosts
 test-hosts: needs-lab ## tests on hosts with a real systemd, sshd and Nix (as root)
 	$(CARGO) test --workspace --locked --test boot --test end --test hosts --test toy -- --test-threads=2
 
-test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 for those that take long, too
+# The life of a cluster on either distribution, and its faults: files in crates/nix8s/tests/clusters.
+SCENARIOS := life:: faults:: small::
+
+test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds all scenarios of a cluster's life
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make $(if $(ALL),all)
 	$(CARGO) test --workspace --locked --test kubernetes --test evictions --test objects
-	$(CARGO) test --workspace --locked --test operator -- --test-threads=3 $(if $(ALL),--include-ignored)
-	$(CARGO) test --workspace --locked --test clusters -- --test-threads=3 $(if $(ALL),--include-ignored --skip speed::)
-	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --include-ignored speed::)
+	$(CARGO) test --workspace --locked --test operator --test clusters -- --test-threads=3
+	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=3 --ignored $(SCENARIOS))
+
+test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/lab.md (as root)
+	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
+	$(CARGO) test --workspace --locked --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) speed::)
+	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored speed::
 
 lint: needs ## formatting, clippy, tidy; shellcheck, nixfmt, deadnix and cargo-deny where they are installed
 	$(CARGO) fmt --all --check

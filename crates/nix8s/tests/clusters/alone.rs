@@ -31,7 +31,7 @@ fn system(lab: &Lab, cluster: &str, release: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_server_without_etcd_passes_its_health_checks() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["prod-cp1"]) else { return };
     let kubernetes = lab.kubernetes();

@@ -1,5 +1,5 @@
 //! The certificate authorities of a cluster are replaced while it works: after any interruption, every machine has the
-//! new ones.
+//! new ones. Certificates that have all expired are replaced, too.
 
 use std::fs;
 use std::time::Duration;
@@ -40,20 +40,20 @@ fn works(lab: &Lab, kubeconfig: &str) -> bool {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn no_machine_is_left_behind_when_authorities_of_k3s_are_replaced() {
     authorities_are_replaced(Distribution::K3s);
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn no_machine_is_left_behind_when_authorities_of_kubeadm_are_replaced() {
     authorities_are_replaced(Distribution::Kubeadm);
 }
 
 /// What kubeadm writes in the meantime, for a control plane that joins and in an upgrade, is completed each time.
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_cluster_of_kubeadm_grows_and_is_upgraded_while_both_authorities_are_trusted() {
     const NODES: [&str; 4] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
     let releases = &VERSIONS[..2];
@@ -116,4 +116,32 @@ fn authorities_are_replaced(distribution: Distribution) {
     assert!(works(&lab, ".kube/config") && !works(&lab, "earlier"));
     kubectl(&lab, &["create", "deployment", "web", "--image=lab/web:1"]);
     kubectl(&lab, &["rollout", "status", "deployment/web", "--timeout=120s"]);
+}
+
+/// Every certificate of the cluster has expired, those of the kubelets included, which renew theirs only while they run.
+#[test]
+#[ignore = "takes minutes: make test-features"]
+fn a_cluster_of_kubeadm_that_was_switched_off_for_a_year_comes_back() {
+    const EXPIRED: &str = r#"set -eu
+        printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v%s\ncertificateValidityPeriod: 10s\n' "$1" > /tmp/short.yaml
+        kubeadm certs renew all --config /tmp/short.yaml >&2
+        kubeadm kubeconfig user --config /etc/kubernetes/kubeadm.yaml --org system:nodes --client-name system:node:prod-w1 --validity-period 10s |
+          sed -n 's/.*client-.*-data: //p' | while read -r data; do echo "$data" | base64 -d; done | tee /var/lib/kubelet/pki/short.pem
+        ln -sfn /var/lib/kubelet/pki/short.pem /var/lib/kubelet/pki/kubelet-client-current.pem"#;
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
+    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
+    install(&lab, Distribution::Kubeadm);
+    let made = lab.host("cp1").run(&["sh", "-c", EXPIRED, "sh", FIRST]);
+    assert_eq!(made.code, 0, "{}", made.stderr);
+    let take = "printf %s \"$1\" > /var/lib/kubelet/pki/kubelet-client-current.pem";
+    assert_eq!(lab.host("w1").run(&["sh", "-c", take, "sh", &made.stdout]).code, 0);
+    for host in lab.hosts() {
+        host.sh(
+            "while openssl x509 -checkend 0 -noout -in /var/lib/kubelet/pki/kubelet-client-current.pem; do sleep 1; done",
+        );
+        host.reboot();
+    }
+    let said = nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(said.matches("the certificate of its kubelet had expired").count(), 2, "{said}");
+    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::Kubeadm.version(FIRST));
 }

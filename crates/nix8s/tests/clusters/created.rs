@@ -83,7 +83,7 @@ pub fn install(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "takes many minutes: make test-clusters ALL=1"]
+#[ignore = "takes many minutes: make test-features"]
 fn a_machine_of_opentofu_and_one_that_is_there_are_one_cluster() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
     if !lab.has_opentofu_or_skip() {

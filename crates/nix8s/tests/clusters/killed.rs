@@ -280,7 +280,7 @@ impl Story<'_> {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_run_that_gets_killed_leaves_no_cordon_timer_lock_process_or_file() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
     let kubernetes = lab.kubernetes();

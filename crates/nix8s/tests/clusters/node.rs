@@ -61,7 +61,7 @@ fn uid(kubernetes: &Cluster<'_>) -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_reinstalled_worker_is_removed_erased_and_joins_again() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["prod-cp1", "prod-w1"]) else { return };
     let kubernetes = lab.kubernetes();
@@ -191,7 +191,7 @@ fn installed_by_hand(lab: &Lab, host: &Host<'_>) {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn machines_that_run_nixos_already_are_taken_over_and_nothing_is_erased() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["prod-cp1", "prod-w1"]) else { return };
     let kubernetes = lab.kubernetes();

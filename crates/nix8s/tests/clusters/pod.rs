@@ -69,7 +69,7 @@ fn add(lab: &Lab, name: &str) {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn the_operator_looks_at_machines_from_its_pod_and_another_pod_takes_over() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
     lab.cluster(&[]);

@@ -154,13 +154,13 @@ fn comes_back_from_a_backup_and_from_one_member(distribution: Distribution) {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn k3s_comes_back_from_a_backup_and_from_one_member() {
     comes_back_from_a_backup_and_from_one_member(Distribution::K3s);
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn kubeadm_comes_back_from_a_backup_and_from_one_member() {
     comes_back_from_a_backup_and_from_one_member(Distribution::Kubeadm);
 }
@@ -197,13 +197,13 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn an_upgrade_of_k3s_is_taken_back() {
     returns_from_an_upgrade(Distribution::K3s, &["cp1", "cp2", "cp3", "w1"]);
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn an_upgrade_of_kubeadm_is_taken_back() {
     returns_from_an_upgrade(Distribution::Kubeadm, &["cp1", "w1"]);
 }

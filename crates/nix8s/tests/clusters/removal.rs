@@ -1,6 +1,7 @@
 //! Removing members from real hosts: normally, one at a time from etcd, or after they are lost.
 
 use nix8s_lab::Cluster;
+use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Host;
 use nix8s_lab::Lab;
@@ -8,9 +9,12 @@ use nix8s_lab::Lab;
 use crate::background::Apply;
 use crate::real::WELL;
 use crate::real::edit;
+use crate::real::install;
 use crate::real::is_well;
 use crate::real::k3s;
+use crate::real::kubectl;
 use crate::real::nix8s;
+use crate::real::run_everywhere;
 use crate::real::secrets;
 use crate::real::voters;
 
@@ -73,7 +77,7 @@ const BUDGETS: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";
 
 /// The removal is withdrawn during the drain, then the worker is removed, and joins again.
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_worker_is_drained_removed_and_may_join_again() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1", "w2"]) else { return };
     let kubernetes = lab.kubernetes();
@@ -147,7 +151,7 @@ systemd-run --quiet --unit=watch-etcd --property=KillMode=mixed --property=Stand
 
 /// One is removed with `node delete`, another by deleting it from the file: one at a time, while etcd keeps working.
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn rule_9_control_planes_leave_etcd_one_at_a_time() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3"]) else { return };
     let kubernetes = lab.kubernetes();
@@ -191,7 +195,7 @@ fn rule_9_control_planes_leave_etcd_one_at_a_time() {
 
 /// A lost control plane is not waited for. If it returns, it is not a member, whatever its own state says.
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn rule_1_a_lost_control_plane_is_not_waited_for() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3"]) else { return };
     let kubernetes = lab.kubernetes();
@@ -220,4 +224,42 @@ fn rule_1_a_lost_control_plane_is_not_waited_for() {
     nix8s(&lab, &["node", "undelete", "cp3"], 0);
     nix8s(&lab, &["apply", "--yes"], 0);
     is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3"], &k3s());
+}
+
+/// Pods move away from a paused machine, and plans do not touch it until the pause ends.
+#[test]
+#[ignore = "takes minutes: make test-features"]
+fn a_machine_is_paused_and_a_cluster_is_taken_down() {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
+    lab.cluster(&[]);
+    install(&lab, Distribution::K3s);
+    // A pod that may run on a cordoned node, and on no other than this: whenever it is evicted, it returns.
+    run_everywhere(&lab, "Deployment", "agent", "nodeName: prod-w1");
+    kubectl(&lab, &["wait", "deployment/agent", "--for=condition=Available", "--timeout=120s"]);
+    nix8s(&lab, &["node", "drain", "w1", "--timeout", "3m"], 0);
+    kubectl(&lab, &["delete", "deployment/agent"]);
+    let closed = || kubectl(&lab, &["get", "node", "prod-w1", "--output=jsonpath={.spec.unschedulable}"]);
+    assert_eq!(closed(), "true");
+    lab.cluster(&[("w1", r#""release": "26.11""#)]);
+    nix8s(&lab, &["apply", "--yes"], 0);
+    let w1 = lab.host("w1");
+    assert_eq!(
+        (closed().as_str(), w1.sh("cat /run/current-system/nixos-version").as_str()),
+        ("true", "26.05")
+    );
+    nix8s(&lab, &["node", "undrain", "w1"], 0);
+    nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(w1.sh("cat /run/current-system/nixos-version"), "26.11");
+    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
+
+    // Kubernetes is removed from a worker by hand, and its Node stays.
+    w1.sh("systemctl stop k3s; /run/current-system/sw/bin/k3s-killall.sh; rm -rf /var/lib/rancher/k3s /etc/rancher");
+    lab.kubernetes().wait_until("/api/v1/nodes", &format!("{WELL} == [\"prod-cp1\"]"));
+    nix8s(&lab, &["apply", "--yes"], 0);
+    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
+
+    let said = nix8s(&lab, &["destroy", "prod"], 4);
+    assert!(said.contains("prod-cp1") && said.contains("prod-w1"), "{said}");
+    nix8s(&lab, &["destroy", "prod", "--confirm", "prod"], 0);
+    lab.hosts().for_each(|host| is_clean(&host));
 }

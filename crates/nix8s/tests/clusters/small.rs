@@ -8,53 +8,12 @@ use nix8s_lab::Lab;
 use nix8s_lab::VERSIONS;
 
 use crate::api::Watch;
-use crate::real::WELL;
 use crate::real::apply;
 use crate::real::edit;
 use crate::real::install;
 use crate::real::is_well;
 use crate::real::kubectl;
 use crate::real::nix8s;
-use crate::real::run_everywhere;
-use crate::removal::is_clean;
-
-/// Pods move away from a paused machine, and plans do not touch it until the pause ends.
-#[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
-fn a_machine_is_paused_and_a_cluster_is_taken_down() {
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster(&[]);
-    install(&lab, Distribution::K3s);
-    // A pod that may run on a cordoned node, and on no other than this: whenever it is evicted, it returns.
-    run_everywhere(&lab, "Deployment", "agent", "nodeName: prod-w1");
-    kubectl(&lab, &["wait", "deployment/agent", "--for=condition=Available", "--timeout=120s"]);
-    nix8s(&lab, &["node", "drain", "w1", "--timeout", "3m"], 0);
-    kubectl(&lab, &["delete", "deployment/agent"]);
-    let closed = || kubectl(&lab, &["get", "node", "prod-w1", "--output=jsonpath={.spec.unschedulable}"]);
-    assert_eq!(closed(), "true");
-    lab.cluster(&[("w1", r#""release": "26.11""#)]);
-    nix8s(&lab, &["apply", "--yes"], 0);
-    let w1 = lab.host("w1");
-    assert_eq!(
-        (closed().as_str(), w1.sh("cat /run/current-system/nixos-version").as_str()),
-        ("true", "26.05")
-    );
-    nix8s(&lab, &["node", "undrain", "w1"], 0);
-    nix8s(&lab, &["apply", "--yes"], 0);
-    assert_eq!(w1.sh("cat /run/current-system/nixos-version"), "26.11");
-    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
-
-    // Kubernetes is removed from a worker by hand, and its Node stays.
-    w1.sh("systemctl stop k3s; /run/current-system/sw/bin/k3s-killall.sh; rm -rf /var/lib/rancher/k3s /etc/rancher");
-    lab.kubernetes().wait_until("/api/v1/nodes", &format!("{WELL} == [\"prod-cp1\"]"));
-    nix8s(&lab, &["apply", "--yes"], 0);
-    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
-
-    let said = nix8s(&lab, &["destroy", "prod"], 4);
-    assert!(said.contains("prod-cp1") && said.contains("prod-w1"), "{said}");
-    nix8s(&lab, &["destroy", "prod", "--confirm", "prod"], 0);
-    lab.hosts().for_each(|host| is_clean(&host));
-}
 
 /// The configuration without these members.
 pub fn without(configuration: &str, hosts: &[&str]) -> String {
@@ -151,32 +110,4 @@ fn a_control_plane_of_kubeadm_alone_runs_pods_when_the_configuration_says_so() {
     edit(&lab, |configuration| configuration.replace("10.80.0.5", "10.80.0.6"));
     let plan = nix8s(&lab, &["plan"], 0);
     assert!(plan.contains("the API of prod is at 10.80.0.5:6443, which kubeadm cannot change"), "{plan}");
-}
-
-/// Every certificate of the cluster has expired, those of the kubelets included, which renew theirs only while they run.
-#[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
-fn a_cluster_of_kubeadm_that_was_switched_off_for_a_year_comes_back() {
-    const EXPIRED: &str = r#"set -eu
-        printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v%s\ncertificateValidityPeriod: 10s\n' "$1" > /tmp/short.yaml
-        kubeadm certs renew all --config /tmp/short.yaml >&2
-        kubeadm kubeconfig user --config /etc/kubernetes/kubeadm.yaml --org system:nodes --client-name system:node:prod-w1 --validity-period 10s |
-          sed -n 's/.*client-.*-data: //p' | while read -r data; do echo "$data" | base64 -d; done | tee /var/lib/kubelet/pki/short.pem
-        ln -sfn /var/lib/kubelet/pki/short.pem /var/lib/kubelet/pki/kubelet-client-current.pem"#;
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
-    install(&lab, Distribution::Kubeadm);
-    let made = lab.host("cp1").run(&["sh", "-c", EXPIRED, "sh", FIRST]);
-    assert_eq!(made.code, 0, "{}", made.stderr);
-    let take = "printf %s \"$1\" > /var/lib/kubelet/pki/kubelet-client-current.pem";
-    assert_eq!(lab.host("w1").run(&["sh", "-c", take, "sh", &made.stdout]).code, 0);
-    for host in lab.hosts() {
-        host.sh(
-            "while openssl x509 -checkend 0 -noout -in /var/lib/kubelet/pki/kubelet-client-current.pem; do sleep 1; done",
-        );
-        host.reboot();
-    }
-    let said = nix8s(&lab, &["apply", "--yes"], 0);
-    assert_eq!(said.matches("the certificate of its kubelet had expired").count(), 2, "{said}");
-    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::Kubeadm.version(FIRST));
 }

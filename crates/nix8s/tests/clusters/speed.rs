@@ -43,7 +43,7 @@ ready w2
 "#;
 
 #[test]
-#[ignore = "a figure for docs/lab.md, which wants a computer that does nothing else: name it to run it"]
+#[ignore = "a figure for docs/lab.md, which wants a computer that does nothing else: make test-features"]
 fn installing_takes_not_much_longer_than_by_hand() {
     // A manual installation uses the newest version in the flake.
     let newest = VERSIONS[VERSIONS.len() - 1];
@@ -143,7 +143,7 @@ fn seconds_to_restore(lab: &Lab, name: &str, restore: &dyn Fn()) -> f64 {
 }
 
 #[test]
-#[ignore = "a figure for docs/lab.md, which wants a computer that does nothing else: name it to run it"]
+#[ignore = "a figure for docs/lab.md, which wants a computer that does nothing else: make test-features"]
 fn restoring_takes_not_much_longer_than_by_hand_and_loses_only_what_came_after_the_backup() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
     lab.cluster(&[]);

@@ -23,7 +23,7 @@ fn traced(lab: &Lab, args: &[&str]) -> (std::process::Output, String) {
 
 /// from the first observation to a Ready cluster, with real programs and machines.
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn no_secret_of_a_run_is_in_arguments_environments_outputs_or_files_of_others() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
     if Command::new("strace").arg("--version").output().is_err() {

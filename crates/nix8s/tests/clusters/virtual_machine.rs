@@ -34,7 +34,7 @@ fn nix8s(lab: &Lab, args: &[&str]) -> String {
 }
 
 #[test]
-#[ignore = "takes many minutes: make test-clusters ALL=1"]
+#[ignore = "takes many minutes: make test-features"]
 fn a_virtual_machine_of_lima_becomes_a_cluster_and_can_be_switched_off() {
     let Some((lab, image)) = Lab::with_virtual_machines_or_skip(FIRST) else { return };
     let version = Distribution::K3s.version(FIRST);

@@ -110,7 +110,7 @@ pub fn rolls_out_under_a_budget(lab: &Lab, distribution: Distribution) {
 
 /// After a kill, the next run continues, and a machine that answers at the address of another one is not trusted.
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
     let kubernetes = lab.kubernetes();
@@ -163,7 +163,7 @@ fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
 
 /// `nix8s run` repairs failures, and reports them.
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_loop_repairs_what_was_broken() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
     let kubernetes = lab.kubernetes();

@@ -26,7 +26,7 @@ fn machines() -> String {
 }
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn an_idle_operator_writes_nothing_and_asks_less_than_once_a_second() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(management) = Management::install(&lab) else { return };

@@ -34,7 +34,7 @@ const CONFIGURATION: &str = r#"
 "#;
 
 #[test]
-#[ignore = "takes minutes: make test-clusters ALL=1"]
+#[ignore = "takes minutes: make test-features"]
 fn a_cluster_of_hosts_becomes_ready_and_releases_them() {
     let names = ["cp1", "cp2", "cp3", "w1", "w2"];
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &names) else { return };
