@@ -181,7 +181,7 @@ pub fn etcdctl(machine: &Machine, arguments: &[String]) -> Result<Exit, CliError
     let root = machine.at("/").display().to_string();
     let mut argv = vec!["sh", "-c", &script, "etcdctl", &root];
     argv.extend(arguments.iter().map(String::as_str));
-    match machine.status(&argv)? {
+    match machine.answer_with(&argv)? {
         0 => Ok(Exit::Done),
         SILENT => Err(failed("etcd does not answer on this machine")),
         status => Err(failed(format!("etcdctl ended with {status}"))),

@@ -136,8 +136,16 @@ impl Machine {
 
     /// Runs a program, and returns its exit status. Its output goes to stderr, because stdout is for answers.
     pub fn status(&self, argv: &[&str]) -> Result<i32, CliError> {
+        self.status_with(argv, io::stderr().into())
+    }
+
+    /// Runs a program whose output is the answer, and returns its exit status.
+    pub fn answer_with(&self, argv: &[&str]) -> Result<i32, CliError> {
+        self.status_with(argv, Stdio::inherit())
+    }
+
+    fn status_with(&self, argv: &[&str], stdout: Stdio) -> Result<i32, CliError> {
         let cannot = |error| failed(format!("could not run {}", argv[0])).because(error);
-        let stdout = rustix::io::dup(rustix::stdio::stderr()).map_err(|error| cannot(error.into()))?;
         let mut command = Command::new(argv[0]);
         command.args(&argv[1..]).env("PATH", path(std::env::var("PATH").ok().as_deref()));
         let ended = command.stdin(Stdio::null()).stdout(stdout).status();

@@ -213,7 +213,7 @@ fn the_health_of_etcd_members_is_checked_with_any_kind_of_address() {
 fn etcdctl_is_given_the_address_where_etcd_listens() {
     for own in ["127.0.0.1:2379", "[::1]:2379"] {
         let project = Project::new("");
-        project.programs(&[("curl", ETCD), ("etcdctl", "printf '%s\\n' \"$@\" >&2")]);
+        project.programs(&[("curl", ETCD), ("etcdctl", "printf '%s\\n' \"$@\"")]);
         project.write("etc/kubernetes/pki/etcd/ca.crt", b"");
         let root = project.path().display().to_string();
         let etcdctl = || {
@@ -227,7 +227,7 @@ fn etcdctl_is_given_the_address_where_etcd_listens() {
         project.write("bin/listens", own.as_bytes());
         let ran = etcdctl();
         let keys = format!("{root}/etc/kubernetes/pki/etcd").replace("//", "/");
-        let reported = ran.stderr.replace("//", "/").replace(&keys, "KEYS");
+        let reported = ran.stdout.replace("//", "/").replace(&keys, "KEYS");
         let expected = format!(
             "--endpoints=https:/{own}\n--cacert=KEYS/ca.crt\n--cert=KEYS/healthcheck-client.crt\n\
              --key=KEYS/healthcheck-client.key\nmember\nremove\nb2\n"

@@ -106,8 +106,12 @@ fn the_database_is_full(lab: &Lab, distribution: Distribution) {
     let said = comes_back(lab, distribution);
     println!("{said}");
     // k3s clears the alarm itself when it starts again, which may come first.
-    assert!(said.contains(": defragment") || distribution == Distribution::K3s, "{said}");
-    kubectl(lab, &["delete", "configmap", "large"]);
+    assert!(
+        said.lines().any(|line| line.contains(" done ") && line.contains(": defragment"))
+            || distribution == Distribution::K3s,
+        "{said}"
+    );
+    kubectl(lab, &["create", "configmap", "written-again"]);
 }
 
 /// A control plane whose data is gone starts no cluster of its own, not even the one that initialised this one. It joins
