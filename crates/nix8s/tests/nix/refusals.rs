@@ -277,7 +277,7 @@ fn thrown() -> Vec<(Value, &'static str)> {
         (of(json!({}), json!({ "role": null })), "clusters.c.members.m: no role"),
         (
             with(of(json!({}), json!({})), "modulesFor", json!({ "gone": [] })),
-            "nixosModulesFor.gone: no machine",
+            "nixosModulesFor.gone: there is no machine",
         ),
         (
             with(of(json!({}), json!({ "node": "gone" })), "nodes", json!({ "standard": {} })),
