@@ -171,11 +171,11 @@ let
   refusals = case: [
     {
       when = isK0s case && case.ha == "kube-vip";
-      says = "c.ha.mode: nix8s brings kube-vip to clusters of k3s and kubeadm only";
+      says = "c.ha.mode: nix8s supports kube-vip with k3s and kubeadm only";
     }
     {
       when = isK0s case && case.platform == "cozystack";
-      says = "c.cozystack: nix8s prepares k3s and kubeadm for it, and not k0s";
+      says = "c.cozystack: nix8s supports it with k3s and kubeadm, not with k0s";
     }
     {
       when = isK0s case && case.extension == "nvidia";
@@ -195,11 +195,11 @@ let
     }
     {
       when = case.extension == "linstor-share" && case.disks == "thin";
-      says = "m.extensions.linstor.partitionFromRoot: with the profile thin LINSTOR takes the thin pool";
+      says = "m.extensions.linstor.partitionFromRoot: with the profile thin, LINSTOR uses the thin pool";
     }
     {
       when = case.extension == "linstor-share" && !(isOurs case);
-      says = "m.extensions.linstor.partitionFromRoot: the layout of the disk is not nix8s's";
+      says = "m.extensions.linstor.partitionFromRoot: nix8s does not partition this disk";
     }
   ];
 

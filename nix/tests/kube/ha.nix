@@ -181,7 +181,7 @@ in
         t.refuses (ha "k3s" {
           mode = "haproxy";
           inherit port;
-        }) "clusters.c.ha.port: ${toString port} is a port of Kubernetes"
+        }) "clusters.c.ha.port: ${toString port} is used by Kubernetes itself"
       )
       [
         6443

@@ -205,7 +205,7 @@ in
   "Cozystack's networks must be the cluster's" = all [
     (t.refuses (lib.recursiveUpdate (cozystack "k3s") {
       cluster.cozystack.network.podCidr = "10.9.0.0/16";
-    }) "clusters.c.cozystack.network.podCidr: 10.9.0.0/16 is not the cluster's own")
+    }) "clusters.c.cozystack.network.podCidr: 10.9.0.0/16 differs from")
     (t.refuses (lib.recursiveUpdate (cozystack "k3s") {
       cluster.cozystack.network.serviceCidr = "10.9.0.0/16";
     }) "clusters.c.cozystack.network.serviceCidr: ")

@@ -137,7 +137,7 @@ in
     (t.equal (config { }).nix8s.kubernetes.version "v1.34.1+k0s")
     (t.warns (with' {
       cluster.version = "v1.34.9+k0s.0";
-    }) "clusters.c.version: v1.34.9+k0s.0 is asked for, and there is v1.34.1+k0s.0")
+    }) "clusters.c.version: v1.34.9+k0s.0 is configured, but the available package is v1.34.1+k0s.0")
   ];
 
   "etcd has a disk of its own where it is wanted" =

@@ -49,7 +49,7 @@ in
   "d_12: the version is pinned, as the document or the package has it" = all [
     (t.equal (documents { }).ClusterConfiguration.kubernetesVersion "v${version}")
     (t.equal (documents { cluster.version = other; }).ClusterConfiguration.kubernetesVersion other)
-    (t.warns (with' { cluster.version = other; }) "clusters.c.version: ${other} is asked for")
+    (t.warns (with' { cluster.version = other; }) "clusters.c.version: ${other} is configured")
   ];
   "d_12: the certificate is valid for the API's address without high availability too" = all [
     (t.equal (documents { }).ClusterConfiguration.apiServer.certSANs [
@@ -235,7 +235,7 @@ in
   ];
   "a minor release that no nixpkgs has is refused" = refuses {
     cluster.version = "1.20";
-  } "clusters.c.version: there is no package of kubeadm 1.20. There are: 1.28, 1.29, ";
+  } "clusters.c.version: nixpkgs has no package of kubeadm 1.20. It has 1.28, 1.29, ";
 
   "x_23: swap is refused, unless the kubelet bears it" = all [
     (refuses { member.install.swapSize = "4G"; } "clusters.c.members.m.install.swapSize: ")

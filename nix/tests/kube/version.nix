@@ -80,7 +80,7 @@ in
     })
     (t.equal (chosen "k3s" { minor = "1.34"; }).text "v1.34.9+k3s1")
     (t.equal (chosen "k3s" { minor = "1.34"; }).warnings [
-      "clusters.c.version: this nixpkgs has no k3s 1.34, so v1.34.9+k3s1 is taken from another one, which gets no fixes. With 1.36 they come from this one."
+      "clusters.c.version: this nixpkgs has no k3s 1.34, so v1.34.9+k3s1 comes from an older one, which gets no security fixes. 1.36 comes from this one."
     ])
   ];
   "one on the way to another version is no matter of warning" =
@@ -99,7 +99,7 @@ in
       { version = "1.34.0"; };
   "a minor release that is nowhere is refused with those that there are" = all [
     (t.equal (refused (chosen "k3s" { minor = "1.20"; })) [
-      "clusters.c.version: there is no package of k3s 1.20. There are: 1.34, 1.35, 1.36. Ask for one of these, or take the nixpkgs of another release."
+      "clusters.c.version: nixpkgs has no package of k3s 1.20. It has 1.34, 1.35, 1.36. Use one of these, or another release of nixpkgs."
     ])
     (t.refuses {
       cluster.version = "1.20";

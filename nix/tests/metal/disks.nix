@@ -144,7 +144,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
 
   "X-01: a disk cannot be LINSTOR's and the system's" = t.refuses {
     member.extensions.linstor.disk = disk;
-  } "clusters.c.members.m.extensions.linstor.disk: ${disk} is laid out for the system";
+  } "clusters.c.members.m.extensions.linstor.disk: ${disk} is also used for the system";
   "X-01: a disk cannot be DRBD's and a data disk" = t.refuses {
     member.install.disks = {
       main = disk;
@@ -154,7 +154,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       enable = true;
       devices = [ other ];
     };
-  } "clusters.c.members.m.extensions.drbd.devices: ${other} is laid out";
+  } "clusters.c.members.m.extensions.drbd.devices: ${other} is also used";
   "X-01: a partition of LINSTOR needs a root file system that ends" = t.refuses {
     member.extensions.linstor.partitionFromRoot = true;
   } "extensions.linstor.partitionFromRoot: the partition gets the space that the root file system leaves";
@@ -168,7 +168,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
   "disks/partitionFromRoot with thin" = t.refuses {
     member.install.profile = "thin";
     member.extensions.linstor.partitionFromRoot = "1G";
-  } "with the profile thin LINSTOR takes the thin pool";
+  } "with the profile thin, LINSTOR uses the thin pool";
 
   "D-10: XFS without barriers is refused" = t.refuses (install {
     filesystem = {
@@ -178,7 +178,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
         "nobarrier"
       ];
     };
-  }) "install.filesystem.options: XFS has had no nobarrier";
+  }) "install.filesystem.options: XFS has had no option nobarrier";
   "D-10: etcd's disk is mounted with options that Linux has" =
     t.equal
       (t.config (install {
@@ -280,7 +280,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       role = "control-plane";
       install.disk = disk;
     };
-  } "install.disks.etcd: ${other} is laid out, but no etcd runs here";
+  } "install.disks.etcd: ${other} is prepared for etcd, but this machine is not a control plane";
 
   "disks/lvm has /var on what root leaves" =
     let

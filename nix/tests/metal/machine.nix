@@ -261,7 +261,7 @@ in
       "23.11";
   "machine/no state version is told of" = t.warns {
     member.stateVersion = null;
-  } "clusters.c.members.m.stateVersion: none is set";
+  } "clusters.c.members.m.stateVersion: not set";
   "machine/the profile minimal" =
     let
       said.member.profiles = [

@@ -375,7 +375,7 @@ in
     in
     first [
       (t.equal (t.config said).networking.usePredictableInterfaceNames false)
-      (t.warns said "eth0 is a name that the kernel gives")
+      (t.warns said "eth0: the kernel numbers interfaces")
     ];
   "network/eth0 is there wherever the document has it" =
     let

@@ -122,7 +122,7 @@ in
     (t.refuses {
       member.provisioner = "lima";
       member.nixos.services.openssh.settings.AllowUsers = [ "root" ];
-    } "Lima starts c-m only if it can log in there as lima, whom")
+    } "Lima logs in to c-m as lima, which is missing from")
     (t.evaluates {
       member.nixos.services.openssh.settings.AllowUsers = [ "root@10.0.0.*" ];
     })
