@@ -110,22 +110,20 @@ in
       )
     ]
     ++ lib.optionals (install != null && disko != null) [
-      (refuse (ours != [ ])
-        "install.disks: disko already describes the disks. Remove one of the two."
-      )
+      (refuse (ours != [ ]) "install.disks: disko already describes the disks. Remove one of the two.")
       (refuse (
         !isBlank install.swapSize
       ) "install.swapSize: disko describes the disks. Configure swap there.")
-      (refuse (
-        !isBlank install.rootSize
-      ) "install.rootSize: disko describes the disks. Set it there.")
+      (refuse (!isBlank install.rootSize) "install.rootSize: disko describes the disks. Set it there.")
       (refuse install.encryption.enable "install.encryption: disko describes the disks. Use its type luks, with passwordFile = \"/run/nix8s-disk.key\".")
     ]
     ++ lib.optionals isOurs [
-      (refuse (profile == "custom") "install.profile: custom needs your own disk layout. Set it under disko.")
-      (refuse (profile == "raid" && disks.data == [ ])
-        "install.disks.data: the profile raid mirrors disks.main to a second disk. Set it here."
-      )
+      (refuse (
+        profile == "custom"
+      ) "install.profile: custom needs your own disk layout. Set it under disko.")
+      (refuse (
+        profile == "raid" && disks.data == [ ]
+      ) "install.disks.data: the profile raid mirrors disks.main to a second disk. Set it here.")
       (refuse (profile == "raid" && node.boot.loader == "systemd-boot")
         "boot.loader: systemd-boot is installed on one disk only, so the machine could not boot if that disk of the mirror failed. Remove it, or set grub."
       )

@@ -55,9 +55,8 @@ in
   ];
   warnings =
     # Only versions with a patch release are compared; a minor release alone matches any.
-    lib.optional (
-      minorOf package == minor && cluster.version != minor && cluster.version != written
-    ) "${path}: ${cluster.version} is configured, but the available package is ${written}, which is installed."
+    lib.optional (minorOf package == minor && cluster.version != minor && cluster.version != written)
+      "${path}: ${cluster.version} is configured, but the available package is ${written}, which is installed."
     # Intermediate versions of an upgrade run only for a short time.
     ++
       lib.optional (isElsewhere && cluster.version == cluster.configured)

@@ -283,7 +283,9 @@ in
     (refuse (taken != [ ])
       ".interfaces: ${lib.concatStringsSep ", " taken} is configured elsewhere: it has the machine's address, is part of a bond, or is a bond or VLAN itself. Write its settings there, and remove it here."
     )
-    (refuse (twice != [ ]) ".bonds: ${lib.concatStringsSep ", " twice} is part of two bonds. Name it in one.")
+    (refuse (
+      twice != [ ]
+    ) ".bonds: ${lib.concatStringsSep ", " twice} is part of two bonds. Name it in one.")
   ]
   ++ map (
     bond:
@@ -305,7 +307,10 @@ in
       ".bonds.${bond}.options.primary: ${toString (primary bond)} is not an interface of this bond. Use one that is."
   ) bondNames
   ++ map (
-    vlan: refuse ((vlans.${vlan}.id or null) == null) ".vlans.${vlan}.id: a VLAN needs an id. Set it, from 1 to 4094."
+    vlan:
+    refuse (
+      (vlans.${vlan}.id or null) == null
+    ) ".vlans.${vlan}.id: a VLAN needs an id. Set it, from 1 to 4094."
   ) (builtins.attrNames vlans);
 
   warnings =

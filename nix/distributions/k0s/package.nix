@@ -57,11 +57,14 @@ in
         message = "${path}.version: there is no package of k0s ${cluster.minor}, only ${written}. Use that version, or another package.";
       }
     ];
-    warnings = lib.optional (
-      chosen != null
-      && minorOf chosen == cluster.minor
-      && cluster.version != cluster.minor
-      && cluster.version != written
-    ) "${path}.version: ${cluster.version} is configured, but the available package is ${written}, which is installed.";
+    warnings =
+      lib.optional
+        (
+          chosen != null
+          && minorOf chosen == cluster.minor
+          && cluster.version != cluster.minor
+          && cluster.version != written
+        )
+        "${path}.version: ${cluster.version} is configured, but the available package is ${written}, which is installed.";
   };
 }

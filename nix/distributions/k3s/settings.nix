@@ -124,7 +124,9 @@ in
     assertions =
       map (key: {
         assertion = false;
-        message = "${path}.config.${key}: it cannot be set: ${flags.refused.${nameOf "--${key}"}}. Remove it.";
+        message = "${path}.config.${key}: it cannot be set: ${
+          flags.refused.${nameOf "--${key}"}
+        }. Remove it.";
       }) (builtins.filter isRefused (builtins.attrNames cluster.config))
       ++ map (flag: {
         assertion = !(flags.refused ? ${nameOf flag});

@@ -152,17 +152,23 @@ in
     in
     t.equal service.unitConfig.RequiresMountsFor [ "/var/lib/k0s/etcd" ];
 
-  "where there is no package, the sentence says how to get one" = t.refuses {
-    cluster = {
-      distribution = "k0s";
-      version = "1.34";
-    };
-  } "clusters.c.k0s.package: there is no package of k0s 1.34, because nixpkgs has none. Add the overlay";
+  "where there is no package, the sentence says how to get one" =
+    t.refuses
+      {
+        cluster = {
+          distribution = "k0s";
+          version = "1.34";
+        };
+      }
+      "clusters.c.k0s.package: there is no package of k0s 1.34, because nixpkgs has none. Add the overlay";
 
   "what nix8s says itself is refused" = all [
-    (refuses {
-      cluster.k0s.config.spec.network.podCIDR = "10.0.0.0/8";
-    } "clusters.c.k0s.config.spec.network.podCIDR: it cannot be set: use the cluster's key network.podCidr")
+    (refuses
+      {
+        cluster.k0s.config.spec.network.podCIDR = "10.0.0.0/8";
+      }
+      "clusters.c.k0s.config.spec.network.podCIDR: it cannot be set: use the cluster's key network.podCidr"
+    )
     (refuses {
       cluster.k0s.extraArgs.control-plane = [ "--single" ];
     } "clusters.c.k0s.extraArgs: --single cannot be set: such a cluster has no etcd")

@@ -59,7 +59,9 @@ in
     (t.refuses {
       cluster.k3s.extraArgs.worker = [ "--token=abc" ];
     } "clusters.c.k3s.extraArgs: --token cannot be set")
-    (t.refuses { cluster.k3s.config.t = "abc"; } "clusters.c.k3s.config.t: it cannot be set: nix8s makes the tokens")
+    (t.refuses {
+      cluster.k3s.config.t = "abc";
+    } "clusters.c.k3s.config.t: it cannot be set: nix8s makes the tokens")
   ];
   "x_06: a token is refused however k3s spells its flag, and a value is no flag" =
     let

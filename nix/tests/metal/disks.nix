@@ -155,9 +155,12 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       devices = [ other ];
     };
   } "clusters.c.members.m.extensions.drbd.devices: ${other} is also used";
-  "X-01: a partition of LINSTOR needs a root file system that ends" = t.refuses {
-    member.extensions.linstor.partitionFromRoot = true;
-  } "extensions.linstor.partitionFromRoot: the partition gets the space that the root file system leaves";
+  "X-01: a partition of LINSTOR needs a root file system that ends" =
+    t.refuses
+      {
+        member.extensions.linstor.partitionFromRoot = true;
+      }
+      "extensions.linstor.partitionFromRoot: the partition gets the space that the root file system leaves";
   "disks/partitionFromRoot with raid" = t.refuses {
     member.install = {
       profile = "raid";

@@ -140,21 +140,15 @@ lib.concatMapAttrs (profile: plain: {
         member.nixosModules = [ { nix8s.install.disks.main = other; } ];
       }
       "clusters.c.members.m.install.disks: the configuration erases ${disk}, but NixOS modules erase ${other}";
-  "erased/a module has one disk more" =
-    t.refuses
-      {
-        member.nixos.disko.devices.disk = { inherit more; };
-      }
-      "install.disks: the configuration erases ${disk}, but NixOS modules erase ${disk}, ${other}";
-  "erased/a module has a disk for data erased" =
-    t.refuses
-      {
-        member = {
-          install.disks.data = [ other ];
-          nixosModules = [ { disko.devices.disk.data0.destroy = lib.mkForce true; } ];
-        };
-      }
-      "install.disks: the configuration erases ${disk}, but NixOS modules erase ${other}, ${disk}";
+  "erased/a module has one disk more" = t.refuses {
+    member.nixos.disko.devices.disk = { inherit more; };
+  } "install.disks: the configuration erases ${disk}, but NixOS modules erase ${disk}, ${other}";
+  "erased/a module has a disk for data erased" = t.refuses {
+    member = {
+      install.disks.data = [ other ];
+      nixosModules = [ { disko.devices.disk.data0.destroy = lib.mkForce true; } ];
+    };
+  } "install.disks: the configuration erases ${disk}, but NixOS modules erase ${other}, ${disk}";
   "erased/a module has one disk more to keep" = t.refuses {
     member.nixos.disko.devices.disk.more = more // {
       destroy = false;
@@ -166,16 +160,13 @@ lib.concatMapAttrs (profile: plain: {
       nixosModules = [ { nix8s.disko.devices.disk.main = t.ownDisk other; } ];
     };
   } "install.disks: the configuration erases none, but NixOS modules erase ${other}";
-  "erased/a module has another layout of one's own" =
-    t.refuses
-      {
-        member = {
-          install = null;
-          disko.devices.disk.main = t.ownDisk disk;
-          nixosModules = [ { disko.devices.disk.main.device = lib.mkForce other; } ];
-        };
-      }
-      "clusters.c.members.m.disko: the configuration erases ${disk}, but NixOS modules erase ${other}";
+  "erased/a module has another layout of one's own" = t.refuses {
+    member = {
+      install = null;
+      disko.devices.disk.main = t.ownDisk disk;
+      nixosModules = [ { disko.devices.disk.main.device = lib.mkForce other; } ];
+    };
+  } "clusters.c.members.m.disko: the configuration erases ${disk}, but NixOS modules erase ${other}";
   "erased/a module makes a mirror" = t.refuses {
     member = {
       install.disks.data = [ other ];
