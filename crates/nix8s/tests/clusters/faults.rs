@@ -56,7 +56,14 @@ fn a_version_does_not_exist(lab: &Lab, distribution: Distribution) {
 fn a_server_hangs(lab: &Lab, distribution: Distribution) {
     let cp1 = lab.host("cp1");
     cp1.sh("pkill -STOP -x kube-apiserver");
-    // The others answer.
+    // The load balancer of kubeadm ends connections to it when it has noticed that. The others answer.
+    if distribution == Distribution::Kubeadm {
+        let ready = "kubectl --request-timeout=1s get --raw /readyz";
+        let often = format!(
+            "export KUBECONFIG=~/.local/state/nix8s/prod/k8s/kubeconfig; until {ready} && {ready} && {ready}; do :; done"
+        );
+        done(lab, &format!("timeout 300 bash -c '{often}'"));
+    }
     let plan = nix8s(lab, &["plan"], 0);
     // k3s may have started again meanwhile.
     cp1.sh("pkill -CONT -x kube-apiserver || true");
