@@ -34,6 +34,7 @@ use nix8s_core::past::Past;
 use nix8s_core::platform;
 use nix8s_core::reconcile::next_version;
 use nix8s_core::secret::Secret;
+use nix8s_core::tool::last_lines;
 use nix8s_core::tool::lima;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::secrets;
@@ -350,7 +351,10 @@ async fn asked<T, E: std::fmt::Display>(
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => read(&output.stdout).map_err(|e| e.to_string()),
         Ok(output) => {
-            Err(format!("{name} failed with exit code {}: {}", output.status, output.stderr.trim()))
+            // nix8s repeats its warnings about the configuration before its error.
+            let error =
+                output.stderr.find("error[").map_or(output.stderr.as_str(), |at| &output.stderr[at..]);
+            Err(format!("{name} failed with exit code {}: {}", output.status, last_lines(error)))
         }
         Err(error) => Err(format!("{name}: {error}")),
     }
