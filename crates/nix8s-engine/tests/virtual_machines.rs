@@ -139,6 +139,9 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
     if install_lima(place.path()).is_none() {
         return nix8s_lab::skipped("limactl is not installed");
     }
+    if std::process::Command::new("qemu-img").arg("--version").output().is_err() {
+        return nix8s_lab::skipped("qemu-img is not installed (Debian: qemu-utils)");
+    }
     let image = place.path().join("image");
     std::fs::write(&image, [0; 4096]).unwrap();
     let key = lima::first_boot(&["ssh-ed25519 AAAA me".to_owned()], &"key".into(), "ssh-ed25519 AAAA host");
