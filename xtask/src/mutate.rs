@@ -17,7 +17,14 @@ pub fn run() -> ExitCode {
     let arguments =
         ["test", "--locked", "--workspace", "--features", "nix8s-sim/mutation", "--test", "teeth"];
     let faster = OPTIMISED.map(|package| format!("--config=profile.dev.package.{package}.opt-level=1"));
-    let status = Command::new(cargo).args(faster).args(arguments).args(["--", "--nocapture"]).status();
+    let mut command = Command::new(cargo);
+    // These describe this program. The build script of ring watches them, so it would be compiled again, with all that
+    // uses it, here and for the next tests.
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in names.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+        command.env_remove(name);
+    }
+    let status = command.args(faster).args(arguments).args(["--", "--nocapture"]).status();
     match status {
         Ok(status) if status.success() => {
             println!("mutate: the absence of every rule was noticed.");
