@@ -13,6 +13,7 @@ use super::SHORT;
 use super::json;
 use super::known::Known;
 use super::known::lasting;
+use super::on_node::report::PublicKey;
 use crate::model::ClusterName;
 use crate::model::MachineName;
 use crate::redacted::Redacted;
@@ -63,9 +64,11 @@ pub fn generate(cluster: &ClusterName, missing: &BTreeSet<Secret>) -> Command {
     Command { changes_keys: true, ..Command::here(argv, SHORT).reading(missing) }
 }
 
-/// Prints the files of a machine that contain secrets, for the program that copies them.
-pub fn files(cluster: &ClusterName, machine: &MachineName) -> Command {
-    let argv = ["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str()];
+/// Prints the files of a machine that contain secrets, for the program that copies them. The host key of its
+/// `installer` stays valid until [`settled`].
+pub fn files(cluster: &ClusterName, machine: &MachineName, installer: Option<&PublicKey>) -> Command {
+    let mut argv = vec!["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str()];
+    argv.extend(installer.into_iter().flat_map(|key| ["--installer-key", key.as_str()]));
     Command::here(argv, SHORT)
 }
 

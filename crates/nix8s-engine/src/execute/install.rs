@@ -22,6 +22,7 @@ use nix8s_core::secret::delivery::SECRETS;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::on_node;
+use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
 
 use super::StepResult;
@@ -70,7 +71,7 @@ pub async fn install(world: &World, name: &MachineName, install: Install<'_>) ->
         None => nixos_anywhere::System::There(&world.flake),
     };
     let host_key = confirm(world, machine, &install).await?;
-    let secrets = secrets_of(world, name).await?;
+    let secrets = secrets_of(world, name, PublicKey::try_from(host_key.clone()).ok()).await?;
     let machine = if install.kexec && world.cluster.anywhere.has(InstallPhase::Kexec) {
         let installer =
             boot_installer(world, machine, host_key, system, secrets.get(AUTHORIZED_KEYS)).await?;
@@ -164,8 +165,13 @@ async fn built(
 }
 
 /// The files with a machine's secrets.
-async fn secrets_of(world: &World, name: &MachineName) -> Result<BTreeMap<String, File>, Failure> {
-    let output = run(world, "reading its secrets", &secrets::files(&world.cluster.name, name)).await?;
+async fn secrets_of(
+    world: &World,
+    name: &MachineName,
+    installer: Option<PublicKey>,
+) -> Result<BTreeMap<String, File>, Failure> {
+    let command = secrets::files(&world.cluster.name, name, installer.as_ref());
+    let output = run(world, "reading its secrets", &command).await?;
     secrets::files_printed(&output.stdout.into()).map_err(|e| transient(e.to_string()))
 }
 
@@ -235,7 +241,7 @@ pub async fn adopt(world: &World, name: &MachineName, installation: &str, hardwa
         Err(error) => return Err(no_answer(doing, &error)),
     }
     // The mark says that the machine has everything it needs, so it is written last.
-    let secrets = secrets_of(world, name).await?;
+    let secrets = secrets_of(world, name, None).await?;
     join::stay(world, machine, secrets.get(&format!("{SECRETS}/{}", Secret::Token))).await?;
     run(world, "writing its secrets", &on_node::deliver(machine, &secrets)).await?;
     run(world, "writing the identity mark", &on_node::adopt(machine, &mark)).await?;

@@ -93,7 +93,7 @@ impl SimExec {
                 self.shared.with(|w| said(serde_json::to_string(&object::printed(w)).expect("JSON is JSON")))
             }
             // Takes no time: the file is on this computer.
-            ["nix8s", "-o", "json", "secrets", "files", _, machine] => {
+            ["nix8s", "-o", "json", "secrets", "files", _, machine, ..] => {
                 self.shared.with(|w| files(w, machine))
             }
             ["nix8s", "secrets", "settled", _, _] => said(""),

@@ -67,12 +67,10 @@ fn a_reinstalled_worker_is_removed_erased_and_joins_again() {
     let kubernetes = lab.kubernetes();
     systems(&lab);
     configure(&lab, "disk: /dev/sda", "nixos-anywhere");
-    // Its host key will be known for this port only, and an installer answers at 22.
+    // Its first host key is known without this port, its later one for this port only, and an installer answers at 22.
     edit(&lab, |text| text.replace("role: worker,", "role: worker, ssh: { port: 2222 },"));
     lab.host("prod-w1")
         .sh("printf 'Port 22\\nPort 2222\\n' > /etc/ssh/sshd_config.d/ports.conf; systemctl restart ssh");
-    let address = lab.host("prod-w1").address().to_owned();
-    done(&lab, &format!("sed -i 's/^prod-w1,[^ ]*/[{address}]:2222/' ~/.ssh/known_hosts"));
     nix8s(&lab, &["init", "../other"]);
     let apply = Apply::begin(&lab);
     kubernetes.wait_until("/api/v1/nodes", READY);

@@ -31,6 +31,26 @@ fn commands_run_on_hosts_whose_keys_are_known_and_on_no_other() {
     assert_eq!(nix8s(&lab, &["ssh", "prod-cp1", "--", "hostname"]).stdout, "cp1\n");
 }
 
+/// OpenSSH falls back to an address without its port only while it knows no key for the address with the port.
+#[test]
+fn an_installer_at_another_port_is_still_reached_when_its_machine_has_got_a_host_key() {
+    let Some(lab) = Lab::start_or_skip(&["cp1"]) else { return };
+    configure(&lab);
+    let (file, host) = (lab.home().join("nix8s.yaml"), lab.host("cp1"));
+    let text = std::fs::read_to_string(&file).unwrap();
+    let key = host.public_key();
+    std::fs::write(&file, text.replace(&format!("hostKey: '{key}'"), "port: 2222")).unwrap();
+    host.sh("echo 'Port 2222' > /etc/ssh/sshd_config.d/port.conf; systemctl restart ssh");
+    let is_reached_after = |script: &str| {
+        done(&lab, &format!("{script}; rm -rf ./nix8s"));
+        nix8s(&lab, &["ssh", "cp1", "--", "hostname"]).stdout == "cp1\n"
+    };
+    assert!(is_reached_after("nix8s init other >&2; nix8s secrets generate >&2"));
+    let files = "nix8s -o json secrets files prod prod-cp1 > /dev/null";
+    assert!(is_reached_after(&format!("{files} --installer-key '{key}'")));
+    assert!(!is_reached_after("nix8s secrets settled prod prod-cp1"), "only the new key is valid now");
+}
+
 /// A jump host that accepts two connections at a time: refused ones are retried.
 #[test]
 fn machines_behind_a_busy_jump_host_are_reached() {

@@ -132,13 +132,15 @@ async fn a_system_that_is_not_the_planned_one_is_not_installed() {
 /// The installed machine has another host key than the installer. If the installer's key stays accepted, the
 /// installation still succeeds.
 #[tokio::test(start_paused = true)]
-async fn an_installation_ends_by_forgetting_the_installers_host_key() {
+async fn the_installers_host_key_is_recorded_and_forgotten_after_the_installation() {
     let fakes = Fakes::new();
     builds(&fakes);
+    fakes.exec.on("confirm", [says("ssh-ed25519 c2ltdWxhdGVk root@nixos\n")]);
     fakes.exec.on("secrets files", [says("{}".to_owned())]);
     fakes.exec.on("secrets settled", [fails(1, "error: no room")]);
     let note = run(&fakes, Distribution::K3s, install()).await.unwrap();
     assert!(note.unwrap().contains("no room"));
+    assert_eq!(fakes.exec.ran("--installer-key ssh-ed25519 c2ltdWxhdGVk").len(), 1);
     assert_eq!(fakes.exec.ran("secrets settled").len(), 1);
 }
 

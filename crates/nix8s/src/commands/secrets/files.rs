@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use nix8s_core::model::Provisioner;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::File;
+use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
 
 use crate::commands::Cx;
@@ -26,6 +27,9 @@ pub struct FilesArgs {
     cluster: String,
     /// The machine
     machine: String,
+    /// The host key that the machine shows until it is installed
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| PublicKey::try_from(text.to_owned()))]
+    installer_key: Option<PublicKey>,
 }
 
 /// The public key of Lima, which waits until it can log in whenever it starts a machine.
@@ -39,7 +43,7 @@ fn lima_key() -> Result<String, (PathBuf, std::io::Error)> {
 
 /// Prints the files.
 pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
-    let FilesArgs { cluster, machine } = args;
+    let FilesArgs { cluster, machine, installer_key } = args;
     super::for_programs(cx, "files")?;
     let fleet = project::fleet(cx)?;
     let cluster = project::changing(&fleet, Some(cluster))?;
@@ -64,6 +68,11 @@ pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
         })?;
         let keys = files.entry(delivery::AUTHORIZED_KEYS.to_owned()).or_insert_with(|| File::public(""));
         keys.text = format!("{}{lima}", keys.text.expose()).into();
+    }
+    // A line for the new key makes OpenSSH ignore what it knew under the address without a port, and prefer the
+    // new key's type to a known one.
+    if let Some(key) = installer_key.as_ref().filter(|_| !cluster.keeps_host_key(&machine)) {
+        vault.know_installer(&machine, key)?;
     }
     // From now on the machine may show its new key.
     vault.know_hosts(&publics, Some(&machine.name))?;

@@ -26,6 +26,7 @@ use nix8s_core::secret::Value;
 use nix8s_core::secret::document;
 use nix8s_core::secret::known_hosts;
 use nix8s_core::syntax::text::decode_all;
+use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::dir::Kind;
 use nix8s_engine::state::file;
@@ -301,6 +302,13 @@ impl Vault {
     pub fn know_hosts(&self, publics: &Publics, given: Option<&MachineName>) -> Result<(), CliError> {
         let merge = |existing: &str| known_hosts::merge(existing, &self.cluster, publics, given);
         crate::commands::known_hosts::change(&self.state, merge)
+    }
+
+    /// Accepts the host key of a machine's installer, until the machine shows its own.
+    pub fn know_installer(&self, machine: &Machine, key: &PublicKey) -> Result<(), CliError> {
+        crate::commands::known_hosts::change(&self.state, |existing| {
+            known_hosts::booted(existing, machine, key.as_str())
+        })
     }
 
     /// Accepts the host keys of virtual machines that were just created, and no longer those of the ones before.
