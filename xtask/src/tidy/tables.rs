@@ -30,7 +30,7 @@ const TABLES: &[Table] = &[
     },
     Table {
         source: "crates/nix8s/src/error.rs",
-        document: "docs/exit-codes.md",
+        document: "docs/reference/commands.md",
         begins: "pub fn code(",
         ends: "\n    }\n",
         name: |line| line.split_once("=> ").map(|(_, code)| format!("| {} |", code.trim_end_matches(','))),

@@ -42,7 +42,7 @@ struct Alert {
     /// How long it has to hold.
     lasts: &'static str,
     severity: &'static str,
-    /// What it means, and what to do. The same text is in docs/metrics.md.
+    /// What it means, and what to do. The same text is in docs/run.md.
     means: &'static str,
 }
 
@@ -297,7 +297,8 @@ mod tests {
     /// Tests of the metrics themselves hold that these pages list what there is.
     #[test]
     fn alerts_and_panels_use_only_metrics_that_exist() {
-        let pages = include_str!("../../../../docs/metrics.md");
+        let pages =
+            concat!(include_str!("../../../../docs/run.md"), include_str!("../../../../docs/operator.md"));
         let listed: BTreeSet<&str> = pages.split('`').collect();
         let used = ALERTS.iter().map(|alert| alert.when).chain(PANELS.iter().map(|panel| panel.shows));
         let used: BTreeSet<&str> = used.flat_map(names).collect();
@@ -308,7 +309,7 @@ mod tests {
 
     #[test]
     fn the_manual_explains_every_alert() {
-        let page = include_str!("../../../../docs/metrics.md");
+        let page = include_str!("../../../../docs/run.md");
         for alert in ALERTS {
             let row = format!("| `{}` | {} |", alert.name, alert.means);
             assert!(page.contains(&row), "{row}");

@@ -14,11 +14,12 @@ pub fn page() -> String {
     command.build();
     let mut out = String::from(
         "# Commands\n\nThis page is made from the code of nix8s. `nix8s COMMAND --help` and `nix8s man` say the same \
-         offline; [exit codes](../exit-codes.md) are the same for every command.\n\n## Everywhere\n\nEvery command takes \
+         offline.\n\n## Everywhere\n\nEvery command takes \
          these.\n\n",
     );
     let everywhere: Vec<&Arg> = command.get_arguments().filter(|arg| arg.is_global_set()).collect();
     table(&mut out, &everywhere);
+    out.push_str(concat!("\n", include_str!("exit_codes.txt")));
     for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
         one(&mut out, below, "nix8s");
     }

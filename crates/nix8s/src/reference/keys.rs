@@ -148,7 +148,7 @@ fn row(out: &mut String, name: &str, Known { path, key, about }: &Known, default
 fn spellings(out: &mut String, older: &[Row]) {
     out.push_str(
         "\n## Older spellings\n\nThey mean the same as the current keys. If both are set, the current key is used, with a warning \
-         ([N8S-0106](codes.md#n8s-0106)).\n\n| then | today |\n|---|---|\n",
+         ([N8S-0106](messages.md#n8s-0106)).\n\n| then | today |\n|---|---|\n",
     );
     for (name, known) in older {
         if let Note::Older(now) = known.key.note {

@@ -5,7 +5,7 @@
 
 mod commands;
 mod keys;
-mod said;
+mod messages;
 mod written;
 
 use std::path::PathBuf;
@@ -26,7 +26,7 @@ fn root() -> PathBuf {
 }
 
 /// Compares a page with the one in the repository, or writes it.
-fn hold(name: &str, page: &str) {
+fn compare(name: &str, page: &str) {
     let path = root().join("docs/reference").join(name);
     let there = Data::read_from(&path, Some(DataFormat::Text)).raw();
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(page, there);
@@ -34,27 +34,17 @@ fn hold(name: &str, page: &str) {
 
 #[test]
 fn the_reference_of_keys_is_that_of_the_code() {
-    hold("keys.md", &keys::page());
+    compare("keys.md", &keys::page());
 }
 
 #[test]
-fn the_reference_of_codes_is_that_of_the_code() {
-    hold("codes.md", &said::codes());
-}
-
-#[test]
-fn the_reference_of_errors_is_that_of_the_code() {
-    hold("errors.md", &said::errors());
-}
-
-#[test]
-fn the_reference_of_waits_is_that_of_the_code() {
-    hold("waits.md", &said::waits());
+fn the_reference_of_messages_is_that_of_the_code() {
+    compare("messages.md", &messages::page());
 }
 
 #[test]
 fn the_reference_of_commands_is_that_of_the_code() {
-    hold("commands.md", &commands::page());
+    compare("commands.md", &commands::page());
 }
 
 /// The NixOS options for these keys are generated from it (nix/lib/schema.nix).

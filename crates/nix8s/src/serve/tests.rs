@@ -129,9 +129,9 @@ fn metrics_are_reported_as_documented() {
     lines.sort_unstable_by_key(|line| line.trim_start_matches(['#', ' ']));
     insta::assert_snapshot!(lines.join("\n"));
     assert!(!text.contains("prod-w1"), "no series per machine");
-    let page = include_str!("../../../../docs/metrics.md");
+    let page = include_str!("../../../../docs/run.md");
     let names = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
     for name in names {
-        assert!(page.contains(&format!("`{name}")), "{name} is not in docs/metrics.md");
+        assert!(page.contains(&format!("`{name}")), "{name} is not in docs/run.md");
     }
 }

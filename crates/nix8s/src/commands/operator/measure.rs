@@ -120,12 +120,12 @@ mod tests {
         let clusters = &mut known.entry("default".to_owned()).or_default().clusters;
         clusters.all.insert("prod".to_owned(), Default::default());
         let text = render(&known, &Counts::new(Requests::default()));
-        let page = include_str!("../../../../../docs/metrics.md");
+        let page = include_str!("../../../../../docs/operator.md");
         let names: Vec<&str> =
             text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" gauge")).collect();
         assert_eq!(names.len(), 9, "{text}");
         for name in names {
-            assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/metrics.md");
+            assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/operator.md");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! docs/reference/codes.md, errors.md and waits.md: the pages of `nix8s explain` for them.
+//! docs/reference/messages.md: the pages of `nix8s explain` for problems, errors and waits.
 
 use std::fmt::Write;
 
@@ -14,40 +14,39 @@ use crate::explain::Page;
 use crate::explain::Side;
 use crate::explain::all;
 
-/// Every code of a problem in the configuration.
-pub fn codes() -> String {
-    let intro = "`nix8s validate` prints these with the place, the key and what would be right there. Codes below \
-                 N8S-0100 are errors, the others warnings; a code means one thing for ever. In examples, lines with \
-                 `-` are wrong and those with `+` fix them.";
-    page("Codes", intro, Kind::Code)
+/// The page: an introduction, and a section for each kind of message.
+pub fn page() -> String {
+    let mut out = format!(
+        "# Messages\n\n{MADE}\n\nThere are [problems of a configuration](#problems), [errors of commands](#errors) and \
+         [reasons for waiting](#waits). In examples, lines with `-` are wrong, or what you see, and those with `+` are the fix.\n"
+    );
+    let sections = [
+        ("Problems", PROBLEMS.to_owned(), Kind::Code),
+        ("Errors", ERRORS.to_owned(), Kind::Error),
+        ("Waits", waits(), Kind::Wait),
+    ];
+    for (title, introduction, kind) in sections {
+        write!(out, "\n## {title}\n\n{introduction}\n").expect("a text can be written to");
+        all().iter().filter(|page| page.kind == kind).for_each(|page| one(&mut out, page));
+    }
+    out
 }
 
-/// Every kind of error that ends a command.
-pub fn errors() -> String {
-    let intro = "A command that fails prints one line, `error[N8S-0214]: ...`, and below it what came back and what to \
-                 try. Each code belongs to one [exit code](../exit-codes.md). In examples, lines with `-` are what you \
-                 see and those with `+` are the fix.";
-    page("Errors", intro, Kind::Error)
-}
+const PROBLEMS: &str = "`nix8s validate` prints these with the place, the key and what would be right there. Codes below \
+                        N8S-0100 are errors, the others warnings. The meaning of a code never changes.";
 
-/// Every cause of a wait.
-pub fn waits() -> String {
-    let mut intro = "What is wanted and cannot be done now is a [wait](../plan.md#waits) in the plan.\n\n\
-                     | cause | meaning | ends |\n|---|---|---|"
+const ERRORS: &str = "A command that fails prints one line, `error[N8S-0214]: ...`, and below it what came back and what to \
+                      try. Each code belongs to one [exit code](commands.md#exit-codes).";
+
+/// The introduction to waits, with a table of their causes.
+fn waits() -> String {
+    let mut out = "What is wanted and cannot be done now is a [wait](../plan.md#waits) in the plan.\n\n\
+                   | cause | meaning | ends |\n|---|---|---|"
         .to_owned();
     for page in all().iter().filter(|page| page.kind == Kind::Wait) {
         let [.., ends] = page.text.as_slice() else { continue };
-        write!(intro, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capital(&page.title))
+        write!(out, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capital(&page.title))
             .expect("a text can be written to");
-    }
-    intro.push_str("\n\nIn examples, lines with `-` are what you see and those with `+` are the fix.");
-    page("Waits", &intro, Kind::Wait)
-}
-
-fn page(title: &str, intro: &str, kind: Kind) -> String {
-    let mut out = format!("# {title}\n\n{MADE}\n\n{intro}\n");
-    for page in all().iter().filter(|page| page.kind == kind) {
-        one(&mut out, page);
     }
     out
 }
@@ -55,7 +54,7 @@ fn page(title: &str, intro: &str, kind: Kind) -> String {
 fn one(out: &mut String, page: &Page) {
     let title = capital(page.title.trim_end_matches('.'));
     // The heading is only the id, so that links to it keep working when the title changes.
-    write!(out, "\n## {}\n\n**{title}.**", page.id).expect("a text can be written to");
+    write!(out, "\n### {}\n\n**{title}.**", page.id).expect("a text can be written to");
     for (index, paragraph) in page.text.iter().enumerate() {
         let gap = if index == 0 { " " } else { "\n\n" };
         write!(out, "{gap}{}", prose(paragraph)).expect("a text can be written to");
