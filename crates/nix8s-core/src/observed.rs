@@ -185,6 +185,9 @@ pub struct Probe {
     /// When the certificate expires with which a kubelet of kubeadm logs in. It renews that itself while it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubelet_end: Option<Timestamp>,
+    /// When the certificate authority of the cluster expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authority_end: Option<Timestamp>,
     /// The etcd members, as its local etcd reports them; only if that answers.
     pub etcd: Option<Vec<EtcdMember>>,
     /// The version of its etcd, if that answers.
@@ -247,6 +250,7 @@ impl Probe {
             components: None,
             certificates_end: None,
             kubelet_end: None,
+            authority_end: None,
             etcd: None,
             etcd_version: None,
             etcd_data: None,

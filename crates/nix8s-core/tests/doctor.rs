@@ -359,3 +359,21 @@ fn a_kubeconfig_that_does_not_work_is_a_finding() {
         .join("\n")
     );
 }
+
+#[test]
+fn certificates_and_their_authority_are_reported_before_they_expire() {
+    let with = |certificates: &str, authority: &str| {
+        let day = |day: &str| Some(format!("{day}T00:00:00Z").parse().unwrap());
+        wrong(|facts| {
+            let probe = facts.machines.get_mut(&name("prod-cp1")).unwrap().seen.probe.as_mut().unwrap();
+            (probe.certificates_end, probe.authority_end) = (day(certificates), day(authority));
+        })
+    };
+    assert_eq!(with("2026-02-15", "2027-02-01"), "");
+    let kubelet = wrong(|facts| {
+        facts.machines.get_mut(&name("prod-w1")).unwrap().seen.probe.as_mut().unwrap().kubelet_end =
+            Some(at());
+    });
+    assert!(kubelet.starts_with("certs problem: certificates of prod-w1 expired on 2026-01-01"), "{kubelet}");
+    assert_snapshot!([with("2026-01-20", "2026-12-01"), with("2025-12-31", "2025-12-31")].join("\n"));
+}

@@ -1,11 +1,19 @@
 //! Certificates (X.509): when they expire, and the digests of their keys.
 
+use jiff::SignedDuration;
 use jiff::Timestamp;
 use x509_cert::Certificate;
 use x509_cert::der::Encode;
 
-/// When the first certificate in this PEM expires that is not an authority's: it comes before those of its
-/// authorities. `None` if there is none, or if one cannot be read.
+/// How long before they expire certificates are renewed. k3s itself renews them at a start within 90 days
+/// before that.
+pub const RENEWAL: SignedDuration = SignedDuration::from_hours(30 * 24);
+
+/// How long before it expires an authority is reported. From then on, it ends earlier than the certificates that it signs.
+pub const AUTHORITY_WARNING: SignedDuration = SignedDuration::from_hours(365 * 24);
+
+/// When the first certificate in this PEM expires, which in a chain comes before those of its authorities.
+/// `None` if there is none, or if one cannot be read.
 pub fn ends(pem: &str) -> Option<Timestamp> {
     // The parser panics on empty input.
     let all = if pem.is_empty() { return None } else { Certificate::load_pem_chain(pem.as_bytes()).ok()? };

@@ -1,6 +1,7 @@
 //! Checks whether nix8s can work on a cluster: facts in, findings out.
 
 mod api;
+mod certificates;
 mod machine;
 mod program;
 mod this_computer;
@@ -142,6 +143,9 @@ pub enum Check {
     Port,
     /// The stored kubeconfig.
     Kubeconfig,
+    /// The certificates of Kubernetes, and their authority.
+    #[serde(rename = "certs")]
+    Certificates,
 }
 
 impl Check {
@@ -157,6 +161,7 @@ impl Check {
             Self::Dns => "dns",
             Self::Port => "port",
             Self::Kubeconfig => "kubeconfig",
+            Self::Certificates => "certs",
         }
     }
 }
@@ -208,6 +213,7 @@ pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         findings.extend(machine::examine(cluster, name, looked));
     }
     findings.extend(api::examine(cluster, facts));
+    findings.extend(certificates::examine(cluster, facts));
     findings
 }
 

@@ -81,6 +81,9 @@ pub struct Overview {
     /// The newest backup that was made from this computer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<LastBackup>,
+    /// When the certificate authority expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authority_end: Option<Timestamp>,
 }
 
 /// The results of a script on all machines that it applies to.
@@ -313,6 +316,7 @@ fn overview(
         scripts: scripts(cluster, &seen.past),
         reconcilers: Vec::new(),
         backup: None,
+        authority_end: seen.machines.values().filter_map(|seen| seen.probe.as_ref()?.authority_end).min(),
     }
 }
 

@@ -168,6 +168,7 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
             Some(Distribution::Kubeadm) | None => kube.components.filter(|_| kube.datastore.is_some()),
         },
         kubelet_end: None,
+        authority_end: None,
         certificates_end: kube.certificates_end.and_then(|end| Timestamp::from_millisecond(end).ok()),
         etcd: world.members_seen_by(metal),
         etcd_data: None,

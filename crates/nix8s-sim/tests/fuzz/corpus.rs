@@ -144,6 +144,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         components: None,
         certificates_end: None,
         kubelet_end: None,
+        authority_end: None,
         etcd: None,
         etcd_data: None,
         etcd_version: None,

@@ -3,8 +3,8 @@
 mod rotate;
 
 use clap_complete::engine::ArgValueCandidates;
-use jiff::SignedDuration;
 use jiff::Timestamp;
+use nix8s_core::authority::certificate::RENEWAL;
 use nix8s_core::event::What;
 use nix8s_core::model::Role;
 use serde_json::json;
@@ -55,9 +55,6 @@ struct Of {
     cluster: Option<String>,
 }
 
-/// Certificates that expire sooner should have been renewed already.
-const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
-
 /// Runs a verb on certificates.
 pub fn run(cx: &Cx<'_>, args: &CertsArgs) -> Result<Exit, CliError> {
     let CertsArgs { verb } = args;
@@ -69,11 +66,12 @@ pub fn run(cx: &Cx<'_>, args: &CertsArgs) -> Result<Exit, CliError> {
 }
 
 fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
-    let mut all = Vec::new();
+    let (mut all, mut authorities) = (Vec::new(), Vec::new());
     for cluster in known_clusters::clusters(cx, cluster)? {
         let Some(overview) = cluster.overview()? else { continue };
         // In a simulation, the time is that of the last observation.
         let now = if cx.global.simulate { overview.at } else { Timestamp::now() };
+        authorities.extend(overview.authority_end.map(|end| (overview.cluster.clone(), end, now)));
         let ends = overview
             .machines
             .into_iter()
@@ -92,7 +90,9 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         Format::Json => {
             let machines: Vec<_> =
                 all.iter().map(|(name, end, _)| json!({ "machine": name, "ends": end })).collect();
-            cx.out.json(&json!({ "version": 1, "machines": machines }));
+            let authorities: Vec<_> =
+                authorities.iter().map(|(name, end, _)| json!({ "cluster": name, "ends": end })).collect();
+            cx.out.json(&json!({ "version": 1, "machines": machines, "authorities": authorities }));
         }
         Format::Text => {
             let row = |(name, end, now): &(nix8s_core::model::MachineName, Timestamp, Timestamp)| {
@@ -107,9 +107,14 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
             let rows: Vec<_> = all.iter().map(row).collect();
             let lines = table::render(&["MACHINE", "EXPIRES", ""], &rows, "", cx.out.paint);
             cx.out.data(&format!("{}\n", lines.join("\n")));
+            for (cluster, end, _) in &authorities {
+                let end = end.strftime("%Y-%m-%d");
+                cx.out.data(&format!("The certificate authority of {cluster} expires on {end}.\n"));
+            }
         }
     }
-    let is_late = all.iter().any(|(_, end, now)| *end < *now + SOON);
+    let is_late = all.iter().any(|(_, end, now)| *end < *now + RENEWAL)
+        || authorities.iter().any(|(_, end, now)| *end < *now + RENEWAL);
     Ok(if is_late { Exit::Failed } else { Exit::Done })
 }
 

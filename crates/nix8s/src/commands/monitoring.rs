@@ -114,6 +114,13 @@ const ALERTS: &[Alert] = &[
         "certificates expire within two weeks and were not renewed: `nix8s status`",
     ),
     alert(
+        "Nix8sAuthorityEnds",
+        "nix8s_authority_end_timestamp_seconds > 0 and nix8s_authority_end_timestamp_seconds - time() < 7776000",
+        "1h",
+        "warning",
+        "the certificate authority expires within 90 days: `nix8s doctor`",
+    ),
+    alert(
         "Nix8sRuleViolated",
         "increase(nix8s_rule_violations_total[1d]) > 0",
         "0m",

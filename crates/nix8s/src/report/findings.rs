@@ -106,7 +106,12 @@ fn together(machines: &[&MachineName], check: Check, cluster: &Cluster) -> Strin
         Check::Clock => "have the right time",
         Check::Space => "have room",
         Check::Dns => "have names that lead to them",
-        Check::Program | Check::State | Check::Secrets | Check::Port | Check::Kubeconfig => "are well",
+        Check::Program
+        | Check::State
+        | Check::Secrets
+        | Check::Port
+        | Check::Kubeconfig
+        | Check::Certificates => "are well",
     };
     let names = names::list(machines, Detail::Normal);
     format!("{} {says}: {names}", names::counted(machines, cluster))

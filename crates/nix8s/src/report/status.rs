@@ -6,6 +6,7 @@ use std::fmt::Write;
 use jiff::SignedDuration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use nix8s_core::authority::certificate::AUTHORITY_WARNING;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::MachineName;
@@ -113,7 +114,14 @@ fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
             if data.is_full { paint.red(", and is full: it takes no more writes") } else { String::new() };
         format!("{}: {} MB, {} in use{full}", paint.bold("etcd"), data.size >> 20, data.used >> 20)
     });
-    etcd.into_iter().chain(backup).chain(ends).collect()
+    let authority = overview.authority_end.filter(|end| *end < now + AUTHORITY_WARNING).map(|end| {
+        let end = end.strftime("%Y-%m-%d");
+        format!(
+            "{} on {end}: `nix8s doctor` says how to replace it",
+            paint.red("the certificate authority expires")
+        )
+    });
+    etcd.into_iter().chain(backup).chain(ends).chain(authority).collect()
 }
 
 /// Users' scripts that have run: results, numbers of machines, and the last time.

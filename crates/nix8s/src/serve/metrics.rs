@@ -91,6 +91,9 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     let ends = machines_of.filter_map(|machine| machine.certificates_end).min();
     let first = "Time when the first control plane certificate expires (Unix time), 0 if not known";
     gauge(&mut all, "nix8s_certificates_end_timestamp_seconds", first, seconds(ends));
+    let authority = seconds(overview.and_then(|overview| overview.authority_end));
+    let text = "Time when the certificate authority expires (Unix time), 0 if not known";
+    gauge(&mut all, "nix8s_authority_end_timestamp_seconds", text, authority);
     let ended = Family::<Step, Counter<u64, AtomicU64>>::default();
     for ((kind, result), number) in &board.ended {
         let result = match result {

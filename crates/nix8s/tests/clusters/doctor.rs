@@ -39,6 +39,9 @@ fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
     let address = lab.host("cp1").address().to_owned();
     assert!(about("port").contains(&format!("the API server can be reached at {address}:6443")), "{said}");
     assert!(about("kubeconfig").contains("its certificate expires on 20"), "{said}");
+    assert!(about("certs").contains("the first certificate expires on 20"), "{said}");
+    let certificates = nix8s(&lab, &["certs", "check"], 0);
+    assert!(certificates.contains("The certificate authority of prod expires on 20"), "{certificates}");
     let gates = nix8s(&lab, &["status", "--probe", "-v"], 0);
     let own = ["holds      kubectl get node", "holds      systemctl is-active k3s.service"];
     for gate in ["holds      installed", "holds      Ready", "holds      etcd"].iter().chain(&own) {

@@ -7,15 +7,12 @@ use jiff::Timestamp;
 use super::failure::blocked;
 use super::machines::Machines;
 use super::view::MachineView;
+use crate::authority::certificate::RENEWAL;
 use crate::effect::Cause;
 use crate::effect::EffectKind;
 use crate::model::Distribution;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
-
-/// How long before they expire certificates are renewed. k3s itself renews them at a start within 90 days
-/// before that.
-const BEFORE: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// A renewal that did not help is not repeated earlier than this.
 const AGAIN: SignedDuration = SignedDuration::from_hours(24);
@@ -47,7 +44,7 @@ pub fn certificates_are_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let Some(end) = certificates_end(cx, view) else { return false };
     let left = end.duration_since(cx.now);
     let is_over = |at| cx.now >= at + AGAIN && left <= end.duration_since(at) / 3;
-    left < BEFORE && view.past.renewed.is_none_or(is_over)
+    left < RENEWAL && view.past.renewed.is_none_or(is_over)
 }
 
 /// The unfinished part of a `kubeadm upgrade` on a machine that runs its wanted system.

@@ -78,6 +78,7 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         components: facts.lines("components").filter_map(component).last(),
         certificates_end: facts.certificates().filter_map(|pem| certificate::ends(&pem)).min(),
         kubelet_end: facts.whole("kubelet-certificate").and_then(|pem| certificate::ends(&pem)),
+        authority_end: facts.whole("authority").and_then(|pem| certificate::ends(&pem)),
         etcd: facts.etcd(),
         etcd_version: facts.etcd_version(),
         etcd_data: facts.etcd_data(),
@@ -448,6 +449,9 @@ mod tests {
         let both = format!("= certificate-renewed\n{one}= certificate-apiserver\n{other}");
         assert_eq!(reported(&both).as_deref(), Some("2027"));
         assert_eq!(reported("= certificate-apiserver\n ?\n"), None);
+        // During a rotation, the authority that signs is the first.
+        let authority = probe(&format!("= authority\n{other}{one}")).authority_end;
+        assert_eq!(authority, certificate::ends(certificate::ENDS_2028));
         // A running kubelet renews its own, so that one is separate.
         let kubelet = probe(&format!("= kubelet-certificate\n{one}"));
         assert_eq!(

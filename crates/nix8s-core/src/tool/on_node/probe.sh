@@ -185,6 +185,10 @@ for f in run/nix8s/renewed etc/kubernetes/pki/apiserver etc/kubernetes/pki/apise
   var/lib/rancher/k3s/agent/client-kubelet var/lib/k0s/pki/server var/lib/k0s/pki/etcd/peer; do
   [ ! -r "$root/$f.crt" ] || show "certificate-${f##*/}" "$root/$f.crt"
 done
+# The authority that signs them.
+for f in etc/kubernetes/pki/ca var/lib/rancher/k3s/server/tls/server-ca var/lib/k0s/pki/ca; do
+  [ ! -r "$root/$f.crt" ] || show authority "$root/$f.crt"
+done
 # kubeadm: with what the kubelet logs in. Its private key is in the same file.
 kubelet=$root/var/lib/kubelet/pki/kubelet-client-current.pem
 if [ -r "$kubelet" ] && [ -e "$root/etc/kubernetes/kubelet.conf" ]; then
