@@ -81,6 +81,9 @@ pub struct Overview {
     /// The newest backup that was made from this computer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<LastBackup>,
+    /// The configured time between backups, in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_schedule_s: Option<u64>,
     /// When the certificate authority expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authority_end: Option<Timestamp>,
@@ -316,6 +319,7 @@ fn overview(
         scripts: scripts(cluster, &seen.past),
         reconcilers: Vec::new(),
         backup: None,
+        backup_schedule_s: cluster.backup.schedule.map(|schedule| schedule.as_secs()),
         authority_end: seen.machines.values().filter_map(|seen| seen.probe.as_ref()?.authority_end).min(),
     }
 }

@@ -87,10 +87,10 @@ const ALERTS: &[Alert] = &[
     ),
     alert(
         "Nix8sBackupOld",
-        "nix8s_last_backup_timestamp_seconds > 0 and time() - nix8s_last_backup_timestamp_seconds > 172800",
+        "nix8s_last_backup_timestamp_seconds > 0 and time() - nix8s_last_backup_timestamp_seconds > 2 * nix8s_backup_interval_seconds",
         "5m",
         "critical",
-        "the newest backup is older than two days",
+        "the newest backup is older than twice `backup.schedule`, or than two days without one",
     ),
     alert(
         "Nix8sBackupFailed",

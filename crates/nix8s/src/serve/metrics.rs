@@ -67,7 +67,6 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
         person,
         i64::try_from(board.needs_a_person()).unwrap_or(i64::MAX),
     );
-    let seconds = |at: Option<jiff::Timestamp>| at.map_or(0, jiff::Timestamp::as_second);
     gauge(
         &mut all,
         "nix8s_last_look_timestamp_seconds",
@@ -76,24 +75,7 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     );
     let last = "Time when everything was last as configured (Unix time), 0 if never";
     gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, seconds(board.converged));
-    let backup = overview.and_then(|overview| overview.backup.as_ref());
-    let last = "Time of the newest backup that is in every place (Unix time), 0 if none is known";
-    gauge(
-        &mut all,
-        "nix8s_last_backup_timestamp_seconds",
-        last,
-        seconds(backup.and_then(LastBackup::complete_at)),
-    );
-    let checked = backup.and_then(|last| Some(last.checked.as_ref()?.at));
-    let last = "Time of the last successful check of a backup (Unix time), 0 if never";
-    gauge(&mut all, "nix8s_last_backup_check_timestamp_seconds", last, seconds(checked));
-    let machines_of = overview.into_iter().flat_map(|overview| overview.machines.values());
-    let ends = machines_of.filter_map(|machine| machine.certificates_end).min();
-    let first = "Time when the first control plane certificate expires (Unix time), 0 if not known";
-    gauge(&mut all, "nix8s_certificates_end_timestamp_seconds", first, seconds(ends));
-    let authority = seconds(overview.and_then(|overview| overview.authority_end));
-    let text = "Time when the certificate authority expires (Unix time), 0 if not known";
-    gauge(&mut all, "nix8s_authority_end_timestamp_seconds", text, authority);
+    backups_and_certificates(&mut all, overview);
     let ended = Family::<Step, Counter<u64, AtomicU64>>::default();
     for ((kind, result), number) in &board.ended {
         let result = match result {
@@ -115,6 +97,35 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     let mut text = String::new();
     encode(&mut text, &all).expect("writing into a string does not fail");
     text
+}
+
+fn backups_and_certificates(all: &mut Registry, overview: Option<&Overview>) {
+    let backup = overview.and_then(|overview| overview.backup.as_ref());
+    let last = "Time of the newest backup that is in every place (Unix time), 0 if none is known";
+    gauge(
+        all,
+        "nix8s_last_backup_timestamp_seconds",
+        last,
+        seconds(backup.and_then(LastBackup::complete_at)),
+    );
+    let checked = backup.and_then(|last| Some(last.checked.as_ref()?.at));
+    let last = "Time of the last successful check of a backup (Unix time), 0 if never";
+    gauge(all, "nix8s_last_backup_check_timestamp_seconds", last, seconds(checked));
+    let schedule = overview.and_then(|overview| i64::try_from(overview.backup_schedule_s?).ok());
+    let text = "Configured time between backups, a day if there is no schedule";
+    gauge(all, "nix8s_backup_interval_seconds", text, schedule.unwrap_or(24 * 3600));
+    let machines_of = overview.into_iter().flat_map(|overview| overview.machines.values());
+    let ends = machines_of.filter_map(|machine| machine.certificates_end).min();
+    let first = "Time when the first control plane certificate expires (Unix time), 0 if not known";
+    gauge(all, "nix8s_certificates_end_timestamp_seconds", first, seconds(ends));
+    let authority = seconds(overview.and_then(|overview| overview.authority_end));
+    let text = "Time when the certificate authority expires (Unix time), 0 if not known";
+    gauge(all, "nix8s_authority_end_timestamp_seconds", text, authority);
+}
+
+/// A time as Unix time; 0 if there is none.
+fn seconds(at: Option<jiff::Timestamp>) -> i64 {
+    at.map_or(0, jiff::Timestamp::as_second)
 }
 
 /// The metrics of the boot server as text: how often each answer was sent.

@@ -45,6 +45,7 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
         scripts: Vec::new(),
         reconcilers: Vec::new(),
         backup: None,
+        backup_schedule_s: None,
         authority_end: None,
     };
     for of in ["w1", "w3"] {
