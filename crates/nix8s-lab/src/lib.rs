@@ -6,6 +6,7 @@
 
 mod api_server;
 mod base;
+mod bucket;
 mod cluster;
 mod error;
 mod host;
@@ -21,6 +22,7 @@ mod toy;
 mod virtual_machine;
 
 pub use api_server::ApiServer;
+pub use bucket::Bucket;
 pub use cluster::Cluster;
 pub use error::LabError;
 pub use host::Host;

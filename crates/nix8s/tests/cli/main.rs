@@ -4,6 +4,7 @@
 
 mod advice;
 mod apply;
+mod backup;
 mod complete;
 mod desk;
 mod destroy;

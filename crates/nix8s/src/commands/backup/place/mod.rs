@@ -58,9 +58,12 @@ pub fn all<'c>(cx: &Cx<'_>, cluster: &'c Cluster) -> Result<Vec<(String, BackupP
             Destination::Ssh { host, port, directory } => {
                 BackupPlace::Sftp(sftp::Sftp { host, port: *port, directory })
             }
-            Destination::S3 { bucket, prefix } => {
-                BackupPlace::S3(s3::S3::new(bucket, prefix, endpoint.as_deref(), region)?)
-            }
+            Destination::S3 { bucket, prefix } => BackupPlace::S3(s3::S3::new(
+                bucket,
+                prefix,
+                (endpoint.as_deref(), region),
+                s3::credentials(),
+            )?),
         };
         Ok((place.to_string(), kept))
     };
@@ -133,48 +136,66 @@ fn asked(doing: &str, argv: &[String], input: String) -> Result<String, CliError
 
 #[cfg(test)]
 mod tests {
+    use nix8s_lab::Bucket;
+    use rusty_s3::Credentials;
+
     use super::*;
 
-    /// For real servers: `NIX8S_PLACES='ssh://nas/srv/test s3://test'`, and `NIX8S_S3` with the address of the service.
-    #[test]
-    fn places_return_what_was_stored() {
-        let Ok(places) = std::env::var("NIX8S_PLACES") else {
-            nix8s_lab::skipped("NIX8S_PLACES names no places to put files into");
-            return;
-        };
-        let endpoint = std::env::var("NIX8S_S3").ok();
+    fn returns_what_was_stored(place: &BackupPlace<'_>) {
         let directory = tempfile::tempdir().unwrap();
         let (file, back) = (directory.path().join("file"), directory.path().join("back"));
         std::fs::write(&file, "hello").unwrap();
-        for place in places.split(' ') {
-            let place: Destination = place.parse().unwrap();
-            let place = match &place {
-                Destination::Directory(path) => BackupPlace::Directory(path.into()),
-                Destination::Ssh { host, port, directory } => {
-                    BackupPlace::Sftp(sftp::Sftp { host, port: *port, directory })
-                }
-                Destination::S3 { bucket, prefix } => {
-                    BackupPlace::S3(s3::S3::new(bucket, prefix, endpoint.as_deref(), "us-east-1").unwrap())
-                }
-            };
-            assert_eq!(place.list().unwrap(), []);
-            place.put(&file, "one.age").unwrap();
-            place.put(&file, "two.age").unwrap();
-            place.remove("one.age").unwrap();
-            assert_eq!(place.list().unwrap(), [Stored { name: "two.age".to_owned(), size: 5 }]);
-            place.get("two.age", &back).unwrap();
-            assert_eq!(std::fs::read_to_string(&back).unwrap(), "hello");
-            assert!(place.get("three.age", &back).is_err());
-            place.remove("two.age").unwrap();
-            if let BackupPlace::S3(s3) = &place {
-                let large: Vec<u8> = (0..11 << 20).map(|at: u32| at.to_le_bytes()[1]).collect();
-                std::fs::write(&file, &large).unwrap();
-                // Only the last part may be smaller.
-                s3.put_in_parts(&file, "large.age", 5 << 20).unwrap();
-                s3.get("large.age", &back).unwrap();
-                assert!(std::fs::read(&back).unwrap() == large);
-                s3.remove("large.age").unwrap();
-            }
+        assert_eq!(place.list().unwrap(), []);
+        place.put(&file, "one.age").unwrap();
+        place.put(&file, "two.age").unwrap();
+        place.remove("one.age").unwrap();
+        assert_eq!(place.list().unwrap(), [Stored { name: "two.age".to_owned(), size: 5 }]);
+        place.get("two.age", &back).unwrap();
+        assert_eq!(std::fs::read_to_string(&back).unwrap(), "hello");
+        assert!(place.get("three.age", &back).is_err());
+        place.remove("two.age").unwrap();
+    }
+
+    fn s3(bucket: &Bucket, secret: &str) -> s3::S3<'static> {
+        let credentials = Some(Credentials::new(Bucket::KEY, secret));
+        s3::S3::new(Bucket::NAME, "prod", (Some(&bucket.endpoint), "us-east-1"), credentials).unwrap()
+    }
+
+    #[test]
+    fn a_directory_returns_what_was_stored() {
+        let directory = tempfile::tempdir().unwrap();
+        returns_what_was_stored(&BackupPlace::Directory(directory.path().join("new")));
+    }
+
+    #[test]
+    fn a_server_of_sftp_returns_what_was_stored() {
+        const SERVER: &str = "/usr/lib/openssh/sftp-server";
+        if !Path::new(SERVER).exists() {
+            return nix8s_lab::skipped("Debian's openssh-sftp-server is not installed");
         }
+        let directory = tempfile::tempdir().unwrap();
+        let directory = &directory.path().join("a [new] one/below").display().to_string();
+        // With -D, sftp starts the server itself instead of connecting to a host.
+        let host = &format!("-D{SERVER}");
+        returns_what_was_stored(&BackupPlace::Sftp(sftp::Sftp { host, port: None, directory }));
+    }
+
+    #[test]
+    fn a_bucket_returns_what_was_stored() {
+        let Some(bucket) = Bucket::start_or_skip() else { return };
+        returns_what_was_stored(&BackupPlace::S3(s3(&bucket, Bucket::SECRET)));
+        let refused = s3(&bucket, "another").list().unwrap_err().to_string();
+        assert!(refused.contains("could not list the backups in the bucket backups"), "{refused}");
+    }
+
+    #[test]
+    fn a_large_file_is_uploaded_in_parts() {
+        let Some(bucket) = Bucket::start_or_skip() else { return };
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let large: Vec<u8> = (0..11 << 20).map(|at: u32| at.to_le_bytes()[2]).collect();
+        std::fs::write(&file, &large).unwrap();
+        // Only the last part may be smaller.
+        s3(&bucket, Bucket::SECRET).put_in_parts(file.path(), "large.age", 5 << 20).unwrap();
+        assert!(std::fs::read(bucket.file("prod/large.age")).unwrap() == large);
     }
 }

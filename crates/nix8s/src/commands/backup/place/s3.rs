@@ -30,28 +30,28 @@ const SIGNED: Duration = Duration::from_secs(900);
 /// A bucket, and the prefix of the names in it.
 pub struct S3<'c> {
     bucket: Bucket,
-    credentials: Credentials,
+    credentials: Option<Credentials>,
     prefix: &'c str,
 }
 
+/// The credentials in the usual environment variables.
+pub fn credentials() -> Option<Credentials> {
+    let from = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let (key, secret) = (from("AWS_ACCESS_KEY_ID")?, from("AWS_SECRET_ACCESS_KEY")?);
+    Some(match from("AWS_SESSION_TOKEN") {
+        Some(token) => Credentials::new_with_token(key, secret, token),
+        None => Credentials::new(key, secret),
+    })
+}
+
 impl<'c> S3<'c> {
-    /// A bucket with the credentials from the usual environment variables.
+    /// A bucket. Without credentials each request fails, so that other places can still be used.
     pub fn new(
         bucket: &str,
         prefix: &'c str,
-        endpoint: Option<&str>,
-        region: &str,
+        (endpoint, region): (Option<&str>, &str),
+        credentials: Option<Credentials>,
     ) -> Result<Self, CliError> {
-        let from = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let (Some(key), Some(secret)) = (from("AWS_ACCESS_KEY_ID"), from("AWS_SECRET_ACCESS_KEY")) else {
-            let message = format!("there are no credentials for the bucket {bucket}");
-            let hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of nix8s.";
-            return Err(CliError::new(ErrorKind::Secrets, message).hint(hint));
-        };
-        let credentials = match from("AWS_SESSION_TOKEN") {
-            Some(token) => Credentials::new_with_token(key, secret, token),
-            None => Credentials::new(key, secret),
-        };
         let amazon = format!("https://s3.{region}.amazonaws.com");
         let wrong = |why: String| {
             CliError::new(
@@ -68,6 +68,16 @@ impl<'c> S3<'c> {
         Ok(Self { bucket, credentials, prefix })
     }
 
+    /// The credentials, in the form in which requests take them.
+    fn signer(&self) -> Result<Option<&Credentials>, CliError> {
+        let message = format!("there are no credentials for the bucket {}", self.bucket.name());
+        let hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of nix8s.";
+        self.credentials
+            .as_ref()
+            .map(Some)
+            .ok_or_else(|| CliError::new(ErrorKind::Secrets, message).hint(hint))
+    }
+
     fn key(&self, name: &str) -> String {
         if self.prefix.is_empty() { name.to_owned() } else { format!("{}/{name}", self.prefix) }
     }
@@ -77,7 +87,7 @@ impl<'c> S3<'c> {
         if std::fs::metadata(file).is_ok_and(|file| file.len() > WHOLE) {
             return self.put_in_parts(file, name, PART);
         }
-        let url = self.bucket.put_object(Some(&self.credentials), &self.key(name)).sign(SIGNED);
+        let url = self.bucket.put_object(self.signer()?, &self.key(name)).sign(SIGNED);
         let more = format!("upload-file = {}\n", quoted(&file.display().to_string()));
         self.ask("upload the backup to", url.as_str(), &more).map(drop)
     }
@@ -87,7 +97,7 @@ impl<'c> S3<'c> {
         let (mut all, mut more) = (Vec::new(), None);
         let prefix = self.key("");
         loop {
-            let mut list = ListObjectsV2::new(&self.bucket, Some(&self.credentials));
+            let mut list = ListObjectsV2::new(&self.bucket, self.signer()?);
             list.with_prefix(prefix.as_str());
             if let Some(token) = more.take() {
                 list.with_continuation_token(token);
@@ -112,14 +122,14 @@ impl<'c> S3<'c> {
 
     /// Downloads a file.
     pub fn get(&self, name: &str, into: &Path) -> Result<(), CliError> {
-        let url = self.bucket.get_object(Some(&self.credentials), &self.key(name)).sign(SIGNED);
+        let url = self.bucket.get_object(self.signer()?, &self.key(name)).sign(SIGNED);
         let more = format!("output = {}\n", quoted(&into.display().to_string()));
         self.ask("fetch the backup from", url.as_str(), &more).map(drop)
     }
 
     /// Removes a file.
     pub fn remove(&self, name: &str) -> Result<(), CliError> {
-        let url = self.bucket.delete_object(Some(&self.credentials), &self.key(name)).sign(SIGNED);
+        let url = self.bucket.delete_object(self.signer()?, &self.key(name)).sign(SIGNED);
         self.ask("remove an old backup from", url.as_str(), "request = \"DELETE\"\n").map(drop)
     }
 

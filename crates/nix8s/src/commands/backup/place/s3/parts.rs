@@ -49,12 +49,14 @@ impl S3<'_> {
     /// money.
     pub fn put_in_parts(&self, file: &Path, name: &str, size: u64) -> Result<(), CliError> {
         let key = self.key(name);
-        let url = CreateMultipartUpload::new(&self.bucket, Some(&self.credentials), &key).sign(SIGNED);
+        let url = CreateMultipartUpload::new(&self.bucket, self.signer()?, &key).sign(SIGNED);
         let said = self.ask(DOING, url.as_str(), "request = \"POST\"\n")?;
-        let begun = CreateMultipartUpload::parse_response(&said).map_err(|_| self.unclear(&said))?;
-        let id = begun.upload_id();
+        // Servers disagree on the name and the namespace of the element around it: rclone's differs from Amazon's.
+        let id = said.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
+        let (id, _) = id.ok_or_else(|| self.unclear(&said))?;
         self.parts(file, &key, id, size).inspect_err(|_| {
-            let url = AbortMultipartUpload::new(&self.bucket, Some(&self.credentials), &key, id).sign(SIGNED);
+            let url =
+                AbortMultipartUpload::new(&self.bucket, self.credentials.as_ref(), &key, id).sign(SIGNED);
             // The first error is the one that is reported.
             let _ = self.ask(DOING, url.as_str(), "request = \"DELETE\"\n");
         })
@@ -68,13 +70,13 @@ impl S3<'_> {
         let mut tags: Vec<String> = Vec::new();
         for (number, from) in (1..).zip((0..whole).step_by(usize::try_from(size).unwrap_or(usize::MAX))) {
             let part = Part::of(file, from, size).map_err(cannot)?;
-            let upload = UploadPart::new(&self.bucket, Some(&self.credentials), key, number, id);
+            let upload = UploadPart::new(&self.bucket, self.signer()?, key, number, id);
             let path = quoted(&part.0.display().to_string());
             let more = format!("upload-file = {path}\nwrite-out = \"%header{{etag}}\"\n");
             tags.push(self.ask(DOING, upload.sign(SIGNED).as_str(), &more)?.trim().to_owned());
         }
         let tags = tags.iter().map(String::as_str);
-        let all = CompleteMultipartUpload::new(&self.bucket, Some(&self.credentials), key, id, tags);
+        let all = CompleteMultipartUpload::new(&self.bucket, self.signer()?, key, id, tags);
         let url = all.sign(SIGNED);
         let more = format!("header = \"Content-Type: application/xml\"\ndata = {}\n", quoted(&all.body()));
         let said = self.ask(DOING, url.as_str(), &more)?;
