@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
 
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
-use nix8s_core::past::Past;
 use nix8s_core::tool::on_node::report::PublicKey;
 
 /// What a machine boots.
@@ -70,7 +70,7 @@ pub struct Fleet {
 
 impl Fleet {
     /// Adds a cluster. `approved` are machines that this run may install again.
-    pub fn add(&mut self, cluster: &Cluster, past: &Past, approved: &BTreeSet<MachineName>) {
+    pub fn add(&mut self, cluster: &Cluster, history: &History, approved: &BTreeSet<MachineName>) {
         self.taken.extend(cluster.ha.vip.and_then(v4));
         for machine in cluster.machines.values() {
             let ip = machine.ip.and_then(v4);
@@ -78,7 +78,7 @@ impl Fleet {
                 self.taken.extend(ip);
                 continue;
             };
-            let life = life(machine, past, approved);
+            let life = life(machine, history, approved);
             let known = Known { cluster: cluster.name.clone(), name: machine.name.clone(), ip, life };
             self.machines.insert(mac, known);
         }
@@ -113,9 +113,9 @@ fn v4(ip: IpAddr) -> Option<Ipv4Addr> {
     }
 }
 
-fn life(machine: &Machine, past: &Past, approved: &BTreeSet<MachineName>) -> Life {
+fn life(machine: &Machine, history: &History, approved: &BTreeSet<MachineName>) -> Life {
     let name = &machine.name;
-    let before = past.machines.get(name).cloned().unwrap_or_default();
+    let before = history.machines.get(name).cloned().unwrap_or_default();
     let alone = |why: &str| Life::LeftAlone(why.to_owned());
     if machine.provisioner != Provisioner::Pxe {
         return Life::LeftAlone(format!("its provisioner is {}", machine.provisioner.as_str()));
@@ -133,7 +133,7 @@ fn life(machine: &Machine, past: &Past, approved: &BTreeSet<MachineName>) -> Lif
         return Life::Installing(id);
     }
     // An approval is valid once (rule 2).
-    let is_approved = approved.contains(name) && !past.installed.contains(name);
+    let is_approved = approved.contains(name) && !history.installed.contains(name);
     if before.reinstall.is_some() || is_approved {
         return Life::Approved;
     }

@@ -133,7 +133,7 @@ pub fn lives<'a>(
 }
 
 fn gave_up(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
-    view.past.failures.values().any(is_given_up)
+    view.history.failures.values().any(is_given_up)
         || crate::reconcile::assessment::bootstrap::has_failed(cx, view)
 }
 
@@ -177,7 +177,7 @@ fn stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectKind]) -
 }
 
 fn silent(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Stage {
-    let stale = view.past.silent_since.is_some_and(|since| cx.now >= since + STALE_AFTER);
+    let stale = view.history.silent_since.is_some_and(|since| cx.now >= since + STALE_AFTER);
     match (stale, view.node_seen()) {
         (true, _) if view.was_provisioned() => Stale,
         (_, Some(node)) if node.ready => Ready,

@@ -17,6 +17,7 @@ use serde::Serialize;
 
 use crate::created::Created;
 use crate::hardware::Hardware;
+use crate::history::History;
 use crate::model::Cluster;
 use crate::model::Distribution;
 use crate::model::MachineName;
@@ -25,7 +26,6 @@ use crate::model::Parts;
 use crate::model::StorePath;
 use crate::model::Version;
 use crate::objects::SetSeen;
-use crate::past::Past;
 use crate::secret::Secret;
 pub use etcd::EtcdData;
 pub use etcd::EtcdMember;
@@ -87,7 +87,7 @@ pub struct Observed {
     /// The age of the backups that nix8s knows.
     pub backup: crate::backup::Times,
     /// The history, read from events.
-    pub past: Past,
+    pub history: History,
 }
 
 /// One observation of a machine.

@@ -54,7 +54,7 @@ pub fn way_back(cluster: &Cluster, seen: &Observed, last: &MachineName) -> Resul
     for machine in members {
         let name = &machine.name;
         // A machine that was never a member gets its system before it joins.
-        let is_member = seen.past.machines.get(name).is_some_and(|past| past.joined.is_some());
+        let is_member = seen.history.machines.get(name).is_some_and(|history| history.joined.is_some());
         let probe = seen.machines.get(name).and_then(|machine| machine.probe.as_ref());
         let Some(probe) = probe else {
             if is_member {

@@ -9,13 +9,13 @@ use insta::assert_snapshot;
 use jiff::Timestamp;
 use nix8s_core::doctor::*;
 use nix8s_core::hardware::Hardware;
+use nix8s_core::history::History;
 use nix8s_core::input;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::*;
-use nix8s_core::past::Past;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::wanted;
 use nix8s_core::tool::reachability::PortState;
@@ -93,7 +93,7 @@ fn well(cluster: &Cluster) -> Facts {
         }),
         kubeconfig: Ok(KubeconfigSeen::Works),
         certificate: Some("2026-12-31T00:00:00Z".parse().unwrap()),
-        past: Past { initialized: Some(at()), ..Past::default() },
+        history: History { initialized: Some(at()), ..History::default() },
     }
 }
 
@@ -265,7 +265,7 @@ fn a_missing_secret_is_a_finding() {
         let mut facts = well(&cluster);
         let Ok(there) = &mut facts.secrets else { panic!() };
         there.retain(|secret| !secrets.contains(secret));
-        facts.past.initialized = facts.past.initialized.filter(|_| begun);
+        facts.history.initialized = facts.history.initialized.filter(|_| begun);
         let findings = examine(&cluster, &facts);
         reported(&findings.into_iter().filter(|f| f.check == Check::Secrets).collect::<Vec<_>>())
     };
@@ -297,7 +297,7 @@ fn the_way_to_the_api_server() {
     };
     let (vip, cp1) = ("10.0.0.10:6443", "10.0.0.11:6443");
     let begins = |facts: &mut Facts| {
-        facts.past.initialized = None;
+        facts.history.initialized = None;
         facts.kubeconfig = Ok(KubeconfigSeen::Missing);
     };
     let silent = |facts: &mut Facts| {
@@ -317,7 +317,7 @@ fn the_way_to_the_api_server() {
     );
     // This state directory does not know the cluster, and a control plane reports that it exists.
     let forgotten = |facts: &mut Facts| {
-        facts.past.initialized = None;
+        facts.history.initialized = None;
         let machine = facts.machines.get_mut(&name("prod-cp1")).unwrap();
         machine.seen.probe.as_mut().unwrap().datastore = true;
     };

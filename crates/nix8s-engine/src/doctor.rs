@@ -14,9 +14,9 @@ use nix8s_core::doctor::Program;
 use nix8s_core::doctor::ProgramSeen;
 use nix8s_core::doctor::StateSeen;
 use nix8s_core::doctor::knocks;
+use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::Space;
-use nix8s_core::past::Past;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::df;
 use nix8s_core::tool::reachability;
@@ -45,13 +45,13 @@ pub struct Here {
 }
 
 /// Checks everything. A failed check is a fact too.
-pub async fn ask(world: &World, past: Past, here: Here) -> Facts {
+pub async fn ask(world: &World, history: History, here: Here) -> Facts {
     let Here { programs, fits_machines, state, directories } = here;
     let name = &world.cluster.name;
     let ((programs, machines, space), (knocked, secrets, works)) = join(
         join3(
             each(programs, |program| async move { program_seen(world, program).await }),
-            each_machine(world, &past),
+            each_machine(world, &history),
             room(world, directories),
         ),
         join3(
@@ -75,7 +75,7 @@ pub async fn ask(world: &World, past: Past, here: Here) -> Facts {
         knocked,
         kubeconfig: works,
         certificate,
-        past,
+        history,
     }
 }
 
@@ -99,11 +99,11 @@ async fn program_seen(world: &World, program: Program) -> ProgramSeen {
     }
 }
 
-async fn each_machine(world: &World, past: &Past) -> BTreeMap<MachineName, Looked> {
+async fn each_machine(world: &World, history: &History) -> BTreeMap<MachineName, Looked> {
     let at_once = world.cluster.concurrency().observe.max(1);
     let now = || world.ports.clock.now();
     // Removed machines are not expected to answer.
-    let names = looked_at(&world.cluster, past).into_iter().filter(|name| !past.is_removed(name));
+    let names = looked_at(&world.cluster, history).into_iter().filter(|name| !history.is_removed(name));
     stream::iter(names)
         .map(|name| async move {
             let asked = now();

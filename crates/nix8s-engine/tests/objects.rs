@@ -12,8 +12,8 @@ use base64::engine::general_purpose::STANDARD;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Effect;
+use nix8s_core::history::History;
 use nix8s_core::input;
-use nix8s_core::past::Past;
 use nix8s_core::plan::Plan;
 use nix8s_core::reconcile;
 use nix8s_core::tool;
@@ -86,10 +86,10 @@ fn in_the_lab() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
         let world = World::new(cluster.clone(), ports.clone(), ".".to_owned(), Approval::default()).unwrap();
-        let mut past = Past::default();
-        past.objects.insert("manifests.a".to_owned(), None);
+        let mut history = History::default();
+        history.objects.insert("manifests.a".to_owned(), None);
         let began = std::time::Instant::now();
-        let (seen, _) = look(&world, &past).await;
+        let (seen, _) = look(&world, &history).await;
         println!("=> looked in {} ms", began.elapsed().as_millis());
         let now = ports.clock.now();
         let mut plan: Plan = reconcile::plan(&cluster, &seen, now, &world.approval);

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use nix8s_core::history::History;
+use nix8s_core::history::Provisioned;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::model::EraseScope;
-use nix8s_core::past::Past;
-use nix8s_core::past::Provisioned;
 
 use super::*;
 use crate::dhcp::packet::option;
@@ -32,15 +32,15 @@ fn at(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap()
 }
 
-fn fleet(change: impl FnOnce(&mut Past), approved: &[&str]) -> Fleet {
+fn fleet(change: impl FnOnce(&mut History), approved: &[&str]) -> Fleet {
     let source = Source { name: "x".to_owned(), at: At::Document, bytes: CONFIGURATION.into() };
     let loaded = load(&[source]);
     let fleet = loaded.fleet.unwrap_or_else(|| panic!("{:?}", loaded.diagnostics));
-    let mut past = Past::default();
-    change(&mut past);
+    let mut history = History::default();
+    change(&mut history);
     let approved: BTreeSet<MachineName> = approved.iter().map(|name| name.parse().unwrap()).collect();
     let mut known = Fleet::default();
-    fleet.clusters.values().for_each(|cluster| known.add(cluster, &past, &approved));
+    fleet.clusters.values().for_each(|cluster| known.add(cluster, &history, &approved));
     known
 }
 
@@ -104,21 +104,21 @@ fn what_a_machine_boots_depends_on_its_configuration() {
 fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved() {
     let mut state = state(DhcpMode::Full);
     let cp = "lab-cp".parse::<MachineName>().unwrap();
-    let installed = |past: &mut Past| past.machine(&cp).provisioned = provisioned();
+    let installed = |history: &mut History| history.machine(&cp).provisioned = provisioned();
     state.update(fleet(installed, &[]), images(&["installer"]));
     assert_eq!(boots(&mut state, 1, 0), Boots::Disk);
     state.update(fleet(installed, &["lab-cp"]), images(&["installer"]));
     assert_eq!(boots(&mut state, 1, 0), Boots::Installer);
     // An approval is valid once.
-    let again = |past: &mut Past| {
-        installed(past);
-        past.installed.insert(cp.clone());
+    let again = |history: &mut History| {
+        installed(history);
+        history.installed.insert(cp.clone());
     };
     state.update(fleet(again, &["lab-cp"]), images(&["installer"]));
     assert_eq!(boots(&mut state, 1, 0), Boots::Disk);
-    let asked = |past: &mut Past| {
-        installed(past);
-        past.machine(&cp).reinstall = Some(EraseScope::System);
+    let asked = |history: &mut History| {
+        installed(history);
+        history.machine(&cp).reinstall = Some(EraseScope::System);
     };
     state.update(fleet(asked, &[]), images(&["installer"]));
     assert_eq!(boots(&mut state, 1, 0), Boots::Installer);
@@ -129,7 +129,7 @@ fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved()
 fn a_machine_that_is_being_installed_tries_its_disk_first() {
     let mut state = state(DhcpMode::Full);
     let begun = |id: &'static str| {
-        fleet(|past| past.machine(&"lab-cp".parse().unwrap()).installing = Some(id.to_owned()), &[])
+        fleet(|history| history.machine(&"lab-cp".parse().unwrap()).installing = Some(id.to_owned()), &[])
     };
     state.update(begun("a"), images(&["installer"]));
     // Firmware sends several requests during one boot.
@@ -212,7 +212,7 @@ fn a_machine_is_recognised_by_every_card_that_it_has_reported() {
 fn a_machine_that_runs_for_long_boots_its_disk_again() {
     let mut state = state(DhcpMode::Full);
     let cp = "lab-cp".parse::<MachineName>().unwrap();
-    let installing = |past: &mut Past| past.machine(&cp).installing = Some("a".to_owned());
+    let installing = |history: &mut History| history.machine(&cp).installing = Some("a".to_owned());
     state.update(fleet(installing, &[]), images(&["installer"]));
     let day = 24 * 3600;
     let all = [0, 60, day, day + 30, day + 200].map(|seconds| boots(&mut state, 1, seconds));

@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use crate::history::History;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::observed::KubeconfigSeen;
 use crate::observed::MachineSeen;
 use crate::observed::Os;
 use crate::observed::Space;
-use crate::past::Past;
 use crate::secret::Secret;
 use crate::tool::reachability::Reachability;
 pub use api::knocks;
@@ -49,7 +49,7 @@ pub struct Facts {
     /// When its client certificate expires; `None` if it has none or it cannot be read.
     pub certificate: Option<Timestamp>,
     /// The cluster's history.
-    pub past: Past,
+    pub history: History,
 }
 
 impl Facts {
@@ -59,7 +59,7 @@ impl Facts {
             let probe = self.machines.get(name).and_then(|looked| looked.seen.probe.as_ref());
             probe.is_some_and(|probe| probe.datastore && matches!(probe.os, Os::NixOs { .. }))
         };
-        self.past.initialized.is_some() || cluster.control_planes().any(|m| has_datastore(&m.name))
+        self.history.initialized.is_some() || cluster.control_planes().any(|m| has_datastore(&m.name))
     }
 }
 

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use crate::approval::Approval;
 use crate::approval::Risk;
+use crate::history::History;
 use crate::model::EraseScope;
 use crate::model::MachineName;
 use crate::model::Transition;
-use crate::past::Past;
 use crate::plan::Reason;
 use crate::plan::Wait;
 
@@ -23,24 +23,24 @@ pub type Before = BTreeMap<String, u32>;
 pub fn unused(
     annotations: &BTreeMap<String, String>,
     before: &mut Before,
-    past: &Past,
+    history: &History,
 ) -> BTreeMap<String, String> {
     let all: BTreeSet<&str> = words(annotations).collect();
     before.retain(|word, _| all.contains(word.as_str()));
     for word in &all {
-        before.entry((*word).to_owned()).or_insert_with(|| done(word, past));
+        before.entry((*word).to_owned()).or_insert_with(|| done(word, history));
     }
-    let open: Vec<&str> = all.into_iter().filter(|word| !is_used(word, before[*word], past)).collect();
+    let open: Vec<&str> = all.into_iter().filter(|word| !is_used(word, before[*word], history)).collect();
     BTreeMap::from([(ANNOTATION.to_owned(), open.join(","))])
 }
 
 /// Whether what an approval names has happened since it is there.
-pub fn is_used(word: &str, before: u32, past: &Past) -> bool {
-    done(word, past) > before
+pub fn is_used(word: &str, before: u32, history: &History) -> bool {
+    done(word, history) > before
 }
 
 /// How often what a word names has happened.
-fn done(word: &str, past: &Past) -> u32 {
+fn done(word: &str, history: &History) -> u32 {
     let Some((what, name)) = word.split_once('/') else { return 0 };
     let transition = match what {
         "remove" | "lost" => Transition::Delete,
@@ -48,7 +48,7 @@ fn done(word: &str, past: &Past) -> u32 {
         "interrupt" => return 0,
         _ => Transition::Provision,
     };
-    let machine = name.parse::<MachineName>().ok().and_then(|name| past.machines.get(&name));
+    let machine = name.parse::<MachineName>().ok().and_then(|name| history.machines.get(&name));
     machine.and_then(|machine| machine.transitions.get(&transition)).map_or(0, |happened| happened.count)
 }
 
@@ -119,7 +119,7 @@ pub fn asked(wait: &Wait) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::past::Occurrences;
+    use crate::history::Occurrences;
 
     fn granted(text: &str) -> (Approval, Vec<String>) {
         let mut approval =
@@ -142,16 +142,18 @@ mod tests {
     #[test]
     fn an_approval_to_erase_is_for_one_installation() {
         let annotations = [(ANNOTATION.to_owned(), "erase/w3, interrupt/w3".to_owned())].into();
-        let (mut before, mut past) = (Before::new(), Past::default());
-        let open = |before: &mut Before, past: &Past| unused(&annotations, before, past)[ANNOTATION].clone();
-        assert_eq!(open(&mut before, &past), "erase/w3,interrupt/w3");
-        let machine = past.machines.entry("w3".parse().unwrap()).or_default();
+        let (mut before, mut history) = (Before::new(), History::default());
+        let open = |before: &mut Before, history: &History| {
+            unused(&annotations, before, history)[ANNOTATION].clone()
+        };
+        assert_eq!(open(&mut before, &history), "erase/w3,interrupt/w3");
+        let machine = history.machines.entry("w3".parse().unwrap()).or_default();
         let happened = Occurrences { count: 1, last: jiff::Timestamp::UNIX_EPOCH };
         machine.transitions.insert(Transition::Provision, happened);
-        assert_eq!(open(&mut before, &past), "interrupt/w3", "it was installed since");
+        assert_eq!(open(&mut before, &history), "interrupt/w3", "it was installed since");
         // Taken away and set again, it is another approval.
-        unused(&BTreeMap::new(), &mut before, &past);
-        assert_eq!(open(&mut before, &past), "erase/w3,interrupt/w3");
+        unused(&BTreeMap::new(), &mut before, &history);
+        assert_eq!(open(&mut before, &history), "erase/w3,interrupt/w3");
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::approval::Approval;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
+use crate::history::MachineHistory;
 use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::Reboot;
@@ -31,7 +32,6 @@ use crate::observed::EtcdMember;
 use crate::observed::NodeSeen;
 use crate::observed::Observed;
 use crate::observed::Probe;
-use crate::past::MachinePast;
 
 /// A rule that a plan would break.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -127,7 +127,7 @@ impl<'a> Check<'a> {
     /// Nothing is drained, erased or removed on missing knowledge (rule 1).
     fn knowledge(&mut self, step: &Step) {
         let Some(name) = step.effect.machine() else { return };
-        let lost = self.seen.past.machines.get(name).is_some_and(|p| p.lost);
+        let lost = self.seen.history.machines.get(name).is_some_and(|p| p.lost);
         let answered = self.probe(name).is_some();
         let (machine_known, api_known) = match step.effect.kind() {
             EffectKind::Drain | EffectKind::Cordon | EffectKind::LeaveEtcd | EffectKind::DeleteNode => {
@@ -176,7 +176,7 @@ impl<'a> Check<'a> {
     /// A cluster is initialised once, by the elected first server (rule 3).
     fn initialising(&mut self, step: &Step) {
         let Effect::Init { machine } = &step.effect else { return };
-        if self.seen.past.first_server.as_ref() != Some(machine) {
+        if self.seen.history.first_server.as_ref() != Some(machine) {
             self.broken(
                 Rule::InitialisedOnce,
                 &step.id,
@@ -188,7 +188,7 @@ impl<'a> Check<'a> {
         }
         let joined = self
             .seen
-            .past
+            .history
             .machines
             .iter()
             .filter(|(_, p)| p.joined.as_ref().is_some_and(|j| j.role == Role::ControlPlane));
@@ -203,8 +203,9 @@ impl<'a> Check<'a> {
                 Some(_) => {}
             }
         }
-        let was_installed = self.seen.past.machines.get(machine).is_some_and(|past| past.installs > 0);
-        if self.seen.past.initialized.is_none() && was_installed {
+        let was_installed =
+            self.seen.history.machines.get(machine).is_some_and(|history| history.installs > 0);
+        if self.seen.history.initialized.is_none() && was_installed {
             self.unexplained_members(step, machine);
         }
     }
@@ -234,8 +235,8 @@ impl<'a> Check<'a> {
     /// A rollout stops after failures (rule 7), and a system that failed is not activated again (rule 16).
     fn halting(&mut self, step: &Step) {
         let Effect::Switch { machine, system, .. } = &step.effect else { return };
-        let past = self.seen.past.machines.get(machine);
-        if past.is_some_and(|p| p.bad.contains_key(system)) {
+        let history = self.seen.history.machines.get(machine);
+        if history.is_some_and(|p| p.bad.contains_key(system)) {
             self.broken(Rule::BadSystems, &step.id, format!("{system} failed on {machine} before"));
         }
         if self.failed > self.cluster.upgrade.failure_budget && self.node(machine).is_some() {
@@ -324,13 +325,13 @@ impl<'a> Check<'a> {
                     .is_some_and(|w| running.is_some_and(|r| r.path != w.path && r.version == w.version))
             };
             let named = self.approval.nodes.as_ref().is_none_or(|nodes| nodes.contains(&m.name));
-            let past = self.seen.past.machines.get(&m.name);
-            let script_failed = |p: &MachinePast| p.scripts.values().any(|script| script.failed.is_some());
-            let failed = |p: &MachinePast| !p.bad.is_empty() || !p.failures.is_empty() || script_failed(p);
-            let held = |p: &MachinePast| {
+            let history = self.seen.history.machines.get(&m.name);
+            let script_failed = |p: &MachineHistory| p.scripts.values().any(|script| script.failed.is_some());
+            let failed = |p: &MachineHistory| !p.bad.is_empty() || !p.failures.is_empty() || script_failed(p);
+            let held = |p: &MachineHistory| {
                 p.held.as_ref().is_some_and(|held| wanted.get(&m.name).is_some_and(|w| w.path == held.system))
             };
-            let given_up = past.is_some_and(|p| p.delete || p.removed || failed(p) || held(p));
+            let given_up = history.is_some_and(|p| p.delete || p.removed || failed(p) || held(p));
             // The new system needs a reboot, which is not allowed.
             let starts_later = self.cluster.upgrade.reboot == Reboot::Never
                 && self.probe(&m.name).is_some_and(|p| {

@@ -55,14 +55,14 @@ fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
     if cx.api.is_some() {
         return Exists::Yes;
     }
-    let past = &cx.seen.past;
+    let history = &cx.seen.history;
     let mut holders = Vec::new();
     let mut unknown = Vec::new();
     let mut members = Vec::new();
     for view in cx.views.values() {
         let is_control_plane = view.is_configured_as_control_plane() || view.joined_as_control_plane();
         // Workers keep their pods until the cluster is restored.
-        if view.past.joined.is_some() && !view.past.lost {
+        if view.history.joined.is_some() && !view.history.lost {
             members.push(view.name);
         }
         if !is_control_plane {
@@ -82,10 +82,10 @@ fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
         });
     }
     let first = elected(cx);
-    if !cx.is_named(first) && past.initialized.is_none() {
+    if !cx.is_named(first) && history.initialized.is_none() {
         return Exists::LeftOut(first);
     }
-    let was_begun = past.initialized.is_some() && !members.is_empty();
+    let was_begun = history.initialized.is_some() && !members.is_empty();
     if Rule::InitialisedOnce.forbids(!unknown.is_empty()) {
         let silent = List::of(unknown);
         return Exists::Waiting(match was_begun {
@@ -110,13 +110,13 @@ fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
 /// may have leftovers of a failed initialisation. If it was installed before this history began, it is one of those
 /// control planes, and its data is gone.
 fn members_of_another_beginning<'a>(cx: &Machines<'a>, first: &MachineName) -> Vec<&'a MachineName> {
-    let past = &cx.seen.past;
+    let history = &cx.seen.history;
     let is_member = |view: &&MachineView<'_>| {
         let has_kubernetes = view.probe.is_some_and(|probe| probe.kubelet || probe.distribution_state);
-        has_kubernetes && view.is_provisioned(cx.cluster) && past.first_server.as_ref() != Some(view.name)
+        has_kubernetes && view.is_provisioned(cx.cluster) && history.first_server.as_ref() != Some(view.name)
     };
-    let was_there = |view: &MachineView<'_>| view.past.installs == 0 && view.is_provisioned(cx.cluster);
-    if past.initialized.is_some() || cx.of(first).is_some_and(was_there) {
+    let was_there = |view: &MachineView<'_>| view.history.installs == 0 && view.is_provisioned(cx.cluster);
+    if history.initialized.is_some() || cx.of(first).is_some_and(was_there) {
         return Vec::new();
     }
     cx.views.values().filter(is_member).map(|view| view.name).collect()
@@ -125,9 +125,9 @@ fn members_of_another_beginning<'a>(cx: &Machines<'a>, first: &MachineName) -> V
 /// `nix8s destroy` was interrupted and the API server no longer answers: the user wanted the cluster gone, so
 /// it is neither initialised again nor repaired.
 fn taken_down_in_part(cx: &Machines<'_>) -> Option<Reason> {
-    let is_left = |view: &&MachineView<'_>| view.past.joined.is_some() && !view.past.lost;
+    let is_left = |view: &&MachineView<'_>| view.history.joined.is_some() && !view.history.lost;
     let left: Vec<&MachineName> = cx.views.values().filter(is_left).map(|view| view.name).collect();
-    let began = cx.seen.past.destroyed.is_some_and(|machines| machines > 0);
+    let began = cx.seen.history.destroyed.is_some_and(|machines| machines > 0);
     if !began || cx.api.is_some() || left.is_empty() {
         return None;
     }
@@ -137,7 +137,7 @@ fn taken_down_in_part(cx: &Machines<'_>) -> Option<Reason> {
 /// What to do if the user has declared most members of etcd lost: the others do not recover automatically.
 fn lost_majority(cx: &Machines<'_>) -> Option<Reason> {
     let (lost, left): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
-        cx.views.values().filter(|v| v.joined_as_control_plane()).partition(|v| v.past.lost);
+        cx.views.values().filter(|v| v.joined_as_control_plane()).partition(|v| v.history.lost);
     let holder = left.iter().find(|view| view.probe.is_some_and(|probe| probe.datastore))?;
     let all = lost.len() + left.len();
     if left.len() > all / 2 {
@@ -160,7 +160,7 @@ fn restart_first(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         if !holds_data || view.machine.is_none_or(|m| m.skip) || !cx.is_named(view.name) {
             continue;
         }
-        let since = cx.seen.past.api_silent_since.unwrap_or(cx.now);
+        let since = cx.seen.history.api_silent_since.unwrap_or(cx.now);
         super::heal::plan(cx, view, since, Purpose::HoldsSilentData, out);
     }
 }
@@ -175,7 +175,7 @@ pub(super) fn left_out<'a>(cx: &Machines<'a>) -> Option<&'a MachineName> {
 
 fn initialise(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let first = elected(cx);
-    if cx.seen.past.first_server.as_ref() != Some(first) {
+    if cx.seen.history.first_server.as_ref() != Some(first) {
         out.step(Risk::None, Effect::ElectFirstServer { machine: first.clone() }, Purpose::OneBegins);
         return;
     }

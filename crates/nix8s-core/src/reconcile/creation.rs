@@ -15,6 +15,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 /// Whether a machine is in the cluster, or may be.
 fn is_member(cx: &PlanContext<'_>, name: &MachineName) -> bool {
-    let joined = cx.seen.past.machines.get(name).is_some_and(|past| past.joined.is_some() && !past.lost);
+    let joined =
+        cx.seen.history.machines.get(name).is_some_and(|history| history.joined.is_some() && !history.lost);
     joined || cx.api.is_some_and(|api| api.nodes.contains_key(name))
 }

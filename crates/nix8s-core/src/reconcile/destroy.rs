@@ -47,7 +47,7 @@ fn machine(
         return;
     }
     let is_left = view.probe.is_some_and(|p| p.distribution_state || p.kubelet || p.datastore);
-    if view.past.lost || !view.is_provisioned(cx.cluster) || !is_left {
+    if view.history.lost || !view.is_provisioned(cx.cluster) || !is_left {
         return;
     }
     if let Some(refusal) = blocked(cx, Some(view.name), EffectKind::Clean) {
@@ -68,15 +68,16 @@ fn machine(
 /// Why it cannot be ruled out that a machine still has parts of the cluster.
 fn out_of_reach(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
-    if view.past.lost {
+    if view.history.lost {
         return None;
     }
-    if view.machine.is_some_and(|machine| machine.skip) && !view.past.delete {
+    if view.machine.is_some_and(|machine| machine.skip) && !view.history.delete {
         return Some(Reason::IsSkippedInDestroy { name });
     }
     // If the cluster was not initialised from this state directory, it does not show which machines were ever
     // installed.
-    let may_be_member = !view.past.removed && (view.was_provisioned() || cx.seen.past.first_server.is_none());
+    let may_be_member =
+        !view.history.removed && (view.was_provisioned() || cx.seen.history.first_server.is_none());
     match view.reach {
         Reach::Answered => {}
         _ if !may_be_member => return None,
@@ -96,5 +97,5 @@ fn out_of_reach(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     }
     // Its mark identifies the machine that answers; it may have been a member of this cluster before.
     let is_hidden = view.probe.is_some_and(|p| p.os == Os::Installer) && view.has_our_mark(cx.cluster);
-    (is_hidden && view.past.joined.is_some()).then_some(Reason::InstallerInDestroy { name, cluster })
+    (is_hidden && view.history.joined.is_some()).then_some(Reason::InstallerInDestroy { name, cluster })
 }

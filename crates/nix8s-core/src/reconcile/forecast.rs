@@ -19,6 +19,7 @@ use crate::created::VmState;
 use crate::effect::Effect;
 use crate::effect::MetadataPatch;
 use crate::hardware::Hardware;
+use crate::history::Provisioned;
 use crate::model::Action;
 use crate::model::Cluster;
 use crate::model::MachineName;
@@ -38,7 +39,6 @@ use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::Reach;
 use crate::observed::System;
-use crate::past::Provisioned;
 use crate::plan::Plan;
 use crate::plan::Reason;
 use crate::plan::Step;
@@ -103,10 +103,10 @@ fn evaluate_next(cluster: &Cluster, seen: &mut Observed) -> bool {
 }
 
 fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestamp) {
-    seen.past.expect(effect, now);
+    seen.history.expect(effect, now);
     // The run's limit on affected machines was applied before; the forecast shows what happens after
     // approval.
-    seen.past.affected.clear();
+    seen.history.affected.clear();
     match effect {
         Effect::GenerateSecrets { missing } => {
             if let Known::Known(secrets) = &mut seen.secrets {
@@ -284,8 +284,8 @@ fn wanted(seen: &Observed, machine: &MachineName) -> Option<System> {
 
 /// A machine that was installed before the plan, and has not answered since, answers.
 fn has_booted(cluster: &Cluster, seen: &mut Observed, machine: &MachineName) {
-    let past = seen.past.machines.get(machine).and_then(|past| past.provisioned.clone());
-    let Some(Provisioned { installation, uuid, at: _ }) = past else { return };
+    let history = seen.history.machines.get(machine).and_then(|history| history.provisioned.clone());
+    let Some(Provisioned { installation, uuid, at: _ }) = history else { return };
     let macs = cluster.machines.get(machine).and_then(|machine| machine.mac).into_iter().collect();
     let hardware = Hardware { uuid: uuid.unwrap_or_default(), macs, disks: Vec::new() };
     runs(cluster, seen, machine, &installation, hardware);

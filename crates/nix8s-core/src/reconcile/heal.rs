@@ -46,7 +46,7 @@ pub fn other_control_plane<'c>(
     let recovers = |name: &MachineName| {
         let other = cx.of(name);
         let away = members.is_some_and(|members| !votes(members, name));
-        let restarts = other.and_then(|v| v.past.restarts.as_ref());
+        let restarts = other.and_then(|v| v.history.restarts.as_ref());
         let restarted = restarts.is_some_and(|r| away || cx.now < r.last + restarts::SETTLE);
         // The Node's status may be from before the restart; etcd's report about the vote is current.
         restarted && (away || !other.and_then(|other| other.node_seen()).is_some_and(|n| n.ready))
@@ -109,7 +109,7 @@ pub fn plan(
 
 /// What to do now about a machine that has not been Ready since `since`.
 fn heal(view: &MachineView<'_>, since: Timestamp, now: Timestamp) -> Heal {
-    let next = match &view.past.restarts {
+    let next = match &view.history.restarts {
         None => since.checked_add(restarts::GRACE).unwrap_or(now),
         Some(restarts) => restarts.last + restarts::SETTLE,
     };
@@ -141,7 +141,7 @@ pub fn upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilde
             let end = upkeep::certificates_end(cx, view).unwrap_or(cx.now);
             let members = view.probe.and_then(|probe| probe.etcd.as_deref());
             let voted = members.is_some_and(|members| votes(members, view.name));
-            let reason = match view.past.renew {
+            let reason = match view.history.renew {
                 true => Purpose::AskedForAgain,
                 false => Purpose::CertificatesEnd { date: end.strftime("%Y-%m-%d").to_string() },
             };

@@ -134,7 +134,7 @@ fn adopt(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
         return out.wait(Some(name), Reason::WouldBeTakenOver { name: name.clone() });
     }
     let Some(probe) = view.probe else { return };
-    let installation = match &view.past.provisioned {
+    let installation = match &view.history.provisioned {
         Some(provisioned) => provisioned.installation.clone(),
         None => installation(cx, view),
     };
@@ -144,6 +144,6 @@ fn adopt(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
 
 /// The id of an installation: unique for every installation of every machine, without a random number.
 fn installation(cx: &PlanContext<'_>, view: &MachineView<'_>) -> String {
-    let text = format!("{}/{}/{}/{}", cx.cluster.name, view.name, view.past.installs, cx.now);
+    let text = format!("{}/{}/{}/{}", cx.cluster.name, view.name, view.history.installs, cx.now);
     digest::of(text.as_bytes())
 }

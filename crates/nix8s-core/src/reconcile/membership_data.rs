@@ -43,7 +43,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         let reason = match (&probe.membership, server) {
             (None, _) => Purpose::NoMembershipData,
             // Without the API server it is unknown which members have not left yet.
-            (Some(_), None) if cx.api.is_none() && cx.seen.past.initialized.is_some() => continue,
+            (Some(_), None) if cx.api.is_none() && cx.seen.history.initialized.is_some() => continue,
             (Some(there), _) if there != digest => Purpose::MembersChanged,
             (Some(_), Some(server)) => Purpose::JoinsWithoutData { server: server.name.clone() },
             (Some(_), None) => continue,

@@ -13,13 +13,13 @@ use crate::approval::Risk;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
+use crate::history::SetFailed;
 use crate::model::ObjectSet;
 use crate::model::Role;
 use crate::objects::ObjectAction;
 use crate::objects::ObjectChange;
 use crate::objects::SetSeen;
 use crate::observed::ApiSeen;
-use crate::past::SetFailed;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
@@ -185,7 +185,7 @@ fn failed_before(cx: &PlanContext<'_>, effect: &Effect) -> Option<Refusal> {
         Effect::DeleteObjects { set, .. } => (set, ""),
         _ => return None,
     };
-    let failed: &SetFailed = cx.seen.past.objects.get(set)?.as_ref().filter(|_| !cx.foresee)?;
+    let failed: &SetFailed = cx.seen.history.objects.get(set)?.as_ref().filter(|_| !cx.foresee)?;
     let failures = &failed.failures;
     let (set, message) = (set.clone(), failures.message.clone());
     if failed.digest != digest {

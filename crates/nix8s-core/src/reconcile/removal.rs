@@ -55,7 +55,7 @@ fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
     }
     let tombstone = view.machine.is_some();
     let why = match tombstone {
-        true if view.past.replace => Purpose::IsReplaced,
+        true if view.history.replace => Purpose::IsReplaced,
         true => Purpose::MarkedForRemoval,
         false => Purpose::NotConfigured,
     };
@@ -75,15 +75,15 @@ fn cannot_leave(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let answers = matches!(view.reach, Reach::Answered);
     // Nothing is changed on a lost machine, even if another one answers at its address now.
     if let Reach::WrongKey { .. } | Reach::UnknownKey { .. } = view.reach
-        && !view.past.lost
+        && !view.history.lost
     {
         return Some(Reason::LeavesWithOtherKey { name });
     }
-    if Rule::UnknownIsNotAbsent.forbids(!answers && !view.past.lost) {
+    if Rule::UnknownIsNotAbsent.forbids(!answers && !view.history.lost) {
         return Some(Reason::LeavesAndIsSilent { name });
     }
-    let had_a_node = view.past.joined.is_some() || cx.seen.past.initialized.is_some();
-    let has_nothing_to_leave = view.past.lost && cx.is_data_gone();
+    let had_a_node = view.history.joined.is_some() || cx.seen.history.initialized.is_some();
+    let has_nothing_to_leave = view.history.lost && cx.is_data_gone();
     if Rule::UnknownIsNotAbsent.forbids(cx.api.is_none() && had_a_node && !has_nothing_to_leave) {
         // The API is reached through configured control planes.
         return Some(match cx.cluster.machines.is_empty() {
@@ -92,7 +92,7 @@ fn cannot_leave(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
         });
     }
     let in_installer = view.probe.is_some_and(|p| p.os == Os::Installer);
-    let is_hidden = in_installer && view.was_provisioned() && !view.past.lost;
+    let is_hidden = in_installer && view.was_provisioned() && !view.history.lost;
     is_hidden.then_some(Reason::LeavesFromInstaller { name })
 }
 
@@ -119,7 +119,7 @@ fn depart(
     let name = view.name;
     let machine = || name.clone();
     let mut links: Vec<PlannedEffect> = Vec::new();
-    let gone = view.past.lost;
+    let gone = view.history.lost;
     // Its system disk was replaced, for example: there is no Kubernetes to restart.
     let runs_installer = view.probe.is_some_and(|probe| probe.os == Os::Installer);
     if let Some(node) = view.node_seen()
@@ -129,7 +129,7 @@ fn depart(
             links.extend(super::system::drain(cx, view, why.clone()));
         } else if !runs_installer && !cx.seen.has_lost_data(name) && !restarts::is_exhausted(view) {
             // Without a working kubelet its pods cannot be moved within their disruption budgets.
-            let since = view.past.not_ready_since.unwrap_or(cx.now);
+            let since = view.history.not_ready_since.unwrap_or(cx.now);
             super::heal::plan(cx, view, since, Purpose::NotReadyAndLeaves, out);
             return None;
         }

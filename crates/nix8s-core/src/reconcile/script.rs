@@ -15,6 +15,7 @@ use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
 use crate::effect::EffectKind;
 use crate::effect::ResolvedBy;
+use crate::history::ScriptFailed;
 use crate::model::MachineName;
 use crate::model::Moment;
 use crate::model::Repeat;
@@ -22,7 +23,6 @@ use crate::model::Scope;
 use crate::model::Script;
 use crate::model::Transition;
 use crate::model::phase_name;
-use crate::past::ScriptFailed;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
 use crate::plan::StepId;
@@ -49,7 +49,7 @@ fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         );
         if let Some((script, about)) = hook::failed(cx, view, held_by(cx, view))
             && let Some(failed) =
-                cx.seen.past.script(&script.name, about).and_then(|past| past.failed.as_ref())
+                cx.seen.history.script(&script.name, about).and_then(|history| history.failed.as_ref())
         {
             say_failed(cx, script, about, failed, out);
         }
@@ -62,14 +62,14 @@ fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             {
                 hook::last(cx, script, transition)
             }
-            Moment::OnError => cx.seen.past.errors.map(|errors| errors.last),
+            Moment::OnError => cx.seen.history.errors.map(|errors| errors.last),
             Moment::Before(_) | Moment::After(_) | Moment::Phase { .. } => None,
         };
         let Some(at) = happened.filter(|at| hook::is_known(cx, script, *at)) else { continue };
-        let past = cx.seen.past.script(&script.name, None);
-        let is_later = past.and_then(|past| past.done.as_ref()).is_none_or(|done| done.at < at);
+        let history = cx.seen.history.script(&script.name, None);
+        let is_later = history.and_then(|history| history.done.as_ref()).is_none_or(|done| done.at < at);
         let key = at.to_string();
-        if let Some(failed) = failure(past, script, &key) {
+        if let Some(failed) = failure(history, script, &key) {
             say_failed(cx, script, None, failed, out);
         } else if is_later && bootstrap::skipped_place(cx, script).is_none() {
             links.push((bootstrap::link(script, None, &key), Vec::new()));
@@ -109,14 +109,14 @@ fn held_by(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'static [Moment] {
 
 /// Hooks of a machine that run because a step failed on it; reports those that failed themselves.
 fn on_error<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>, out: &mut PlanBuilder<'_, '_>) -> Vec<Due<'a>> {
-    let Some(errors) = view.past.errors else { return Vec::new() };
+    let Some(errors) = view.history.errors else { return Vec::new() };
     let key = errors.count.to_string();
     let mine = hook::hooks(cx, Moment::OnError).filter(|script| script.scope == Scope::Node);
     let due = mine.filter(|script| {
-        let past = cx.seen.past.script(&script.name, Some(view.name));
-        let failed = failure(past, script, &key);
+        let history = cx.seen.history.script(&script.name, Some(view.name));
+        let failed = failure(history, script, &key);
         failed.into_iter().for_each(|failed| say_failed(cx, script, Some(view.name), failed, out));
-        let open = !bootstrap::is_done(past, &key) && failed.is_none();
+        let open = !bootstrap::is_done(history, &key) && failed.is_none();
         open && hook::is_known(cx, script, errors.last) && bootstrap::can_run(cx, script, view)
     });
     let due: Vec<&Script> = due.collect();
@@ -171,8 +171,8 @@ fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let mut planned: Vec<(&str, StepId)> = Vec::new();
     let mut stopped = std::collections::BTreeSet::new();
     for task in tasks.iter().filter(|task| task.order == at && !phase::is_over(cx, task)) {
-        let past = cx.seen.past.script(&task.script.name, task.machine);
-        if let Some(failed) = failure(past, task.script, &task.key) {
+        let history = cx.seen.history.script(&task.script.name, task.machine);
+        if let Some(failed) = failure(history, task.script, &task.key) {
             say_failed(cx, task.script, task.machine, failed, out);
             stopped.insert((task.machine, &task.script.name));
             continue;
@@ -231,7 +231,8 @@ fn settles(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     if !node.ready {
         return view.situation == Situation::NotReady && !super::assessment::restarts::is_exhausted(view);
     }
-    let asks = !view.past.bad.contains_key(&running.path) && view.past.good.as_ref() != Some(&running.path);
+    let asks =
+        !view.history.bad.contains_key(&running.path) && view.history.good.as_ref() != Some(&running.path);
     let gates = blocked(cx, Some(view.name), EffectKind::CheckGates);
     asks && gates.is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
 }

@@ -36,7 +36,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Whether machines work with secrets of which none is here any more. New ones would fit neither the machines nor snapshots
 /// of the cluster.
 fn are_lost(cx: &PlanContext<'_>) -> bool {
-    cx.seen.past.has_given_secrets()
+    cx.seen.history.has_given_secrets()
         && cx.seen.secrets.known().is_some_and(|existing| wanted(cx.cluster).is_disjoint(existing))
 }
 

@@ -46,7 +46,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             }
             continue;
         }
-        if cx.erase_scope(view.name).is_some() && view.past.reinstall.is_none() && view.node_seen().is_some()
+        if cx.erase_scope(view.name).is_some()
+            && view.history.reinstall.is_none()
+            && view.node_seen().is_some()
         {
             out.wait(Some(view.name), Reason::NothingToErase { name: view.name.clone() });
         }
@@ -132,9 +134,11 @@ fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a S
             | Situation::Same
             | Situation::NotReady
     );
-    let may =
-        stays && cx.is_named(view.name) && view.action.is_switch() && !view.past.bad.contains_key(&runs.path);
-    (may && (is_wanted || view.past.updating.as_ref() == Some(&runs.path))).then_some(runs)
+    let may = stays
+        && cx.is_named(view.name)
+        && view.action.is_switch()
+        && !view.history.bad.contains_key(&runs.path);
+    (may && (is_wanted || view.history.updating.as_ref() == Some(&runs.path))).then_some(runs)
 }
 
 /// A run that ended between a switch and its confirmation left the switch unconfirmed. The machine rolls back
@@ -151,7 +155,7 @@ fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBu
     let too_old = view.is_configured_as_control_plane() && joining::too_old(cx, view).is_some();
     let cannot_join = too_old || joining::runs_ahead(cx, view);
     let may_run = (joining::may_register(view) && !(cannot_join && cx.member(view.name).is_none()))
-        || (matches!(view.situation, Situation::Unknown) && view.past.joined.is_some());
+        || (matches!(view.situation, Situation::Unknown) && view.history.joined.is_some());
     if view.starts_later() {
         return;
     }
@@ -174,7 +178,7 @@ fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBu
 /// a Node at any moment, and would be newer than a control plane.
 fn may_join_ahead(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) -> Option<Reason> {
     let is_worker = view.machine.is_some_and(|m| m.role == Role::Worker);
-    let lowest = cx.lowest_control_plane().filter(|_| is_worker && view.past.joining)?;
+    let lowest = cx.lowest_control_plane().filter(|_| is_worker && view.history.joining)?;
     let wanted = wanted.version.as_ref()?;
     Rule::Order.forbids(wanted > lowest).then(|| Reason::MayJoinAhead {
         name: view.name.clone(),
@@ -375,7 +379,7 @@ fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
     if view.class != Class::Same && super::assessment::restarts::is_exhausted(view) {
         return;
     }
-    let since = view.past.not_ready_since.unwrap_or(cx.now);
+    let since = view.history.not_ready_since.unwrap_or(cx.now);
     super::heal::plan(cx, view, since, Purpose::NotReady, out);
 }
 
@@ -384,13 +388,13 @@ fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
 fn settle(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(running) = view.running() else { return };
     let name = view.name;
-    if view.past.bad.contains_key(&running.path) {
+    if view.history.bad.contains_key(&running.path) {
         return roll_back(cx, view, running, out);
     }
     let ready =
         view.machine.is_some_and(|m| m.role == Role::None) || view.node_seen().is_some_and(|n| n.ready);
     let exhausted = super::assessment::restarts::is_exhausted(view);
-    let good = view.past.good.as_ref() == Some(&running.path);
+    let good = view.history.good.as_ref() == Some(&running.path);
     let uncordon = view.is_down() && Rule::CordonOwner.allows(view.is_our_cordon());
     let mut links: Vec<PlannedEffect> = Vec::new();
     if !good && (ready || exhausted) {
@@ -408,8 +412,8 @@ fn settle(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
 /// Rolls back to the previous system, if there is one and it is allowed.
 fn roll_back(cx: &PlanContext<'_>, view: &MachineView<'_>, running: &System, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
-    let why = view.past.bad.get(&running.path).cloned().unwrap_or_default();
-    let good = view.past.good.as_ref().filter(|path| view.probe.is_some_and(|p| p.copied.contains(path)));
+    let why = view.history.bad.get(&running.path).cloned().unwrap_or_default();
+    let good = view.history.good.as_ref().filter(|path| view.probe.is_some_and(|p| p.copied.contains(path)));
     match good {
         Some(to) if cx.cluster.upgrade.rollback && *to != running.path => {
             let effect = Effect::Rollback { machine: name.clone(), to: to.clone() };

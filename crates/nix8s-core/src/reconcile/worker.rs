@@ -54,14 +54,14 @@ fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
         return out.wait(Some(name), Reason::DataIsUnknown { name: name.clone() });
     }
     // nix8s never joined it, and it works: it belongs to a cluster that the user created.
-    if probe.kubelet && probe.datastore && view.past.joined.is_none() && !view.past.joining {
+    if probe.kubelet && probe.datastore && view.history.joined.is_none() && !view.history.joining {
         return out.wait(Some(name), Reason::RunsOtherCluster { name: name.clone() });
     }
     // A join whose result is unknown may still be in progress.
     if let Some(refusal) = blocked(cx, Some(name), EffectKind::Join) {
         return out.refuse(Some(name), refusal);
     }
-    let affected = &cx.seen.past.affected;
+    let affected = &cx.seen.history.affected;
     let cleaned = out.count(EffectKind::Clean) + affected.len() + usize::from(!affected.contains(name));
     let max = cx.approval.affected_max(cx.cluster) as usize;
     if Rule::BlastRadius.forbids(cleaned > max) {

@@ -102,7 +102,7 @@ fn test_lasts_until_a_restart_and_is_not_repeated_after_it() {
     assert_eq!(ids(&world), [] as [&str; 0]);
     assert_snapshot!(said(&world), @"AsAsked: w1 tests w1-kerne, and boots w1-kerne at its next restart: `nix8s node rebuild w1 --action switch` keeps the new system");
     world.probe("w1").running = before.clone();
-    world.past("w1").good = before.map(|system| system.path);
+    world.history("w1").good = before.map(|system| system.path);
     assert_eq!(ids(&world), [] as [&str; 0]);
     assert_snapshot!(said(&world), @"AsAsked: w1 rolled back from w1-kerne, which it was testing. `nix8s node rebuild w1` installs it; so does a change of the configuration");
     // Another change, or a command of the user, ends that.
@@ -123,7 +123,7 @@ fn a_switch_makes_a_tested_system_permanent() {
 #[test]
 fn the_configured_action_applies_to_every_change() {
     let mut world = asked(Action::Switch);
-    world.past("w1").rebuild = false;
+    world.history("w1").rebuild = false;
     world.machine("w1").action = Action::Boot;
     carry_out(&mut world);
     assert_eq!((ids(&world), world.plan().waits[1].cause), (Vec::new(), Cause::AsAsked));
@@ -141,18 +141,18 @@ fn the_configured_action_applies_to_every_change() {
 #[test]
 fn a_system_that_needs_a_restart_which_is_not_allowed_waits_for_one() {
     let mut world = asked(Action::Switch);
-    world.past("w1").rebuild = false;
+    world.history("w1").rebuild = false;
     world.cluster.upgrade.reboot = Reboot::Never;
     let before = world.probe("w1").running.clone().unwrap();
     assert!(ids(&world).contains(&"switch:w1".to_owned()));
     carry_out(&mut world);
     world.probe("w1").running = Some(before.clone());
-    world.past("w1").good = Some(before.path);
+    world.history("w1").good = Some(before.path);
     assert_eq!(ids(&world), [] as [&str; 0]);
     assert_snapshot!(said(&world), @"AsAsked: w1 boots w1-kerne at its next restart, as requested");
     // A running system reports what it was booted with.
     let system = wanted(&world);
-    world.past("w1").good = Some(system.path.clone());
+    world.history("w1").good = Some(system.path.clone());
     world.probe("w1").running = Some(system);
     world.probe("w1").needs_reboot = true;
     assert_eq!(ids(&world), [] as [&str; 0]);

@@ -18,7 +18,7 @@ fn a_server_with_sqlite_is_updated_if_outages_are_approved() {
     world.new_kernel();
     world.copy_all();
     let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
-    world.past("w1").good = Some(wanted.path.clone());
+    world.history("w1").good = Some(wanted.path.clone());
     world.probe("w1").running = Some(wanted);
     assert_snapshot!(world.planned(), @r"
     cordon:cp1 [Interrupts]: new kernel
@@ -39,7 +39,7 @@ fn a_single_server_with_etcd_or_another_control_plane_waits_for_the_state_of_etc
         // Another control plane: known by its Node, by the event log, or by its data.
         |world: &mut World| world.node("w1").control_plane = true,
         |world: &mut World| {
-            world.past("w1").joined.as_mut().unwrap().role = nix8s_core::model::Role::ControlPlane;
+            world.history("w1").joined.as_mut().unwrap().role = nix8s_core::model::Role::ControlPlane;
         },
         |world: &mut World| world.probe("w1").datastore = true,
     ] {
@@ -48,7 +48,7 @@ fn a_single_server_with_etcd_or_another_control_plane_waits_for_the_state_of_etc
         world.new_kernel();
         world.copy_all();
         let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
-        world.past("w1").good = Some(wanted.path.clone());
+        world.history("w1").good = Some(wanted.path.clone());
         world.probe("w1").running = Some(wanted);
         let plan = world.plan();
         let of = plan.steps.iter().filter(|step| step.effect.machine() == Some(&name("cp1")));
@@ -62,7 +62,7 @@ fn a_single_server_with_etcd_or_another_control_plane_waits_for_the_state_of_etc
 #[test]
 fn a_server_with_sqlite_is_not_removed_and_no_second_control_plane_joins() {
     let mut world = alone(&["cp1", "w1"]);
-    world.past("cp1").delete = true;
+    world.history("cp1").delete = true;
     assert!(world.planned().contains("cp1 has the only copy of the cluster's data"), "{}", world.planned());
     assert!(world.plan().steps.is_empty());
     let mut world = ready(K3s, &["cp1", "cp2"]);

@@ -6,10 +6,10 @@ use nix8s_core::effect::FailureClass;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
+use nix8s_core::history::Failures;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::observed::Known;
-use nix8s_core::past::Failures;
 
 use crate::world::*;
 
@@ -40,12 +40,12 @@ fn a_silent_machine_counts_as_booting_right_after_its_installation() {
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.nodes.remove(&name("w1"));
     world.silence("w1");
-    world.past("w1").joined = None;
+    world.history("w1").joined = None;
     let text =
         |world: &World| world.plan().waits.into_iter().find(|w| w.machine == Some(name("w1"))).unwrap().text;
     assert_snapshot!(text(&world), @"w1: installed, and booting from its disk. If it does not answer soon, check its console and the boot order of its firmware");
     assert_eq!(world.foreseen(), ["write-membership:w1", "join:w1"], "what it is going to do is announced");
-    world.past("w1").provisioned.as_mut().unwrap().at = now() - jiff::SignedDuration::from_hours(1);
+    world.history("w1").provisioned.as_mut().unwrap().at = now() - jiff::SignedDuration::from_hours(1);
     assert_snapshot!(text(&world), @"w1 has not answered at 10.0.0.2 for 10m: start it or repair its network; if it is gone for good, run `nix8s node delete --lost w1`");
 }
 
@@ -58,12 +58,12 @@ fn the_failure_of_an_installation_is_forgotten_when_its_system_runs() {
         class: FailureClass::Transient,
         message: "connection lost".to_owned(),
     };
-    world.past("w1").failures.insert(EffectKind::Install, failures);
+    world.history("w1").failures.insert(EffectKind::Install, failures);
     let what =
         What::Recognised { machine: name("w1"), installation: "w1-1".to_owned(), uuid: "uuid-w1".to_owned() };
     let event = Event { v: EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what };
-    world.seen.past.apply(&event);
-    assert!(world.past("w1").failures.is_empty());
+    world.seen.history.apply(&event);
+    assert!(world.history("w1").failures.is_empty());
 }
 
 #[test]
@@ -71,10 +71,10 @@ fn nothing_is_installed_without_its_secrets() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     let class = FailureClass::Permanent;
     let failures = Failures { count: 1, last: now(), class, message: "no recipient is given".to_owned() };
-    world.seen.past.failures.insert(EffectKind::GenerateSecrets, failures);
+    world.seen.history.failures.insert(EffectKind::GenerateSecrets, failures);
     assert_snapshot!(world.planned());
     let what = What::RunStarted { command: "apply".to_owned() };
-    world.seen.past.apply(&Event { v: EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what });
+    world.seen.history.apply(&Event { v: EVENT_VERSION, at: now(), seq: 1, run: "test".to_owned(), what });
     assert!(world.plan().steps.iter().any(|step| step.effect.kind() == EffectKind::GenerateSecrets));
 }
 
@@ -97,7 +97,7 @@ fn a_failure_from_a_clock_that_was_ahead_does_not_delay_the_next_attempt() {
     let last = now() + jiff::SignedDuration::from_hours(24 * 60);
     let failures =
         Failures { count: 1, last, class: FailureClass::Transient, message: "no answer".to_owned() };
-    world.past("w1").failures.insert(EffectKind::Install, failures);
+    world.history("w1").failures.insert(EffectKind::Install, failures);
     let installs = |step: &nix8s_core::plan::Step| step.effect.kind() == EffectKind::Install;
     assert!(
         world.plan().steps.iter().any(|step| installs(step) && step.effect.machine() == Some(&name("w1")))

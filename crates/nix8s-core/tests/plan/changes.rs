@@ -11,6 +11,7 @@ use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::hardware::Disk;
 use nix8s_core::hardware::DiskContent;
+use nix8s_core::history::Failures;
 use nix8s_core::model::Disks;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Distribution::K3s;
@@ -20,7 +21,6 @@ use nix8s_core::model::Version;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::PAUSED_ANNOTATION;
-use nix8s_core::past::Failures;
 use nix8s_core::reconcile;
 
 use crate::world::*;
@@ -131,7 +131,7 @@ fn an_interrupted_upgrade_of_components_is_repeated() {
     api.kubeadm = Some(new.clone());
     assert_eq!(planned(&world), Some(("cp1".to_owned(), false)), "it may have failed at the add-ons");
     let system = world.seen.wanted.known().unwrap()[&name("cp1")].clone();
-    world.past("cp1").good = Some(system.path.clone());
+    world.history("cp1").good = Some(system.path.clone());
     world.probe("cp1").running = Some(system);
     assert_ne!(planned(&world), Some(("cp1".to_owned(), false)), "its kubelet is starting");
     world.node("cp1").version = new;
@@ -149,7 +149,7 @@ fn kubeadm_upgrades_a_worker_before_its_kubelet() {
     let system = world.seen.wanted.known().unwrap()[&name("cp1")].clone();
     let probe = world.probe("cp1");
     (probe.components, probe.running) = (system.version.clone(), Some(system.clone()));
-    world.past("cp1").good = Some(system.path);
+    world.history("cp1").good = Some(system.path);
     let of_w1 = |step: &nix8s_core::plan::Step| step.effect.machine() == Some(&name("w1"));
     let steps: Vec<_> = world.plan().steps.into_iter().filter(of_w1).collect();
     let ids: Vec<&str> = steps.iter().map(|step| step.id.as_str()).collect();
@@ -234,7 +234,7 @@ fn x_13_a_node_that_fails_its_health_checks_stops_the_rollout_and_rolls_back() {
     world.new_kernel();
     world.copy_all();
     let bad = world.seen.wanted.known().unwrap()[&name("w1")].clone();
-    world.past("w1").bad.insert(bad.path.clone(), "node w1 did not become Ready".to_owned());
+    world.history("w1").bad.insert(bad.path.clone(), "node w1 did not become Ready".to_owned());
     let probe = world.probe("w1");
     probe.running = Some(bad);
     world.node("w1").cordon = Cordon::Ours;
@@ -278,7 +278,7 @@ fn there_is_a_pause_between_two_machines() {
     let mut world = cluster(K3s);
     world.new_kernel();
     world.copy_all();
-    world.seen.past.last_roll_step = Some(now() - SignedDuration::from_secs(4));
+    world.seen.history.last_roll_step = Some(now() - SignedDuration::from_secs(4));
     let plan = world.plan();
     assert!(plan.steps.is_empty());
     let pause = plan.waits.iter().find(|w| w.cause == nix8s_core::effect::Cause::Pause).unwrap();
@@ -291,8 +291,8 @@ fn a_failure_is_tried_again_later_and_later() {
     world.new_kernel();
     let failures =
         |count, class| Failures { count, last: now(), class, message: "the disk is full".to_owned() };
-    world.past("w1").failures.insert(EffectKind::Copy, failures(3, FailureClass::Transient));
-    world.past("w2").failures.insert(EffectKind::Copy, failures(1, FailureClass::Permanent));
+    world.history("w1").failures.insert(EffectKind::Copy, failures(3, FailureClass::Transient));
+    world.history("w2").failures.insert(EffectKind::Copy, failures(1, FailureClass::Permanent));
     assert_snapshot!(world.planned());
 }
 
@@ -300,12 +300,12 @@ fn a_failure_is_tried_again_later_and_later() {
 fn a_node_that_is_not_ready_is_restarted_within_a_limit() {
     let mut world = cluster(K3s);
     world.node("w1").ready = false;
-    world.past("w1").not_ready_since = Some(now() - SignedDuration::from_mins(1));
+    world.history("w1").not_ready_since = Some(now() - SignedDuration::from_mins(1));
     assert_snapshot!(world.planned(), @"- BackOff: w1 is given time to recover: its node is not Ready");
-    world.past("w1").not_ready_since = Some(now() - SignedDuration::from_mins(5));
+    world.history("w1").not_ready_since = Some(now() - SignedDuration::from_mins(5));
     assert_snapshot!(world.planned(), @"restart:w1: its node is not Ready");
     let last = now() - SignedDuration::from_mins(5);
-    world.past("w1").restarts = Some(nix8s_core::past::Restarts { count: 3, last });
+    world.history("w1").restarts = Some(nix8s_core::history::Restarts { count: 3, last });
     assert_snapshot!(world.planned(), @"- NotReady: restarting w1 several times did not help (its node is not Ready): see `nix8s logs w1`");
 }
 
@@ -350,7 +350,7 @@ fn retrying_any_machine_also_retries_failed_steps_of_the_cluster() {
     let last = world.now;
     let (class, message) = (FailureClass::Permanent, "no such release".to_owned());
     let failures = Failures { count: 1, last, class, message };
-    world.seen.past.failures.insert(EffectKind::InstallPlatform, failures);
+    world.seen.history.failures.insert(EffectKind::InstallPlatform, failures);
     assert_snapshot!(world.planned(), @"- GivenUp: install-platform failed on prod: no such release. Fix the cause, then run `nix8s node retry cp1`");
     let what = nix8s_core::event::What::Retry { machine: name("w1") };
     crate::scripts::happens(&mut world, what);
@@ -437,7 +437,7 @@ fn a_silent_worker_does_not_block_control_planes() {
     world.copy_all();
     let steps = |world: &World| world.plan().steps.iter().any(|step| step.id.contains("cp2"));
     assert!(steps(&world), "{}", world.planned());
-    world.past("w1").untried = true;
+    world.history("w1").untried = true;
     assert!(!steps(&world), "it died with the new system: {}", world.planned());
 }
 

@@ -14,6 +14,7 @@ use nix8s_core::created::VmState;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::FailureClass;
+use nix8s_core::history::Failures;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::EraseScope;
@@ -26,7 +27,6 @@ use nix8s_core::model::VmSettings;
 use nix8s_core::observed::EtcdData;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::Os;
-use nix8s_core::past::Failures;
 use nix8s_core::plan::check;
 
 use crate::world::World;
@@ -209,7 +209,7 @@ fn a_machine_that_has_left_stays_until_it_is_named() {
     exist(&mut world, &["w1", "w2"]);
     world.not_joined("w2");
     world.cluster.machines.remove(&name("w2"));
-    world.seen.past.machines.remove(&name("w2"));
+    world.seen.history.machines.remove(&name("w2"));
     world.seen.machines.remove(&name("w2"));
     assert_snapshot!(about(&world), @r"
     plan-machines: the configured machines have changed since its last run
@@ -271,7 +271,7 @@ fn a_machine_that_cannot_be_created_is_not_waited_for() {
         class: FailureClass::Permanent,
         message: "Lima is too old".to_owned(),
     };
-    world.past("w1").failures.insert(EffectKind::StartMachine, failed);
+    world.history("w1").failures.insert(EffectKind::StartMachine, failed);
     let said = world.planned();
     assert!(
         said.contains("GivenUp: start-machine failed on w1") && !said.contains("NotThereYet: w1"),

@@ -15,7 +15,7 @@ fn leaves(hooks: Vec<Script>) -> World {
     world.now += jiff::SignedDuration::from_secs(1);
     let join = Effect::Join { machine: name("w1"), role: Role::Worker, via: name("cp1") };
     done(&mut world, join);
-    world.past("w1").joined.as_mut().unwrap().uid = Some("uid-w1".to_owned());
+    world.history("w1").joined.as_mut().unwrap().uid = Some("uid-w1".to_owned());
     world
 }
 
@@ -50,7 +50,7 @@ fn the_remaining_node_of_a_cleaned_first_server_does_not_count_as_a_join() {
     let mut world =
         with(ready(K3s, &["cp1", "cp2", "cp3"]), vec![of_machines(script("post", after(Transition::Join)))]);
     done(&mut world, Effect::Init { machine: name("cp1") });
-    let joins = |world: &mut World| world.past("cp1").happened(Transition::Join);
+    let joins = |world: &mut World| world.history("cp1").happened(Transition::Join);
     assert_eq!(joins(&mut world), 1);
     // Deleting its Node failed: the next observation finds it, after the membership was forgotten.
     done(&mut world, Effect::Clean { machine: name("cp1"), orphan: false });
@@ -62,11 +62,11 @@ fn the_remaining_node_of_a_cleaned_first_server_does_not_count_as_a_join() {
 #[test]
 fn an_initialisation_with_a_lost_answer_counts_as_a_join_once_its_node_exists() {
     let mut world = ready(K3s, &["cp1"]);
-    world.past("cp1").joined = None;
+    world.history("cp1").joined = None;
     happens(&mut world, What::Started { effect: Effect::Init { machine: name("cp1") } });
     let seen = What::Joined { machine: name("cp1"), uid: "uid-cp1".to_owned(), role: Role::ControlPlane };
     happens(&mut world, seen);
-    assert_eq!(world.past("cp1").happened(Transition::Join), 1);
+    assert_eq!(world.history("cp1").happened(Transition::Join), 1);
 }
 
 #[test]

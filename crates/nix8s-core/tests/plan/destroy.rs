@@ -34,7 +34,7 @@ fn silent_machines_are_named_and_lost_ones_are_left_out() {
     let mut world = taken_down(&["cp1", "w1", "w2"]);
     world.silence("w1");
     assert_snapshot!(world.planned());
-    world.past("w1").lost = true;
+    world.history("w1").lost = true;
     assert!(!world.planned().contains("w1"), "{}", world.planned());
 }
 

@@ -3,13 +3,13 @@
 
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::ResolvedBy;
+use nix8s_core::history::Restarts;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Reach;
-use nix8s_core::past::Restarts;
 
 use crate::world::*;
 
@@ -61,7 +61,7 @@ fn upgraded_control_planes() -> World {
             world.node(n).version = "v1.35.0".parse().unwrap();
         }
         if n != "cp3" {
-            world.past(n).good = Some(system.path);
+            world.history(n).good = Some(system.path);
         }
     }
     world
@@ -97,22 +97,22 @@ fn workers_wait_for_a_control_plane_that_may_roll_back_to_an_older_version() {
     assert_eq!(wait_of(&world, "w1"), Some(Cause::Earlier));
     // It failed and rolls back: no machine joins with the version that it is leaving.
     let bad = world.probe("cp3").running.clone().unwrap();
-    world.past("cp3").bad.insert(bad.path.clone(), "sshd.service: failed".to_owned());
+    world.history("cp3").bad.insert(bad.path.clone(), "sshd.service: failed".to_owned());
     assert_eq!(steps_of(&world, "cp3"), ["rollback:cp3"]);
     assert_eq!(steps_of(&world, "w3"), [] as [&str; 0]);
     // It has rolled back and is booting: its Node still reports the old state.
     let mut silent = upgraded_control_planes();
-    silent.past("cp3").bad.insert(bad.path.clone(), "sshd.service: failed".to_owned());
+    silent.history("cp3").bad.insert(bad.path.clone(), "sshd.service: failed".to_owned());
     silent.silence("cp3");
     assert_eq!(steps_of(&silent, "w3"), [] as [&str; 0]);
     // The same for a switch whose end was not observed.
     let mut unseen = upgraded_control_planes();
-    unseen.past("cp3").updating = Some(bad.path.clone());
+    unseen.history("cp3").updating = Some(bad.path.clone());
     unseen.silence("cp3");
     assert_eq!(steps_of(&unseen, "w3"), [] as [&str; 0]);
     // It passed, so they join.
-    world.past("cp3").bad.clear();
-    world.past("cp3").good = Some(bad.path);
+    world.history("cp3").bad.clear();
+    world.history("cp3").good = Some(bad.path);
     assert_eq!(steps_of(&world, "w3"), ["join:w3"]);
     assert!(!steps_of(&world, "w1").is_empty());
 }
@@ -132,7 +132,7 @@ fn control_planes_wait_for_a_worker_that_is_rolling_back() {
     world.copy_all();
     let before = world.seen.wanted.known().unwrap()[&name("w2")].clone();
     world.probe("w2").running = Some(before.clone());
-    world.past("w2").good = Some(before.path);
+    world.history("w2").good = Some(before.path);
     world.probe("w1").armed = true;
     assert_eq!(steps_of(&world, "cp2"), [] as [&str; 0]);
     assert_eq!(wait_of(&world, "cp2"), Some(Cause::Earlier));
@@ -159,7 +159,7 @@ fn a_member_with_unknown_etcd_state_is_not_restarted_while_its_vote_is_needed() 
     world.unhealthy("cp2");
     world.probe("cp3").etcd = None;
     world.node("cp3").ready = false;
-    world.past("cp3").not_ready_since = Some(now() - jiff::SignedDuration::from_mins(10));
+    world.history("cp3").not_ready_since = Some(now() - jiff::SignedDuration::from_mins(10));
     assert_eq!(steps_of(&world, "cp3"), [] as [&str; 0]);
     assert_eq!(wait_of(&world, "cp3"), Some(Cause::Quorum));
 }
@@ -170,9 +170,9 @@ fn a_voting_member_is_not_restarted_while_another_is_not_back_from_its_restart()
     let ago = |minutes| now() - jiff::SignedDuration::from_mins(minutes);
     world.unhealthy("cp1");
     world.node("cp1").ready = false;
-    world.past("cp1").restarts = Some(Restarts { count: 3, last: ago(30) });
+    world.history("cp1").restarts = Some(Restarts { count: 3, last: ago(30) });
     world.node("cp2").ready = false;
-    world.past("cp2").not_ready_since = Some(ago(10));
+    world.history("cp2").not_ready_since = Some(ago(10));
     assert_eq!(steps_of(&world, "cp2"), [] as [&str; 0]);
     assert_eq!(wait_of(&world, "cp2"), Some(Cause::Earlier));
     // Its node was still Ready immediately before that restart.
@@ -182,7 +182,7 @@ fn a_voting_member_is_not_restarted_while_another_is_not_back_from_its_restart()
     // A member without a working vote has none to lose: it waits only as long as a restart takes.
     world.unhealthy("cp2");
     assert_eq!(steps_of(&world, "cp2"), ["restart:cp2"]);
-    world.past("cp1").restarts = Some(Restarts { count: 3, last: ago(1) });
+    world.history("cp1").restarts = Some(Restarts { count: 3, last: ago(1) });
     assert_eq!(wait_of(&world, "cp2"), Some(Cause::Earlier));
 }
 
@@ -197,7 +197,7 @@ fn a_machine_that_rolled_back_skips_no_minor_version_even_if_its_node_reports_th
     world.evaluate("a");
     for n in ["cp2", "cp3"] {
         let wanted = world.seen.wanted.known().unwrap()[&name(n)].clone();
-        world.past(n).good = Some(wanted.path.clone());
+        world.history(n).good = Some(wanted.path.clone());
         world.probe(n).running = Some(wanted);
     }
     world.cluster.version = "v1.36.0".parse().unwrap();
@@ -216,16 +216,16 @@ fn a_control_plane_is_not_changed_while_one_that_was_restarted_is_not_back_in_et
     world.copy_all();
     // It was upgraded, and restarted since.
     let wanted = world.seen.wanted.known().unwrap()[&name("cp1")].clone();
-    world.past("cp1").good = Some(wanted.path.clone());
+    world.history("cp1").good = Some(wanted.path.clone());
     world.probe("cp1").running = Some(wanted);
     world.node("cp1").version = "v1.35.0".parse().unwrap();
-    world.past("cp1").restarts = Some(Restarts { count: 1, last: now() });
+    world.history("cp1").restarts = Some(Restarts { count: 1, last: now() });
     world.unhealthy("cp1");
     // The API server still calls its node Ready.
     let plan = world.plan();
     assert!(plan.steps.iter().all(|s| !s.id.starts_with("switch")), "{:?}", plan.steps);
     assert_eq!(wait_of(&world, "cp2"), Some(Cause::Earlier));
-    world.past("cp1").restarts = None;
+    world.history("cp1").restarts = None;
     assert!(world.plan().steps.iter().any(|s| s.id.starts_with("switch")), "another reason does not hold it");
 }
 
@@ -237,7 +237,7 @@ fn a_control_plane_is_not_changed_while_one_that_is_being_switched_is_not_back_i
     // nix8s was killed while the machine rebooted. The user had cordoned it before, and its Node is still
     // Ready.
     let wanted = world.seen.wanted.known().unwrap()[&name("cp2")].path.clone();
-    world.past("cp2").updating = Some(wanted);
+    world.history("cp2").updating = Some(wanted);
     world.node("cp2").cordon = Cordon::Foreign;
     world.silence("cp2");
     world.unhealthy("cp2");
@@ -246,7 +246,7 @@ fn a_control_plane_is_not_changed_while_one_that_is_being_switched_is_not_back_i
     let waits = world.plan().waits;
     let of = |n: &str| waits.iter().find(|w| w.machine == Some(name(n))).map(|w| w.text.as_str());
     assert_eq!(of("cp3"), Some("cp3 waits until cp2 is back in etcd after its switch"));
-    world.past("cp2").updating = None;
+    world.history("cp2").updating = None;
     assert!(switches(&world), "what broke by itself does not hold them");
 }
 
@@ -254,7 +254,7 @@ fn a_control_plane_is_not_changed_while_one_that_is_being_switched_is_not_back_i
 fn a_control_plane_with_an_interrupted_join_and_an_old_version_is_updated_before_it_joins() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "cp4"]);
     world.not_joined("cp4");
-    world.past("cp4").joining = true;
+    world.history("cp4").joining = true;
     world.probe("cp4").distribution_state = true;
     for n in ["cp1", "cp2", "cp3"] {
         world.node(n).version = "v1.35.0".parse().unwrap();
@@ -264,7 +264,7 @@ fn a_control_plane_with_an_interrupted_join_and_an_old_version_is_updated_before
     world.copy_all();
     assert_eq!(steps_of(&world, "cp4"), ["switch:cp4"]);
     let wanted = world.seen.wanted.known().unwrap()[&name("cp4")].path.clone();
-    world.past("cp4").bad.insert(wanted, "the machine rolled back to the previous system".to_owned());
+    world.history("cp4").bad.insert(wanted, "the machine rolled back to the previous system".to_owned());
     assert_eq!(steps_of(&world, "cp4"), [] as [&str; 0]);
     assert_eq!(wait_of(&world, "cp4"), Some(Cause::BadSystem));
 }
@@ -282,7 +282,7 @@ fn a_machine_that_is_rolling_back_neither_initialises_nor_joins_a_cluster() {
     world.not_joined("cp1");
     world.not_joined("w1");
     world.seen.api = nix8s_core::observed::Known::Unknown;
-    world.seen.past.initialized = None;
+    world.seen.history.initialized = None;
     assert_eq!(steps_of(&world, "cp1"), ["init:cp1"]);
     world.probe("cp1").armed = true;
     assert_eq!(steps_of(&world, "cp1"), [] as [&str; 0]);
@@ -293,8 +293,8 @@ fn no_machine_waits_for_its_own_health_checks() {
     let mut world = ready(K3s, &["cp1", "w1", "w2"]);
     // After w1's system had failed, the configuration was changed again to fix it.
     let bad = world.probe("w1").running.clone().unwrap();
-    world.past("w1").bad.insert(bad.path, "sshd.service: failed".to_owned());
-    world.past("w1").good = None;
+    world.history("w1").bad.insert(bad.path, "sshd.service: failed".to_owned());
+    world.history("w1").good = None;
     world.evaluate("b");
     world.copy_all();
     assert!(!steps_of(&world, "w1").is_empty(), "{}", world.planned());
@@ -307,10 +307,10 @@ fn failures_on_a_removed_machine_block_no_other() {
     world.evaluate("b");
     world.copy_all();
     let bad = world.seen.wanted.known().unwrap()[&name("w2")].clone();
-    world.past("w2").bad.insert(bad.path.clone(), "sshd.service: failed".to_owned());
+    world.history("w2").bad.insert(bad.path.clone(), "sshd.service: failed".to_owned());
     assert_eq!(wait_of(&world, "w1"), Some(Cause::Halted));
     world.not_joined("w2");
-    world.past("w2").removed = true;
+    world.history("w2").removed = true;
     world.probe("w2").running = Some(bad);
     assert!(!steps_of(&world, "w1").is_empty(), "{}", world.planned());
 }
@@ -333,14 +333,14 @@ fn a_control_plane_that_is_rolling_back_blocks_updates_of_the_others() {
 fn a_worker_with_an_interrupted_join_gets_no_newer_version_than_a_control_plane() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.not_joined("w1");
-    world.past("w1").joining = true;
+    world.history("w1").joining = true;
     world.cluster.version = "v1.35.0".parse().unwrap();
     world.evaluate("a");
     world.copy_all();
     assert_eq!(steps_of(&world, "w1"), [] as [&str; 0]);
     assert_eq!(wait_of(&world, "w1"), Some(Cause::Earlier));
     assert!(steps_of(&world, "cp1").contains(&"switch:cp1".to_owned()), "{}", world.planned());
-    world.past("w1").joining = false;
+    world.history("w1").joining = false;
     assert_eq!(steps_of(&world, "w1"), ["switch:w1"]);
 }
 
@@ -417,7 +417,7 @@ fn a_cluster_of_kubeadm_keeps_the_address_of_its_api() {
     let new = says(&mut world, "10.0.0.1:6443", Some("10.0.0.6"));
     assert!(new.contains("remove `ha.vip`"), "{new}");
     says(&mut world, "10.0.0.1:6443", None);
-    world.past("cp1").delete = true;
+    world.history("cp1").delete = true;
     let plan = world.planned();
     assert!(plan.contains("cp1 is not removed: all machines reach the API at its address"), "{plan}");
     assert!(!plan.contains(":cp1"), "{plan}");

@@ -60,7 +60,7 @@ fn control_planes_wait_for_one_that_has_no_vote_yet() {
 fn a_learner_does_not_count_towards_the_majority() {
     let mut world = ready(K3s, &FOUR);
     world.node("cp1").ready = false;
-    world.past("cp1").not_ready_since = Some(now() - jiff::SignedDuration::from_mins(10));
+    world.history("cp1").not_ready_since = Some(now() - jiff::SignedDuration::from_mins(10));
     assert_eq!(steps(&world), ["restart:cp1"]);
     world.approval.denied = [nix8s_core::approval::Risk::Interrupts].into();
     learns(&mut world, "cp3");
@@ -89,12 +89,12 @@ fn a_control_plane_is_not_restarted_while_the_state_of_etcd_is_unknown() {
         world.probe(n).etcd = None;
     }
     world.node("cp2").ready = false;
-    world.past("cp2").not_ready_since = Some(now() - jiff::SignedDuration::from_mins(10));
+    world.history("cp2").not_ready_since = Some(now() - jiff::SignedDuration::from_mins(10));
     assert_eq!(steps(&world), [] as [&str; 0]);
     assert_eq!(reason_of(&world, "cp2"), Reason::VoteIsUnknown { name: name("cp2") });
     // Without an API server nothing is known to work, and restarting is the only thing that may help.
     world.seen.api = nix8s_core::observed::Known::Unknown;
-    world.seen.past.api_silent_since = Some(now() - jiff::SignedDuration::from_mins(10));
+    world.seen.history.api_silent_since = Some(now() - jiff::SignedDuration::from_mins(10));
     assert_eq!(steps(&world), ["restart:cp1"]);
 }
 
@@ -132,7 +132,7 @@ fn a_machine_that_is_ahead_of_the_control_planes_goes_back_before_it_joins() {
     let mut world = ready(K3s, &["cp1", "w1", "w2"]);
     world.not_joined("w2");
     world.probe("w2").distribution_state = true;
-    world.past("w2").joining = true;
+    world.history("w2").joining = true;
     assert_eq!(steps(&world), ["join:w2"]);
     let newer = Some("v1.99.1+k3s1".parse().unwrap());
     world.probe("w2").running.as_mut().unwrap().version = newer;
@@ -148,14 +148,14 @@ fn a_control_plane_whose_data_is_gone_leaves_etcd_and_joins_again() {
     world.node("cp3").ready = false;
     (world.probe("cp3").datastore, world.probe("cp3").etcd) = (false, None);
     let since = now() - jiff::SignedDuration::from_mins(1);
-    world.past("cp3").not_ready_since = Some(since);
+    world.history("cp3").not_ready_since = Some(since);
     let reason = Reason::MayRecover { name: name("cp3"), why: Purpose::EtcdDataIsGone };
     assert_eq!(
         (steps(&world), reason_of(&world, "cp3")),
         (Vec::new(), reason),
         "its disk may be mounted late"
     );
-    world.past("cp3").not_ready_since = Some(since - jiff::SignedDuration::from_mins(1));
+    world.history("cp3").not_ready_since = Some(since - jiff::SignedDuration::from_mins(1));
     // It is removed only to come back.
     world.approval.denied = [nix8s_core::approval::Risk::Removes].into();
     assert_eq!(steps(&world), ["leave-etcd:cp3", "clean:cp3", "delete-node:cp3"]);
@@ -178,7 +178,7 @@ fn a_control_plane_whose_data_is_gone_leaves_etcd_and_joins_again() {
         world.unhealthy(lost);
         world.node(lost).ready = false;
         (world.probe(lost).datastore, world.probe(lost).etcd) = (false, None);
-        world.past(lost).not_ready_since = Some(since - jiff::SignedDuration::from_mins(1));
+        world.history(lost).not_ready_since = Some(since - jiff::SignedDuration::from_mins(1));
     }
     assert_eq!(steps(&world), ["leave-etcd:cp1", "clean:cp1", "delete-node:cp1"]);
 }
@@ -215,7 +215,7 @@ fn a_control_plane_that_loses_its_data_joins_the_others_and_begins_no_cluster() 
     assert_eq!(rejoins(&world), ["cp3 cp1"]);
     world.probe("cp3").role = reported("1");
     // The server that they name is being removed.
-    world.past("cp1").delete = true;
+    world.history("cp1").delete = true;
     assert_eq!(rejoins(&world), ["cp2 cp3", "cp3 cp2"]);
     // A virtual address leads to any control plane that is running.
     world.cluster.ha.vip = Some("10.0.0.10".parse().unwrap());
@@ -270,7 +270,7 @@ fn a_lost_majority_is_reported_with_the_command_for_recovery() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
     world.seen.api = Known::Unknown;
     for lost in ["cp2", "cp3"] {
-        (world.past(lost).lost, world.past(lost).delete) = (true, true);
+        (world.history(lost).lost, world.history(lost).delete) = (true, true);
         world.seen.machines.insert(name(lost), MachineSeen { reach: Reach::TimedOut, probe: None });
     }
     world.probe("cp1").etcd = None;
@@ -332,7 +332,7 @@ fn members_are_defragmented_one_at_a_time_if_it_saves_enough_space() {
         let mut world = ready(distribution, &["cp1", "cp2", "cp3"]);
         world.probe("cp1").etcd_data = data(900, 100, false);
         world.node("cp2").ready = false;
-        world.past("cp2").not_ready_since = Some(now() - SignedDuration::from_hours(1));
+        world.history("cp2").not_ready_since = Some(now() - SignedDuration::from_hours(1));
         let plan = world.planned();
         assert!(plan.contains("defragment:cp1") && !plan.contains("restart:cp2"), "{plan}");
     }

@@ -51,7 +51,7 @@ fn n_02_a_lost_probe_changes_nothing_that_is_remembered() {
     world.silence("w1");
     assert!(world.plan().steps.is_empty());
     world.seen.machines.insert(name("w1"), answered);
-    world.past("w1").silent_since = None;
+    world.history("w1").silent_since = None;
     assert_eq!(world.planned(), "");
 }
 
@@ -120,7 +120,7 @@ fn x_30_clusters_without_control_planes_or_machines_are_planned_without_harm() {
 fn an_existing_cluster_is_reused_never_initialised_again() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
     world.seen.api = Known::Unknown;
-    world.seen.past = Default::default();
+    world.seen.history = Default::default();
     let plan = world.plan();
     assert!(plan.steps.iter().all(|s| s.effect.kind() != EffectKind::Init), "{}", show(&plan));
     // If the data is gone and the event log knows the cluster, the user has to decide.
@@ -137,8 +137,8 @@ fn an_existing_cluster_is_reused_never_initialised_again() {
 fn nothing_is_initialised_while_a_control_plane_is_silent() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
     world.seen.api = Known::Unknown;
-    world.seen.past.machines.clear();
-    world.seen.past.initialized = None;
+    world.seen.history.machines.clear();
+    world.seen.history.initialized = None;
     for n in ["cp1", "cp2"] {
         let probe = world.probe(n);
         (probe.datastore, probe.kubelet, probe.distribution_state, probe.etcd) = (false, false, false, None);

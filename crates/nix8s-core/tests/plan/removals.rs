@@ -7,13 +7,13 @@ use nix8s_core::effect::Effect;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_core::hardware::Hardware;
+use nix8s_core::history::Restarts;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::Probe;
 use nix8s_core::observed::Reach;
-use nix8s_core::past::Restarts;
 use nix8s_core::plan::Plan;
 
 use crate::world::*;
@@ -46,7 +46,7 @@ fn d_04_a_control_plane_leaves_etcd_first_and_only_with_a_majority() {
 #[test]
 fn the_last_copy_of_the_data_is_not_taken_down() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    world.past("cp1").delete = true;
+    world.history("cp1").delete = true;
     assert_snapshot!(world.planned());
 }
 
@@ -55,7 +55,7 @@ fn the_last_copy_of_the_data_is_not_taken_down() {
 fn all_members_of_etcd_are_not_removed_together() {
     let mut world = ready(K3s, &["cp1", "cp2", "w1"]);
     for name in ["cp1", "cp2"] {
-        world.past(name).delete = true;
+        world.history(name).delete = true;
     }
     assert_snapshot!(world.planned());
 }
@@ -65,8 +65,8 @@ fn n_02_a_silent_member_waits_for_a_person() {
     let mut world = without(&["cp1", "w1", "w2"], "w2");
     world.silence("w2");
     assert_snapshot!(world.planned());
-    world.past("w2").delete = true;
-    world.past("w2").lost = true;
+    world.history("w2").delete = true;
+    world.history("w2").lost = true;
     world.node("w2").ready = false;
     assert_snapshot!(world.planned());
 }
@@ -74,8 +74,8 @@ fn n_02_a_silent_member_waits_for_a_person() {
 #[test]
 fn a_machine_that_was_declared_lost_and_answers_is_reported() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    world.past("w1").delete = true;
-    world.past("w1").lost = true;
+    world.history("w1").delete = true;
+    world.history("w1").lost = true;
     assert_snapshot!(world.planned(), @"- NotOurMachine: w1 was declared lost, but answers: run `nix8s node delete w1` without --lost");
 }
 
@@ -84,8 +84,8 @@ fn a_removed_member_does_not_join_until_the_user_undeletes_it() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.nodes.remove(&name("w1"));
-    world.past("w1").removed = true;
-    world.past("w1").joined = None;
+    world.history("w1").removed = true;
+    world.history("w1").joined = None;
     assert_snapshot!(world.planned(), @"- Tombstone: w1 was removed: `nix8s node undelete w1` adds it again");
 }
 
@@ -122,15 +122,15 @@ fn unmanaged_nodes_are_reported_and_left_alone() {
 #[test]
 fn a_control_plane_that_cannot_be_removed_does_not_block_others() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
-    world.past("cp2").delete = true;
+    world.history("cp2").delete = true;
     world.cluster.version = "v1.35.0".parse().unwrap();
     world.evaluate("a");
     world.copy_all();
     // Restarting did not help the others: their update is tried next.
     for name in ["cp1", "cp3"] {
         world.node(name).ready = false;
-        world.past(name).not_ready_since = Some(now() - jiff::SignedDuration::from_hours(1));
-        world.past(name).restarts =
+        world.history(name).not_ready_since = Some(now() - jiff::SignedDuration::from_hours(1));
+        world.history(name).restarts =
             Some(Restarts { count: 3, last: now() - jiff::SignedDuration::from_mins(30) });
     }
     let plan = world.plan();
@@ -142,8 +142,8 @@ fn a_control_plane_that_cannot_be_removed_does_not_block_others() {
 #[test]
 fn another_machine_at_the_address_of_a_lost_one_does_not_block_its_removal() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    world.past("w1").delete = true;
-    world.past("w1").lost = true;
+    world.history("w1").delete = true;
+    world.history("w1").lost = true;
     world.node("w1").ready = false;
     world.probe("w1").hardware.uuid = "another".to_owned();
     let expected = "delete-node:w1 [Removes]: it was declared lost\n\
@@ -165,13 +165,13 @@ fn after_the_loss_of_all_control_planes_new_ones_are_installed_and_wait_for_the_
         let mut machine = new.seen.machines[&name(cp)].clone();
         machine.probe.as_mut().unwrap().hardware.uuid = format!("new-{cp}");
         world.seen.machines.insert(name(cp), machine);
-        let past = world.past(cp);
-        (past.delete, past.lost, past.replace) = (true, true, true);
+        let history = world.history(cp);
+        (history.delete, history.lost, history.replace) = (true, true, true);
     }
     assert!(world.planned().starts_with("forget:cp1: it has left\n"), "{}", world.planned());
     for cp in ["cp1", "cp2"] {
         let effect = Effect::Forget { machine: name(cp), tombstone: true };
-        world.seen.past.apply(&event(What::Done { effect, took_ms: 1, note: None }));
+        world.seen.history.apply(&event(What::Done { effect, took_ms: 1, note: None }));
     }
     let plan = world.planned();
     assert!(plan.contains("install:cp1") && plan.contains("install:cp2"), "{plan}");
@@ -182,13 +182,13 @@ fn after_the_loss_of_all_control_planes_new_ones_are_installed_and_wait_for_the_
 fn the_replacement_of_a_lost_machine_is_other_hardware_and_may_be_installed() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     let mut blank = blank(K3s, &["cp1", "w1"]);
-    world.past("w1").delete = true;
-    world.past("w1").lost = true;
+    world.history("w1").delete = true;
+    world.history("w1").lost = true;
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.nodes.remove(&name("w1"));
     let forgotten = Effect::Forget { machine: name("w1"), tombstone: true };
-    world.seen.past.apply(&event(What::Done { effect: forgotten, took_ms: 1, note: None }));
-    world.seen.past.apply(&event(What::Undeleted { machine: name("w1") }));
+    world.seen.history.apply(&event(What::Done { effect: forgotten, took_ms: 1, note: None }));
+    world.seen.history.apply(&event(What::Undeleted { machine: name("w1") }));
     let probe = blank.probe("w1").clone();
     *world.probe("w1") =
         Probe { hardware: Hardware { uuid: "another".to_owned(), ..probe.hardware.clone() }, ..probe };
@@ -252,21 +252,21 @@ fn an_approved_reinstallation_happens_once_and_ends_with_a_removal() {
         asked(None),
     ];
     for end in ends {
-        world.seen.past.apply(&asked(Some(EraseScope::All)));
-        world.seen.past.apply(&begun);
-        assert_eq!(world.past("w1").reinstall, Some(EraseScope::All));
-        world.seen.past.apply(&end);
-        assert_eq!(world.past("w1").reinstall, None, "{end:?}");
+        world.seen.history.apply(&asked(Some(EraseScope::All)));
+        world.seen.history.apply(&begun);
+        assert_eq!(world.history("w1").reinstall, Some(EraseScope::All));
+        world.seen.history.apply(&end);
+        assert_eq!(world.history("w1").reinstall, None, "{end:?}");
     }
     // It still has the previous mark: nothing was erased, so that the request is still open and the approval
     // is not used up.
-    world.seen.past.apply(&seen("first"));
-    world.seen.past.apply(&asked(Some(EraseScope::All)));
-    world.seen.past.apply(&begun);
-    assert!(world.seen.past.installed.contains(&name("w1")));
-    world.seen.past.apply(&seen("first"));
-    assert_eq!(world.past("w1").reinstall, Some(EraseScope::All));
-    assert!(!world.seen.past.installed.contains(&name("w1")));
+    world.seen.history.apply(&seen("first"));
+    world.seen.history.apply(&asked(Some(EraseScope::All)));
+    world.seen.history.apply(&begun);
+    assert!(world.seen.history.installed.contains(&name("w1")));
+    world.seen.history.apply(&seen("first"));
+    assert_eq!(world.history("w1").reinstall, Some(EraseScope::All));
+    assert!(!world.seen.history.installed.contains(&name("w1")));
 }
 
 /// A log from a backup contains the request but not that it was carried out: the machine's mark is that of a
@@ -281,18 +281,18 @@ fn a_reinstallation_that_the_log_does_not_know_of_is_not_repeated() {
     });
     let begins = event(What::RunStarted { command: "apply".to_owned() });
     let mut world = ready(K3s, &["cp1", "w1"]);
-    assert!(world.past("w1").provisioned.is_some());
-    world.seen.past.apply(&asked(Some(EraseScope::System)));
+    assert!(world.history("w1").provisioned.is_some());
+    world.seen.history.apply(&asked(Some(EraseScope::System)));
     // The approval is derived from the log before the machine is observed; then the run starts.
     world.approval.erase.insert(name("w1"), EraseScope::System);
     assert!(world.planned().contains("clean:w1"), "{}", world.planned());
-    world.seen.past.apply(&recognised);
-    world.seen.past.apply(&begins);
-    assert_eq!(world.past("w1").reinstall, None);
+    world.seen.history.apply(&recognised);
+    world.seen.history.apply(&begins);
+    assert_eq!(world.history("w1").reinstall, None);
     assert!(!world.planned().contains("clean:w1"), "{}", world.planned());
     // A repeated request is accepted.
-    world.seen.past.apply(&asked(Some(EraseScope::System)));
-    world.seen.past.apply(&begins);
+    world.seen.history.apply(&asked(Some(EraseScope::System)));
+    world.seen.history.apply(&begins);
     assert!(world.planned().contains("clean:w1"), "{}", world.planned());
 }
 
@@ -331,7 +331,7 @@ fn a_machine_that_needs_no_installation_is_not_erased_even_with_approval() {
 #[test]
 fn a_reinstallation_needs_no_second_approval() {
     let mut world = ready(K3s, &["cp1", "w1", "w2"]);
-    world.past("w1").reinstall = Some(EraseScope::System);
+    world.history("w1").reinstall = Some(EraseScope::System);
     world.approval.denied = [Risk::Removes].into();
     world.approval.erase.insert(name("w1"), EraseScope::System);
     let plan = world.planned();

@@ -1,11 +1,11 @@
 //! Machines that replace others: a member is removed only after its replacement has joined.
 
 use nix8s_core::effect::Effect;
+use nix8s_core::history::Occurrences;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Transition;
 use nix8s_core::observed::Known;
-use nix8s_core::past::Occurrences;
 
 use crate::world::*;
 
@@ -56,7 +56,7 @@ fn a_worker_is_removed_after_its_replacement_has_joined() {
 #[test]
 fn a_removal_by_the_user_does_not_wait_for_a_replacement() {
     let mut world = replaced(&["w1", "w2"], &["w3", "w4"]);
-    world.past("w2").delete = true;
+    world.history("w2").delete = true;
     assert!(leaves(&world, "w2"), "{}", world.planned());
 }
 
@@ -80,7 +80,7 @@ fn machines_are_reinstalled_one_after_the_other() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1", "w2"]);
     let blank = blank(K3s, &["cp1", "cp2", "cp3", "w1", "w2"]);
     for machine in ["cp1", "cp2", "w1", "w2"] {
-        world.past(machine).reinstall = Some(EraseScope::System);
+        world.history(machine).reinstall = Some(EraseScope::System);
         world.approval.erase.insert(name(machine), EraseScope::System);
     }
     let first = ["cp1", "cp2", "w1", "w2"].map(|who| leaves(&world, who));
@@ -88,8 +88,8 @@ fn machines_are_reinstalled_one_after_the_other() {
     // They were removed, and are not installed yet.
     for machine in ["cp1", "w1"] {
         let joined = Occurrences { count: 1, last: now() };
-        world.past(machine).transitions.insert(Transition::Join, joined);
-        world.past(machine).joined = None;
+        world.history(machine).transitions.insert(Transition::Join, joined);
+        world.history(machine).joined = None;
         world.seen.machines.insert(name(machine), blank.seen.machines[&name(machine)].clone());
         let Known::Known(api) = &mut world.seen.api else { unreachable!() };
         api.nodes.remove(&name(machine));

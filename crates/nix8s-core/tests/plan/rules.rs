@@ -8,6 +8,7 @@ use nix8s_core::effect::EffectKind;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
+use nix8s_core::history::History;
 use nix8s_core::model::Action;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::EraseScope;
@@ -19,7 +20,6 @@ use nix8s_core::observed::CopyState;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::Volume;
-use nix8s_core::past::Past;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Purpose;
 use nix8s_core::plan::Step;
@@ -102,7 +102,7 @@ fn rule_2_never_erased_twice() {
     world.approval.erase.insert(name("w1"), EraseScope::System);
     assert_eq!(broken(&world, vec![again.clone()]), []);
     // An approval is valid once.
-    world.seen.past.installed.insert(name("w1"));
+    world.seen.history.installed.insert(name("w1"));
     assert_eq!(broken(&world, vec![again]), [Rule::NeverErasedTwice]);
 }
 
@@ -112,12 +112,12 @@ fn rule_3_initialised_once() {
     assert_eq!(broken(&world, vec![Effect::Init { machine: name("cp1") }]), [Rule::InitialisedOnce]);
     let mut world = blank(K3s, &FIVE);
     assert_eq!(broken(&world, vec![Effect::Init { machine: name("cp1") }]), [Rule::InitialisedOnce]);
-    world.seen.past.first_server = Some(name("cp1"));
+    world.seen.history.first_server = Some(name("cp1"));
     assert_eq!(broken(&world, vec![Effect::Init { machine: name("cp1") }]), []);
     world.probe("cp3").datastore = true;
     assert_eq!(broken(&world, vec![Effect::Init { machine: name("cp1") }]), [Rule::InitialisedOnce]);
     let mut world = replaced_and_forgotten();
-    world.seen.past.first_server = Some(name("cp1"));
+    world.seen.history.first_server = Some(name("cp1"));
     assert_eq!(broken(&world, vec![Effect::Init { machine: name("cp1") }]), [Rule::InitialisedOnce]);
 }
 
@@ -125,8 +125,8 @@ fn rule_3_initialised_once() {
 fn replaced_and_forgotten() -> World {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.seen.api = Known::Unknown;
-    world.seen.past = Default::default();
-    world.past("cp1").installs = 1;
+    world.seen.history = Default::default();
+    world.history("cp1").installs = 1;
     let probe = world.probe("cp1");
     (probe.datastore, probe.kubelet, probe.distribution_state, probe.etcd) = (false, false, false, None);
     world
@@ -141,7 +141,7 @@ fn a_worker_that_runs_shows_that_there_is_a_cluster() {
     assert!(plan.waits.iter().any(|wait| wait.text.contains("Kubernetes runs on w1")), "{}", show(&plan));
     // After `nix8s reset`, a control plane that was there before and has no data shows that the cluster is gone.
     let mut world = world;
-    world.past("cp1").installs = 0;
+    world.history("cp1").installs = 0;
     let plan = world.plan();
     assert!(plan.steps.iter().any(|step| begins.contains(&step.effect.kind())), "{}", show(&plan));
 }
@@ -191,7 +191,7 @@ fn rules_7_and_16_failed_systems_stop_the_rollout_and_are_not_repeated() {
     world.new_kernel();
     world.copy_all();
     let bad = world.seen.wanted.known().unwrap()[&name("w1")].path.clone();
-    world.past("w1").bad.insert(bad, "not Ready".to_owned());
+    world.history("w1").bad.insert(bad, "not Ready".to_owned());
     assert_eq!(broken(&world, vec![switch(&world, "w2")]), [Rule::RollHalts]);
     assert!(broken(&world, vec![switch(&world, "w1")]).contains(&Rule::BadSystems));
     world.cluster.upgrade.failure_budget = 1;
@@ -254,7 +254,7 @@ fn rule_17_few_machines_at_a_time() {
 fn rule_17_counts_cleaned_and_switched_machines_together() {
     let mut world = ready(K3s, &FIVE);
     world.approval.max_affected = Some(1);
-    world.past("w1").joined = None;
+    world.history("w1").joined = None;
     world.probe("w1").distribution_state = true;
     if let Known::Known(api) = &mut world.seen.api {
         api.nodes.remove(&name("w1"));
@@ -274,7 +274,7 @@ fn rule_17_counts_a_silent_machine_whose_removal_has_started() {
     let mut world = ready(K3s, &FIVE);
     world.approval.max_affected = Some(4);
     world.cluster.upgrade.max_unavailable = 2;
-    world.past("w1").delete = true;
+    world.history("w1").delete = true;
     world.node("w1").cordon = Cordon::Ours;
     world.new_kernel();
     world.copy_all();
@@ -290,7 +290,7 @@ fn rule_17_a_restarted_loop_still_counts_the_machines_that_it_had_affected() {
     let start = |command: &str| event(What::RunStarted { command: command.to_owned() });
     let end = |outcome: &str| event(What::RunEnded { outcome: outcome.to_owned() });
     let affected = || event(What::Started { effect: drain("w1").remove(0) });
-    let count = |events: &[Event]| Past::from_events(events).affected.len();
+    let count = |events: &[Event]| History::from_events(events).affected.len();
     assert_eq!(count(&[start("run"), affected(), start("run")]), 1, "it was killed");
     assert_eq!(count(&[start("run"), affected(), end("interrupted"), start("run")]), 1);
     assert_eq!(count(&[start("run"), affected(), end("converged"), start("run")]), 0);

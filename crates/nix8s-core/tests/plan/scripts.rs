@@ -66,7 +66,7 @@ pub fn with(mut world: World, scripts: Vec<Script>) -> World {
 
 pub fn happens(world: &mut World, what: What) {
     let event = Event { v: EVENT_VERSION, seq: 0, at: world.now, run: String::new(), what };
-    world.seen.past.apply(&event);
+    world.seen.history.apply(&event);
 }
 
 /// Carries out every planned script.
@@ -126,7 +126,7 @@ fn hooks_run_around_their_transitions_in_the_expected_order() {
     let again = ready(K3s, &["cp1", "w1"]);
     world.seen.api = again.seen.api;
     world.seen.machines = again.seen.machines;
-    world.past("w1").good = again.seen.past.machines[&name("w1")].good.clone();
+    world.history("w1").good = again.seen.history.machines[&name("w1")].good.clone();
     assert_eq!(ids(&world), ["script:all-post"]);
     run_scripts(&mut world);
     assert_eq!(world.planned(), "");
@@ -184,7 +184,7 @@ fn a_hook_runs_once_even_if_its_step_is_retried() {
     assert!(!ids(&world).contains(&"script:pre:cp1".to_owned()));
     // A second installation is a new occasion.
     done(&mut world, install);
-    world.past("cp1").provisioned = None;
+    world.history("cp1").provisioned = None;
     assert!(ids(&world).contains(&"script:pre:cp1".to_owned()));
 }
 
@@ -221,7 +221,7 @@ fn a_failed_hook_with_on_failure_continue_blocks_nothing() {
     let mut world = with(world, vec![of_machines(hook)]);
     fails(&mut world, "script:pre:w1");
     assert_eq!(ids(&world), ["join:w1"]);
-    assert!(world.past("w1").scripts["pre"].failed.is_some(), "it is remembered");
+    assert!(world.history("w1").scripts["pre"].failed.is_some(), "it is remembered");
 }
 
 #[test]
@@ -294,13 +294,13 @@ fn a_repeating_script_runs_once_in_every_run() {
 fn phases_after_kubernetes_wait_until_members_are_ready_and_healthy() {
     let mut world = with(ready(K3s, &["cp1", "w1"]), vec![script("smoke", phase("post"))]);
     world.node("w1").ready = false;
-    world.past("w1").not_ready_since = Some(world.now);
+    world.history("w1").not_ready_since = Some(world.now);
     assert_eq!(ids(&world), [""; 0]);
     world.node("w1").ready = true;
-    world.past("w1").not_ready_since = None;
-    let good = world.past("w1").good.take();
+    world.history("w1").not_ready_since = None;
+    let good = world.history("w1").good.take();
     assert_eq!(ids(&world), ["check-gates:w1"]);
-    world.past("w1").good = good;
+    world.history("w1").good = good;
     assert_eq!(ids(&world), ["script:smoke"]);
 }
 
@@ -437,7 +437,7 @@ fn scripts_do_not_run_on_skipped_machines() {
         world.machine(machine).skip = true;
         world.silence(machine);
     }
-    world.seen.past = nix8s_core::past::Past::default();
+    world.seen.history = nix8s_core::history::History::default();
     let on = Script { place: Place::Node, on: Some(name("cp1")), ..script("there", phase("post")) };
     let scripts = vec![script("here", phase("pre")), of_machines(script("each", phase("post"))), on];
     let world = with(world, scripts);
@@ -449,7 +449,7 @@ fn scripts_do_not_run_on_skipped_machines() {
     ");
     // A machine that was removed and stays away is left alone as well.
     let mut world = world;
-    world.past("w1").removed = true;
+    world.history("w1").removed = true;
     world.seen.secrets = Known::Unknown;
     assert!(!world.planned().contains("secrets"), "{}", world.planned());
 }

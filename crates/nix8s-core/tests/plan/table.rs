@@ -91,7 +91,7 @@ fn row_8_content_of_a_data_disk_needs_its_own_approval() {
     member.probe("w1").hardware.disks.push(data);
     Arc::make_mut(&mut member.machine("w1").disks).data = vec!["/dev/disk/by-id/data".to_owned()];
     member.approval.erase.insert(name("w1"), EraseScope::System);
-    member.past("w1").reinstall = Some(EraseScope::System);
+    member.history("w1").reinstall = Some(EraseScope::System);
     assert_eq!(about_w1(&member), waits);
 }
 
@@ -108,7 +108,7 @@ fn nothing_is_installed_on_a_missing_disk() {
     let mut member = ready(K3s, &["cp1", "w1"]);
     Arc::make_mut(&mut member.machine("w1").disks).main = Some("/dev/disk/by-id/other".to_owned());
     member.approval.erase.insert(name("w1"), EraseScope::System);
-    member.past("w1").reinstall = Some(EraseScope::System);
+    member.history("w1").reinstall = Some(EraseScope::System);
     assert!(about_w1(&member).contains("has no such disk"), "{}", about_w1(&member));
     assert_eq!(member.plan().steps, []);
 }
@@ -120,9 +120,9 @@ fn row_8_an_apparent_installation_of_nix8s_needs_approval() {
     world.probe("w1").hardware.disks[0].content = DiskContent::Ours;
     assert_snapshot!(about_w1(&world), @"- NeedsErase: the disks of w1 have the layout of an installation by nix8s, of an unknown machine: boot from the disk, or erase it with `--erase w1`");
     // An installation that was started and never finished is known.
-    world.past("w1").installing = Some("begun".to_owned());
+    world.history("w1").installing = Some("begun".to_owned());
     assert_snapshot!(about_w1(&world), @"install:w1: it runs an installer; its installation was interrupted before the first boot  after generate-secrets");
-    world.past("w1").installing = None;
+    world.history("w1").installing = None;
     world.approval.erase_all_new = true;
     assert!(about_w1(&world).starts_with("- NeedsErase"), "it is not new: {}", about_w1(&world));
     world.approval.erase.insert(name("w1"), EraseScope::System);
@@ -190,7 +190,7 @@ fn row_11_a_running_cluster_is_not_cleaned_as_leftovers() {
         .map(|(node, seen)| (name(&format!("old-{node}")), seen))
         .collect();
     for n in ["cp1", "cp2", "cp3"] {
-        world.past(n).joined = None;
+        world.history(n).joined = None;
         let members = world.probe(n).etcd.iter_mut().flatten();
         members.for_each(|member| member.name = format!("old-{}", member.name));
     }
@@ -242,7 +242,7 @@ fn an_installation_interrupted_before_its_first_boot_is_repeated_without_approva
     let mark = Mark { cluster, machine, installation: "begun".to_owned(), booted: false };
     world.probe("w1").mark = Some(mark);
     assert!(about_w1(&world).starts_with("- NeedsErase"), "nix8s did not begin it: {}", about_w1(&world));
-    world.past("w1").installing = Some("begun".to_owned());
+    world.history("w1").installing = Some("begun".to_owned());
     assert_snapshot!(about_w1(&world), @"install:w1: it runs an installer; its installation was interrupted before the first boot  after generate-secrets");
     // It has booted from its disk since: there may be data on it.
     world.probe("w1").mark.as_mut().unwrap().booted = true;

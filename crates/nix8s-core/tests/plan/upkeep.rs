@@ -30,7 +30,7 @@ fn renewed(world: &World) -> String {
 
 fn done(world: &mut World, effect: Effect) {
     let what = What::Done { effect, took_ms: 0, note: None };
-    world.seen.past.apply(&Event { v: EVENT_VERSION, seq: 0, at: world.now, run: String::new(), what });
+    world.seen.history.apply(&Event { v: EVENT_VERSION, seq: 0, at: world.now, run: String::new(), what });
 }
 
 #[test]
@@ -62,9 +62,9 @@ fn a_renewal_that_does_not_help_is_not_repeated_at_once() {
     let cp1 = name("cp1");
     done(&mut world, Effect::Restart { machine: cp1.clone(), voted: true, renew: true });
     assert_eq!(renewed(&world), "");
-    let system = world.past("cp1").good.clone().unwrap();
+    let system = world.history("cp1").good.clone().unwrap();
     done(&mut world, Effect::CheckGates { machine: cp1, system });
-    assert_eq!(world.past("cp1").restarts, None, "it was not ill");
+    assert_eq!(world.history("cp1").restarts, None, "it was not ill");
     world.now = days(5);
     assert_eq!(renewed(&world), "");
     world.now = days(6);
@@ -78,7 +78,7 @@ fn certificates_do_not_wait_for_a_stopped_rollout() {
     world.new_kernel();
     world.copy_all();
     let bad = world.seen.wanted.known().unwrap()[&name("w1")].path.clone();
-    world.past("w1").bad.insert(bad, "its unit failed".to_owned());
+    world.history("w1").bad.insert(bad, "its unit failed".to_owned());
     world.probe("cp2").certificates_end = Some(days(3));
     assert_eq!(renewed(&world), "cp2");
 }
@@ -87,7 +87,7 @@ fn certificates_do_not_wait_for_a_stopped_rollout() {
 fn a_control_plane_that_is_down_with_its_certificates_is_restarted_with_new_ones() {
     let mut world = ready(Kubeadm, &["cp1"]);
     world.seen.api = Known::Unknown;
-    world.seen.past.api_silent_since = Some(now() - SignedDuration::from_mins(10));
+    world.seen.history.api_silent_since = Some(now() - SignedDuration::from_mins(10));
     let probe = world.probe("cp1");
     (probe.certificates_end, probe.etcd) = (Some(days(-1)), None);
     assert_eq!(renewed(&world), "cp1");
@@ -113,9 +113,9 @@ fn a_worker_whose_kubelet_has_an_invalid_flag_gets_an_upgrade_instead_of_a_resta
     let mut world = ready(Kubeadm, &["cp1", "w1"]);
     let node = world.node("w1");
     (node.ready, node.version) = (false, "v1.33.4".parse().unwrap());
-    world.past("w1").not_ready_since = Some(now() - SignedDuration::from_mins(1));
+    world.history("w1").not_ready_since = Some(now() - SignedDuration::from_mins(1));
     assert!(!world.planned().contains("upgrade-components"), "it may just be starting");
-    world.past("w1").not_ready_since = Some(now() - SignedDuration::from_mins(3));
+    world.history("w1").not_ready_since = Some(now() - SignedDuration::from_mins(3));
     let planned = world.planned();
     assert!(planned.starts_with("upgrade-components:w1 [Interrupts]"), "{planned}");
     assert!(!planned.contains("restart:w1"), "{planned}");
@@ -140,7 +140,7 @@ fn certificates_are_renewed_when_the_user_asks() {
     for name in ["cp1", "cp2", "cp3"] {
         world.probe(name).certificates_end = Some(days(300));
     }
-    world.past("cp2").renew = true;
+    world.history("cp2").renew = true;
     assert_eq!(renewed(&world), "cp2");
     done(&mut world, Effect::Restart { machine: name("cp2"), voted: true, renew: true });
     assert_eq!(renewed(&world), "");
@@ -159,7 +159,7 @@ fn a_full_disk_is_named_and_nothing_is_restarted() {
     world.probe("cp2").space = full("/var/lib/etcd");
     assert_eq!(reasons(&world), [reason("cp2", "/var/lib/etcd")]);
     world.node("w1").ready = false;
-    world.past("w1").not_ready_since = Some(now() - SignedDuration::from_hours(1));
+    world.history("w1").not_ready_since = Some(now() - SignedDuration::from_hours(1));
     assert_eq!(reasons(&world), [reason("cp2", "/var/lib/etcd"), reason("w1", "/var/lib")]);
     assert!(world.plan().steps.is_empty(), "{}", world.planned());
 }

@@ -10,9 +10,9 @@ use nix8s_core::effect::Effect;
 use nix8s_core::hardware::Disk;
 use nix8s_core::hardware::DiskContent;
 use nix8s_core::hardware::Hardware;
+use nix8s_core::history::*;
 use nix8s_core::model::*;
 use nix8s_core::observed::*;
-use nix8s_core::past::*;
 use nix8s_core::plan::*;
 use nix8s_core::reconcile;
 use nix8s_core::secret::Secret;
@@ -54,7 +54,7 @@ pub fn blank(distribution: Distribution, names: &[&str]) -> World {
             kubeconfig: Known::Known(KubeconfigSeen::Missing),
             created: Default::default(),
             backup: nix8s_core::backup::Times::default(),
-            past: Past::default(),
+            history: History::default(),
         },
         cluster,
         approval: Approval::default(),
@@ -110,12 +110,12 @@ pub fn ready(distribution: Distribution, names: &[&str]) -> World {
     for n in names {
         let control_plane = n.starts_with("cp");
         let system = world.seen.wanted.known().unwrap()[&name(n)].clone();
-        let past = world.seen.past.machine(&name(n));
+        let history = world.seen.history.machine(&name(n));
         let (installation, uuid) = (format!("id-{n}"), Some(format!("uuid-{n}")));
-        past.provisioned = Some(Provisioned { installation: installation.clone(), uuid, at: now() });
+        history.provisioned = Some(Provisioned { installation: installation.clone(), uuid, at: now() });
         let role = if control_plane { Role::ControlPlane } else { Role::Worker };
-        past.joined = Some(Joined { role, uid: Some(format!("uid-{n}")), at: now() });
-        past.good = Some(system.path.clone());
+        history.joined = Some(Joined { role, uid: Some(format!("uid-{n}")), at: now() });
+        history.good = Some(system.path.clone());
         let probe = Probe {
             os: Os::NixOs { release: "26.05".to_owned() },
             mark: Some(Mark {
@@ -138,8 +138,8 @@ pub fn ready(distribution: Distribution, names: &[&str]) -> World {
         let ip = world.cluster.machines[&name(n)].ip;
         api.nodes.insert(name(n), NodeSeen { ip, ..node(n, control_plane, &version) });
     }
-    world.seen.past.first_server = Some(name(names[0]));
-    world.seen.past.initialized = Some(now());
+    world.seen.history.first_server = Some(name(names[0]));
+    world.seen.history.initialized = Some(now());
     world.seen.api = Known::Known(api);
     world.seen.kubeconfig = Known::Known(KubeconfigSeen::Works);
     let keys = names.iter().map(|n| Secret::HostKey(name(n)));
@@ -230,20 +230,20 @@ impl World {
         Arc::make_mut(self.cluster.machines.get_mut(&name(n)).unwrap())
     }
 
-    pub fn past(&mut self, n: &str) -> &mut MachinePast {
-        self.seen.past.machine(&name(n))
+    pub fn history(&mut self, n: &str) -> &mut MachineHistory {
+        self.seen.history.machine(&name(n))
     }
 
     pub fn silence(&mut self, n: &str) {
         self.seen.machines.insert(name(n), MachineSeen { reach: Reach::TimedOut, probe: None });
-        self.past(n).silent_since = Some(now() - jiff::SignedDuration::from_mins(10));
+        self.history(n).silent_since = Some(now() - jiff::SignedDuration::from_mins(10));
     }
 
     /// Sets a machine to installed and not joined.
     pub fn not_joined(&mut self, n: &str) {
         let Known::Known(api) = &mut self.seen.api else { panic!("there is no API server") };
         api.nodes.remove(&name(n));
-        self.past(n).joined = None;
+        self.history(n).joined = None;
         let probe = self.probe(n);
         (probe.kubelet, probe.distribution_state, probe.datastore) = (false, false, false);
         probe.etcd = None;

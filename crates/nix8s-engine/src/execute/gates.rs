@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use futures_util::StreamExt;
 use futures_util::stream;
+use nix8s_core::history::History;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
@@ -16,7 +17,6 @@ use nix8s_core::model::StorePath;
 use nix8s_core::observed;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
-use nix8s_core::past::Past;
 use nix8s_core::tool::on_node;
 use serde::Serialize;
 
@@ -54,9 +54,9 @@ pub struct Gate {
 
 /// Runs every health check once, on every machine that is neither skipped nor removed, to display the results:
 /// it waits for nothing, and nothing depends on the answers.
-pub async fn ask(world: &World, past: &Past) -> BTreeMap<MachineName, Vec<Gate>> {
+pub async fn ask(world: &World, history: &History) -> BTreeMap<MachineName, Vec<Gate>> {
     let machines = world.cluster.machines.values();
-    let machines = machines.filter(|machine| !machine.skip && !past.is_removed(&machine.name));
+    let machines = machines.filter(|machine| !machine.skip && !history.is_removed(&machine.name));
     stream::iter(machines)
         .map(|machine| async { (machine.name.clone(), each(world, machine).await) })
         .buffer_unordered(world.cluster.concurrency().observe.max(1))
@@ -285,7 +285,7 @@ mod tests {
         fakes.exec.on("cp1: nix8s on-node gates", [fails(1, "no such program")]);
         fakes.api.set("w1", node("1"));
         let world = fakes.world(cluster);
-        assert_eq!(reported(&ask(&world, &Past::default()).await), EXPECTED);
+        assert_eq!(reported(&ask(&world, &History::default()).await), EXPECTED);
         assert_eq!(fakes.exec.ran("w2: ").len(), 1, "nothing is put on a machine that is not installed");
     }
 

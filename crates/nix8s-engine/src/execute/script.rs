@@ -1,11 +1,11 @@
 //! Runs a user's script: its conditions, then the script itself; once, and never again automatically.
 
 use nix8s_core::event::Failure;
+use nix8s_core::history::NOT_NEEDED;
 use nix8s_core::model::Body;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Place;
 use nix8s_core::model::Script;
-use nix8s_core::past::NOT_NEEDED;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::script;
 use nix8s_core::tool::script::ScriptContext;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use nix8s_core::event::What;
+use nix8s_core::history::MachineHistory;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Moment;
@@ -14,37 +15,36 @@ use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
 use nix8s_core::observed::Reach;
 use nix8s_core::observed::votes;
-use nix8s_core::past::MachinePast;
 
 use crate::world::World;
 
-/// Events for what has changed. `seen.past` is the history before this observation.
+/// Events for what has changed. `seen.history` is the history before this observation.
 pub fn changes(world: &World, seen: &Observed) -> Vec<What> {
     let mut changes = Vec::new();
-    if seen.past.initialized.is_none() && cluster_exists(world, seen) {
+    if seen.history.initialized.is_none() && cluster_exists(world, seen) {
         changes.push(What::ClusterFound);
     }
-    match (seen.api.known(), seen.past.api_silent_since) {
-        (None, None) if seen.past.initialized.is_some() => changes.push(What::ApiLost),
+    match (seen.api.known(), seen.history.api_silent_since) {
+        (None, None) if seen.history.initialized.is_some() => changes.push(What::ApiLost),
         (Some(_), Some(_)) => changes.push(What::ApiBack),
         (None, None | Some(_)) | (Some(_), None) => {}
     }
-    let unknown = MachinePast::default();
+    let unknown = MachineHistory::default();
     for (name, machine) in &seen.machines {
-        let past = seen.past.machines.get(name).unwrap_or(&unknown);
-        let marked = recognised(world, name, machine, past, &mut changes);
+        let history = seen.history.machines.get(name).unwrap_or(&unknown);
+        let marked = recognised(world, name, machine, history, &mut changes);
         let node = seen.api.known().and_then(|api| api.nodes.get(name));
-        sight(name, machine, past, &mut changes);
+        sight(name, machine, history, &mut changes);
         if let Some(node) = node {
             if marked {
-                joined(world.cluster.machines.get(name).map(|m| &**m), name, node, past, &mut changes);
+                joined(world.cluster.machines.get(name).map(|m| &**m), name, node, history, &mut changes);
             }
-            readiness(name, seen, node, past, &mut changes);
+            readiness(name, seen, node, history, &mut changes);
         }
     }
     changes.extend(hooks(world, seen));
-    for (name, past) in &seen.past.machines {
-        let tombstone = past.removed && past.joined.is_none();
+    for (name, history) in &seen.history.machines {
+        let tombstone = history.removed && history.joined.is_none();
         if tombstone && !world.cluster.machines.contains_key(name) {
             changes.push(What::Undeleted { machine: name.clone() });
         }
@@ -57,7 +57,7 @@ fn hooks(world: &World, seen: &Observed) -> Option<What> {
     let after = |moment: &Moment| matches!(moment, Moment::After(_) | Moment::OnError);
     let scripts = world.cluster.bootstrap.scripts.iter().filter(|script| after(&script.when));
     let names: BTreeSet<String> = scripts.map(|script| script.name.clone()).collect();
-    (!names.iter().eq(seen.past.hooks.keys())).then_some(What::HooksKnown { names })
+    (!names.iter().eq(seen.history.hooks.keys())).then_some(What::HooksKnown { names })
 }
 
 fn cluster_exists(world: &World, seen: &Observed) -> bool {
@@ -79,16 +79,16 @@ fn recognised(
     world: &World,
     name: &MachineName,
     machine: &MachineSeen,
-    past: &MachinePast,
+    history: &MachineHistory,
     changes: &mut Vec<What>,
 ) -> bool {
     let Some(probe) = &machine.probe else { return false };
     let Some(mark) = probe.mark.as_ref().filter(|mark| is_ours(world, name, mark)) else { return false };
     // An installation that was interrupted before its first boot does not count.
-    if probe.os == Os::Installer && !mark.booted && past.installing.as_ref() == Some(&mark.installation) {
+    if probe.os == Os::Installer && !mark.booted && history.installing.as_ref() == Some(&mark.installation) {
         return false;
     }
-    let Some(known) = &past.provisioned else {
+    let Some(known) = &history.provisioned else {
         let (installation, uuid) = (mark.installation.clone(), probe.hardware.uuid.clone());
         changes.push(What::Recognised { machine: name.clone(), installation, uuid });
         return true;
@@ -109,10 +109,10 @@ fn joined(
     machine: Option<&Machine>,
     name: &MachineName,
     node: &NodeSeen,
-    past: &MachinePast,
+    history: &MachineHistory,
     changes: &mut Vec<What>,
 ) {
-    let known = past.joined.as_ref().and_then(|joined| joined.uid.as_deref());
+    let known = history.joined.as_ref().and_then(|joined| joined.uid.as_deref());
     if known == Some(node.uid.as_str()) || machine.is_some_and(|m| m.role == Role::None) {
         return;
     }
@@ -120,13 +120,15 @@ fn joined(
     changes.push(What::Joined { machine: name.clone(), uid: node.uid.clone(), role });
 }
 
-fn sight(name: &MachineName, machine: &MachineSeen, past: &MachinePast, changes: &mut Vec<What>) {
+fn sight(name: &MachineName, machine: &MachineSeen, history: &MachineHistory, changes: &mut Vec<What>) {
     match machine.reach {
-        Reach::Answered if past.silent_since.is_some() => {
+        Reach::Answered if history.silent_since.is_some() => {
             changes.push(What::Sighted { machine: name.clone() });
         }
         // Only machines that once answered count as silent; the others were not expected to answer yet.
-        Reach::Refused | Reach::TimedOut if past.silent_since.is_none() && past.provisioned.is_some() => {
+        Reach::Refused | Reach::TimedOut
+            if history.silent_since.is_none() && history.provisioned.is_some() =>
+        {
             changes.push(What::LostSight { machine: name.clone() });
         }
         Reach::Answered
@@ -143,7 +145,7 @@ fn readiness(
     name: &MachineName,
     seen: &Observed,
     node: &NodeSeen,
-    past: &MachinePast,
+    history: &MachineHistory,
     changes: &mut Vec<What>,
 ) {
     // The API server's status of a node can be up to 40 seconds old (node-monitor-grace-period). So only the machine
@@ -151,9 +153,9 @@ fn readiness(
     let voting = |probe: &Probe| probe.etcd.as_ref().is_some_and(|members| votes(members, name));
     let is_back = |probe: &Probe| probe.kubelet && (!probe.datastore || probe.sqlite || voting(probe));
     let runs = || seen.machines.get(name).and_then(|machine| machine.probe.as_ref()).is_some_and(is_back);
-    match (node.ready && !seen.has_lost_data(name), past.not_ready_since) {
+    match (node.ready && !seen.has_lost_data(name), history.not_ready_since) {
         (true, since)
-            if (since.is_some() && past.restarts.is_none()) || (past.restarts.is_some() && runs()) =>
+            if (since.is_some() && history.restarts.is_none()) || (history.restarts.is_some() && runs()) =>
         {
             changes.push(What::Ready { machine: name.clone() });
         }

@@ -19,6 +19,7 @@ use nix8s_core::backup::Times;
 use nix8s_core::created::Created;
 use nix8s_core::created::VmState;
 use nix8s_core::event::What;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
@@ -30,7 +31,6 @@ use nix8s_core::observed::KubeconfigSeen;
 use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Observed;
 use nix8s_core::observed::System;
-use nix8s_core::past::Past;
 use nix8s_core::platform;
 use nix8s_core::reconcile::next_version;
 use nix8s_core::secret::Secret;
@@ -54,7 +54,7 @@ use crate::world::World;
 /// # Errors
 /// When the changes could not be recorded. A fact that could not be determined is not an error: it is unknown.
 pub async fn observe(world: &World, journal: &mut Journal, hear: &mut dyn Observer) -> io::Result<Observed> {
-    let (mut seen, warnings) = look(world, journal.past()).await;
+    let (mut seen, warnings) = look(world, journal.history()).await;
     world.know_members(seen.api.known());
     for text in warnings {
         hear.hear(&Progress::Warning { text });
@@ -62,27 +62,27 @@ pub async fn observe(world: &World, journal: &mut Journal, hear: &mut dyn Observ
     let changes: Vec<What> = changes::changes(world, &seen);
     if !changes.is_empty() {
         journal.record(changes)?;
-        seen.past = journal.past().clone();
+        seen.history = journal.history().clone();
     }
     Ok(seen)
 }
 
 /// Observes everything and records nothing, for commands that only read; also returns warnings for the user.
-pub async fn look(world: &World, past: &Past) -> (Observed, Vec<String>) {
+pub async fn look(world: &World, history: &History) -> (Observed, Vec<String>) {
     let at = world.ports.clock.now();
     let cluster = &world.cluster;
-    if is_left_alone(cluster, past) {
-        return (unasked(world, past, at), Vec::new());
+    if is_left_alone(cluster, history) {
+        return (unasked(world, history, at), Vec::new());
     }
     if world.approval.destroy {
         // The cluster is being taken down, so neither systems nor secrets are needed.
-        let (machines, api) = join(machines(world, past), api(world)).await;
-        return (Observed { machines, api, ..unasked(world, past, at) }, Vec::new());
+        let (machines, api) = join(machines(world, history), api(world)).await;
+        return (Observed { machines, api, ..unasked(world, history, at) }, Vec::new());
     }
     let ((machines, (mut api, systems, objects)), (secrets, kubeconfig)) = join(
-        join(machines(world, past), async {
+        join(machines(world, history), async {
             let api = api(world).await;
-            let (systems, objects) = join(systems(world, &api), objects::look(world, past, &api)).await;
+            let (systems, objects) = join(systems(world, &api), objects::look(world, history, &api)).await;
             (api, systems, objects)
         }),
         join(
@@ -102,7 +102,7 @@ pub async fn look(world: &World, past: &Past) -> (Observed, Vec<String>) {
         api.objects = objects;
     }
     let outside = Outside { at, machines, api, kubeconfig };
-    let seen = together(outside, systems, secrets, past, &mut warnings);
+    let seen = together(outside, systems, secrets, history, &mut warnings);
     (Observed { backup: Times::of(last_backup(world).as_ref()), created, ..seen }, warnings)
 }
 
@@ -122,18 +122,18 @@ fn created(world: &World) -> Created {
 
 /// The last observation of machines and of the API server, with facts that this computer knows itself: nothing else is
 /// contacted, and nothing is recorded.
-pub async fn recall(world: &World, past: &Past, look: Look) -> (Observed, Vec<String>) {
+pub async fn recall(world: &World, history: &History, look: Look) -> (Observed, Vec<String>) {
     let Look { at, mut machines, api, kubeconfig, .. } = look;
-    if is_left_alone(&world.cluster, past) {
-        return (unasked(world, past, at), Vec::new());
+    if is_left_alone(&world.cluster, history) {
+        return (unasked(world, history, at), Vec::new());
     }
-    let known = looked_at(&world.cluster, past);
+    let known = looked_at(&world.cluster, history);
     machines.retain(|name, _| known.contains(name));
     let secrets = asked(world, secrets::check(&world.cluster.name), secrets::checked);
     let (systems, secrets) = join(systems(world, &api), secrets).await;
     let mut warnings = Vec::new();
     let outside = Outside { at, machines, api, kubeconfig };
-    let seen = together(outside, systems, secrets, past, &mut warnings);
+    let seen = together(outside, systems, secrets, history, &mut warnings);
     (Observed { backup: Times::of(last_backup(world).as_ref()), created: created(world), ..seen }, warnings)
 }
 
@@ -154,7 +154,7 @@ fn together(
     outside: Outside,
     (wanted_version, wanted): (Version, Result<Systems, Unevaluated>),
     secrets: Result<BTreeSet<Secret>, String>,
-    past: &Past,
+    history: &History,
     warnings: &mut Vec<String>,
 ) -> Observed {
     let Outside { at, machines, mut api, kubeconfig } = outside;
@@ -167,7 +167,7 @@ fn together(
     };
     warnings.extend(wanted.known().and_then(|systems| other_release(&wanted_version, systems)));
     let secrets = note(secrets, warnings);
-    let past = past.clone();
+    let history = history.clone();
     let (backup, created) = (Times::default(), Created::default());
     Observed {
         at,
@@ -180,7 +180,7 @@ fn together(
         kubeconfig,
         created,
         backup,
-        past,
+        history,
     }
 }
 
@@ -193,12 +193,12 @@ fn label_servers(api: &mut ApiSeen, machines: &BTreeMap<MachineName, MachineSeen
     }
 }
 
-fn is_left_alone(cluster: &Cluster, past: &Past) -> bool {
-    !cluster.machines.is_empty() && looked_at(cluster, past).is_empty()
+fn is_left_alone(cluster: &Cluster, history: &History) -> bool {
+    !cluster.machines.is_empty() && looked_at(cluster, history).is_empty()
 }
 
 /// If all machines of a cluster are skipped, nothing is contacted, and everything is unknown.
-fn unasked(world: &World, past: &Past, at: Timestamp) -> Observed {
+fn unasked(world: &World, history: &History, at: Timestamp) -> Observed {
     Observed {
         at,
         machines: BTreeMap::new(),
@@ -210,24 +210,25 @@ fn unasked(world: &World, past: &Past, at: Timestamp) -> Observed {
         kubeconfig: Known::Unknown,
         created: Created::default(),
         backup: Times::default(),
-        past: past.clone(),
+        history: history.clone(),
     }
 }
 
 /// Every machine that is observed: configured and not `skip`ped, or once provisioned or joined and not forgotten.
-pub fn looked_at<'a>(cluster: &'a Cluster, past: &'a Past) -> BTreeSet<&'a MachineName> {
+pub fn looked_at<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
     let machines = &cluster.machines;
-    let known = past.machines.iter().filter(|(name, past)| {
-        !machines.contains_key(*name) && (past.provisioned.is_some() || past.joined.is_some() || past.delete)
+    let known = history.machines.iter().filter(|(name, history)| {
+        !machines.contains_key(*name)
+            && (history.provisioned.is_some() || history.joined.is_some() || history.delete)
     });
-    let leaves = |name| past.machines.get(name).is_some_and(|past| past.delete);
+    let leaves = |name| history.machines.get(name).is_some_and(|history| history.delete);
     let configured = machines.values().map(|m| &m.name).filter(|name| !machines[*name].skip || leaves(name));
     configured.chain(known.map(|(name, _)| name)).collect()
 }
 
 /// Looks at the machines, and at nothing else.
-pub async fn machines(world: &World, past: &Past) -> BTreeMap<MachineName, MachineSeen> {
-    let names = looked_at(&world.cluster, past);
+pub async fn machines(world: &World, history: &History) -> BTreeMap<MachineName, MachineSeen> {
+    let names = looked_at(&world.cluster, history);
     let at_once = world.cluster.concurrency().observe.max(1);
     stream::iter(names)
         .map(|name| async move { (name.clone(), machine::look(world, name).await) })

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use nix8s_core::history::History;
 use nix8s_core::objects::SetSeen;
 use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
-use nix8s_core::past::Past;
 
 use crate::objects::compare;
 use crate::objects::inventories;
@@ -16,10 +16,10 @@ use crate::world::World;
 /// Observes every set that is or was configured. An error becomes a warning, and the state of those objects is unknown.
 pub async fn look(
     world: &World,
-    past: &Past,
+    history: &History,
     api: &Known<ApiSeen>,
 ) -> Result<BTreeMap<String, SetSeen>, String> {
-    if api.known().is_none() || (world.cluster.objects.is_empty() && past.objects.is_empty()) {
+    if api.known().is_none() || (world.cluster.objects.is_empty() && history.objects.is_empty()) {
         return Ok(BTreeMap::new());
     }
     let wanted = wanted(world).await.map_err(|error| error.to_string())?;

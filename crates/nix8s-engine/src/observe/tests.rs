@@ -217,7 +217,7 @@ async fn changes_of_reachability_and_readiness_are_each_recorded_once() {
     back.api.set("w1", node("u1"));
     let (seen, events, _) = look(&back, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(events[5..], [What::Sighted { machine: w1() }, What::Ready { machine: w1() }]);
-    assert_eq!(seen.past.machines[&w1()].silent_since, None, "what is returned includes the changes");
+    assert_eq!(seen.history.machines[&w1()].silent_since, None, "what is returned includes the changes");
 }
 
 #[tokio::test(start_paused = true)]
@@ -237,14 +237,14 @@ async fn a_restart_is_over_when_the_machine_itself_shows_it() {
     silent(&fakes);
     let (seen, events, _) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &base).await;
     assert_eq!(events, [What::ApiBack, What::LostSight { machine: name("w1") }]);
-    assert!(seen.past.machines[&name("w1")].restarts.is_some());
+    assert!(seen.history.machines[&name("w1")].restarts.is_some());
     let back = Fakes { exec: std::sync::Arc::default(), ..fakes };
     let mut runs = probe("w1");
     runs.kubelet = true;
     answers(&back, "w1", &runs);
     let (seen, events, _) = look(&back, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(events[8..], [What::Sighted { machine: name("w1") }, What::Ready { machine: name("w1") }]);
-    assert_eq!(seen.past.machines[&name("w1")].restarts, None);
+    assert_eq!(seen.history.machines[&name("w1")].restarts, None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -272,7 +272,7 @@ async fn the_last_observation_is_recalled_without_contacting_anything() {
     *away.api.is_away.lock().unwrap() = true;
     let world = away.world(cluster);
     let (last, begun) = crate::state::last_observation::read(&*away.store).unwrap().unwrap();
-    let (recalled, _) = super::recall(&world, &seen.past, last).await;
+    let (recalled, _) = super::recall(&world, &seen.history, last).await;
     assert_eq!((&recalled.machines, &recalled.api, begun), (&seen.machines, &seen.api, 0));
     assert_eq!(away.exec.ran("on-node probe"), [""; 0]);
     assert_eq!(away.exec.ran("kubeconfig"), [""; 0]);

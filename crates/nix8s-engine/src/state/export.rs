@@ -8,6 +8,8 @@ use std::io;
 use std::sync::Arc;
 
 use nix8s_core::digest;
+use nix8s_core::history::History;
+use nix8s_core::history::MachineHistory;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
@@ -18,8 +20,6 @@ use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Observed;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Reach;
-use nix8s_core::past::MachinePast;
-use nix8s_core::past::Past;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -184,12 +184,15 @@ impl Exporter {
         for (path, bytes) in &out {
             self.files.insert(path.clone(), digest::of(bytes));
         }
-        let joined =
-            seen.past.machines.iter().filter_map(|(name, past)| Some((name, past.joined.as_ref()?.role)));
+        let joined = seen
+            .history
+            .machines
+            .iter()
+            .filter_map(|(name, history)| Some((name, history.joined.as_ref()?.role)));
         self.members.extend(joined.map(|(name, role)| (name.clone(), role)));
-        self.members_that_left(store, &seen.past)?;
+        self.members_that_left(store, &seen.history)?;
         platform_that_left(store, seen)?;
-        forget(store, former, &seen.past)
+        forget(store, former, &seen.history)
     }
 
     /// Reads what an earlier run wrote for a machine.
@@ -239,22 +242,25 @@ impl Exporter {
     }
 
     fn cluster(&mut self, seen: &Observed, out: &mut Vec<(String, Vec<u8>)>) {
-        let past = &seen.past;
-        out.extend(past.initialized.map(|at| (layout::INITIALIZED.to_owned(), at.to_string().into_bytes())));
-        let first = past.first_server.as_ref();
+        let history = &seen.history;
+        out.extend(
+            history.initialized.map(|at| (layout::INITIALIZED.to_owned(), at.to_string().into_bytes())),
+        );
+        let first = history.first_server.as_ref();
         out.extend(first.map(|name| (layout::FIRST_SERVER.to_owned(), name.to_string().into_bytes())));
-        let bad: BTreeMap<&MachineName, _> = past
+        let bad: BTreeMap<&MachineName, _> = history
             .machines
             .iter()
-            .filter(|(_, past)| !past.bad.is_empty())
-            .map(|(name, past)| (name, &past.bad))
+            .filter(|(_, history)| !history.bad.is_empty())
+            .map(|(name, history)| (name, &history.bad))
             .collect();
         if !bad.is_empty() || self.files.contains_key(layout::BAD_SYSTEMS) {
             let content = serde_json::json!({ "schema": SCHEMA, "machines": bad });
             out.push((layout::BAD_SYSTEMS.to_owned(), json(&content)));
         }
-        for (machine, past) in &past.machines {
-            if let Some(joined) = past.joined.as_ref().filter(|j| self.members.get(machine) != Some(&j.role))
+        for (machine, history) in &history.machines {
+            if let Some(joined) =
+                history.joined.as_ref().filter(|j| self.members.get(machine) != Some(&j.role))
             {
                 let member = Member { schema: SCHEMA, machine: machine.clone(), role: joined.role };
                 out.push((layout::member(machine), json(&member)));
@@ -289,9 +295,9 @@ impl Exporter {
     }
 
     /// Removes the files of machines that are no longer members, if the files say that nix8s wrote them.
-    fn members_that_left(&mut self, store: &dyn Store, past: &Past) -> io::Result<()> {
+    fn members_that_left(&mut self, store: &dyn Store, history: &History) -> io::Result<()> {
         let is_member =
-            |name: &MachineName| past.machines.get(name).is_some_and(|past| past.joined.is_some());
+            |name: &MachineName| history.machines.get(name).is_some_and(|history| history.joined.is_some());
         let left: Vec<MachineName> = if self.members_were_listed {
             self.members.keys().filter(|name| !is_member(name)).cloned().collect()
         } else {
@@ -326,8 +332,12 @@ fn platform_that_left(store: &dyn Store, seen: &Observed) -> io::Result<()> {
 
 /// Removes the files of forgotten machines that are no longer configured, each by its name; other files in their
 /// directories stay, and so do those directories.
-fn forget(store: &dyn Store, former: &BTreeMap<MachineName, Arc<Machine>>, past: &Past) -> io::Result<()> {
-    for name in former.keys().filter(|name| !past.machines.contains_key(*name)) {
+fn forget(
+    store: &dyn Store,
+    former: &BTreeMap<MachineName, Arc<Machine>>,
+    history: &History,
+) -> io::Result<()> {
+    for name in former.keys().filter(|name| !history.machines.contains_key(*name)) {
         if store.read(&layout::config(name))?.is_none() {
             continue;
         }
@@ -346,22 +356,22 @@ fn forget(store: &dyn Store, former: &BTreeMap<MachineName, Arc<Machine>>, past:
 }
 
 fn state(seen: &Observed, name: &MachineName, config_hash: Option<String>) -> State {
-    static NO_PAST: std::sync::LazyLock<MachinePast> = std::sync::LazyLock::new(MachinePast::default);
+    static NO_PAST: std::sync::LazyLock<MachineHistory> = std::sync::LazyLock::new(MachineHistory::default);
     let machine = seen.machines.get(name);
     let probe = machine.and_then(|m| m.probe.as_ref());
-    let past = seen.past.machines.get(name).unwrap_or(&NO_PAST);
+    let history = seen.history.machines.get(name).unwrap_or(&NO_PAST);
     let node = seen.api.known().and_then(|api| api.nodes.get(name));
     let errors =
-        past.failures.iter().map(|(kind, failures)| format!("{}: {}", kind.as_str(), failures.message));
+        history.failures.iter().map(|(kind, failures)| format!("{}: {}", kind.as_str(), failures.message));
     State {
         schema: SCHEMA,
         reach: machine.map_or(Reach::Unknown, |m| m.reach.clone()),
         os: probe.map(|p| p.os.clone()),
         system: probe.and_then(|p| p.running.as_ref()).map(|s| s.path.clone()),
         node: node.map(|n| NodeState { ready: n.ready, cordon: n.cordon, version: n.version.clone() }),
-        installation: past.provisioned.as_ref().map(|p| p.installation.clone()),
-        joined: past.joined.as_ref().map(|j| j.role),
-        removed: past.removed,
+        installation: history.provisioned.as_ref().map(|p| p.installation.clone()),
+        joined: history.joined.as_ref().map(|j| j.role),
+        removed: history.removed,
         errors: errors.collect(),
         config_hash,
     }

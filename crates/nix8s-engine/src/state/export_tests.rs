@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use nix8s_core::event::What;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::EraseScope;
@@ -16,7 +17,6 @@ use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Observed;
 use nix8s_core::observed::Reach;
 use nix8s_core::observed::System;
-use nix8s_core::past::Past;
 use tempfile::TempDir;
 
 use super::dir::Access;
@@ -52,9 +52,9 @@ fn seen(cluster: &Cluster) -> Observed {
         let probe = nix8s_core::observed::Probe { running: Some(wanted(n)), ..probe(n.as_str()) };
         (n.clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) })
     };
-    let mut past = Past::default();
-    past.machine(&name("w1")).joined =
-        Some(nix8s_core::past::Joined { role: Role::Worker, uid: None, at: Timestamp::UNIX_EPOCH });
+    let mut history = History::default();
+    history.machine(&name("w1")).joined =
+        Some(nix8s_core::history::Joined { role: Role::Worker, uid: None, at: Timestamp::UNIX_EPOCH });
     Observed {
         at: Timestamp::UNIX_EPOCH,
         machines: cluster.machines.keys().map(machine).collect(),
@@ -69,7 +69,7 @@ fn seen(cluster: &Cluster) -> Observed {
         created: Default::default(),
         kubeconfig: Known::Unknown,
         backup: nix8s_core::backup::Times::default(),
-        past,
+        history,
     }
 }
 
@@ -116,7 +116,7 @@ fn a_machine_that_left_the_configuration_is_reached_as_it_was_until_it_is_forgot
     assert_eq!(former[&name("w1")].ssh.host.as_deref(), Some("w1.test"));
     export_once(&memory, &after, &seen);
     assert!(export::former(&memory, &after).unwrap().contains_key(&name("w1")), "it is still a member");
-    seen.past.machines.clear();
+    seen.history.machines.clear();
     export_once(&memory, &after, &seen);
     assert!(export::former(&memory, &after).unwrap().is_empty());
     assert_eq!(memory.list("nodes").unwrap(), ["cp1", "w2"]);
@@ -140,7 +140,7 @@ fn n_07_nothing_is_removed_but_our_files_by_name() {
     }
     std::fs::create_dir(base.path().join("sibling")).unwrap();
     let after = cluster(Distribution::K3s, &[]);
-    seen.past.machines.clear();
+    seen.history.machines.clear();
     export_once(&dir, &after, &seen);
     for path in foreign {
         assert!(dir.read(path).unwrap().is_some(), "{path}");
@@ -169,12 +169,12 @@ async fn delete_is_recorded_once_and_undelete_withdraws_it() {
     assert_eq!(recorded(&fakes), [What::MarkedDelete { machine: name("w1"), lost: false, replace: false }]);
     marker::delete(store, &name("w1"), Leaving::Lost).unwrap();
     marker::take_in(store, &cluster, &mut journal).unwrap();
-    assert!(journal.past().machines[&name("w1")].lost);
+    assert!(journal.history().machines[&name("w1")].lost);
     marker::undelete(store, &name("w1")).unwrap();
     for _ in 0..3 {
         marker::take_in(store, &cluster, &mut journal).unwrap();
     }
-    assert!(!journal.past().machines[&name("w1")].delete);
+    assert!(!journal.history().machines[&name("w1")].delete);
     assert_eq!(recorded(&fakes).len(), 3);
     assert_eq!(store.list("nodes").unwrap(), Vec::<String>::new());
 }
@@ -198,7 +198,7 @@ async fn a_tombstone_keeps_its_marker_until_the_member_leaves_the_configuration(
     let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
     marker::take_in(store, &with, &mut journal).unwrap();
-    assert!(journal.past().machines[&name("w1")].removed);
+    assert!(journal.history().machines[&name("w1")].removed);
     assert!(text(store, "nodes/w1/DELETE").is_some());
     journal.record([What::Undeleted { machine: name("w1") }]).unwrap();
     marker::take_in(store, &cluster(Distribution::K3s, &[]), &mut journal).unwrap();
@@ -212,12 +212,12 @@ async fn a_replaced_machine_leaves_no_tombstone() {
     let mut journal = journal(&fakes);
     marker::delete(store, &name("w1"), Leaving::Replaced).unwrap();
     marker::take_in(store, &with, &mut journal).unwrap();
-    assert!(journal.past().machines[&name("w1")].lost);
+    assert!(journal.history().machines[&name("w1")].lost);
     let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
     marker::take_in(store, &with, &mut journal).unwrap();
-    let past = &journal.past().machines[&name("w1")];
-    assert!(!past.removed && !past.delete && !past.lost, "another machine may join at once");
+    let history = &journal.history().machines[&name("w1")];
+    assert!(!history.removed && !history.delete && !history.lost, "another machine may join at once");
     assert_eq!(text(store, "nodes/w1/DELETE"), None);
 }
 
@@ -250,13 +250,13 @@ async fn requests_are_recorded_once_and_in_order_even_after_a_kill() {
     marker::ask(store, "2", &[erase(None)]).unwrap();
     marker::ask(store, "1", &[erase(Some(EraseScope::All)), What::Retry { machine: machine() }]).unwrap();
     let mut journal = journal(&fakes);
-    let pending = marker::pending(store, &cluster, journal.past()).unwrap();
+    let pending = marker::pending(store, &cluster, journal.history()).unwrap();
     assert_eq!(pending, [erase(Some(EraseScope::All)), What::Retry { machine: machine() }, erase(None)]);
     // Killed after the events were recorded, before the files were removed: they are recorded again.
     journal.record(pending).unwrap();
     marker::take_in(store, &cluster, &mut journal).unwrap();
     assert_eq!(recorded(&fakes).len(), 6);
-    assert_eq!(journal.past().machines[&machine()].reinstall, None);
+    assert_eq!(journal.history().machines[&machine()].reinstall, None);
     marker::take_in(store, &cluster, &mut journal).unwrap();
     assert_eq!(recorded(&fakes).len(), 6);
     assert_eq!(store.list("asked").unwrap(), Vec::<String>::new());

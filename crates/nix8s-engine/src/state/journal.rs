@@ -6,7 +6,7 @@ use std::sync::Arc;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
-use nix8s_core::past::Past;
+use nix8s_core::history::History;
 
 use super::snapshot;
 use super::truncation;
@@ -19,7 +19,7 @@ pub struct Journal {
     clock: Arc<dyn Clock>,
     run: String,
     seq: u64,
-    past: Past,
+    history: History,
     snapshot: u64,
 }
 
@@ -29,8 +29,8 @@ impl Journal {
     /// # Errors
     /// When the log cannot be read, or is damaged.
     pub fn open(store: Arc<dyn Store>, clock: Arc<dyn Clock>, run: String) -> io::Result<Self> {
-        let snapshot::Read { past, end, snapshot, cut } = snapshot::read(&*store)?;
-        let mut journal = Self { store, clock, run, seq: end.seq, past, snapshot };
+        let snapshot::Read { history, end, snapshot, cut } = snapshot::read(&*store)?;
+        let mut journal = Self { store, clock, run, seq: end.seq, history, snapshot };
         if let Some(orders) = cut {
             journal.record(orders)?;
             truncation::settle(&*journal.store, journal.store.end().unwrap_or(end))?;
@@ -39,8 +39,8 @@ impl Journal {
     }
 
     /// The history according to the events.
-    pub fn past(&self) -> &Past {
-        &self.past
+    pub fn history(&self) -> &History {
+        &self.history
     }
 
     /// The run's name.
@@ -66,7 +66,7 @@ impl Journal {
         self.store.append(&events)?;
         self.seq += events.len() as u64;
         for event in &events {
-            self.past.apply(event);
+            self.history.apply(event);
         }
         Ok(())
     }
@@ -76,7 +76,7 @@ impl Journal {
     /// # Errors
     /// When it could not be written. The journal is complete without it.
     pub fn keep_snapshot(&mut self) -> io::Result<()> {
-        self.snapshot = snapshot::refresh(&*self.store, &self.past, self.snapshot)?;
+        self.snapshot = snapshot::refresh(&*self.store, &self.history, self.snapshot)?;
         Ok(())
     }
 }

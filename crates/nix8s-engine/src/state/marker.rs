@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::io;
 
 use nix8s_core::event::What;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use nix8s_core::past::Past;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -106,10 +106,10 @@ fn asked(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
 ///
 /// # Errors
 /// When a marker could not be read.
-pub fn pending(store: &dyn Store, cluster: &Cluster, past: &Past) -> io::Result<Vec<What>> {
+pub fn pending(store: &dyn Store, cluster: &Cluster, history: &History) -> io::Result<Vec<What>> {
     let mut events = Vec::new();
-    for name in names(store, cluster, past)? {
-        events.extend(read(store, cluster, past, name)?.map(|(what, _)| what));
+    for name in names(store, cluster, history)? {
+        events.extend(read(store, cluster, history, name)?.map(|(what, _)| what));
     }
     events.extend(asked(store)?.0);
     Ok(events)
@@ -124,17 +124,17 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
     let mut whats = Vec::new();
     let mut settled = Vec::new();
     let mut rebuilds = Vec::new();
-    for name in names(store, cluster, journal.past())? {
-        if let Some((what, paths)) = read(store, cluster, journal.past(), name)? {
+    for name in names(store, cluster, journal.history())? {
+        if let Some((what, paths)) = read(store, cluster, journal.history(), name)? {
             whats.push(what);
             settled.extend(paths);
         }
-        if is_gone(cluster, journal.past(), name) {
+        if is_gone(cluster, journal.history(), name) {
             settled.push(layout::delete(name));
         }
         // A machine that nix8s never installed, recognised or joined has no hash yet.
-        let past = journal.past().machines.get(name);
-        if past.is_some_and(|past| past.provisioned.is_some() || past.joined.is_some()) {
+        let history = journal.history().machines.get(name);
+        if history.is_some_and(|history| history.provisioned.is_some() || history.joined.is_some()) {
             rebuilds.extend(export::removed_hash(store, name)?);
         }
     }
@@ -154,34 +154,37 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
 fn names<'a>(
     store: &dyn Store,
     cluster: &'a Cluster,
-    past: &'a Past,
+    history: &'a History,
 ) -> io::Result<BTreeSet<&'a MachineName>> {
     let there: BTreeSet<String> = store.list(layout::NODES)?.into_iter().collect();
-    let all = cluster.machines.keys().chain(past.machines.keys());
+    let all = cluster.machines.keys().chain(history.machines.keys());
     Ok(all.filter(|name| there.contains(name.as_str())).collect())
 }
 
 /// The machine has left the cluster and is no longer configured, so its marker is obsolete. If it returns, it is a new
 /// machine.
-fn is_gone(cluster: &Cluster, past: &Past, name: &MachineName) -> bool {
+fn is_gone(cluster: &Cluster, history: &History, name: &MachineName) -> bool {
     !cluster.machines.contains_key(name)
-        && past.machines.get(name).is_none_or(|past| past.joined.is_none() && !past.delete && !past.removed)
+        && history
+            .machines
+            .get(name)
+            .is_none_or(|history| history.joined.is_none() && !history.delete && !history.removed)
 }
 
 /// The new information in a machine's markers, with the files to remove once it is recorded.
 fn read(
     store: &dyn Store,
     cluster: &Cluster,
-    past: &Past,
+    history: &History,
     name: &MachineName,
 ) -> io::Result<Option<(What, Vec<String>)>> {
     let machine = name.clone();
-    let known = past.machines.get(name);
+    let known = history.machines.get(name);
     if store.exists(&layout::undelete(name))? {
         let paths = vec![layout::delete(name), layout::undelete(name)];
         return Ok(Some((What::Undeleted { machine }, paths)));
     }
-    if known.is_some_and(|past| past.removed) || is_gone(cluster, past, name) {
+    if known.is_some_and(|history| history.removed) || is_gone(cluster, history, name) {
         return Ok(None);
     }
     let Some(bytes) = store.read(&layout::delete(name))? else { return Ok(None) };
@@ -193,6 +196,6 @@ fn read(
         let settled = vec![layout::delete(name)];
         return Ok(Some((What::MarkedDelete { machine, lost, replace }, settled)));
     }
-    let is_known = known.is_some_and(|past| past.delete && past.lost == lost && !past.replace);
+    let is_known = known.is_some_and(|history| history.delete && history.lost == lost && !history.replace);
     Ok((!is_known).then(|| (What::MarkedDelete { machine, lost, replace }, Vec::new())))
 }

@@ -16,6 +16,10 @@ use nix8s_core::effect::FailureClass;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
+use nix8s_core::history::History;
+use nix8s_core::history::MachineHistory;
+use nix8s_core::history::ScriptDone;
+use nix8s_core::history::ScriptHistory;
 use nix8s_core::lifecycle;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::Action;
@@ -29,10 +33,6 @@ use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::observed::EtcdData;
 use nix8s_core::observed::Observed;
-use nix8s_core::past::MachinePast;
-use nix8s_core::past::Past;
-use nix8s_core::past::ScriptDone;
-use nix8s_core::past::ScriptPast;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
@@ -283,14 +283,14 @@ fn overview(
         let (name, stage) = (life.machine, life.stage);
         let was = before.and_then(|overview| overview.machines.get(name)).filter(|was| was.stage == stage);
         let probe = seen.machines.get(name).and_then(|machine| machine.probe.as_ref());
-        let past = seen.past.machines.get(name);
+        let history = seen.history.machines.get(name);
         let role = cluster.machines.get(name).map(|machine| machine.role);
         let node = nodes.and_then(|nodes| nodes.get(name));
         let joined_as = node.map(|node| if node.control_plane { Role::ControlPlane } else { Role::Worker });
         let machine = MachineOverview {
             role,
             joined_as: joined_as.filter(|is| role.is_some_and(|role| role != *is)),
-            leaves: past.is_some_and(|past| past.delete),
+            leaves: history.is_some_and(|history| history.delete),
             stage,
             since: was.map_or(plan.at, |was| was.since),
             version: node.map(|node| node.version.clone()),
@@ -301,7 +301,7 @@ fn overview(
             certificates_end: probe.and_then(|probe| probe.certificates_end),
             etcd_data: probe.and_then(|probe| probe.etcd_data),
             wanted: life.wanted.map(|system| system.path.clone()),
-            errors: past.map_or_else(Vec::new, errors),
+            errors: history.map_or_else(Vec::new, errors),
             held: None,
         };
         (name.clone(), machine)
@@ -316,7 +316,7 @@ fn overview(
         steps: plan.steps.len(),
         waits: plan.waits.clone(),
         machines: machines.collect(),
-        scripts: scripts(cluster, &seen.past),
+        scripts: scripts(cluster, &seen.history),
         reconcilers: Vec::new(),
         backup: None,
         backup_schedule_s: cluster.backup.schedule.map(|schedule| schedule.as_secs()),
@@ -325,26 +325,27 @@ fn overview(
 }
 
 /// The configured scripts that have run, in their order.
-fn scripts(cluster: &Cluster, past: &Past) -> Vec<ScriptOverview> {
+fn scripts(cluster: &Cluster, history: &History) -> Vec<ScriptOverview> {
     let mut all: Vec<ScriptOverview> = Vec::new();
     for script in &cluster.bootstrap.scripts {
-        let of_cluster = past.scripts.get(&script.name).filter(|_| script.scope == Scope::Cluster);
-        let mine = |(name, past): (&MachineName, &'_ MachinePast)| {
+        let of_cluster = history.scripts.get(&script.name).filter(|_| script.scope == Scope::Cluster);
+        let mine = |(name, history): (&MachineName, &'_ MachineHistory)| {
             (script.scope == Scope::Node && script.concerns(name))
-                .then(|| past.scripts.get(&script.name).cloned())?
+                .then(|| history.scripts.get(&script.name).cloned())?
         };
-        let ran: Vec<ScriptPast> =
-            of_cluster.cloned().into_iter().chain(past.machines.iter().filter_map(mine)).collect();
-        let times = |past: &ScriptPast| {
-            [past.done.as_ref().map(|done| done.at), past.failed.as_ref().map(|failed| failed.at)]
+        let ran: Vec<ScriptHistory> =
+            of_cluster.cloned().into_iter().chain(history.machines.iter().filter_map(mine)).collect();
+        let times = |history: &ScriptHistory| {
+            [history.done.as_ref().map(|done| done.at), history.failed.as_ref().map(|failed| failed.at)]
         };
         let Some(last) = ran.iter().flat_map(times).flatten().max() else { continue };
-        let failed = || ran.iter().filter_map(|past| past.failed.as_ref());
-        let is_skipped = |past: &&ScriptPast| past.done.as_ref().is_some_and(ScriptDone::was_not_needed);
+        let failed = || ran.iter().filter_map(|history| history.failed.as_ref());
+        let is_skipped =
+            |history: &&ScriptHistory| history.done.as_ref().is_some_and(ScriptDone::was_not_needed);
         all.push(ScriptOverview {
             name: script.name.clone(),
             when: script.when.to_string(),
-            done: ran.iter().filter(|past| past.failed.is_none() && past.done.is_some()).count(),
+            done: ran.iter().filter(|history| history.failed.is_none() && history.done.is_some()).count(),
             not_needed: ran.iter().filter(is_skipped).count(),
             failed: failed().count(),
             last,
@@ -354,15 +355,15 @@ fn scripts(cluster: &Cluster, past: &Past) -> Vec<ScriptOverview> {
     all
 }
 
-fn errors(past: &MachinePast) -> Vec<ErrorOverview> {
-    let error = |(step, failures): (&EffectKind, &nix8s_core::past::Failures)| ErrorOverview {
+fn errors(history: &MachineHistory) -> Vec<ErrorOverview> {
+    let error = |(step, failures): (&EffectKind, &nix8s_core::history::Failures)| ErrorOverview {
         step: *step,
         count: failures.count,
         last: failures.last,
         class: failures.class,
         message: failures.message.clone(),
     };
-    past.failures.iter().map(error).collect()
+    history.failures.iter().map(error).collect()
 }
 
 impl Overview {

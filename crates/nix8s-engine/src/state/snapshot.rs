@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
-use nix8s_core::past::Past;
+use nix8s_core::history::History;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -16,7 +16,7 @@ use super::truncation;
 use crate::port::Place;
 use crate::port::Store;
 
-/// The version of the snapshot's content. It is raised whenever [`Past`] changes, or the way in which events
+/// The version of the snapshot's content. It is raised whenever [`History`] changes, or the way in which events
 /// change it: older snapshots are then ignored and created again.
 const VERSION: u32 = 4;
 
@@ -28,13 +28,14 @@ struct Snapshot<P> {
     schema: u32,
     nix8s: String,
     place: Place,
-    past: P,
+    #[serde(rename = "past")]
+    history: P,
 }
 
 /// The history, the end of the log, and the position of the snapshot.
 pub struct Read {
     /// The history.
-    pub past: Past,
+    pub history: History,
     /// The end of the log.
     pub end: Place,
     /// The number of events in the snapshot.
@@ -52,11 +53,11 @@ pub fn read(store: &dyn Store) -> io::Result<Read> {
     let known = truncation::known(store);
     let mut read = read_log(store)?;
     if known > read.end.seq {
-        let orders = truncation::orders(store, &read.past)?;
+        let orders = truncation::orders(store, &read.history)?;
         truncation::warn(store, known, read.end, &orders);
         for (what, seq) in orders.iter().cloned().zip(read.end.seq + 1..) {
             let event = Event { v: EVENT_VERSION, seq, at: Timestamp::UNIX_EPOCH, run: String::new(), what };
-            read.past.apply(&event);
+            read.history.apply(&event);
         }
         read.cut = Some(orders);
     }
@@ -64,35 +65,35 @@ pub fn read(store: &dyn Store) -> io::Result<Read> {
 }
 
 fn read_log(store: &dyn Store) -> io::Result<Read> {
-    if let Some((mut past, place)) = load(store)
+    if let Some((mut history, place)) = load(store)
         && let Ok((events, end)) = store.events_after(place)
     {
         for event in &events {
-            past.apply(event);
+            history.apply(event);
         }
-        return Ok(Read { past, end, snapshot: place.seq, cut: None });
+        return Ok(Read { history, end, snapshot: place.seq, cut: None });
     }
     let (events, end) = store.events_after(Place::default())?;
-    Ok(Read { past: Past::from_events(&events), end, snapshot: 0, cut: None })
+    Ok(Read { history: History::from_events(&events), end, snapshot: 0, cut: None })
 }
 
-fn load(store: &dyn Store) -> Option<(Past, Place)> {
+fn load(store: &dyn Store) -> Option<(History, Place)> {
     let bytes = store.read(layout::SNAPSHOT).ok()??;
-    let snapshot: Snapshot<Past> = serde_json::from_slice(&bytes).ok()?;
+    let snapshot: Snapshot<History> = serde_json::from_slice(&bytes).ok()?;
     let current = snapshot.schema == VERSION && snapshot.nix8s == env!("CARGO_PKG_VERSION");
-    current.then_some((snapshot.past, snapshot.place))
+    current.then_some((snapshot.history, snapshot.place))
 }
 
 /// Writes a snapshot if the last one is old enough; returns its position.
 ///
 /// # Errors
 /// When it could not be written.
-pub fn refresh(store: &dyn Store, past: &Past, snapshot: u64) -> io::Result<u64> {
+pub fn refresh(store: &dyn Store, history: &History, snapshot: u64) -> io::Result<u64> {
     let Some(end) = store.end() else { return Ok(snapshot) };
     if end.seq - snapshot < EVENTS_AFTER_MAX {
         return Ok(snapshot);
     }
-    keep(store, past)?;
+    keep(store, history)?;
     Ok(end.seq)
 }
 
@@ -100,10 +101,10 @@ pub fn refresh(store: &dyn Store, past: &Past, snapshot: u64) -> io::Result<u64>
 ///
 /// # Errors
 /// When it could not be written.
-pub fn keep(store: &dyn Store, past: &Past) -> io::Result<()> {
+pub fn keep(store: &dyn Store, history: &History) -> io::Result<()> {
     let place = store.end().unwrap_or_default();
     let nix8s = env!("CARGO_PKG_VERSION").to_owned();
-    let content = Snapshot { schema: VERSION, nix8s, place, past };
+    let content = Snapshot { schema: VERSION, nix8s, place, history };
     let bytes = serde_json::to_vec(&content).map_err(io::Error::other)?;
     store.write(layout::SNAPSHOT, &bytes)
 }
@@ -120,8 +121,8 @@ mod tests {
     #[test]
     fn a_change_of_the_history_needs_another_version() {
         let events: Vec<Event> = SAMPLE.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-        let past = serde_json::to_vec(&Past::from_events(&events)).unwrap();
+        let history = serde_json::to_vec(&History::from_events(&events)).unwrap();
         let known = (4, "bd5acb8bdd5938ad");
-        assert_eq!((VERSION, digest::of(&past).as_str()), known, "raise VERSION, and write both here");
+        assert_eq!((VERSION, digest::of(&history).as_str()), known, "raise VERSION, and write both here");
     }
 }

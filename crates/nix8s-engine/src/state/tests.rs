@@ -9,10 +9,10 @@ use jiff::Timestamp;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
+use nix8s_core::history::History;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Role;
-use nix8s_core::past::Past;
 use tempfile::TempDir;
 
 use super::dir::Access;
@@ -129,12 +129,12 @@ fn a_shortened_log_is_reported_once_and_repeats_no_request() {
     store.write(&layout::delete(&leaves), b"{}").unwrap();
     let place = |seq: u64| format!("{{\"schema\":1,\"place\":{{\"offset\":9999,\"seq\":{seq}}},\"kept\":1}}");
     store.write(layout::OVERVIEW, place(3).as_bytes()).unwrap();
-    assert_eq!(journal(&store).past().machines[&again].reinstall, Some(EraseScope::System));
+    assert_eq!(journal(&store).history().machines[&again].reinstall, Some(EraseScope::System));
     assert!(store.take_warnings().is_empty(), "nothing is missing");
 
     store.write(layout::OVERVIEW, place(90).as_bytes()).unwrap();
-    for past in [snapshot::read(&*store).unwrap().past, journal(&store).past().clone()] {
-        let machines = &past.machines;
+    for history in [snapshot::read(&*store).unwrap().history, journal(&store).history().clone()] {
+        let machines = &history.machines;
         assert_eq!(machines[&again].reinstall, None);
         assert!(machines[&leaves].delete, "its marker is there");
         assert!(!machines[&stays].delete, "its marker was taken away: it was asked back");
@@ -145,7 +145,7 @@ fn a_shortened_log_is_reported_once_and_repeats_no_request() {
     assert!(warning.contains("`nix8s node reinstall m1`, `nix8s node delete m3`"), "{warning}");
     // The log is repaired: new requests count.
     journal(&store).record([asked]).unwrap();
-    assert_eq!(journal(&store).past().machines[&again].reinstall, Some(EraseScope::System));
+    assert_eq!(journal(&store).history().machines[&again].reinstall, Some(EraseScope::System));
     assert!(store.take_warnings().is_empty());
     let kept = String::from_utf8(store.read(layout::OVERVIEW).unwrap().unwrap()).unwrap();
     assert!(kept.contains("\"kept\":1"), "{kept}");
@@ -303,8 +303,8 @@ async fn the_snapshot_has_the_same_history_as_the_events() {
     assert!(store.read(layout::SNAPSHOT).unwrap().is_some());
     let read = snapshot::read(&*store).unwrap();
     assert_eq!((read.snapshot, read.end.seq), (1500, 1507));
-    assert_eq!(read.past, Past::from_events(&store.events().unwrap()));
-    assert_eq!(&read.past, journal(&store).past());
+    assert_eq!(read.history, History::from_events(&store.events().unwrap()));
+    assert_eq!(&read.history, journal(&store).history());
 }
 
 #[tokio::test(start_paused = true)]
@@ -314,7 +314,7 @@ async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_even
     let mut first = journal(&store);
     first.record(events(1, 1500).into_iter().map(|event| event.what)).unwrap();
     first.keep_snapshot().unwrap();
-    let whole = Past::from_events(&store.events().unwrap());
+    let whole = History::from_events(&store.events().unwrap());
     let good = store.read(layout::SNAPSHOT).unwrap().unwrap();
     let text = String::from_utf8(good.clone()).unwrap();
     let shifted = text.replacen("\"offset\":", "\"offset\":1", 1).into_bytes();
@@ -322,7 +322,7 @@ async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_even
     for damaged in [Vec::new(), b"rubbish".to_vec(), good[..good.len() / 2].to_vec(), shifted, older] {
         store.write(layout::SNAPSHOT, &damaged).unwrap();
         let read = snapshot::read(&*store).unwrap();
-        assert_eq!((read.snapshot, read.past), (0, whole.clone()));
+        assert_eq!((read.snapshot, read.history), (0, whole.clone()));
     }
     // The log was restored from a backup that is older than the snapshot: the log counts.
     store.write(layout::SNAPSHOT, &good).unwrap();
@@ -330,7 +330,7 @@ async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_even
     let path = base.path().join("c.sim").join(layout::LOG);
     fs::write(&path, log::encode(&events(1, 3))).unwrap();
     let read = snapshot::read(&planner(&base, Kind::Simulated)).unwrap();
-    assert_eq!((read.end.seq, read.past.machines.len()), (3, 3));
+    assert_eq!((read.end.seq, read.history.machines.len()), (3, 3));
 }
 
 #[test]

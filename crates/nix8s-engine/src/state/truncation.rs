@@ -6,7 +6,7 @@
 use std::io;
 
 use nix8s_core::event::What;
-use nix8s_core::past::Past;
+use nix8s_core::history::History;
 use serde::Deserialize;
 
 use super::layout;
@@ -32,9 +32,9 @@ pub fn known(store: &dyn Store) -> u64 {
 ///
 /// # Errors
 /// When the state directory cannot be read.
-pub fn orders(store: &dyn Store, past: &Past) -> io::Result<Vec<What>> {
+pub fn orders(store: &dyn Store, history: &History) -> io::Result<Vec<What>> {
     let mut taken_back = Vec::new();
-    for (machine, known) in &past.machines {
+    for (machine, known) in &history.machines {
         if known.reinstall.is_some() {
             taken_back.push(What::Reinstall { machine: machine.clone(), scope: None });
         }

@@ -6,6 +6,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use nix8s_core::history::History;
+use nix8s_core::history::MachineHistory;
 use nix8s_core::membership;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
@@ -18,8 +20,6 @@ use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Foundation;
 use nix8s_core::observed::Mark;
 use nix8s_core::observed::Reach;
-use nix8s_core::past::MachinePast;
-use nix8s_core::past::Past;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::export;
 use nix8s_engine::state::export::Recorded;
@@ -61,8 +61,8 @@ const SETTLED: Ms = 3_600_000;
 /// # Errors
 /// If the state directory could not be read.
 pub fn like(cluster: &Arc<Cluster>, store: &dyn Store, seed: u64) -> io::Result<Option<Like>> {
-    let past = snapshot::read(store)?.past;
-    if past == Past::default() {
+    let history = snapshot::read(store)?.history;
+    if history == History::default() {
         return Ok(None);
     }
     let overview = overview::read(store)?;
@@ -73,24 +73,24 @@ pub fn like(cluster: &Arc<Cluster>, store: &dyn Store, seed: u64) -> io::Result<
         cluster,
         overview,
         world: World::new(Arc::clone(cluster), seed, now),
-        past: past.clone(),
+        history: history.clone(),
         unknown: BTreeMap::new(),
         etcd: None,
     };
     maker.world.common_mut().workloads = make::workloads(cluster);
-    let remembered = past.machines.keys().filter(|name| !cluster.machines.contains_key(*name));
+    let remembered = history.machines.keys().filter(|name| !cluster.machines.contains_key(*name));
     let names: BTreeSet<MachineName> = cluster.machines.keys().chain(remembered).cloned().collect();
     maker.etcd = maker.etcd(&names);
     for name in &names {
         maker.machine(name, &export::recorded(store, name)?);
     }
     maker.cluster_state(store)?;
-    let Maker { world, mut past, unknown, .. } = maker;
+    let Maker { world, mut history, unknown, .. } = maker;
     // Machines that an earlier run affected do not count for this one.
-    past.affected.clear();
-    past.installed.clear();
+    history.affected.clear();
+    history.installed.clear();
     let kept = Memory::new();
-    snapshot::keep(&kept, &past)?;
+    snapshot::keep(&kept, &history)?;
     for name in &names {
         for path in [nix8s_engine::state::layout::config(name), nix8s_engine::state::layout::delete(name)] {
             if let Some(bytes) = store.read(&path)? {
@@ -121,7 +121,7 @@ struct Maker<'a> {
     cluster: &'a Arc<Cluster>,
     overview: Option<Overview>,
     world: World,
-    past: Past,
+    history: History,
     unknown: Unknown,
     etcd: Option<u64>,
 }
@@ -133,13 +133,13 @@ impl Maker<'_> {
 
     /// etcd, with every machine that was a control plane according to the records.
     fn etcd(&mut self, names: &BTreeSet<MachineName>) -> Option<u64> {
-        self.past.initialized?;
+        self.history.initialized?;
         let is_voter = |name: &&MachineName| {
-            let joined = self.past.machines.get(*name).and_then(|past| past.joined.as_ref());
+            let joined = self.history.machines.get(*name).and_then(|history| history.joined.as_ref());
             joined.is_some_and(|joined| joined.role == Role::ControlPlane)
         };
         let voters: Vec<MachineName> = names.iter().filter(is_voter).cloned().collect();
-        let first = self.past.first_server.clone().or_else(|| voters.first().cloned())?;
+        let first = self.history.first_server.clone().or_else(|| voters.first().cloned())?;
         let id = self.world.fresh();
         let members = voters.iter().map(|name| (name.clone(), format!("{:x}", self.world.fresh())));
         let members: BTreeMap<MachineName, String> = members.collect();
@@ -160,8 +160,8 @@ impl Maker<'_> {
         let Some(machine) = wanted.as_deref().or(recorded.machine.as_ref()) else { return };
         let mut metal = make::metal(self.world.seed, machine);
         metal.up_at = 0;
-        let past = self.past.machines.get(name).cloned().unwrap_or_default();
-        if past.provisioned.is_none() && past.joined.is_none() {
+        let history = self.history.machines.get(name).cloned().unwrap_or_default();
+        if history.provisioned.is_none() && history.joined.is_none() {
             self.assume(Some(name), "never installed, so its disks are blank and it answers as an installer");
             return self.world.add_metal(metal);
         }
@@ -169,7 +169,7 @@ impl Maker<'_> {
             self.assume(Some(name), "what it runs is not known, so it is left out");
             return;
         };
-        self.installed(&mut metal, &past, &kind);
+        self.installed(&mut metal, &history, &kind);
         let state = recorded.state.as_ref();
         match state.map(|state| &state.reach) {
             Some(Reach::Answered) => {}
@@ -182,16 +182,16 @@ impl Maker<'_> {
             }
             Some(Reach::WrongKey { .. } | Reach::UnknownKey { .. }) => metal.key_known = false,
         }
-        if let Some(id) = self.etcd.filter(|_| past.joined.is_some()) {
-            self.joined(&mut metal, &past, &kind, recorded, id);
+        if let Some(id) = self.etcd.filter(|_| history.joined.is_some()) {
+            self.joined(&mut metal, &history, &kind, recorded, id);
         }
         let digest = membership::render(self.cluster, None).digest;
         metal.membership = Some(digest);
         metal.health = Health { well: metal.is_well(self.world.now), since: self.world.now - SETTLED };
-        if past.delete {
+        if history.delete {
             self.world.check.leaving.insert(name.clone());
         }
-        if past.lost {
+        if history.lost {
             self.world.check.lost.insert(name.clone());
         }
         self.remember(name, recorded, &kind);
@@ -221,9 +221,9 @@ impl Maker<'_> {
             .or_else(|| evaluate(foundation, &was, &self.cluster.version))
     }
 
-    fn installed(&mut self, metal: &mut Metal, past: &MachinePast, kind: &Kind) {
-        let installation = past.provisioned.as_ref().map_or("recorded", |p| p.installation.as_str());
-        if let Some(uuid) = past.provisioned.as_ref().and_then(|provisioned| provisioned.uuid.as_ref()) {
+    fn installed(&mut self, metal: &mut Metal, history: &MachineHistory, kind: &Kind) {
+        let installation = history.provisioned.as_ref().map_or("recorded", |p| p.installation.as_str());
+        if let Some(uuid) = history.provisioned.as_ref().and_then(|provisioned| provisioned.uuid.as_ref()) {
             metal.uuid.clone_from(uuid);
         }
         let path = kind.system.path.clone();
@@ -246,8 +246,15 @@ impl Maker<'_> {
     }
 
     /// Its membership, and its Node.
-    fn joined(&mut self, metal: &mut Metal, past: &MachinePast, kind: &Kind, recorded: &Recorded, id: u64) {
-        let Some(joined) = &past.joined else { return };
+    fn joined(
+        &mut self,
+        metal: &mut Metal,
+        history: &MachineHistory,
+        kind: &Kind,
+        recorded: &Recorded,
+        id: u64,
+    ) {
+        let Some(joined) = &history.joined else { return };
         let node = recorded.state.as_ref().and_then(|state| state.node.as_ref());
         let control_plane = joined.role == Role::ControlPlane;
         let is_ready = node.is_none_or(|node| node.ready) && metal.power;
@@ -258,7 +265,7 @@ impl Maker<'_> {
         kube.active = is_ready;
         kube.version = Some(version.clone());
         kube.components = (self.cluster.distribution == Distribution::Kubeadm).then(|| version.clone());
-        let is_first = self.past.first_server.as_ref() == Some(&metal.name);
+        let is_first = self.history.first_server.as_ref() == Some(&metal.name);
         let role = match self.cluster.distribution {
             Distribution::K3s if is_first => Some("cluster-init: true\n"),
             Distribution::K3s => Some("server: https://recorded:6443\n"),
@@ -303,18 +310,21 @@ impl Maker<'_> {
                 path.clone()
             }
         };
-        let Some(past) = self.past.machines.get_mut(name) else { return };
-        past.good = past.good.as_ref().map(here);
-        past.bad = std::mem::take(&mut past.bad).into_iter().map(|(path, why)| (here(&path), why)).collect();
-        past.updating = past.updating.as_ref().map(here);
-        if let Some(held) = &mut past.held {
+        let Some(history) = self.history.machines.get_mut(name) else { return };
+        history.good = history.good.as_ref().map(here);
+        history.bad =
+            std::mem::take(&mut history.bad).into_iter().map(|(path, why)| (here(&path), why)).collect();
+        history.updating = history.updating.as_ref().map(here);
+        if let Some(held) = &mut history.held {
             held.system = here(&held.system);
         }
     }
 
     /// The state of the cluster except its machines.
     fn cluster_state(&mut self, store: &dyn Store) -> io::Result<()> {
-        if self.past.initialized.is_some() || self.past.machines.values().any(|p| p.provisioned.is_some()) {
+        if self.history.initialized.is_some()
+            || self.history.machines.values().any(|p| p.provisioned.is_some())
+        {
             self.world.add_secrets(nix8s_core::secret::wanted(self.cluster));
             self.assume(None, "every secret exists");
             self.assume(None, "membership data on the machines is up to date");

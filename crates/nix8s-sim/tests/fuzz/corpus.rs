@@ -10,6 +10,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::hardware::Disk;
 use nix8s_core::hardware::DiskContent;
 use nix8s_core::hardware::Hardware;
+use nix8s_core::history::History;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
@@ -17,7 +18,6 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::StorePath;
 use nix8s_core::observed::*;
-use nix8s_core::past::Past;
 use nix8s_core::plan::check;
 use nix8s_core::reconcile;
 use nix8s_sim::random::Random;
@@ -85,7 +85,7 @@ fn observed(random: &mut Random, cluster: &Cluster) -> Observed {
         kubeconfig: if known(random) { Known::Known(KubeconfigSeen::Stale) } else { Known::Unknown },
         created: Default::default(),
         backup: nix8s_core::backup::Times::default(),
-        past: Past::default(),
+        history: History::default(),
     }
 }
 

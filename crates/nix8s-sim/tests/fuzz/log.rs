@@ -6,7 +6,7 @@ use nix8s_core::effect::Effect;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
-use nix8s_core::past::Past;
+use nix8s_core::history::History;
 use nix8s_engine::port::Place;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::log;
@@ -116,7 +116,7 @@ fn goes_on(bytes: &[u8], events: &[Event]) {
     memory.append(std::slice::from_ref(&next)).unwrap();
     let read = memory.events().unwrap();
     assert_eq!((&read[..events.len()], read.last()), (events, Some(&next)));
-    drop(Past::from_events(&read));
+    drop(History::from_events(&read));
 }
 
 #[test]

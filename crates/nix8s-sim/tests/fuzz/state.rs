@@ -7,9 +7,9 @@ use std::sync::Arc;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::event::Event;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
-use nix8s_core::past::Past;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::PreApproved;
 use nix8s_engine::converge::Settings;
@@ -70,9 +70,9 @@ impl Target for State {
     fn check(&self, input: &Damaged) {
         let store = Memory::holding(log::encode(&input.events), input.files.clone()).unwrap();
         // The snapshot is a cache: whatever it contains, the history can be read.
-        let past: Past = snapshot::read(&store).unwrap().past;
+        let history: History = snapshot::read(&store).unwrap().history;
         drop(overview::read(&store));
-        drop(marker::pending(&store, &self.cluster, &past));
+        drop(marker::pending(&store, &self.cluster, &history));
         // An unreadable export is ignored.
         drop(export::former(&store, &self.cluster).unwrap());
     }

@@ -187,13 +187,13 @@ impl Job {
             Arc::make_mut(&mut cluster).reconciler.timeout = *timeout;
         }
         let state = state_dir::open_to_plan(cx, &cluster.name, "apply")?;
-        let past = state_dir::past(&state)?;
-        systems::prepare(cx, &cluster, &past)?;
+        let history = state_dir::history(&state)?;
+        systems::prepare(cx, &cluster, &history)?;
         let denied = match asked {
-            Approver::Policy => approval::denied(fleet.policy, approval, &past),
+            Approver::Policy => approval::denied(fleet.policy, approval, &history),
             Approver::Person | Approver::NoTerminal => BTreeSet::new(),
         };
-        let mut approval = approval.approval(&cluster, &past, denied)?;
+        let mut approval = approval.approval(&cluster, &history, denied)?;
         approval.phase = phase.as_deref().map(|name| phase_of(&cluster, name)).transpose()?;
         Ok(Self { cluster, state, approval })
     }

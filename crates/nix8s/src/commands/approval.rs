@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Policy;
-use nix8s_core::past::Past;
 
 use crate::commands::complete;
 use crate::commands::suggest;
@@ -62,15 +62,15 @@ impl ApprovalArgs {
     }
 
     /// The approval from these flags, and from earlier requests: `node reinstall` names a machine that may be erased.
-    /// `past` also contains machines that have left the configuration.
+    /// `history` also contains machines that have left the configuration.
     pub fn approval(
         &self,
         cluster: &Cluster,
-        past: &Past,
+        history: &History,
         denied: BTreeSet<Risk>,
     ) -> Result<Approval, CliError> {
         let Self { nodes, erase, max_affected } = self;
-        let known = &past.machines.keys().cloned().collect();
+        let known = &history.machines.keys().cloned().collect();
         let mut approval = Approval {
             erase: BTreeMap::new(),
             erase_all_new: false,
@@ -105,7 +105,7 @@ impl ApprovalArgs {
             };
             approval.erase.insert(machine(cluster, known, node)?, scope);
         }
-        for (name, scope) in asked(past).filter(|(name, _)| cluster.machines.contains_key(*name)) {
+        for (name, scope) in asked(history).filter(|(name, _)| cluster.machines.contains_key(*name)) {
             approval.erase.entry(name.clone()).or_insert(scope);
         }
         Ok(approval)
@@ -113,14 +113,14 @@ impl ApprovalArgs {
 }
 
 /// The machines that `node reinstall` named, with the disks that may be erased.
-pub fn asked(past: &Past) -> impl Iterator<Item = (&MachineName, EraseScope)> {
-    past.machines.iter().filter_map(|(name, past)| Some((name, past.reinstall?)))
+pub fn asked(history: &History) -> impl Iterator<Item = (&MachineName, EraseScope)> {
+    history.machines.iter().filter_map(|(name, history)| Some((name, history.reinstall?)))
 }
 
 /// The risks that policy forbids without a user to ask. Erasing a machine is approved by naming it, with `--erase` or
 /// `node reinstall`.
-pub fn denied(policy: Policy, flags: &ApprovalArgs, past: &Past) -> BTreeSet<Risk> {
-    let named = flags.erases() || asked(past).next().is_some();
+pub fn denied(policy: Policy, flags: &ApprovalArgs, history: &History) -> BTreeSet<Risk> {
+    let named = flags.erases() || asked(history).next().is_some();
     let allowed =
         [(Risk::Interrupts, policy.interrupt), (Risk::Removes, policy.remove), (Risk::Erases, named)];
     allowed.into_iter().filter(|(_, allowed)| !allowed).map(|(risk, _)| risk).collect()

@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
-use nix8s_core::past::Past;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::on_node;
 use nix8s_engine::real::Machines;
@@ -83,8 +83,8 @@ pub fn present<'c>(
 
 /// Fails if machines that are no longer configured are still members of the cluster, because the following steps would
 /// not reach them. `role` limits the check to members with this role.
-pub fn none_is_left_out(cluster: &Cluster, past: &Past, role: Option<Role>) -> Result<(), CliError> {
-    let left: Vec<String> = left_out(cluster, past, role).map(ToString::to_string).collect();
+pub fn none_is_left_out(cluster: &Cluster, history: &History, role: Option<Role>) -> Result<(), CliError> {
+    let left: Vec<String> = left_out(cluster, history, role).map(ToString::to_string).collect();
     if left.is_empty() {
         return Ok(());
     }
@@ -99,13 +99,13 @@ pub fn none_is_left_out(cluster: &Cluster, past: &Past, role: Option<Role>) -> R
 
 fn left_out<'p>(
     cluster: &Cluster,
-    past: &'p Past,
+    history: &'p History,
     role: Option<Role>,
 ) -> impl Iterator<Item = &'p MachineName> {
     let belongs = move |joined: Role| role.is_none_or(|role| role == joined);
-    let gone = past.machines.iter().filter(|(name, _)| !cluster.machines.contains_key(*name));
-    let members = gone.filter(move |(_, past)| past.joined.as_ref().is_some_and(|is| belongs(is.role)));
-    members.filter(|(_, past)| !past.lost && !past.removed).map(|(name, _)| name)
+    let gone = history.machines.iter().filter(|(name, _)| !cluster.machines.contains_key(*name));
+    let members = gone.filter(move |(_, history)| history.joined.as_ref().is_some_and(|is| belongs(is.role)));
+    members.filter(|(_, history)| !history.lost && !history.removed).map(|(name, _)| name)
 }
 
 /// Fails if a control plane does not run NixOS: a cluster cannot be started on it.
@@ -224,7 +224,7 @@ pub fn follow(
 ) -> Result<Exit, CliError> {
     let cluster = without(cluster, lost);
     // The configuration may have changed since the last `apply`.
-    systems::prepare(cx, &cluster, &state_dir::past(state)?)?;
+    systems::prepare(cx, &cluster, &state_dir::history(state)?)?;
     let report = apply::carry_out(cx, &cluster, state, approval(), Approver::Policy, Some(Risk::Interrupts))?;
     apply::ended(&report, Approver::Policy, &cluster)
 }

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::TerraformFiles;
-use nix8s_core::past::Past;
 use nix8s_core::plan::Wait;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::created;
@@ -142,8 +142,8 @@ fn virtual_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
 
 /// The planned steps, a line each.
 fn reported(cluster: &Cluster, state: &StateDir) -> Result<Vec<String>, CliError> {
-    let past = state_dir::past(state)?;
-    let mut machines: Vec<MachineName> = known(cluster, &past).into_iter().cloned().collect();
+    let history = state_dir::history(state)?;
+    let mut machines: Vec<MachineName> = known(cluster, &history).into_iter().cloned().collect();
     machines.sort_by(|a, b| natural(a.as_str(), b.as_str()));
     let number = count(machines.len(), "machine");
     let mut lines =
@@ -164,9 +164,11 @@ fn reported(cluster: &Cluster, state: &StateDir) -> Result<Vec<String>, CliError
 }
 
 /// Machines that are configured or have state.
-fn known<'a>(cluster: &'a Cluster, past: &'a Past) -> BTreeSet<&'a MachineName> {
-    let remembered =
-        past.machines.iter().filter(|(_, past)| past.joined.is_some() || past.provisioned.is_some());
+fn known<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
+    let remembered = history
+        .machines
+        .iter()
+        .filter(|(_, history)| history.joined.is_some() || history.provisioned.is_some());
     cluster.machines.keys().chain(remembered.map(|(name, _)| name)).collect()
 }
 

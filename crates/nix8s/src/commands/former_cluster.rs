@@ -17,8 +17,9 @@ use crate::error::ErrorKind;
 
 /// Refuses a cluster that would take machines of another cluster in this project.
 pub fn check(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), CliError> {
-    let Ok(past) = state_dir::past(state) else { return Ok(()) };
-    let is_ours = |name: &MachineName| past.machines.get(name).is_some_and(|past| past.provisioned.is_some());
+    let Ok(history) = state_dir::history(state) else { return Ok(()) };
+    let is_ours =
+        |name: &MachineName| history.machines.get(name).is_some_and(|history| history.provisioned.is_some());
     let new: Vec<&Machine> =
         cluster.machines.values().map(AsRef::as_ref).filter(|machine| !is_ours(&machine.name)).collect();
     if new.is_empty() {
@@ -46,9 +47,9 @@ pub fn check(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), Cli
 
 /// A new machine that another cluster still has, with its name there.
 fn common<'a>(new: &[&'a Machine], other: &RecordedCluster) -> Option<(&'a Machine, MachineName)> {
-    let past = state_dir::past(&other.state).ok()?;
-    let members = past.machines.iter().filter(|(_, past)| {
-        !past.removed && !past.lost && (past.joined.is_some() || past.provisioned.is_some())
+    let history = state_dir::history(&other.state).ok()?;
+    let members = history.machines.iter().filter(|(_, history)| {
+        !history.removed && !history.lost && (history.joined.is_some() || history.provisioned.is_some())
     });
     members.into_iter().find_map(|(name, _)| {
         let known = export::recorded(&*other.state, name).ok()?.machine?;

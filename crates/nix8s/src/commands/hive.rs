@@ -72,7 +72,7 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
     let cluster = project::changing(&project::fleet(cx)?, told.cluster.as_deref())?;
     // While it has the lock, no other nix8s works on these machines.
     let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
-    systems::prepare(cx, &cluster, &state_dir::past(&state)?)?;
+    systems::prepare(cx, &cluster, &state_dir::history(&state)?)?;
     let flake = systems::dir(cx, &cluster)?;
     if let ("apply", Some(machine)) = (verb, cluster.machines.values().find(|it| !it.skip && is_hidden(it))) {
         let message =

@@ -109,7 +109,11 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
         Some(image) => image.clone(),
         None => {
             let cluster = &found.cluster;
-            systems::prepare(cx, cluster, &state_dir::past(&*state_dir::open_to_read(cx, &cluster.name)?)?)?;
+            systems::prepare(
+                cx,
+                cluster,
+                &state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
+            )?;
             systems::add_program(cx, cluster)?;
             cx.out.say(&format!("Building the image of {}, which takes minutes.", found.name()));
             let flake = systems::flake(cx, cluster)?;

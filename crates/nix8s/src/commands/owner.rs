@@ -97,9 +97,11 @@ pub fn check(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), Cli
     }
     // State without installed machines may be taken over.
     // Damaged state is reported by the code that needs it.
-    let Ok(snapshot::Read { past, .. }) = snapshot::read(state) else { return Ok(()) };
-    let installed =
-        past.machines.iter().filter(|(_, past)| past.provisioned.is_some() || past.joined.is_some());
+    let Ok(snapshot::Read { history, .. }) = snapshot::read(state) else { return Ok(()) };
+    let installed = history
+        .machines
+        .iter()
+        .filter(|(_, history)| history.provisioned.is_some() || history.joined.is_some());
     refuse_others(cluster, state, said.as_deref(), installed.map(|(name, _)| name.clone()))?;
     // Other checkouts of a project may use its state; the first one stays the owner for as long as it exists.
     let is_there = said.is_some_and(|directory| Path::new(&directory).exists());

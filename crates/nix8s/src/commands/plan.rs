@@ -191,7 +191,7 @@ pub fn each<T: Sync, R: Send>(
 /// Observes a cluster and plans as `apply` with these flags begins.
 pub fn made(cx: &Cx<'_>, cluster: &Arc<Cluster>, flags: &ApprovalArgs) -> Result<PlannedCluster, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let approval = flags.approval(cluster, &state_dir::past(&state)?, BTreeSet::new())?;
+    let approval = flags.approval(cluster, &state_dir::history(&state)?, BTreeSet::new())?;
     planned(cx, cluster, approval, &state, None)
 }
 
@@ -227,15 +227,15 @@ fn recalled(
             count(begun, "step")
         )),
     }
-    let past = state_dir::past(&state)?;
-    let unseen = looked_at(cluster, &past).into_iter().filter(|name| !look.machines.contains_key(*name));
+    let history = state_dir::history(&state)?;
+    let unseen = looked_at(cluster, &history).into_iter().filter(|name| !look.machines.contains_key(*name));
     let unseen: Vec<String> = unseen.map(ToString::to_string).collect();
     if !unseen.is_empty() {
         let warning = cx.out.paint_err.yellow("warning:");
         let have = if unseen.len() == 1 { "has" } else { "have" };
         cx.out.say(&format!("{warning} {} {have} not been checked yet.", words::sentence_list(&unseen)));
     }
-    planned(cx, cluster, approval.approval(cluster, &past, BTreeSet::new())?, &state, Some(look))
+    planned(cx, cluster, approval.approval(cluster, &history, BTreeSet::new())?, &state, Some(look))
 }
 
 fn planned(
@@ -245,7 +245,7 @@ fn planned(
     state: &Arc<StateDir>,
     last: Option<Look>,
 ) -> Result<PlannedCluster, CliError> {
-    systems::prepare(cx, cluster, &state_dir::past(state)?)?;
+    systems::prepare(cx, cluster, &state_dir::history(state)?)?;
     let changed = changed::since(cx, &cluster.name, state)?;
     world::runtime(cx.global)?.block_on(async {
         let world = world::look_at(cx, cluster, state, approval)?;
@@ -266,7 +266,7 @@ fn planned(
         let seen = match last {
             None => observe(&world, &mut journal, &mut hear).await.map_err(unreadable)?,
             Some(last) => {
-                let (seen, warnings) = recall(&world, journal.past(), last).await;
+                let (seen, warnings) = recall(&world, journal.history(), last).await;
                 warnings.iter().for_each(|text| warn(text));
                 seen
             }

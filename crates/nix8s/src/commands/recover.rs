@@ -56,8 +56,8 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "recover")?;
     let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
     let name = &cluster.name;
-    let past = state_dir::past(&*state_dir::open_to_read(cx, &cluster.name)?)?;
-    control_planes::none_is_left_out(&cluster, &past, Some(Role::ControlPlane))?;
+    let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+    control_planes::none_is_left_out(&cluster, &history, Some(Role::ControlPlane))?;
     askpass::ask(cx.global)?;
     let machines = world::machines(cx, &cluster)?;
     let present = control_planes::present(&cluster, &machines, lost, &format!("recover {name}"))?;

@@ -113,8 +113,8 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
 /// The starting point of every run of a cluster.
 fn start(cx: &Cx<'_>, cluster: &Arc<Cluster>, approval: &ApprovalArgs) -> Result<Start, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let past = state_dir::past(&state)?;
-    let approval = approval.approval(cluster, &past, BTreeSet::new())?;
+    let history = state_dir::history(&state)?;
+    let approval = approval.approval(cluster, &history, BTreeSet::new())?;
     let seed = cx.global.seed.unwrap_or(world::SEED);
     if !cx.global.simulate
         && let Some(like) =

@@ -8,6 +8,7 @@ use std::time::Instant;
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
 use nix8s_core::backup;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
@@ -15,7 +16,6 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::Transition;
 use nix8s_core::model::Version;
-use nix8s_core::past::Past;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_core::tool::backup::REPLACED;
 use nix8s_core::value::age;
@@ -78,8 +78,8 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     let RestoreArgs { cluster, from, on, lost, confirm } = args;
     access::refuse_simulated(cx, "restore")?;
     let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
-    let past = state_dir::past(&*state_dir::open_to_read(cx, &cluster.name)?)?;
-    control_planes::none_is_left_out(&cluster, &past, Some(Role::ControlPlane))?;
+    let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+    control_planes::none_is_left_out(&cluster, &history, Some(Role::ControlPlane))?;
     let opened = open(cx, &cluster, from, None)?;
     askpass::ask(cx.global)?;
     let machines = world::machines(cx, &cluster)?;
@@ -133,7 +133,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     )?;
     has_its_address(&machines, cluster.distribution, machine);
     // Their keys and certificates are those of later. They join again.
-    let later = joined_since(&cluster, &past, opened.held.manifest.at);
+    let later = joined_since(&cluster, &history, opened.held.manifest.at);
     control_planes::forget_others(&cluster, &machines, machine, later)?;
     if let Some(token) = &opened.held.token {
         // The next command takes the lock itself.
@@ -162,9 +162,10 @@ fn has_its_address(machines: &Machines, distribution: Distribution, machine: &Ma
 }
 
 /// The workers that have joined since a backup: the cluster of that time does not know them as they are now.
-fn joined_since<'c>(cluster: &'c Cluster, past: &Past, at: Timestamp) -> Vec<&'c MachineName> {
+fn joined_since<'c>(cluster: &'c Cluster, history: &History, at: Timestamp) -> Vec<&'c MachineName> {
     let has_joined = |name: &&MachineName| {
-        let joins = past.machines.get(*name).and_then(|past| past.transitions.get(&Transition::Join));
+        let joins =
+            history.machines.get(*name).and_then(|history| history.transitions.get(&Transition::Join));
         joins.is_some_and(|joins| joins.last > at)
     };
     let workers = cluster.machines.values().filter(|machine| machine.role == Role::Worker);

@@ -117,7 +117,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let state = state_dir::open_to_plan(cx, &wanted.name, "run")?;
-    systems::prepare(cx, &wanted, &state_dir::past(&state)?)?;
+    systems::prepare(cx, &wanted, &state_dir::history(&state)?)?;
     let patience = wanted.reconciler.timeout + PATIENCE;
     let board = Shared::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
     let keeper = Keeper {
@@ -215,13 +215,19 @@ impl Keeper<'_> {
         stop: &mut Stop,
     ) -> Result<LoopEnd, CliError> {
         let none = ApprovalArgs::default();
-        let mut past = state_dir::past(self.state)?;
+        let mut history = state_dir::history(self.state)?;
         // A request may be an approval. It is recorded with the first observation.
-        let pending = marker::pending(&**self.state, cluster, &past);
+        let pending = marker::pending(&**self.state, cluster, &history);
         for what in pending.map_err(|error| state_dir::unreadable(self.state, error))? {
-            past.apply(&Event { v: EVENT_VERSION, at: Timestamp::now(), seq: 0, run: String::new(), what });
+            history.apply(&Event {
+                v: EVENT_VERSION,
+                at: Timestamp::now(),
+                seq: 0,
+                run: String::new(),
+                what,
+            });
         }
-        let approval = none.approval(cluster, &past, approval::denied(policy, &none, &past))?;
+        let approval = none.approval(cluster, &history, approval::denied(policy, &none, &history))?;
         let behind = world::behind(self.cx, cluster, self.state, approval)?;
         let watched = sources::directory(self.cx)
             .map(|directory| watcher::watch_paths(&directory, cluster, &self.caller));
@@ -296,7 +302,7 @@ impl Keeper<'_> {
         if !are_removed(&mut known, missing.collect(), Instant::now()) {
             return Ok(None);
         }
-        systems::prepare(self.cx, found, &state_dir::past(self.state)?)?;
+        systems::prepare(self.cx, found, &state_dir::history(self.state)?)?;
         let taken = (Arc::clone(found), fleet.policy);
         *self.fleet.lock().unwrap_or_else(PoisonError::into_inner) = fleet;
         Ok(Some(taken))

@@ -137,11 +137,11 @@ fn meant(cx: &Cx<'_>, node: &str, is_replaced: bool) -> Result<(Arc<Cluster>, Ma
         Err(error) => error,
     };
     for cluster in fleet.clusters.values().filter(|_| !is_replaced) {
-        let past = state_dir::past(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+        let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
         let is_meant = |name: &&MachineName| {
             name.as_str() == node || *name.as_str() == format!("{}-{node}", cluster.name)
         };
-        if let Some(name) = past.machines.keys().find(is_meant) {
+        if let Some(name) = history.machines.keys().find(is_meant) {
             return Ok((Arc::clone(cluster), name.clone()));
         }
     }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use nix8s_core::history::History;
 use nix8s_core::model::ClusterName;
-use nix8s_core::past::Past;
 use nix8s_engine::port::Store;
 use nix8s_engine::source;
 use nix8s_engine::source::Search;
@@ -112,8 +112,8 @@ fn not_opened(cluster: &ClusterName, error: OpenError) -> CliError {
 }
 
 /// The history of a cluster, from its state.
-pub fn past(state: &StateDir) -> Result<Past, CliError> {
-    snapshot::read(state).map(|read| read.past).map_err(|error| unreadable(state, error))
+pub fn history(state: &StateDir) -> Result<History, CliError> {
+    snapshot::read(state).map(|read| read.history).map_err(|error| unreadable(state, error))
 }
 
 /// Prints the warnings of a state directory.

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use include_dir::Dir;
 use include_dir::include_dir;
+use nix8s_core::history::History;
 use nix8s_core::input::check::module;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
-use nix8s_core::past::Past;
 use nix8s_core::project_flake;
 use nix8s_core::project_flake::GIVES_SYSTEMS;
 use nix8s_core::project_flake::LOCK;
@@ -109,8 +109,8 @@ pub fn flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
 
 /// Generates the flake of a cluster from the current configuration, if the user has none. A cluster without a machine
 /// to manage needs none.
-pub fn prepare(cx: &Cx<'_>, cluster: &Cluster, past: &Past) -> Result<(), CliError> {
-    if cx.global.simulate || looked_at(cluster, past).is_empty() {
+pub fn prepare(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
+    if cx.global.simulate || looked_at(cluster, history).is_empty() {
         return Ok(());
     }
     if let Some(flake) = &cluster.flake {
@@ -128,7 +128,7 @@ pub fn prepare(cx: &Cx<'_>, cluster: &Cluster, past: &Past) -> Result<(), CliErr
     let project = project(cx)?;
     let dir = written(cx, &cluster.name)?;
     let lock = project.join(LOCK);
-    write(cx, cluster, past, &project, &dir)?;
+    write(cx, cluster, history, &project, &dir)?;
     if lock.is_file() {
         return Ok(());
     }
@@ -205,7 +205,7 @@ pub(super) fn project(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
 pub(super) fn write(
     cx: &Cx<'_>,
     cluster: &Cluster,
-    past: &Past,
+    history: &History,
     project: &Path,
     dir: &Path,
 ) -> Result<(), CliError> {
@@ -215,7 +215,7 @@ pub(super) fn write(
         CliError::new(ErrorKind::Configuration, "the configuration has changed and now has errors")
             .hint("`nix8s validate` shows them.")
     })?;
-    releases(&mut document, past, dir)?;
+    releases(&mut document, history, dir)?;
     let mut named = project_flake::named(&document).map_err(|module| {
         let message = format!(
             "the module {module} is not in the directory of the configuration, {}",
@@ -266,7 +266,7 @@ fn key_files(cluster: &Cluster) -> impl Iterator<Item = &str> {
 }
 
 /// Adds the NixOS release that each machine was installed with, which is stored next to the flake.
-fn releases(document: &mut serde_json::Value, past: &Past, dir: &Path) -> Result<(), CliError> {
+fn releases(document: &mut serde_json::Value, history: &History, dir: &Path) -> Result<(), CliError> {
     let place = dir.with_file_name(layout::RELEASES);
     let unread = |error| {
         failed(format!("could not read {}", place.display()), error).hint(
@@ -282,7 +282,7 @@ fn releases(document: &mut serde_json::Value, past: &Past, dir: &Path) -> Result
     };
     let mut kept = before.clone();
     project_flake::keep_state_versions(document, &mut kept, |name| {
-        let known = past.machines.iter().find(|(known, _)| known.as_str() == name);
+        let known = history.machines.iter().find(|(known, _)| known.as_str() == name);
         known.is_some_and(|(_, machine)| machine.provisioned.is_some() || machine.installing.is_some())
     });
     if kept == before {

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use nix8s_core::history::History;
 use nix8s_core::input;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
-use nix8s_core::past::Past;
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
@@ -60,7 +60,7 @@ pub fn all(cx: &Cx<'_>, configured: &BTreeSet<String>) -> Vec<LeftoverCluster> {
     let left = clusters.filter(|cluster| !configured.contains(cluster.name.as_str()));
     let of_here = left.filter(|cluster| owner::is_of_this_configuration(cx, &cluster.state));
     let gone = of_here.filter_map(|RecordedCluster { name, state }| {
-        let machines = members(&state_dir::past(&state).ok()?);
+        let machines = members(&state_dir::history(&state).ok()?);
         Some(LeftoverCluster { cluster: name, machines })
     });
     gone.filter(|gone| gone.machines > 0).collect()
@@ -80,10 +80,11 @@ pub fn without_waiting(cx: &Cx<'_>) -> Vec<LeftoverCluster> {
 }
 
 /// The number of machines that may still contain a part of a cluster.
-fn members(past: &Past) -> usize {
-    past.machines
+fn members(history: &History) -> usize {
+    history
+        .machines
         .values()
-        .filter(|past| !past.removed && (past.joined.is_some() || past.provisioned.is_some()))
+        .filter(|history| !history.removed && (history.joined.is_some() || history.provisioned.is_some()))
         .count()
 }
 

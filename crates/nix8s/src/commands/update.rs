@@ -34,8 +34,8 @@ pub fn run(cx: &Cx<'_>, _: &UpdateArgs) -> Result<Exit, CliError> {
     };
     let project = systems::project(cx)?;
     let dir = systems::written(cx, &cluster.name)?;
-    let past = state_dir::past(&*state_dir::open_to_read(cx, &cluster.name)?)?;
-    systems::write(cx, cluster, &past, &project, &dir)?;
+    let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+    systems::write(cx, cluster, &history, &project, &dir)?;
     let lock = project.join(LOCK);
     let before = fs::read_to_string(&lock).ok();
     systems::run(

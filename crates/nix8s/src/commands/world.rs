@@ -247,12 +247,13 @@ fn through(
 ) -> std::io::Result<World> {
     simulation.new_run(&approval);
     // The checks need to know which machines the user has declared lost.
-    let past = snapshot::read(&*store).map(|read| read.past).unwrap_or_default();
-    let said = marker::pending(&*store, cluster, &past)?.into_iter().filter_map(|what| match what {
+    let history = snapshot::read(&*store).map(|read| read.history).unwrap_or_default();
+    let said = marker::pending(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
         What::MarkedDelete { machine, lost: true, .. } => Some(machine),
         _ => None,
     });
-    let lost = past.machines.iter().filter(|(_, past)| past.lost).map(|(name, _)| name.clone()).chain(said);
+    let lost =
+        history.machines.iter().filter(|(_, history)| history.lost).map(|(name, _)| name.clone()).chain(said);
     simulation.with(|world| world.check.lost.extend(lost));
     World::new(Arc::clone(cluster), simulation.ports(store), ".".to_owned(), approval)
 }

@@ -50,8 +50,9 @@ impl Check<'_> {
     /// Whether a machine is replaced whose creation failed: nix8s ordered it, and never installed it.
     fn is_retry(&self, change: &ResourceChange) -> bool {
         let is_blank = |name: &MachineName| {
-            let past = self.seen.past.machines.get(name);
-            let was_installed = past.is_some_and(|past| past.provisioned.is_some() || past.joined.is_some());
+            let history = self.seen.history.machines.get(name);
+            let was_installed =
+                history.is_some_and(|history| history.provisioned.is_some() || history.joined.is_some());
             self.seen.created.is_ours(name) && !was_installed && self.node(name).is_none()
         };
         change.does == ResourceAction::Replace && change.machine.as_ref().is_some_and(is_blank)
@@ -60,10 +61,10 @@ impl Check<'_> {
     /// An installed machine is erased only with an approval, and if its hardware is the same (rule 2).
     pub(super) fn erasing(&mut self, step: &Step) {
         let Effect::Install { machine, scope, hardware, .. } = &step.effect else { return };
-        let past = self.seen.past.machines.get(machine);
-        let provisioned = past.and_then(|p| p.provisioned.as_ref());
+        let history = self.seen.history.machines.get(machine);
+        let provisioned = history.and_then(|p| p.provisioned.as_ref());
         // An installation that was started and never booted does not count yet.
-        let begun = past.and_then(|p| p.installing.as_deref());
+        let begun = history.and_then(|p| p.installing.as_deref());
         let marked = self.probe(machine).is_some_and(|probe| {
             let half = |mark: &Mark| {
                 probe.os == Os::Installer && !mark.booted && begun == Some(mark.installation.as_str())
@@ -78,8 +79,8 @@ impl Check<'_> {
         let laid_out =
             begun.is_none() && configured.is_some_and(|m| m.disks.erased(EraseScope::System).any(is_ours));
         let marked = marked || laid_out;
-        let known = provisioned.is_some() || past.is_some_and(|p| p.joined.is_some()) || marked;
-        let used = self.seen.past.installed.contains(machine);
+        let known = provisioned.is_some() || history.is_some_and(|p| p.joined.is_some()) || marked;
+        let used = self.seen.history.installed.contains(machine);
         let named = self.approval.erase.get(machine).filter(|_| !used);
         if known && named.is_none() {
             self.broken(

@@ -18,7 +18,7 @@ impl Check<'_> {
             self.cluster.machines.contains_key(name)
                 || self
                     .seen
-                    .past
+                    .history
                     .machines
                     .get(name)
                     .is_some_and(|p| p.joined.is_some() || p.provisioned.is_some())
@@ -43,10 +43,10 @@ impl Check<'_> {
     /// No more machines are affected than was approved (rule 17).
     pub(super) fn radius(&mut self) {
         let affected: BTreeSet<&MachineName> =
-            self.down.iter().copied().chain(&self.seen.past.affected).collect();
+            self.down.iter().copied().chain(&self.seen.history.affected).collect();
         let max = self.approval.affected_max(self.cluster);
         let new = self.down.iter().find(|name| {
-            !self.seen.past.affected.contains(**name)
+            !self.seen.history.affected.contains(**name)
                 && self.node(name).is_none_or(|n| n.cordon != Cordon::Ours)
         });
         if let Some(first) = new
@@ -69,7 +69,7 @@ impl Check<'_> {
     }
 
     fn changes_role(&self, name: &MachineName) -> bool {
-        let leaves = self.seen.past.machines.get(name).is_some_and(|p| p.delete);
+        let leaves = self.seen.history.machines.get(name).is_some_and(|p| p.delete);
         match (self.cluster.machines.get(name), self.node(name)) {
             (Some(machine), Some(node)) => {
                 !leaves && (machine.role == Role::ControlPlane) != node.control_plane

@@ -48,11 +48,11 @@ pub(super) fn etcd(seen: &Observed) -> Option<&[EtcdMember]> {
 /// The number of machines on which the currently wanted systems failed.
 pub(super) fn failed(cluster: &Cluster, seen: &Observed) -> u32 {
     let Some(wanted) = seen.wanted.known() else { return 0 };
-    let failed = seen.past.machines.iter().filter(|(name, past)| {
+    let failed = seen.history.machines.iter().filter(|(name, history)| {
         cluster.machines.contains_key(*name)
-            && !past.delete
-            && !past.removed
-            && wanted.get(*name).is_some_and(|w| past.bad.contains_key(&w.path))
+            && !history.delete
+            && !history.removed
+            && wanted.get(*name).is_some_and(|w| history.bad.contains_key(&w.path))
     });
     failed.count() as u32
 }

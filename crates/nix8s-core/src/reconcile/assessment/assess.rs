@@ -6,6 +6,7 @@ use super::facts::Facts;
 use super::situation::situation;
 use super::view::MachineFacts;
 use super::view::MachineView;
+use crate::history::MachineHistory;
 use crate::model::Action;
 use crate::model::Machine;
 use crate::model::MachineName;
@@ -14,10 +15,9 @@ use crate::observed::Known;
 use crate::observed::MachineSeen;
 use crate::observed::Reach;
 use crate::observed::System;
-use crate::past::MachinePast;
 
 static NEVER_SEEN: MachineSeen = MachineSeen { reach: Reach::Unknown, probe: None };
-static NO_PAST: std::sync::LazyLock<MachinePast> = std::sync::LazyLock::new(MachinePast::default);
+static NO_PAST: std::sync::LazyLock<MachineHistory> = std::sync::LazyLock::new(MachineHistory::default);
 
 impl<'a> Facts<'a> {
     /// Assesses one machine.
@@ -29,10 +29,10 @@ impl<'a> Facts<'a> {
         };
         let systems = self.seen.wanted.known().filter(|_| self.other_cluster.is_none());
         let wanted = systems.and_then(|systems| systems.get(name));
-        let past = self.seen.past.machines.get(name).unwrap_or(&NO_PAST);
+        let history = self.seen.history.machines.get(name).unwrap_or(&NO_PAST);
         let probe = seen.probe.as_ref();
-        let action = self.action(machine, past);
-        let facts = MachineFacts { name, machine, reach: &seen.reach, probe, node, past, wanted, action };
+        let action = self.action(machine, history);
+        let facts = MachineFacts { name, machine, reach: &seen.reach, probe, node, history, wanted, action };
         let held = self.held(&facts);
         let class = match (held, facts.running(), wanted) {
             (None, Some(running), Some(wanted)) => self.class(&facts, running, wanted),
@@ -44,8 +44,8 @@ impl<'a> Facts<'a> {
 
     /// How a new system is activated: by the action that the user asked for, else by the configured one. If
     /// every change reboots the machine anyway, a switch does the same as `boot`.
-    fn action(&self, machine: Option<&Machine>, past: &MachinePast) -> Action {
-        let asked = past.rebuild_by.filter(|_| past.rebuild);
+    fn action(&self, machine: Option<&Machine>, history: &MachineHistory) -> Action {
+        let asked = history.rebuild_by.filter(|_| history.rebuild);
         let action = asked.or_else(|| machine.map(|m| m.action)).unwrap_or_default();
         if action == Action::Boot && self.cluster.upgrade.reboot == Reboot::Always {
             return Action::Switch;
@@ -55,11 +55,12 @@ impl<'a> Facts<'a> {
 
     fn held(&self, view: &MachineFacts<'_>) -> Option<Action> {
         let wanted = view.wanted?;
-        let asked = view.past.held.as_ref().filter(|held| held.system == wanted.path).map(|held| held.action);
+        let asked =
+            view.history.held.as_ref().filter(|held| held.system == wanted.path).map(|held| held.action);
         // It boots into the new system, does not run it yet, and may not be rebooted: only a reboot could
         // activate it.
         let is_left_at_that = self.cluster.upgrade.reboot == Reboot::Never
-            && !view.past.rebuild
+            && !view.history.rebuild
             && !view.has_unconfirmed_switch()
             && view.running().is_some_and(|running| running.path != wanted.path)
             && view.probe.is_some_and(|probe| probe.boots.as_ref() == Some(&wanted.path));
@@ -84,7 +85,7 @@ impl<'a> Facts<'a> {
             return Class::Same;
         }
         let boots = view.probe.and_then(|probe| probe.boots.as_ref());
-        let asked = view.past.rebuild
+        let asked = view.history.rebuild
             || boots.is_some_and(|boots| *boots != wanted.path && !view.has_unconfirmed_switch());
         let class = class_of(running, wanted).max(if asked { Class::InPlace } else { Class::Same });
         let reboots = self.cluster.upgrade.reboot == Reboot::Always;

@@ -69,7 +69,7 @@ impl<'a> Facts<'a> {
 
     /// The control plane that initialises the cluster, or has initialised it.
     pub fn first_server(&self) -> &'a MachineName {
-        self.seen.past.first_server.as_ref().unwrap_or(&self.cluster.ha.first_server)
+        self.seen.history.first_server.as_ref().unwrap_or(&self.cluster.ha.first_server)
     }
 
     /// Whether a machine may be worked on at all (`--node`).
@@ -80,7 +80,7 @@ impl<'a> Facts<'a> {
     /// How much of a machine may be erased although it contained something: the approval names it and is not
     /// used up.
     pub fn erase_scope(&self, name: &MachineName) -> Option<EraseScope> {
-        let used = self.seen.past.installed.contains(name);
+        let used = self.seen.history.installed.contains(name);
         self.approval.erase.get(name).copied().filter(|_| !used)
     }
 

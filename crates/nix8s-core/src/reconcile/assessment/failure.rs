@@ -8,8 +8,8 @@ use super::view::MachineView;
 use crate::effect::Cause;
 use crate::effect::EffectKind;
 use crate::effect::FailureClass;
+use crate::history::Failures;
 use crate::model::MachineName;
-use crate::past::Failures;
 use crate::plan::Reason;
 
 /// Consecutive failures after which a step is not retried automatically. With the back-off this takes about
@@ -56,10 +56,10 @@ pub fn blocked(cx: &Machines<'_>, machine: Option<&MachineName>, kind: EffectKin
     {
         return Some(reason.into());
     }
-    let past = &cx.seen.past;
+    let history = &cx.seen.history;
     let failures = match machine {
-        Some(name) => past.machines.get(name)?.failures.get(&kind)?,
-        None => past.failures.get(&kind)?,
+        Some(name) => history.machines.get(name)?.failures.get(&kind)?,
+        None => history.failures.get(&kind)?,
     };
     let Failures { count, last, class, message } = failures;
     let name = machine.map_or(cx.cluster.name.as_str(), MachineName::as_str);

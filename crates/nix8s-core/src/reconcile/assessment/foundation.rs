@@ -133,7 +133,7 @@ fn foundations(seen: &Observed) -> impl Iterator<Item = (&MachineName, &Foundati
 
 /// Whether a machine belongs to the running cluster. Costs more than comparing settings, which are nearly always as wanted.
 fn is_member(cluster: &Cluster, seen: &Observed, name: &MachineName) -> bool {
-    let joined = || seen.past.machines.get(name).is_some_and(|past| past.joined.is_some());
+    let joined = || seen.history.machines.get(name).is_some_and(|history| history.joined.is_some());
     let is_node = || seen.api.known().is_some_and(|api| api.nodes.contains_key(name));
     cluster.machines.contains_key(name) && (joined() || is_node())
 }

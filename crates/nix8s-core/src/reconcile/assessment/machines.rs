@@ -35,9 +35,9 @@ impl<'a> Machines<'a> {
     pub fn of_cluster(facts: Facts<'a>) -> Self {
         let (cluster, seen) = (facts.cluster, facts.seen);
         let configured = cluster.machines.values().map(|m| (&m.name, Some(&**m)));
-        let remembered = seen.past.machines.iter().filter(|(name, past)| {
+        let remembered = seen.history.machines.iter().filter(|(name, history)| {
             !cluster.machines.contains_key(*name)
-                && (past.joined.is_some() || past.provisioned.is_some() || past.delete)
+                && (history.joined.is_some() || history.provisioned.is_some() || history.delete)
         });
         let all = configured.chain(remembered.map(|(name, _)| (name, None)));
         let views: BTreeMap<&MachineName, MachineView<'a>> =
@@ -106,13 +106,13 @@ impl<'a> Machines<'a> {
     /// or it is rolling back automatically.
     pub fn control_plane_in_doubt(&self) -> Option<&'a MachineName> {
         let in_doubt = |v: &&MachineView<'a>| {
-            let back = v.past.good.as_ref().is_some_and(|good| {
+            let back = v.history.good.as_ref().is_some_and(|good| {
                 v.running().is_some_and(|r| r.path != *good)
                     && v.probe.is_some_and(|p| p.copied.contains(good))
             });
             // If a system has failed on a machine, or the end of a switch was not observed, its version is
             // unknown while it is silent: its Node reports an old state.
-            let unseen = v.probe.is_none() && (!v.past.bad.is_empty() || v.past.updating.is_some());
+            let unseen = v.probe.is_none() && (!v.history.bad.is_empty() || v.history.updating.is_some());
             v.has_unconfirmed_switch() || unseen || (back && self.cluster.upgrade.rollback)
         };
         self.control_planes().find(in_doubt).map(|v| v.name)
@@ -122,7 +122,7 @@ impl<'a> Machines<'a> {
     /// and all data is on this machine. A machine that does not answer may have SQLite.
     pub fn is_without_etcd(&self, view: &MachineView<'a>) -> bool {
         let of_other = |other: &MachineView<'a>| {
-            let joined = other.past.joined.as_ref().is_some_and(|j| j.role == Role::ControlPlane);
+            let joined = other.history.joined.as_ref().is_some_and(|j| j.role == Role::ControlPlane);
             other.name != view.name && (joined || other.probe.is_some_and(|p| p.datastore))
         };
         self.etcd.is_none()
@@ -134,11 +134,12 @@ impl<'a> Machines<'a> {
     /// Whether the cluster's data is on no machine any more: each of its control planes answered without it, or is gone for good.
     /// There is nothing left that a machine could leave.
     pub fn is_data_gone(&self) -> bool {
-        let joined =
-            |view: &MachineView<'_>| view.past.joined.as_ref().is_some_and(|j| j.role == Role::ControlPlane);
+        let joined = |view: &MachineView<'_>| {
+            view.history.joined.as_ref().is_some_and(|j| j.role == Role::ControlPlane)
+        };
         let configured = |view: &MachineView<'_>| view.machine.is_some_and(|m| m.role == Role::ControlPlane);
         let has_none =
-            |view: &MachineView<'_>| view.past.lost || view.probe.is_some_and(|probe| !probe.datastore);
+            |view: &MachineView<'_>| view.history.lost || view.probe.is_some_and(|probe| !probe.datastore);
         self.api.is_none() && self.views.values().filter(|v| joined(v) || configured(v)).all(has_none)
     }
 

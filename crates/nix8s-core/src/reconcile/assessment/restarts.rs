@@ -28,12 +28,12 @@ const RESTARTS_MAX: u32 = 3;
 
 /// Until when a machine that is not Ready may recover without a restart.
 pub fn recovers_until(view: &MachineView<'_>, now: Timestamp) -> Timestamp {
-    view.past.not_ready_since.unwrap_or(now).checked_add(GRACE).unwrap_or(now)
+    view.history.not_ready_since.unwrap_or(now).checked_add(GRACE).unwrap_or(now)
 }
 
 /// Whether it was restarted often enough.
 pub fn is_exhausted(view: &MachineView<'_>) -> bool {
-    view.past.restarts.as_ref().is_some_and(|r| r.count >= RESTARTS_MAX)
+    view.history.restarts.as_ref().is_some_and(|r| r.count >= RESTARTS_MAX)
 }
 
 /// Why restarting this machine would, or could, take a vote away that etcd needs; `None` if it may be
@@ -86,5 +86,5 @@ pub fn away_by_us<'c>(
 /// Whether a machine was restarted since it was last Ready, or a switch was started on it whose result is not
 /// known yet.
 fn is_by_us(view: &MachineView<'_>) -> bool {
-    view.past.restarts.is_some() || view.past.updating.is_some()
+    view.history.restarts.is_some() || view.history.updating.is_some()
 }

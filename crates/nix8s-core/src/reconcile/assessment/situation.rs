@@ -66,10 +66,10 @@ pub enum Situation {
 /// The first row that a machine matches. `class` is what a change to its wanted system needs.
 pub fn situation(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
-    if view.past.delete {
+    if view.history.delete {
         return Situation::Leave;
     }
-    if view.past.removed {
+    if view.history.removed {
         // Its Node exists again after it had left: it is removed again.
         return if view.node_seen().is_some() { Situation::Leave } else { Situation::Away };
     }
@@ -209,10 +209,10 @@ pub fn other_release<'a>(view: &MachineFacts<'a>) -> Option<&'a str> {
 fn member_row(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
     // `--erase` only approves what is needed; `node reinstall` requests an installation.
-    if cx.erase_scope(view.name).is_some() && view.past.reinstall.is_some() {
+    if cx.erase_scope(view.name).is_some() && view.history.reinstall.is_some() {
         return by_approval(view, cx, Situation::Same);
     }
-    let may_be_member = cx.api.is_none() && view.past.joined.is_some();
+    let may_be_member = cx.api.is_none() && view.history.joined.is_some();
     if machine.role == crate::model::Role::None && !may_be_member {
         return if class == Class::Same { Situation::Same } else { Situation::Update };
     }
@@ -241,7 +241,8 @@ fn member_row(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situatio
 /// join was started and never confirmed looks the same. It is joined again instead, except with kubeadm,
 /// which refuses if there are old files.
 fn is_orphan(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
-    let restarts_help = view.past.joining && cx.cluster.distribution != crate::model::Distribution::Kubeadm;
+    let restarts_help =
+        view.history.joining && cx.cluster.distribution != crate::model::Distribution::Kubeadm;
     holds_kubernetes(view) && !restarts_help
 }
 

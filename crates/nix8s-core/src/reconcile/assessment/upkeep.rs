@@ -38,20 +38,20 @@ pub fn certificates_end(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Tim
 /// thirds of that time are over.
 pub fn certificates_are_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     // A worker of kubeadm does not say when its certificate ends, because its kubelet renews it.
-    if view.past.renew {
+    if view.history.renew {
         return view.probe.is_some();
     }
     let Some(end) = certificates_end(cx, view) else { return false };
     let left = end.duration_since(cx.now);
     let is_over = |at| cx.now >= at + AGAIN && left <= end.duration_since(at) / 3;
-    left < RENEWAL && view.past.renewed.is_none_or(is_over)
+    left < RENEWAL && view.history.renewed.is_none_or(is_over)
 }
 
 /// The unfinished part of a `kubeadm upgrade` on a machine that runs its wanted system.
 pub fn upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let wanted = view.wanted.filter(|wanted| view.running().is_some_and(|runs| runs.path == wanted.path))?;
     // A worker reports its version once its kubelet has started, which takes a moment.
-    let starts = view.past.not_ready_since.is_none_or(|since| cx.now < since + super::restarts::GRACE);
+    let starts = view.history.not_ready_since.is_none_or(|since| cx.now < since + super::restarts::GRACE);
     if !view.is_control_plane_node() && starts {
         return None;
     }

@@ -5,6 +5,7 @@ use std::ops::Deref;
 
 use super::change::Class;
 use super::situation::Situation;
+use crate::history::MachineHistory;
 use crate::model::Action;
 use crate::model::Cluster;
 use crate::model::Machine;
@@ -19,7 +20,6 @@ use crate::observed::OtherLayout;
 use crate::observed::Probe;
 use crate::observed::Reach;
 use crate::observed::System;
-use crate::past::MachinePast;
 
 /// What is known of one machine: its configuration, its observed state and its history.
 pub struct MachineFacts<'a> {
@@ -34,7 +34,7 @@ pub struct MachineFacts<'a> {
     /// Its Node object.
     pub node: Known<Option<&'a NodeSeen>>,
     /// Its history, read from events.
-    pub past: &'a MachinePast,
+    pub history: &'a MachineHistory,
     /// The system that it should run.
     pub wanted: Option<&'a System>,
     /// How its wanted system is activated.
@@ -83,12 +83,12 @@ impl<'a> MachineFacts<'a> {
 
     /// Whether nix8s ever installed or adopted it, according to its history or its disk.
     pub fn was_provisioned(&self) -> bool {
-        self.past.provisioned.is_some() || self.past.joined.is_some()
+        self.history.provisioned.is_some() || self.history.joined.is_some()
     }
 
     /// Whether the machine that answers is known to be other hardware than the provisioned one.
     pub fn is_other_metal(&self) -> bool {
-        let known = self.past.provisioned.as_ref().and_then(|p| p.uuid.as_ref());
+        let known = self.history.provisioned.as_ref().and_then(|p| p.uuid.as_ref());
         known.is_some_and(|uuid| self.probe.is_some_and(|p| p.hardware.uuid != *uuid))
     }
 
@@ -102,7 +102,7 @@ impl<'a> MachineFacts<'a> {
     /// has never run, so it is installed again without approval. The disk has the mark of that installation,
     /// or none yet.
     pub fn is_half_installed(&self, cluster: &Cluster) -> bool {
-        let Some(begun) = &self.past.installing else { return false };
+        let Some(begun) = &self.history.installing else { return false };
         let Some(probe) = self.probe.filter(|p| p.os == Os::Installer) else { return false };
         match &probe.mark {
             Some(mark) => self.has_our_mark(cluster) && !mark.booted && mark.installation == *begun,
@@ -143,7 +143,7 @@ impl<'a> MachineFacts<'a> {
 
     /// The message of that failure.
     pub fn why_bad(&self) -> Option<&'a str> {
-        self.past.bad.get(&self.wanted?.path).map(String::as_str)
+        self.history.bad.get(&self.wanted?.path).map(String::as_str)
     }
 
     /// Whether the configuration makes it a control plane.
@@ -153,7 +153,7 @@ impl<'a> MachineFacts<'a> {
 
     /// Whether it joined as a control plane, according to its history.
     pub fn joined_as_control_plane(&self) -> bool {
-        self.past.joined.as_ref().is_some_and(|joined| joined.role == Role::ControlPlane)
+        self.history.joined.as_ref().is_some_and(|joined| joined.role == Role::ControlPlane)
     }
 
     /// Whether its Node is one of a control plane.
@@ -165,7 +165,7 @@ impl<'a> MachineFacts<'a> {
     pub fn role_now(&self) -> Option<Role> {
         let by_node =
             self.node_seen().map(|n| if n.control_plane { Role::ControlPlane } else { Role::Worker });
-        by_node.or_else(|| self.past.joined.as_ref().map(|j| j.role))
+        by_node.or_else(|| self.history.joined.as_ref().map(|j| j.role))
     }
 
     /// Whether it is a member with another role than the configured one.

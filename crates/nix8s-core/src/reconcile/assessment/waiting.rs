@@ -14,11 +14,11 @@ use super::situation::other_release;
 use super::situation::required_erase_scope;
 use super::view::MachineView;
 use crate::effect::EffectKind;
+use crate::history::Failures;
 use crate::model::EraseScope;
 use crate::model::Provisioner;
 use crate::observed::Os;
 use crate::observed::Reach;
-use crate::past::Failures;
 use crate::plan::Reason;
 use crate::plan::Remedy;
 use crate::plan::Sign;
@@ -95,7 +95,7 @@ fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if has_lost_majority(view, cx) {
         return Reason::HoldsMajority { name, cluster };
     }
-    let seconds = view.past.silent_since.map(|since| cx.now.duration_since(since));
+    let seconds = view.history.silent_since.map(|since| cx.now.duration_since(since));
     let seconds = seconds.filter(|silence| *silence >= WORTH_SAYING).map(|silence| silence.as_secs());
     // Perhaps only its address in the configuration was changed.
     let at = view.machine.and_then(|machine| machine.ssh.host.clone());
@@ -108,10 +108,10 @@ fn is_given_up(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
         failures.get(&kind).is_some_and(failure::is_given_up)
     };
     match view.machine.map(|machine| machine.provisioner) {
-        Some(Provisioner::Lima) => is_it(&view.past.failures, EffectKind::StartMachine),
+        Some(Provisioner::Lima) => is_it(&view.history.failures, EffectKind::StartMachine),
         Some(Provisioner::Terraform) => {
             let creating = [EffectKind::PlanMachines, EffectKind::ApplyMachines];
-            creating.into_iter().any(|kind| is_it(&cx.seen.past.failures, kind))
+            creating.into_iter().any(|kind| is_it(&cx.seen.history.failures, kind))
         }
         _ => false,
     }
@@ -144,7 +144,7 @@ fn wrong_system(view: &MachineView<'_>) -> Reason {
 /// Whether no machine has ever joined, and none that answers has data of the cluster.
 fn is_not_started(cx: &Machines<'_>) -> bool {
     let has_begun = |view: &MachineView<'_>| {
-        view.past.joined.is_some() || view.probe.is_some_and(|probe| probe.datastore || probe.kubelet)
+        view.history.joined.is_some() || view.probe.is_some_and(|probe| probe.datastore || probe.kubelet)
     };
     cx.api.is_none() && !cx.views.values().any(has_begun)
 }
@@ -171,8 +171,8 @@ const FIRST_START: SignedDuration = SignedDuration::from_mins(10);
 
 /// Whether it is probably still booting for the first time after its installation.
 pub fn starts(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
-    let installed = view.past.provisioned.as_ref().map(|p| p.at);
-    view.past.joined.is_none() && installed.is_some_and(|at| cx.now < at + FIRST_START)
+    let installed = view.history.provisioned.as_ref().map(|p| p.at);
+    view.history.joined.is_none() && installed.is_some_and(|at| cx.now < at + FIRST_START)
 }
 
 fn needs_erase(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
@@ -220,7 +220,8 @@ fn not_ours(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
         return Reason::IsOfOtherCluster { name, os, whose: format!("{}/{}", mark.cluster, mark.machine) };
     }
     let uuid = view.probe.map_or("", |p| &p.hardware.uuid);
-    let known = view.past.provisioned.as_ref().and_then(|p| p.uuid.as_deref()).filter(|known| *known != uuid);
+    let known =
+        view.history.provisioned.as_ref().and_then(|p| p.uuid.as_deref()).filter(|known| *known != uuid);
     let macs = view.probe.map(|probe| &probe.hardware.macs);
     let other_card = view.machine.and_then(|machine| machine.mac);
     let other_card = other_card.filter(|mac| macs.is_some_and(|macs| !macs.contains(mac)));

@@ -20,7 +20,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         start(cx, machine, out);
     }
     for (name, machine) in &cx.seen.created.machines {
-        let is_away = cx.seen.past.is_removed(name) || !cx.cluster.machines.contains_key(name);
+        let is_away = cx.seen.history.is_removed(name) || !cx.cluster.machines.contains_key(name);
         // Those of Terraform have no port here.
         if !is_away || machine.api.is_none() || is_member(cx, name) {
             continue;
@@ -36,7 +36,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 fn start(cx: &PlanContext<'_>, machine: &Machine, out: &mut PlanBuilder<'_, '_>) {
     let name = &machine.name;
-    if cx.seen.past.is_removed(name) {
+    if cx.seen.history.is_removed(name) {
         return;
     }
     let Some(all) = &cx.seen.created.lima else {

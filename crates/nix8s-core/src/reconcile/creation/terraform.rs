@@ -79,7 +79,7 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 fn wanted(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> BTreeMap<MachineName, VmSettings> {
     let mut wanted = BTreeMap::new();
     let created = &cx.seen.created.machines;
-    let is_away = |name: &MachineName| cx.seen.past.is_removed(name) && !is_member(cx, name);
+    let is_away = |name: &MachineName| cx.seen.history.is_removed(name) && !is_member(cx, name);
     for machine in cx.cluster.machines.values().filter(|m| m.provisioner == Provisioner::Terraform) {
         let is_there = created.contains_key(&machine.name);
         let is_left_out = machine.skip || is_away(&machine.name);
@@ -114,7 +114,7 @@ fn digest_of(terraform: &Terraform, wanted: &BTreeMap<MachineName, VmSettings>) 
 fn gone<'c>(cx: &'c PlanContext<'_>) -> Option<&'c MachineName> {
     let asked = cx.seen.created.asked;
     let is_gone = |name: &&MachineName| {
-        let since = cx.seen.past.machines.get(*name).and_then(|past| past.silent_since);
+        let since = cx.seen.history.machines.get(*name).and_then(|history| history.silent_since);
         since.is_some_and(|since| cx.now > since + MAY_BE_GONE && asked.is_none_or(|asked| asked < since))
     };
     cx.seen.created.machines.keys().find(is_gone)
@@ -210,9 +210,9 @@ fn cannot_restart(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Option<Reas
     if Rule::MaxUnavailable.forbids(changed > 0 && down + changed > max as usize) {
         return Some(Reason::TerraformChangesWorkers { names: workers, max });
     }
-    let affected: BTreeSet<&MachineName> = updated.iter().copied().chain(&cx.seen.past.affected).collect();
+    let affected: BTreeSet<&MachineName> = updated.iter().copied().chain(&cx.seen.history.affected).collect();
     let (count, max) = (affected.len() as u32, cx.approval.affected_max(cx.cluster));
-    let is_new = !cx.seen.past.affected.contains(*first);
+    let is_new = !cx.seen.history.affected.contains(*first);
     Rule::BlastRadius.forbids(is_new && count > max).then_some(Reason::TooManyAreAffected { count, max })
 }
 

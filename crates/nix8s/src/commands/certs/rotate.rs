@@ -10,12 +10,12 @@ use nix8s_core::authority::Rotation;
 use nix8s_core::authority::Seen;
 use nix8s_core::authority::Trust;
 use nix8s_core::event::What;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::past::Past;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubeadm;
@@ -79,17 +79,17 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     }
     askpass::ask(cx.global)?;
     let machines = world::machines(cx, &cluster)?;
-    let past = state_dir::past(&*state_dir::open_to_read(cx, name)?)?;
-    control_planes::none_is_left_out(&cluster, &past, None)?;
+    let history = state_dir::history(&*state_dir::open_to_read(cx, name)?)?;
+    control_planes::none_is_left_out(&cluster, &history, None)?;
     let goal = if *finish { Goal::NewAlone } else { Goal::New };
-    let left = || left(&cluster, &machines, &past, goal);
+    let left = || left(&cluster, &machines, &history, goal);
     let Rotation { changes, follow } = left()?;
     if !changes && follow.is_empty() {
         publish(&cluster, &machines)?;
         cx.out.say(&ended(&cluster, goal));
         return Ok(Exit::Done);
     }
-    let lines = reported(&cluster, &machines, &past, goal);
+    let lines = reported(&cluster, &machines, &history, goal);
     confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "given new authorities")?;
     let state = state_dir::open_to_plan(cx, name, "certs rotate")?;
     let _held = exclusive::hold(cx, &cluster, &state)?;
@@ -215,9 +215,9 @@ fn change(cx: &Cx<'_>, cluster: &Cluster, machines: &Machines, goal: Goal) -> Re
 }
 
 /// The remaining steps, according to the machines.
-fn left(cluster: &Cluster, machines: &Machines, past: &Past, goal: Goal) -> Result<Rotation, CliError> {
+fn left(cluster: &Cluster, machines: &Machines, history: &History, goal: Goal) -> Result<Rotation, CliError> {
     let (mut control_planes, mut workers) = (Seen::new(), Seen::new());
-    for machine in cluster.machines.values().filter(|machine| is_member(past, &machine.name)) {
+    for machine in cluster.machines.values().filter(|machine| is_member(history, &machine.name)) {
         let came = real_time::wait(output_of(machines, &authorities(cluster, machine)))?;
         let trust = came.ok().and_then(|(text, _)| Trust::of(&text));
         let seen = if machine.role == Role::ControlPlane { &mut control_planes } else { &mut workers };
@@ -234,12 +234,15 @@ fn left(cluster: &Cluster, machines: &Machines, past: &Past, goal: Goal) -> Resu
 }
 
 /// Whether a machine is a member: others have no authority yet, and get the current one when they join.
-fn is_member(past: &Past, name: &MachineName) -> bool {
-    past.machines.get(name).is_some_and(|past| past.joined.is_some() && !past.removed && !past.lost)
+fn is_member(history: &History, name: &MachineName) -> bool {
+    history
+        .machines
+        .get(name)
+        .is_some_and(|history| history.joined.is_some() && !history.removed && !history.lost)
 }
 
 /// The planned steps, a line each.
-fn reported(cluster: &Cluster, machines: &Machines, past: &Past, goal: Goal) -> Vec<String> {
+fn reported(cluster: &Cluster, machines: &Machines, history: &History, goal: Goal) -> Vec<String> {
     let name = &cluster.name;
     let restarts =
         "Every machine restarts Kubernetes, one control plane after the other. Pods keep running.".to_owned();
@@ -255,7 +258,8 @@ fn reported(cluster: &Cluster, machines: &Machines, past: &Past, goal: Goal) -> 
         restarts,
         "Kubeconfigs from before the rotation stop working. `nix8s kubeconfig` fetches new ones.".to_owned(),
     ];
-    let followed = cluster.control_planes().filter_map(|machine| past.machines.get(&machine.name)?.renewed);
+    let followed =
+        cluster.control_planes().filter_map(|machine| history.machines.get(&machine.name)?.renewed);
     let pods = ["pods", "--field-selector=status.phase=Running"];
     let asked = cluster.control_planes().map(AsRef::as_ref);
     let running = created::objects(machines, cluster.distribution, asked, &pods).unwrap_or_default();

@@ -10,8 +10,8 @@ use nix8s_core::approval::Approval;
 use nix8s_core::doctor;
 use nix8s_core::doctor::Finding;
 use nix8s_core::doctor::Verdict;
+use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
-use nix8s_core::past::Past;
 use nix8s_engine::doctor::ask;
 use serde_json::json;
 
@@ -75,14 +75,14 @@ pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
 
 pub fn examined(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let (past, unreadable) = match state_dir::past(&state) {
-        Ok(past) => (past, None),
-        Err(error) => (Past::default(), Some(error.to_string())),
+    let (history, unreadable) = match state_dir::history(&state) {
+        Ok(history) => (history, None),
+        Err(error) => (History::default(), Some(error.to_string())),
     };
     let here = this_computer::seen(cx, cluster, &state, unreadable)?;
     let facts = world::runtime(cx.global)?.block_on(async {
         let world = world::look_at(cx, cluster, &state, Approval::default())?;
-        Ok(ask(&world, past, here).await)
+        Ok(ask(&world, history, here).await)
     })?;
     Ok(Examined { cluster: Arc::clone(cluster), findings: doctor::examine(cluster, &facts), facts })
 }

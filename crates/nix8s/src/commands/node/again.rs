@@ -237,8 +237,8 @@ pub fn every(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<RecordedMachine>,
     };
     known_clusters::is_of_this_project(cx, known_clusters::fleet(cx).as_ref(), &cluster)?;
     let Some(overview) = cluster.overview()?.map(Arc::new) else { return Ok(Vec::new()) };
-    let past = state_dir::past(&cluster.state)?;
-    let is_removed = |name: &MachineName| past.machines.get(name).is_some_and(|past| past.removed);
+    let history = state_dir::history(&cluster.state)?;
+    let is_removed = |name: &MachineName| history.machines.get(name).is_some_and(|history| history.removed);
     let members = overview.machines.iter().filter(|(name, is)| is.role.is_some() && !is_removed(name));
     let found = members.map(|(name, _)| RecordedMachine {
         cluster: cluster.clone(),
@@ -281,8 +281,8 @@ fn present(found: &RecordedMachine) -> Result<&MachineName, CliError> {
 
 /// Whether a machine was removed from its cluster at the user's request.
 pub fn was_removed(found: &RecordedMachine) -> Result<bool, CliError> {
-    let past = state_dir::past(&found.cluster.state)?;
-    Ok(past.machines.get(&found.machine).is_some_and(|past| past.removed))
+    let history = state_dir::history(&found.cluster.state)?;
+    Ok(history.machines.get(&found.machine).is_some_and(|history| history.removed))
 }
 
 /// Records events, or passes them to the owner of the lock: an `apply` or a `run` records them before its next

@@ -58,13 +58,14 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let config = store.read(&layout::config(&found.machine)).map_err(unreadable)?;
     let config: Option<Configured> = config.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let marked = store.read(&layout::delete(&found.machine)).map_err(unreadable)?.is_some();
-    let past = state_dir::past(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
+    let history =
+        state_dir::history(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
     let mut asked = Vec::new();
-    asked.extend(past.rebuild.then(|| {
-        let by = past.rebuild_by.map_or_else(String::new, |action| format!(", by {}", action.as_str()));
+    asked.extend(history.rebuild.then(|| {
+        let by = history.rebuild_by.map_or_else(String::new, |action| format!(", by {}", action.as_str()));
         format!("the next apply rolls out its system again{by}")
     }));
-    asked.extend(past.reinstall.map(|_| "the next apply erases it and installs it again".to_owned()));
+    asked.extend(history.reinstall.map(|_| "the next apply erases it and installs it again".to_owned()));
     let mut events = store.events().map_err(unreadable)?;
     events.retain(|event| event::machine(&event.what) == Some(&found.machine));
     let newest = events.split_off(events.len().saturating_sub(EVENTS_MAX));
@@ -78,9 +79,9 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
             "is": found.overview.machines[&found.machine],
             "configured": config.map(|config| config.machine),
             "marked_for_removal": marked,
-            "rebuild": past.rebuild,
-            "action": past.rebuild_by,
-            "reinstall": past.reinstall,
+            "rebuild": history.rebuild,
+            "action": history.rebuild_by,
+            "reinstall": history.reinstall,
             "waits": waits,
             "events": newest,
         })),

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use nix8s_core::history::History;
 use nix8s_core::operator::annotation;
-use nix8s_core::past::Past;
 use nix8s_engine::port::Store as _;
 use nix8s_engine::state::dir::StateDir;
 
@@ -21,12 +21,12 @@ fn before(state: &StateDir) -> annotation::Before {
 /// The annotation of an object without approvals that are used.
 pub fn open(
     state: &StateDir,
-    past: &Past,
+    history: &History,
     annotations: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, CliError> {
     let kept = before(state);
     let mut now = kept.clone();
-    let open = annotation::unused(annotations, &mut now, past);
+    let open = annotation::unused(annotations, &mut now, history);
     if now != kept {
         let bytes = serde_json::to_vec(&now).expect("words and numbers");
         state.write(APPROVALS, &bytes).map_err(|error| state_dir::unreadable(state, error))?;
@@ -35,6 +35,6 @@ pub fn open(
 }
 
 /// Whether one of the approvals that [`open`] returned was used since.
-pub fn has_used(state: &StateDir, past: &Past, open: &BTreeMap<String, String>) -> bool {
-    annotation::unused(open, &mut before(state), past) != *open
+pub fn has_used(state: &StateDir, history: &History, open: &BTreeMap<String, String>) -> bool {
+    annotation::unused(open, &mut before(state), history) != *open
 }

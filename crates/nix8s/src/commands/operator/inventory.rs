@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use nix8s_core::approval::Approval;
+use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::MachineSeen;
-use nix8s_core::past::Past;
 use nix8s_core::redacted::Redacted;
 use nix8s_engine::observe;
 use nix8s_engine::wake::Caller;
@@ -137,6 +137,6 @@ fn look(
     let state = state_dir::open_to_read(&cx, &cluster.name)?;
     world::runtime(global)?.block_on(async {
         let world = world::look_at(&cx, &cluster, &state, Approval::default())?;
-        Ok(observe::machines(&world, &Past::default()).await)
+        Ok(observe::machines(&world, &History::default()).await)
     })
 }

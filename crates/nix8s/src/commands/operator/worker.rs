@@ -154,23 +154,23 @@ impl Worker {
             let fleet = project::fleet(&cx)?;
             let cluster = project::changing(&fleet, Some(&order.metadata().name))?;
             let state = state_dir::open_to_plan(&cx, &cluster.name, "operator")?;
-            let past = state_dir::past(&state)?;
-            let annotations = approvals::open(&state, &past, &order.metadata().annotations)?;
+            let history = state_dir::history(&state)?;
+            let annotations = approvals::open(&state, &history, &order.metadata().annotations)?;
             for name in annotation::lost(&annotations) {
-                if past.machines.get(&name).is_some_and(|past| !past.lost && !past.removed) {
+                if history.machines.get(&name).is_some_and(|history| !history.lost && !history.removed) {
                     marker::delete(&*state, &name, Leaving::Lost)
                         .map_err(|error| state_dir::unreadable(&state, error))?;
                 }
             }
             let none = ApprovalArgs::default();
             let mut approval =
-                none.approval(&cluster, &past, approval::denied(fleet.policy, &none, &past))?;
+                none.approval(&cluster, &history, approval::denied(fleet.policy, &none, &history))?;
             let unknown_approvals = annotation::grant(&mut approval, &annotations);
             self.change(|report| {
                 (report.unknown_approvals, report.trouble, report.refusals) =
                     (unknown_approvals, None, Vec::new());
             });
-            systems::prepare(&cx, &cluster, &past)?;
+            systems::prepare(&cx, &cluster, &history)?;
             kept.save().map_err(|error| state_dir::unreadable(&state, error))?;
             let follows = order.repository.as_ref().zip(commit.as_deref());
             let work = Work {
@@ -347,8 +347,8 @@ impl Worker {
                 self.say(&line);
             }
             if let Progress::Rested { .. } = progress
-                && state_dir::past(work.state)
-                    .is_ok_and(|past| approvals::has_used(work.state, &past, work.approvals))
+                && state_dir::history(work.state)
+                    .is_ok_and(|history| approvals::has_used(work.state, &history, work.approvals))
             {
                 // Otherwise what was approved once would be approved for ever.
                 self.caller.reload();

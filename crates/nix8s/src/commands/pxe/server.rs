@@ -194,7 +194,7 @@ pub fn known(cx: &Cx<'_>, fleet: &Fleet, approved: &BTreeSet<MachineName>) -> Re
     for cluster in fleet.clusters.values() {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
         owner::check(cx, cluster, &state)?;
-        all.add(cluster, &state_dir::past(&state)?, approved);
+        all.add(cluster, &state_dir::history(&state)?, approved);
     }
     Ok(all)
 }

@@ -44,11 +44,11 @@ pub fn prepare(
     state: &Arc<StateDir>,
     first: &MachineName,
 ) -> Result<Plan, CliError> {
-    let past = state_dir::past(state)?;
-    systems::prepare(cx, cluster, &past)?;
+    let history = state_dir::history(state)?;
+    systems::prepare(cx, cluster, &history)?;
     let (seen, _) = world::runtime(cx.global)?.block_on(async {
         let world = world::behind(cx, cluster, state, Approval::default())?.world;
-        Ok::<_, CliError>(look(&world, &past).await)
+        Ok::<_, CliError>(look(&world, &history).await)
     })?;
     let WayBack { prepare, switch } = way_back(cluster, &seen, first).map_err(|why| {
         let hint = match &why {

@@ -119,8 +119,8 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
 /// Whether machines have joined the cluster, according to its state directory.
 fn has_members(cx: &Cx<'_>, cluster: &ClusterName) -> Result<bool, CliError> {
     let state = state_dir::open_to_read(cx, cluster)?;
-    let past = snapshot::read(&*state).map_err(|error| state_dir::unreadable(&state, error))?.past;
-    Ok(past.has_given_secrets())
+    let history = snapshot::read(&*state).map_err(|error| state_dir::unreadable(&state, error))?.history;
+    Ok(history.has_given_secrets())
 }
 
 fn named() -> Result<BTreeSet<Secret>, CliError> {

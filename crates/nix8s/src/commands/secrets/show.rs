@@ -143,9 +143,9 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
                 Cell::new(note(value, held.fixed.contains_key(secret))),
             ]
         };
-        let past =
+        let history =
             |token: &&FormerToken| vec![Cell::new(token.name()), Cell::new("-"), Cell::new(FOR_SNAPSHOTS)];
-        let rows: Vec<Vec<Cell>> = chosen.iter().map(row).chain(former.iter().map(past)).collect();
+        let rows: Vec<Vec<Cell>> = chosen.iter().map(row).chain(former.iter().map(history)).collect();
         for line in table::render(&["SECRET", "MADE", "NOTE"], &rows, "", cx.out.paint) {
             text.push_str(line.trim_end());
             text.push('\n');

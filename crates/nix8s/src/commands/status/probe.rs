@@ -24,10 +24,10 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
         let overview = nix8s_engine::state::overview::read(&*state);
         overviews.extend(overview.map_err(|error| state_dir::unreadable(&state, error))?);
-        let past = state_dir::past(&state)?;
+        let history = state_dir::history(&state)?;
         let asked = world::runtime(cx.global)?.block_on(async {
             let world = world::look_at(cx, &cluster, &state, Approval::default())?;
-            Ok(ask_gates(&world, &past).await)
+            Ok(ask_gates(&world, &history).await)
         })?;
         all.push((cluster, asked));
     }

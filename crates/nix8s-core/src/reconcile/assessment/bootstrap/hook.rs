@@ -115,7 +115,7 @@ pub fn around(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEffect
             }
             Some(Transition::Drain | Transition::Update | Transition::Delete) | None => {}
         }
-        if matches!(effect, Effect::Forget { .. }) && view.past.was_there() {
+        if matches!(effect, Effect::Forget { .. }) && view.history.was_there() {
             extend(&mut all, after(cx, view, Transition::Delete));
         }
         let kind = effect.kind();
@@ -144,9 +144,9 @@ fn extend(links: &mut Vec<PlannedEffect>, due: Vec<Due<'_>>) {
 /// counts as one.
 fn count(view: &MachineView<'_>, transition: Transition) -> u32 {
     match transition {
-        Transition::Drain => view.past.drains,
+        Transition::Drain => view.history.drains,
         Transition::Provision | Transition::Join | Transition::Update | Transition::Delete => {
-            view.past.happened(transition)
+            view.history.happened(transition)
         }
     }
 }
@@ -185,12 +185,12 @@ fn before<'a>(
                 Scope::Cluster => (None, undertaking(cx)),
                 Scope::Node => (Some(view.name), key_before(view, transition, Some(effect))),
             };
-            let past = cx.seen.past.script(&script.name, machine);
+            let history = cx.seen.history.script(&script.name, machine);
             let concerned = match scope {
                 Scope::Cluster => script.concerns(view.name) && skipped_place(cx, script).is_none(),
                 Scope::Node => can_run(cx, script, view),
             };
-            if concerned && !is_done(past, &key) {
+            if concerned && !is_done(history, &key) {
                 due.push(Due { script, machine, key });
             }
         }
@@ -207,7 +207,7 @@ fn after<'a>(cx: &Machines<'a>, view: &MachineView<'a>, transition: Transition) 
     .to_string();
     let mine = hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node);
     let due = mine.filter(|script| {
-        can_run(cx, script, view) && !is_done(cx.seen.past.script(&script.name, Some(view.name)), &key)
+        can_run(cx, script, view) && !is_done(cx.seen.history.script(&script.name, Some(view.name)), &key)
     });
     due.map(|script| Due { script, machine: Some(view.name), key: key.clone() }).collect()
 }
@@ -228,16 +228,16 @@ pub fn owed<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
         if is_overtaken(view, &Moment::After(transition)) {
             continue;
         }
-        let Some(happened) = view.past.transitions.get(&transition) else { continue };
+        let Some(happened) = view.history.transitions.get(&transition) else { continue };
         if transition == Transition::Provision && !view.is_provisioned(cx.cluster) {
             continue;
         }
         for script in hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node) {
-            let past = cx.seen.past.script(&script.name, Some(view.name));
+            let history = cx.seen.history.script(&script.name, Some(view.name));
             let key = happened.count.to_string();
-            let stopped = failure(past, script, &key).is_some();
+            let stopped = failure(history, script, &key).is_some();
             let known = is_known(cx, script, happened.last);
-            if known && !stopped && !is_done(past, &key) && can_run(cx, script, view) {
+            if known && !stopped && !is_done(history, &key) && can_run(cx, script, view) {
                 due.push(Due { script, machine: Some(view.name), key });
             }
         }
@@ -247,21 +247,21 @@ pub fn owed<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
 
 /// Whether a hook was configured when the transition happened.
 pub fn is_known(cx: &Machines<'_>, script: &Script, happened: Timestamp) -> bool {
-    cx.seen.past.hooks.get(&script.name).is_some_and(|since| *since <= happened)
+    cx.seen.history.hooks.get(&script.name).is_some_and(|since| *since <= happened)
 }
 
 /// Identifies the occasion for hooks of the cluster before a transition: they run once for each round of
 /// changes.
 fn undertaking(cx: &Machines<'_>) -> String {
-    cx.seen.past.undertakings.to_string()
+    cx.seen.history.undertakings.to_string()
 }
 
 /// Why an effect is blocked on a machine: a hook before it failed whose failure blocks the next steps.
 pub fn failed_before(cx: &Machines<'_>, machine: &MachineName, kind: EffectKind) -> Option<Reason> {
     let view = cx.of(machine)?;
     let (script, about) = failed(cx, view, stops(kind))?;
-    let past = cx.seen.past.script(&script.name, about);
-    let failed = past.and_then(|past| past.failed.as_ref())?;
+    let history = cx.seen.history.script(&script.name, about);
+    let failed = history.and_then(|history| history.failed.as_ref())?;
     Some(failed_reason(cx, script, about, failed))
 }
 
@@ -297,8 +297,8 @@ pub fn failed<'a>(
                 }
                 (Scope::Node, Moment::OnError | Moment::Phase { .. }) => return None,
             };
-            let past = cx.seen.past.script(&script.name, about);
-            failure(past, script, &key).map(|_| (script, about))
+            let history = cx.seen.history.script(&script.name, about);
+            failure(history, script, &key).map(|_| (script, about))
         },
     )
 }
@@ -306,8 +306,11 @@ pub fn failed<'a>(
 /// When this transition last happened to a machine that the script is for.
 pub fn last(cx: &Machines<'_>, script: &Script, transition: Transition) -> Option<Timestamp> {
     if script.nodes.is_none() || transition == Transition::Delete {
-        return cx.seen.past.transitions.get(&transition).copied();
+        return cx.seen.history.transitions.get(&transition).copied();
     }
-    let machines = cx.seen.past.machines.iter().filter(|(name, _)| script.concerns(name));
-    machines.filter_map(|(_, past)| past.transitions.get(&transition)).map(|happened| happened.last).max()
+    let machines = cx.seen.history.machines.iter().filter(|(name, _)| script.concerns(name));
+    machines
+        .filter_map(|(_, history)| history.transitions.get(&transition))
+        .map(|happened| happened.last)
+        .max()
 }

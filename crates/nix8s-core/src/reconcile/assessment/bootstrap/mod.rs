@@ -10,12 +10,12 @@ use super::machines::Machines;
 use super::situation::Situation;
 use super::view::MachineView;
 use crate::effect::Effect;
+use crate::history::ScriptFailed;
+use crate::history::ScriptHistory;
 use crate::model::MachineName;
 use crate::model::OnFailure;
 use crate::model::Place;
 use crate::model::Script;
-use crate::past::ScriptFailed;
-use crate::past::ScriptPast;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -40,23 +40,27 @@ pub fn link(script: &Script, machine: Option<&MachineName>, key: &str) -> Planne
 }
 
 /// Whether it ran for this key, whatever the result.
-pub fn is_done(past: Option<&ScriptPast>, key: &str) -> bool {
-    past.and_then(|past| past.done.as_ref()).is_some_and(|done| done.key == key)
+pub fn is_done(history: Option<&ScriptHistory>, key: &str) -> bool {
+    history.and_then(|history| history.done.as_ref()).is_some_and(|done| done.key == key)
 }
 
 /// Its failure for this key, which the user has to resolve: it is never retried automatically.
-pub fn failure<'a>(past: Option<&'a ScriptPast>, script: &Script, key: &str) -> Option<&'a ScriptFailed> {
-    let failed = past?.failed.as_ref()?;
+pub fn failure<'a>(
+    history: Option<&'a ScriptHistory>,
+    script: &Script,
+    key: &str,
+) -> Option<&'a ScriptFailed> {
+    let failed = history?.failed.as_ref()?;
     (script.on_failure == OnFailure::Stop && failed.key == key && failed.digest == script.digest)
         .then_some(failed)
 }
 
 /// Whether a configured script failed for a machine and blocks the steps after it.
 pub fn has_failed(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    view.past.scripts.iter().any(|(name, past)| {
+    view.history.scripts.iter().any(|(name, history)| {
         let script = cx.cluster.bootstrap.script(name, Some(view.name));
-        let goes_on = |failed: &ScriptFailed| is_done(Some(past), &failed.key);
-        let failed = past.failed.as_ref().filter(|failed| !goes_on(failed));
+        let goes_on = |failed: &ScriptFailed| is_done(Some(history), &failed.key);
+        let failed = history.failed.as_ref().filter(|failed| !goes_on(failed));
         failed.is_some_and(|failed| script.is_some_and(|script| script.digest == failed.digest))
     })
 }
@@ -85,7 +89,7 @@ pub fn failed_reason(
 pub fn can_run(cx: &Machines<'_>, script: &Script, view: &MachineView<'_>) -> bool {
     let left_alone = matches!(view.situation, Situation::Skip | Situation::Paused | Situation::Away)
         || view.machine.is_some_and(|m| m.skip);
-    let reachable = script.place == Place::Local || (view.probe.is_some() && !view.past.lost);
+    let reachable = script.place == Place::Local || (view.probe.is_some() && !view.history.lost);
     !left_alone && reachable && cx.is_named(view.name) && script.concerns(view.name)
 }
 

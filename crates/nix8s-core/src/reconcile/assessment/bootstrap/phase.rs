@@ -147,7 +147,7 @@ pub fn tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
         let Moment::Phase { name: phase, order } = &script.when else { continue };
         let key = match script.repeat {
             Repeat::Never => script.digest.clone(),
-            Repeat::EachApply => format!("{} in run {}", script.digest, cx.seen.past.runs),
+            Repeat::EachApply => format!("{} in run {}", script.digest, cx.seen.history.runs),
         };
         let task = |machine| Task { script, phase, order: *order, machine, key: key.clone() };
         match script.scope {
@@ -167,7 +167,7 @@ pub fn tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
 
 /// Whether a script has run for this occasion.
 pub fn is_over(cx: &Machines<'_>, task: &Task<'_>) -> bool {
-    is_done(cx.seen.past.script(&task.script.name, task.machine), &task.key)
+    is_done(cx.seen.history.script(&task.script.name, task.machine), &task.key)
 }
 
 /// Whether a machine is ready for scripts of this order.

@@ -30,7 +30,7 @@ pub(super) fn over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) ->
     };
     let leaving = cx.views.values().filter(leaving).map(|view| view.name);
     let affected: BTreeSet<&MachineName> =
-        interrupted.chain(cleaned).chain(leaving).chain(&cx.seen.past.affected).collect();
+        interrupted.chain(cleaned).chain(leaving).chain(&cx.seen.history.affected).collect();
     let count = affected.len() as u32;
     Rule::BlastRadius.forbids(count > cx.approval.affected_max(cx.cluster)).then_some(count)
 }
@@ -38,7 +38,7 @@ pub(super) fn over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) ->
 /// Why this change needs the user's approval, regardless of the order of machines.
 pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     let (view, name) = (c.view, c.view.name.clone());
-    if view.past.lost && cx.is_data_gone() {
+    if view.history.lost && cx.is_data_gone() {
         // Nothing is removed: it is only forgotten.
         return None;
     }
@@ -55,7 +55,7 @@ pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Re
         return Some(Reason::GetsAnotherRole { name, is, wanted });
     }
     if c.kind == Disruption::Leave
-        && !view.past.lost
+        && !view.history.lost
         && let (Some(api), Some(node)) = (cx.api, view.node_seen())
         && is_endpoint(api, node)
         && api.nodes.len() > 1
@@ -67,12 +67,12 @@ pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Re
     {
         return Some(reason);
     }
-    if view.past.lost && matches!(view.reach, Reach::Answered) && !view.is_other_metal() {
-        return Some(match view.past.replace {
+    if view.history.lost && matches!(view.reach, Reach::Answered) && !view.is_other_metal() {
+        return Some(match view.history.replace {
             true => Reason::ReplacedAnswers { name },
             false => Reason::LostAnswers { name },
         });
     }
     let is_ready = view.node_seen().is_some_and(|node| node.ready);
-    (view.past.lost && is_ready).then_some(Reason::LostIsReady { name })
+    (view.history.lost && is_ready).then_some(Reason::LostIsReady { name })
 }

@@ -123,7 +123,7 @@ fn comes_back(view: &MachineView<'_>, role: Role) -> bool {
             | Situation::Silent
             | Situation::NotThereYet
     );
-    let was_member = view.past.happened(Transition::Join) > 0;
+    let was_member = view.history.happened(Transition::Join) > 0;
     is_on_its_way
         && was_member
         && view.node_absent()
@@ -151,7 +151,7 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
         return alone(cx, name, kind);
     }
     if let Some(other) = crate::reconcile::assessment::restarts::away_by_us(cx, view.name, members) {
-        let is_switched = cx.of(other).is_some_and(|view| view.past.updating.is_some());
+        let is_switched = cx.of(other).is_some_and(|view| view.history.updating.is_some());
         let other = other.clone();
         return Some(match is_switched {
             true => Reason::SwitchedComesBack { name, other },

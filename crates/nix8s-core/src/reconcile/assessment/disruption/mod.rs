@@ -83,7 +83,8 @@ pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
     disruptions.over_limit = approval::over_limit(cx, &candidates);
     if let Some(count) = disruptions.over_limit {
         let reason = Reason::TooManyAreAffected { count, max: cx.approval.affected_max(cx.cluster) };
-        let waiting = candidates.iter().filter(|c| !c.begun && !cx.seen.past.affected.contains(c.view.name));
+        let waiting =
+            candidates.iter().filter(|c| !c.begun && !cx.seen.history.affected.contains(c.view.name));
         disruptions.refused.extend(waiting.map(|c| (c.view.name, reason.clone().into())));
     }
     let halted = rollout::halted(cx);
@@ -143,7 +144,7 @@ fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
         return None;
     }
     match view.situation {
-        Situation::Leave if answers || view.past.lost => Some(Disruption::Leave),
+        Situation::Leave if answers || view.history.lost => Some(Disruption::Leave),
         Situation::LeaveToErase => Some(Disruption::Leave),
         // Its disk may be mounted late.
         Situation::WithoutData => {

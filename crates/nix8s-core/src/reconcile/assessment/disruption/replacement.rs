@@ -12,7 +12,7 @@ use crate::reconcile::assessment::situation::another_member;
 
 /// The replacement that a removal waits for. Members that the user marked with `node delete` do not wait.
 pub(super) fn refusal(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
-    let leaves = |view: &MachineView<'_>| view.situation == Situation::Leave && !view.past.delete;
+    let leaves = |view: &MachineView<'_>| view.situation == Situation::Leave && !view.history.delete;
     if c.kind != Disruption::Leave || c.begun || !leaves(c.view) || !is_there(c.view) {
         return None;
     }

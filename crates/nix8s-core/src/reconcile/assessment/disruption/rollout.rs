@@ -139,13 +139,13 @@ impl<'a> Unproven<'a> {
     pub(super) fn of(cx: &Machines<'a>) -> Self {
         let waits_for_gates = |v: &&MachineView<'a>| {
             let proven = match v.running() {
-                Some(runs) => v.past.good.as_ref() == Some(&runs.path),
+                Some(runs) => v.history.good.as_ref() == Some(&runs.path),
                 // A healthy machine may fail occasionally, which says nothing about the system that others
                 // get.
-                None => v.past.good.is_some() && !v.past.untried && v.past.updating.is_none(),
+                None => v.history.good.is_some() && !v.history.untried && v.history.updating.is_none(),
             };
             let ill = v.is_our_cordon() || v.node_seen().is_some_and(|n| !n.ready);
-            let bad = v.running().is_some_and(|r| v.past.bad.contains_key(&r.path));
+            let bad = v.running().is_some_and(|r| v.history.bad.contains_key(&r.path));
             let waits = bad || v.has_unconfirmed_switch() || (v.class == Class::Same && ill && !proven);
             waits && !is_leaving(v) && v.situation != Situation::Paused && v.machine.is_some_and(|m| !m.skip)
         };
@@ -166,7 +166,8 @@ impl<'a> Unproven<'a> {
         // that have not recovered from their own renewal.
         if c.kind == Disruption::Renew {
             let renewed = |name: &&&MachineName| {
-                cx.of(name).is_some_and(|view| view.past.restarts.is_some() && view.past.renewed.is_some())
+                cx.of(name)
+                    .is_some_and(|view| view.history.restarts.is_some() && view.history.renewed.is_some())
             };
             let who = self.waiting.iter().filter(other).find(renewed)?;
             return Rule::RollHalts.refuses(Some(Reason::ComesAfterRenewal { name, other: (*who).clone() }));
@@ -185,6 +186,6 @@ pub(super) fn pause(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal>
     if c.begun || cx.foresee {
         return None;
     }
-    let until = cx.seen.past.last_roll_step? + cx.cluster.upgrade.pause;
+    let until = cx.seen.history.last_roll_step? + cx.cluster.upgrade.pause;
     (until > cx.now).then_some(Refusal { reason: Reason::IsPausing, until: Some(until) })
 }

@@ -4,9 +4,9 @@ use jiff::Timestamp;
 
 use super::Failures;
 use super::Held;
+use super::History;
 use super::Joined;
-use super::MachinePast;
-use super::Past;
+use super::MachineHistory;
 use super::Restarts;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
@@ -17,7 +17,7 @@ use crate::model::Role;
 use crate::model::StorePath;
 use crate::model::Transition;
 
-impl Past {
+impl History {
     pub(super) fn failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
         if let Effect::RunScript { .. } = effect {
             return self.script_failed(effect, failure, at);
@@ -27,13 +27,13 @@ impl Past {
         }
         // A failed system is a result, not a failure of the step: a rollback follows, not a retry.
         if let (Some(name), Some(bad)) = (effect.machine(), &failure.bad_system) {
-            let past = self.machine(&name.clone());
-            past.bad.insert(bad.clone(), failure.message.clone());
-            past.failures.remove(&effect.kind());
-            if past.good.as_ref() == Some(bad) {
-                past.good = None;
+            let history = self.machine(&name.clone());
+            history.bad.insert(bad.clone(), failure.message.clone());
+            history.failures.remove(&effect.kind());
+            if history.good.as_ref() == Some(bad) {
+                history.good = None;
             }
-            past.updating = None;
+            history.updating = None;
             let name = name.clone();
             return self.error(Some(&name), at);
         }
@@ -54,9 +54,9 @@ impl Past {
     }
 
     fn restarted(&mut self, machine: &MachineName, at: Timestamp) {
-        let past = self.machine(machine);
-        let count = past.restarts.as_ref().map_or(0, |r| r.count) + 1;
-        past.restarts = Some(Restarts { count, last: at });
+        let history = self.machine(machine);
+        let count = history.restarts.as_ref().map_or(0, |r| r.count) + 1;
+        history.restarts = Some(Restarts { count, last: at });
     }
 
     pub(super) fn started(&mut self, effect: &Effect, at: Timestamp) {
@@ -71,17 +71,17 @@ impl Past {
                 if self.machine(machine).provisioned.is_some() {
                     self.lose_scripts(machine);
                 }
-                let past = self.machine(machine);
-                past.installs += 1;
-                past.installing = Some(installation.clone());
+                let history = self.machine(machine);
+                history.installs += 1;
+                history.installing = Some(installation.clone());
                 // An erased machine loses its identity, whatever the result of the installation.
-                if let Some(before) = past.provisioned.take() {
-                    past.before = Some(before.installation);
+                if let Some(before) = history.provisioned.take() {
+                    history.before = Some(before.installation);
                 }
-                past.joined = None;
-                past.joining = false;
-                past.good = None;
-                past.held = None;
+                history.joined = None;
+                history.joining = false;
+                history.good = None;
+                history.held = None;
             }
             Effect::Init { .. } => {
                 self.initialized.get_or_insert(at);
@@ -91,8 +91,8 @@ impl Past {
             Effect::CheckGates { machine, system } => self.switched(machine, system, at),
             Effect::ApplyMachines { new, changes, .. } => self.created(new, changes, at),
             Effect::DeleteMachine { machine } => {
-                let MachinePast { installs, removed, .. } = *self.machine(machine);
-                *self.machine(machine) = MachinePast { installs, removed, ..MachinePast::default() };
+                let MachineHistory { installs, removed, .. } = *self.machine(machine);
+                *self.machine(machine) = MachineHistory { installs, removed, ..MachineHistory::default() };
             }
             Effect::StartMachine { machine, .. } => {
                 self.machine(machine).created.get_or_insert(at);
@@ -128,10 +128,10 @@ impl Past {
     }
 
     fn brought_to(&mut self, machine: &MachineName, system: &StorePath, action: Action, at: Timestamp) {
-        let past = self.machine(machine);
-        past.rebuild = false;
-        past.rebuild_by = None;
-        past.held = (!action.is_switch()).then(|| Held { system: system.clone(), action });
+        let history = self.machine(machine);
+        history.rebuild = false;
+        history.rebuild_by = None;
+        history.held = (!action.is_switch()).then(|| Held { system: system.clone(), action });
         // Changes that need a reboot have not happened yet.
         if action != Action::Boot {
             self.switched(machine, system, at);
@@ -153,9 +153,9 @@ impl Past {
             Effect::Install { machine, installation, hardware, .. } => {
                 self.provisioned(machine, installation, Some(hardware), at);
                 self.happens(machine, Transition::Provision, at);
-                let past = self.machine(machine);
-                past.installing = None;
-                past.reinstall = None;
+                let history = self.machine(machine);
+                history.installing = None;
+                history.reinstall = None;
             }
             Effect::Adopt { machine, installation, hardware } => {
                 if self.machine(machine).provisioned.is_none() {
@@ -170,18 +170,18 @@ impl Past {
             }
             Effect::Join { machine, role, .. } => {
                 self.happens(machine, Transition::Join, at);
-                let past = self.machine(machine);
-                past.joined = Some(Joined { role: *role, uid: None, at });
-                past.joining = false;
+                let history = self.machine(machine);
+                history.joined = Some(Joined { role: *role, uid: None, at });
+                history.joining = false;
             }
             Effect::CheckGates { machine, system } => {
-                let past = self.machine(machine);
-                past.good = Some(system.clone());
-                past.untried = false;
+                let history = self.machine(machine);
+                history.good = Some(system.clone());
+                history.untried = false;
                 // The last restart only renewed certificates: there was nothing to heal.
-                past.restarts.take_if(|restarts| Some(restarts.last) == past.renewed);
+                history.restarts.take_if(|restarts| Some(restarts.last) == history.renewed);
                 // The answer was lost or came too late: the system is running now.
-                past.failures.remove(&EffectKind::Confirm);
+                history.failures.remove(&EffectKind::Confirm);
             }
             Effect::Switch { machine, system, action, .. } => self.brought_to(machine, system, *action, at),
             Effect::Confirm { machine, system } => self.brought_to(machine, system, Action::Switch, at),
@@ -192,48 +192,49 @@ impl Past {
             Effect::Restart { machine, renew, .. } => {
                 self.restarted(machine, at);
                 if *renew {
-                    let past = self.machine(machine);
-                    (past.renewed, past.renew) = (Some(at), false);
+                    let history = self.machine(machine);
+                    (history.renewed, history.renew) = (Some(at), false);
                 }
             }
             Effect::Drain { machine, .. } => self.happens(machine, Transition::Drain, at),
             Effect::Clean { machine, .. } => {
-                let past = self.machine(machine);
-                past.drains += 1;
-                past.joined = None;
-                past.joining = false;
+                let history = self.machine(machine);
+                history.drains += 1;
+                history.joined = None;
+                history.joining = false;
                 self.destroyed = self.destroyed.map(|machines| machines + 1);
             }
             Effect::DeleteNode { machine, .. } => {
-                let past = self.machine(machine);
-                past.joined = None;
-                past.not_ready_since = None;
+                let history = self.machine(machine);
+                history.joined = None;
+                history.not_ready_since = None;
             }
             Effect::Forget { machine, tombstone } => {
                 if *tombstone && self.machine(machine).lost {
                     // The next machine with this name is other hardware.
-                    let MachinePast { installs, replace, .. } = *self.machine(machine);
+                    let MachineHistory { installs, replace, .. } = *self.machine(machine);
                     *self.machine(machine) =
-                        MachinePast { removed: !replace, installs, ..MachinePast::default() };
+                        MachineHistory { removed: !replace, installs, ..MachineHistory::default() };
                     self.happens(machine, Transition::Delete, at);
                 } else if *tombstone {
                     if self.machine(machine).was_there() {
                         self.happens(machine, Transition::Delete, at);
                     }
-                    let past = self.machine(machine);
-                    past.joined = None;
-                    past.removed = true;
-                    past.delete = false;
-                    past.reinstall = None;
-                    past.failures.clear();
-                } else if let Some(past) = self.machines.remove(machine) {
-                    if past.was_there() {
+                    let history = self.machine(machine);
+                    history.joined = None;
+                    history.removed = true;
+                    history.delete = false;
+                    history.reinstall = None;
+                    history.failures.clear();
+                } else if let Some(history) = self.machines.remove(machine) {
+                    if history.was_there() {
                         self.transitions.insert(Transition::Delete, at);
                     }
                     // Its virtual machine is still there, until it is named to be erased.
-                    if past.created.is_some() {
-                        let MachinePast { installs, created, .. } = past;
-                        *self.machine(machine) = MachinePast { installs, created, ..MachinePast::default() };
+                    if history.created.is_some() {
+                        let MachineHistory { installs, created, .. } = history;
+                        *self.machine(machine) =
+                            MachineHistory { installs, created, ..MachineHistory::default() };
                     }
                 }
             }
@@ -265,8 +266,8 @@ impl Past {
     fn switched(&mut self, name: &MachineName, system: &StorePath, at: Timestamp) {
         if self.machine(name).updating.take_if(|begun| begun == system).is_some() {
             self.happens(name, Transition::Update, at);
-            let past = self.machine(name);
-            past.untried = past.good.as_ref() != Some(system);
+            let history = self.machine(name);
+            history.untried = history.good.as_ref() != Some(system);
         }
     }
 }

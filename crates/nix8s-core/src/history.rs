@@ -29,13 +29,13 @@ pub use script::*;
 
 /// Everything that planning knows from the history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Past {
+pub struct History {
     /// The control plane that was elected last to initialise the cluster.
     pub first_server: Option<MachineName>,
     /// When the cluster was initialised, or when its initialisation was started.
     pub initialized: Option<Timestamp>,
     /// The history of each machine.
-    pub machines: BTreeMap<MachineName, MachinePast>,
+    pub machines: BTreeMap<MachineName, MachineHistory>,
     /// Failures of steps that concern the cluster as a whole.
     pub failures: BTreeMap<EffectKind, Failures>,
     /// When the last machine finished its update in a rollout: `upgrade.pause` starts then.
@@ -65,7 +65,7 @@ pub struct Past {
     pub undertakings: u32,
     /// The history of the cluster's scripts, by name.
     #[serde(default)]
-    pub scripts: BTreeMap<String, ScriptPast>,
+    pub scripts: BTreeMap<String, ScriptHistory>,
     /// Object sets that were applied, and the last failure of each, if it failed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub objects: BTreeMap<String, Option<SetFailed>>,
@@ -80,23 +80,23 @@ pub struct Past {
     pub errors: Option<Occurrences>,
 }
 
-impl Past {
+impl History {
     /// Reads the history from events.
     pub fn from_events<'a>(events: impl IntoIterator<Item = &'a Event>) -> Self {
-        let mut past = Self::default();
+        let mut history = Self::default();
         for event in events {
-            past.apply(event);
+            history.apply(event);
         }
-        past
+        history
     }
 
     /// Whether the user removed a machine, which stays away until `node undelete`.
     pub fn is_removed(&self, name: &MachineName) -> bool {
-        self.machines.get(name).is_some_and(|past| past.removed)
+        self.machines.get(name).is_some_and(|history| history.removed)
     }
 
     /// The history of a machine, to be changed.
-    pub fn machine(&mut self, name: &MachineName) -> &mut MachinePast {
+    pub fn machine(&mut self, name: &MachineName) -> &mut MachineHistory {
         self.machines.entry(name.clone()).or_default()
     }
 
@@ -147,23 +147,23 @@ impl Past {
             What::Recognised { machine, installation, uuid } => {
                 self.came_of_installing(machine, installation, at);
                 self.came_of_reinstalling(machine, installation, &event.run);
-                let past = self.machine(machine);
-                past.provisioned =
+                let history = self.machine(machine);
+                history.provisioned =
                     Some(Provisioned { installation: installation.clone(), uuid: Some(uuid.clone()), at });
                 // Earlier failures do not matter any more: it is installed.
-                past.failures.remove(&EffectKind::Install);
+                history.failures.remove(&EffectKind::Install);
             }
             What::Joined { machine, uid, role } => {
                 // The result of joining it, or of initialising the cluster on it, was lost: the transition is
                 // recorded now, once.
                 let began = self.first_server.as_ref() == Some(machine) && self.initialized.is_some();
-                let past = self.machine(machine);
-                if past.joining || (began && past.happened(Transition::Join) == 0) {
+                let history = self.machine(machine);
+                if history.joining || (began && history.happened(Transition::Join) == 0) {
                     self.happens(machine, Transition::Join, at);
                 }
-                let past = self.machine(machine);
-                past.joined = Some(Joined { role: *role, uid: Some(uid.clone()), at });
-                past.joining = false;
+                let history = self.machine(machine);
+                history.joined = Some(Joined { role: *role, uid: Some(uid.clone()), at });
+                history.joining = false;
             }
             What::ClusterFound => {
                 self.initialized.get_or_insert(at);
@@ -176,29 +176,29 @@ impl Past {
             What::Sighted { machine } => self.machine(machine).silent_since = None,
             What::NotReady { machine } => self.machine(machine).not_ready_since = Some(at),
             What::Ready { machine } => {
-                let past = self.machine(machine);
-                past.not_ready_since = None;
-                past.restarts = None;
+                let history = self.machine(machine);
+                history.not_ready_since = None;
+                history.restarts = None;
             }
             What::MarkedDelete { machine, lost, replace } => {
-                let past = self.machine(machine);
-                past.delete = true;
-                past.lost = *lost;
-                past.replace = *replace;
+                let history = self.machine(machine);
+                history.delete = true;
+                history.lost = *lost;
+                history.replace = *replace;
             }
             What::Undeleted { machine } => {
-                let past = self.machine(machine);
-                past.delete = false;
-                past.lost = false;
-                past.replace = false;
-                past.removed = false;
+                let history = self.machine(machine);
+                history.delete = false;
+                history.lost = false;
+                history.replace = false;
+                history.removed = false;
             }
             What::Retry { machine } => {
-                let past = self.machine(machine);
-                past.failures.clear();
-                past.bad.clear();
-                past.renewed = None;
-                past.held = None;
+                let history = self.machine(machine);
+                history.failures.clear();
+                history.bad.clear();
+                history.renewed = None;
+                history.held = None;
                 // Steps for the cluster as a whole are retried with any of its machines.
                 self.failures.clear();
                 self.objects.values_mut().for_each(|failed| *failed = None);
@@ -208,15 +208,15 @@ impl Past {
             What::Held { .. } | What::WaitBegan { .. } | What::WaitEnded { .. } => {}
             What::HooksKnown { names } => self.know_hooks(names, at),
             What::Rebuild { machine, action } => {
-                let past = self.machine(machine);
-                past.rebuild = true;
-                past.rebuild_by = *action;
-                past.held = None;
+                let history = self.machine(machine);
+                history.rebuild = true;
+                history.rebuild_by = *action;
+                history.held = None;
             }
             What::Renew { machine } => {
-                let past = self.machine(machine);
-                past.renew = true;
-                past.failures.remove(&EffectKind::Restart);
+                let history = self.machine(machine);
+                history.renew = true;
+                history.failures.remove(&EffectKind::Restart);
             }
             What::Reinstall { machine, scope } => {
                 self.machine(machine).reinstall = *scope;
@@ -239,18 +239,19 @@ impl Past {
     /// A machine that cozystack-bootstrap installed: its mark and its hardware will be observed later.
     /// Whether machines that nix8s has installed or adopted are members: they work with the secrets of the cluster.
     pub fn has_given_secrets(&self) -> bool {
-        let is_ours = |past: &MachinePast| past.provisioned.as_ref().is_some_and(|it| it.uuid.is_some());
-        self.machines.values().any(|past| is_ours(past) && past.joined.is_some() && !past.lost)
+        let is_ours =
+            |history: &MachineHistory| history.provisioned.as_ref().is_some_and(|it| it.uuid.is_some());
+        self.machines.values().any(|history| is_ours(history) && history.joined.is_some() && !history.lost)
     }
 
     fn migrated(&mut self, name: &MachineName, migrated: &Migrated, at: Timestamp) {
-        let past = self.machine(name);
-        past.installs = past.installs.max(1);
+        let history = self.machine(name);
+        history.installs = history.installs.max(1);
         let installation = format!("migrated-{name}");
-        past.provisioned.get_or_insert(Provisioned { installation, uuid: None, at });
-        past.delete |= migrated.delete;
-        if let (None, Some(role)) = (&past.joined, migrated.joined) {
-            past.joined = Some(Joined { role, uid: None, at });
+        history.provisioned.get_or_insert(Provisioned { installation, uuid: None, at });
+        history.delete |= migrated.delete;
+        if let (None, Some(role)) = (&history.joined, migrated.joined) {
+            history.joined = Some(Joined { role, uid: None, at });
         }
     }
 
@@ -264,9 +265,9 @@ impl Past {
     /// started: the log lacks events, for example because it was restored from a backup, and the
     /// reinstallation has been done. One approval never erases a machine twice.
     fn came_of_reinstalling(&mut self, name: &MachineName, found: &str, run: &str) {
-        let past = self.machine(name);
-        let known = past.provisioned.as_ref().map(|known| &known.installation).or(past.before.as_ref());
-        if known.is_some_and(|known| known != found) && past.reinstall.take().is_some() {
+        let history = self.machine(name);
+        let known = history.provisioned.as_ref().map(|known| &known.installation).or(history.before.as_ref());
+        if known.is_some_and(|known| known != found) && history.reinstall.take().is_some() {
             self.done_before.insert(name.clone(), run.to_owned());
             self.installed.insert(name.clone());
         }
@@ -275,10 +276,10 @@ impl Past {
     /// The mark shows how an installation ended whose result was lost. With the mark of that installation it
     /// succeeded. With an earlier mark nothing was erased, and the approval for it is not used up.
     fn came_of_installing(&mut self, name: &MachineName, found: &str, at: Timestamp) {
-        let past = self.machine(name);
-        match past.installing.take() {
+        let history = self.machine(name);
+        match history.installing.take() {
             Some(begun) if begun == found => {
-                past.reinstall = None;
+                history.reinstall = None;
                 self.happens(name, Transition::Provision, at);
             }
             Some(_) => {
@@ -294,10 +295,10 @@ impl Past {
         for name in new {
             let mut all = changes.iter().filter(|change| change.machine.as_ref() == Some(name));
             let is_gone = all.all(|change| change.does == ResourceAction::Delete);
-            let past = self.machine(name);
-            let MachinePast { installs, removed, .. } = *past;
+            let history = self.machine(name);
+            let MachineHistory { installs, removed, .. } = *history;
             let created = (!is_gone).then_some(at);
-            *past = MachinePast { installs, removed, created, ..MachinePast::default() };
+            *history = MachineHistory { installs, removed, created, ..MachineHistory::default() };
         }
     }
 
@@ -308,6 +309,6 @@ impl Past {
 
     /// Machines that nix8s joined to the cluster and that have not left.
     pub fn members(&self) -> BTreeSet<&MachineName> {
-        self.machines.iter().filter(|(_, past)| past.joined.is_some()).map(|(name, _)| name).collect()
+        self.machines.iter().filter(|(_, history)| history.joined.is_some()).map(|(name, _)| name).collect()
     }
 }

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde::Serialize;
 
-use super::MachinePast;
-use super::Past;
+use super::History;
+use super::MachineHistory;
 use crate::effect::Effect;
 use crate::event::Failure;
 use crate::model::MachineName;
@@ -27,7 +27,7 @@ pub struct Occurrences {
 
 /// The history of a script, for the cluster or for one machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ScriptPast {
+pub struct ScriptHistory {
     /// The last run that succeeded.
     pub done: Option<ScriptDone>,
     /// The last failure, if it failed since then.
@@ -75,7 +75,7 @@ fn again(before: Option<Occurrences>, at: Timestamp) -> Occurrences {
     Occurrences { count: before.map_or(0, |before| before.count) + 1, last: at }
 }
 
-impl MachinePast {
+impl MachineHistory {
     /// How often this transition happened to the machine.
     pub fn happened(&self, transition: Transition) -> u32 {
         self.transitions.get(&transition).map_or(0, |happened| happened.count)
@@ -88,16 +88,16 @@ impl MachinePast {
     }
 }
 
-impl Past {
+impl History {
     /// The history of a script.
-    pub fn script(&self, name: &str, machine: Option<&MachineName>) -> Option<&ScriptPast> {
+    pub fn script(&self, name: &str, machine: Option<&MachineName>) -> Option<&ScriptHistory> {
         match machine {
             Some(machine) => self.machines.get(machine)?.scripts.get(name),
             None => self.scripts.get(name),
         }
     }
 
-    fn script_mut(&mut self, name: &str, machine: Option<&MachineName>) -> &mut ScriptPast {
+    fn script_mut(&mut self, name: &str, machine: Option<&MachineName>) -> &mut ScriptHistory {
         let scripts = match machine {
             Some(machine) => &mut self.machine(machine).scripts,
             None => &mut self.scripts,
@@ -107,10 +107,10 @@ impl Past {
 
     pub(super) fn script_done(&mut self, effect: &Effect, note: Option<&str>, at: Timestamp) {
         let Effect::RunScript { script, machine, key, place, .. } = effect else { return };
-        let past = self.script_mut(script, machine.as_ref());
-        past.done = Some(ScriptDone { key: key.clone(), at, note: note.map(str::to_owned) });
-        past.failed = None;
-        past.on_machine = *place == Place::Node;
+        let history = self.script_mut(script, machine.as_ref());
+        history.done = Some(ScriptDone { key: key.clone(), at, note: note.map(str::to_owned) });
+        history.failed = None;
+        history.on_machine = *place == Place::Node;
     }
 
     pub(super) fn script_failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
@@ -118,12 +118,12 @@ impl Past {
             return;
         };
         let (key, digest, message) = (key.clone(), digest.clone(), failure.message.clone());
-        let past = self.script_mut(script, machine.as_ref());
-        past.on_machine = *place == Place::Node;
+        let history = self.script_mut(script, machine.as_ref());
+        history.on_machine = *place == Place::Node;
         if *on_failure == OnFailure::Continue {
-            past.done = Some(ScriptDone { key: key.clone(), at, note: None });
+            history.done = Some(ScriptDone { key: key.clone(), at, note: None });
         }
-        past.failed = Some(ScriptFailed { key, digest, at, message });
+        history.failed = Some(ScriptFailed { key, digest, at, message });
         // The failure of an on-error script does not trigger on-error scripts.
         if when != "on-error" {
             self.error(machine.as_ref(), at);
@@ -133,17 +133,17 @@ impl Past {
     /// Records that something failed which had not failed before.
     pub(super) fn error(&mut self, machine: Option<&MachineName>, at: Timestamp) {
         if let Some(machine) = machine {
-            let past = self.machine(machine);
-            past.errors = Some(again(past.errors, at));
+            let history = self.machine(machine);
+            history.errors = Some(again(history.errors, at));
         }
         self.errors = Some(again(self.errors, at));
     }
 
     /// Records a transition of a machine, for hooks.
     pub(super) fn happens(&mut self, machine: &MachineName, transition: Transition, at: Timestamp) {
-        let past = self.machine(machine);
-        let happened = again(past.transitions.get(&transition).copied(), at);
-        past.transitions.insert(transition, happened);
+        let history = self.machine(machine);
+        let happened = again(history.transitions.get(&transition).copied(), at);
+        history.transitions.insert(transition, happened);
         self.transitions.insert(transition, at);
     }
 
@@ -156,7 +156,7 @@ impl Past {
 
     /// The user has fixed something: failed scripts may run again.
     pub(super) fn retry_scripts(&mut self, machine: &MachineName) {
-        let retry = |scripts: &mut BTreeMap<String, ScriptPast>| {
+        let retry = |scripts: &mut BTreeMap<String, ScriptHistory>| {
             scripts.values_mut().for_each(|script| script.failed = None);
         };
         retry(&mut self.machine(machine).scripts);

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Failures;
-use super::Past;
+use super::History;
 use crate::effect::Effect;
 use crate::event::Failure;
 
@@ -28,7 +28,7 @@ fn subject(effect: &Effect) -> Option<(&String, &str)> {
     }
 }
 
-impl Past {
+impl History {
     pub(super) fn objects_started(&mut self, effect: &Effect) {
         if let Some((set, _)) = subject(effect) {
             self.objects.entry(set.clone()).or_default();

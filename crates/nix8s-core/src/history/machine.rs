@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Occurrences;
-use super::ScriptPast;
+use super::ScriptHistory;
 use crate::effect::EffectKind;
 use crate::effect::FailureClass;
 use crate::model::Action;
@@ -18,7 +18,7 @@ use crate::model::Transition;
 
 /// The history of one machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MachinePast {
+pub struct MachineHistory {
     /// The installation that nix8s made or recognised.
     pub provisioned: Option<Provisioned>,
     /// When nix8s had Terraform or Lima create it. It is there until it is named to be erased.
@@ -81,7 +81,7 @@ pub struct MachinePast {
     pub renew: bool,
     /// The history of its scripts, by name.
     #[serde(default)]
-    pub scripts: BTreeMap<String, ScriptPast>,
+    pub scripts: BTreeMap<String, ScriptHistory>,
     /// The system of a switch that was started and whose result is not known yet.
     #[serde(default)]
     pub updating: Option<StorePath>,
