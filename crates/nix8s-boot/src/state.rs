@@ -17,7 +17,7 @@ use crate::dhcp;
 use crate::dhcp::Port;
 use crate::dhcp::client::Client;
 use crate::dhcp::lease::Leases;
-use crate::dhcp::packet::Kind;
+use crate::dhcp::packet::MessageType;
 use crate::dhcp::packet::Packet;
 use crate::dhcp::packet::option;
 use crate::image;
@@ -200,7 +200,7 @@ impl State {
         now: Timestamp,
     ) -> (dhcp::Answer, Option<News>) {
         // Clients send their choice of a server to all servers.
-        let chosen = packet.ip(option::SERVER_ID).filter(|_| matches!(packet.kind, Kind::Request));
+        let chosen = packet.ip(option::SERVER_ID).filter(|_| matches!(packet.kind, MessageType::Request));
         self.other_server |= chosen.is_some_and(|server| server != self.settings.dhcp.server);
         let client = Client::of(packet);
         let choice = (client != Client::Other).then(|| self.choose(packet.mac, now));
@@ -211,7 +211,7 @@ impl State {
         };
         let request = dhcp::Request { packet, from, port, file: file.as_deref().ok() };
         let answer = dhcp::answer(&request, &self.settings.dhcp, &mut self.leases, now);
-        let is_boot = matches!(packet.kind, Kind::Discover) || port == Port::Boot;
+        let is_boot = matches!(packet.kind, MessageType::Discover) || port == Port::Boot;
         let Some(choice) = choice.filter(|_| is_boot && self.settings.dhcp.mode != DhcpMode::Off) else {
             return (answer, None);
         };

@@ -16,7 +16,7 @@ pub mod source;
 pub mod state;
 pub mod stop;
 mod summary;
-pub mod users;
+pub mod user_reconcilers;
 pub mod wake;
 mod wanted;
 pub mod world;

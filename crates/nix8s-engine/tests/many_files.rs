@@ -5,8 +5,8 @@
 use jiff::Timestamp;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::Access;
-use nix8s_engine::state::dir::Kind;
 use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::lock::Holder;
 use rustix::process::Resource;
 use rustix::process::Rlimit;
@@ -23,7 +23,7 @@ fn more_files_are_written_together_than_may_be_open() {
     setrlimit(Resource::Nofile, Rlimit { current: Some(OPEN_MAX), ..before }).unwrap();
     let files: Vec<(String, Vec<u8>)> =
         (0..10 * OPEN_MAX).map(|n| (format!("nodes/w{n}/state.json"), n.to_string().into_bytes())).collect();
-    for kind in [Kind::Real, Kind::Simulated] {
+    for kind in [StateKind::Real, StateKind::Simulated] {
         let base = tempfile::tempdir().unwrap();
         let access = Access::Plan(Holder::this("apply", Timestamp::UNIX_EPOCH));
         let state = StateDir::open(base.path(), &"c".parse().unwrap(), kind, access).unwrap();

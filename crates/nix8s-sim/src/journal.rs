@@ -26,7 +26,7 @@ use crate::world::due::Due;
 use crate::world::metal::Metal;
 use crate::world::node::Node;
 use crate::world::pod::WorldPod;
-use crate::world::system::Kind;
+use crate::world::system::BuiltSystem;
 
 /// The file's name in the state directory.
 pub const FILE: &str = nix8s_engine::state::layout::WORLD;
@@ -61,7 +61,7 @@ enum Record<'a> {
     Metal(MachineName, Option<Box<Cow<'a, Metal>>>),
     Node(MachineName, Option<Cow<'a, Node>>),
     Pod(String, Option<Cow<'a, WorldPod>>),
-    System(StorePath, Option<Cow<'a, Kind>>),
+    System(StorePath, Option<Cow<'a, BuiltSystem>>),
     Due(Ms, u64, Option<Cow<'a, Due>>),
 }
 

@@ -17,7 +17,7 @@ use nix8s_core::model::DhcpMode;
 use self::client::Client;
 use self::lease::Lease;
 use self::lease::Leases;
-use self::packet::Kind;
+use self::packet::MessageType;
 use self::packet::Packet;
 use self::packet::option;
 
@@ -93,40 +93,52 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
     let is_ours = packet.ip(option::SERVER_ID).is_none_or(|server| server == settings.server);
     match (settings.mode, request.port, packet.kind) {
         (DhcpMode::Off, ..) => Answer::default(),
-        (_, Port::Boot, Kind::Request | Kind::Inform) if request.file.is_some() => with(Kind::Ack, None),
+        (_, Port::Boot, MessageType::Request | MessageType::Inform) if request.file.is_some() => {
+            with(MessageType::Ack, None)
+        }
         (_, Port::Boot, _) => Answer::default(),
         // Machines without a boot file get no answer, so that they start from their disk without delay.
-        (DhcpMode::Proxy, _, Kind::Discover) if request.file.is_some() => with(Kind::Offer, None),
-        (DhcpMode::Proxy, _, Kind::Request) if request.file.is_some() && is_ours && is_named(packet) => {
-            with(Kind::Ack, None)
+        (DhcpMode::Proxy, _, MessageType::Discover) if request.file.is_some() => {
+            with(MessageType::Offer, None)
+        }
+        (DhcpMode::Proxy, _, MessageType::Request)
+            if request.file.is_some() && is_ours && is_named(packet) =>
+        {
+            with(MessageType::Ack, None)
         }
         (DhcpMode::Proxy, ..) => Answer::default(),
-        (DhcpMode::Full, _, Kind::Discover) => {
+        (DhcpMode::Full, _, MessageType::Discover) => {
             if !settings.subnet.contains(&near(packet, settings)) {
                 return Answer::default();
             }
             match leases.offer(packet.mac, packet.ip(option::REQUESTED_IP), now) {
                 // An offer need not survive a restart.
-                Some(lease) => Answer { lease: None, ..with(Kind::Offer, Some(lease)) },
+                Some(lease) => Answer { lease: None, ..with(MessageType::Offer, Some(lease)) },
                 None => Answer::default(),
             }
         }
-        (DhcpMode::Full, _, Kind::Request) => match requested(packet, settings, leases, now) {
-            Asked::Granted(lease) => with(Kind::Ack, Some(lease)),
-            Asked::Refused => with(Kind::Nak, None),
+        (DhcpMode::Full, _, MessageType::Request) => match requested(packet, settings, leases, now) {
+            Asked::Granted(lease) => with(MessageType::Ack, Some(lease)),
+            Asked::Refused => with(MessageType::Nak, None),
             Asked::NotOurs => Answer::default(),
         },
-        (DhcpMode::Full, _, Kind::Inform) => with(Kind::Ack, None),
-        (DhcpMode::Full, _, Kind::Release) if is_ours => {
+        (DhcpMode::Full, _, MessageType::Inform) => with(MessageType::Ack, None),
+        (DhcpMode::Full, _, MessageType::Release) if is_ours => {
             Answer { reply: None, lease: leases.release(packet.mac, packet.client, now) }
         }
-        (DhcpMode::Full, _, Kind::Decline) if is_ours => {
+        (DhcpMode::Full, _, MessageType::Decline) if is_ours => {
             let ip = packet.ip(option::REQUESTED_IP).unwrap_or(packet.client);
             Answer { reply: None, lease: leases.decline(packet.mac, ip, settings.lease, now) }
         }
-        (DhcpMode::Full, _, Kind::Release | Kind::Decline | Kind::Offer | Kind::Ack | Kind::Nak) => {
-            Answer::default()
-        }
+        (
+            DhcpMode::Full,
+            _,
+            MessageType::Release
+            | MessageType::Decline
+            | MessageType::Offer
+            | MessageType::Ack
+            | MessageType::Nak,
+        ) => Answer::default(),
     }
 }
 
@@ -170,7 +182,7 @@ fn near(packet: &Packet, settings: &Settings) -> Ipv4Addr {
 fn reply(
     request: &Request<'_>,
     settings: &Settings,
-    kind: Kind,
+    kind: MessageType,
     lease: Option<&Lease>,
 ) -> (Packet, SocketAddrV4) {
     let asked = request.packet;
@@ -179,7 +191,7 @@ fn reply(
     for number in [option::MACHINE_ID, option::RELAY] {
         options.extend(asked.option(number).map(|value| (number, value.to_vec())));
     }
-    if kind != Kind::Nak {
+    if kind != MessageType::Nak {
         if settings.mode == DhcpMode::Full && request.port == Port::Dhcp {
             network(settings, lease.map(|_| settings.lease), &mut options);
         }
@@ -192,12 +204,12 @@ fn reply(
         from_server: true,
         xid: asked.xid,
         broadcast: asked.broadcast,
-        client: if kind == Kind::Nak { Ipv4Addr::UNSPECIFIED } else { asked.client },
+        client: if kind == MessageType::Nak { Ipv4Addr::UNSPECIFIED } else { asked.client },
         yours: lease.map_or(Ipv4Addr::UNSPECIFIED, |lease| lease.ip),
         next_server: if request.file.is_some() { settings.server } else { Ipv4Addr::UNSPECIFIED },
         relay: asked.relay,
         mac: asked.mac,
-        file: request.file.filter(|_| kind != Kind::Nak).unwrap_or_default().to_owned(),
+        file: request.file.filter(|_| kind != MessageType::Nak).unwrap_or_default().to_owned(),
         options,
     };
     (packet, to(request, kind))
@@ -205,13 +217,13 @@ fn reply(
 
 /// The destination of a reply (RFC 2131, section 4.1). A client without an address gets a broadcast, which it receives
 /// whether it asked for one or not.
-fn to(request: &Request<'_>, kind: Kind) -> SocketAddrV4 {
+fn to(request: &Request<'_>, kind: MessageType) -> SocketAddrV4 {
     let asked = request.packet;
     if request.port == Port::Boot {
         request.from
     } else if !asked.relay.is_unspecified() {
         SocketAddrV4::new(asked.relay, SERVER_PORT)
-    } else if !asked.client.is_unspecified() && kind != Kind::Nak {
+    } else if !asked.client.is_unspecified() && kind != MessageType::Nak {
         SocketAddrV4::new(asked.client, CLIENT_PORT)
     } else {
         SocketAddrV4::new(Ipv4Addr::BROADCAST, CLIENT_PORT)

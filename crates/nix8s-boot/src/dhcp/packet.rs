@@ -46,7 +46,7 @@ pub mod option {
 
 /// The type of a message (option 53).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum MessageType {
     /// A client looks for servers.
     Discover,
     /// A server offers an address.
@@ -65,7 +65,7 @@ pub enum Kind {
     Inform,
 }
 
-impl Kind {
+impl MessageType {
     const ALL: [Self; 8] = [
         Self::Discover,
         Self::Offer,
@@ -90,7 +90,7 @@ impl Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Packet {
     /// Its type.
-    pub kind: Kind,
+    pub kind: MessageType,
     /// Whether a server sent it.
     pub from_server: bool,
     /// The client's number for this exchange.
@@ -149,7 +149,7 @@ impl Packet {
             read(&header[SERVER_NAME], &mut options)?;
         }
         let kind = options.remove(&option::MESSAGE_TYPE);
-        let kind = kind.and_then(|value| Kind::of(*value.first()?)).ok_or(Malformed::NoDhcp)?;
+        let kind = kind.and_then(|value| MessageType::of(*value.first()?)).ok_or(Malformed::NoDhcp)?;
         let ip = |at: usize| Ipv4Addr::new(header[at], header[at + 1], header[at + 2], header[at + 3]);
         let file = header[FILE].split(|byte| *byte == 0).next().filter(|_| overload & 1 == 0);
         Ok(Self {
@@ -239,7 +239,7 @@ mod tests {
 
     fn discover() -> Packet {
         Packet {
-            kind: Kind::Discover,
+            kind: MessageType::Discover,
             from_server: false,
             xid: 7,
             broadcast: true,

@@ -6,7 +6,7 @@ use super::*;
 
 pub fn discover(last: u8) -> Packet {
     Packet {
-        kind: Kind::Discover,
+        kind: MessageType::Discover,
         from_server: false,
         xid: 7,
         broadcast: false,
@@ -51,7 +51,11 @@ impl Server {
         answer(&request, &self.settings, &mut self.leases, Timestamp::UNIX_EPOCH)
     }
 
-    fn reply(&mut self, packet: &Packet, file: Option<&str>) -> Option<(Kind, Ipv4Addr, SocketAddrV4)> {
+    fn reply(
+        &mut self,
+        packet: &Packet,
+        file: Option<&str>,
+    ) -> Option<(MessageType, Ipv4Addr, SocketAddrV4)> {
         let (reply, to) = self.ask(packet, Port::Dhcp, file).reply?;
         Some((reply.kind, reply.yours, to))
     }
@@ -59,7 +63,7 @@ impl Server {
 
 fn request(last: u8, options: &[(u8, Ipv4Addr)]) -> Packet {
     let options = options.iter().map(|(number, ip)| (*number, ip.octets().to_vec())).collect();
-    Packet { kind: Kind::Request, options, ..discover(last) }
+    Packet { kind: MessageType::Request, options, ..discover(last) }
 }
 
 const TO_ALL: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::BROADCAST, 68);
@@ -67,12 +71,12 @@ const TO_ALL: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::BROADCAST, 68);
 #[test]
 fn a_full_server_gives_an_address_in_four_messages() {
     let mut server = Server::new(DhcpMode::Full);
-    assert_eq!(server.reply(&discover(1), None), Some((Kind::Offer, ip(10), TO_ALL)));
+    assert_eq!(server.reply(&discover(1), None), Some((MessageType::Offer, ip(10), TO_ALL)));
     let take = request(1, &[(option::SERVER_ID, ip(1)), (option::REQUESTED_IP, ip(10))]);
     let answer = server.ask(&take, Port::Dhcp, None);
     assert_eq!(answer.lease.map(|lease| lease.ip), Some(ip(10)), "it is written down first");
     let (ack, _) = answer.reply.unwrap();
-    assert_eq!((ack.kind, ack.yours), (Kind::Ack, ip(10)));
+    assert_eq!((ack.kind, ack.yours), (MessageType::Ack, ip(10)));
     assert_eq!(ack.ip(option::SUBNET_MASK), Some(Ipv4Addr::new(255, 255, 255, 0)));
     assert_eq!(ack.ip(option::ROUTER), Some(ip(254)));
     assert_eq!(ack.option(option::DNS).map(<[u8]>::len), Some(8));
@@ -80,7 +84,7 @@ fn a_full_server_gives_an_address_in_four_messages() {
     assert_eq!(ack.option(option::BOOT_FILE), None);
     // The client renews its lease at the server itself.
     let renew = Packet { client: ip(10), ..request(1, &[]) };
-    assert_eq!(server.reply(&renew, None), Some((Kind::Ack, ip(10), SocketAddrV4::new(ip(10), 68))));
+    assert_eq!(server.reply(&renew, None), Some((MessageType::Ack, ip(10), SocketAddrV4::new(ip(10), 68))));
 }
 
 #[test]
@@ -88,9 +92,9 @@ fn addresses_of_other_clients_and_other_networks_are_refused() {
     let mut server = Server::new(DhcpMode::Full);
     server.reply(&Packet { client: ip(10), ..request(1, &[]) }, None).unwrap();
     let take = request(2, &[(option::SERVER_ID, ip(1)), (option::REQUESTED_IP, ip(10))]);
-    assert_eq!(server.reply(&take, None), Some((Kind::Nak, Ipv4Addr::UNSPECIFIED, TO_ALL)));
+    assert_eq!(server.reply(&take, None), Some((MessageType::Nak, Ipv4Addr::UNSPECIFIED, TO_ALL)));
     let elsewhere = request(2, &[(option::REQUESTED_IP, Ipv4Addr::new(192, 168, 0, 9))]);
-    assert_eq!(server.reply(&elsewhere, None).map(|(kind, ..)| kind), Some(Kind::Nak));
+    assert_eq!(server.reply(&elsewhere, None).map(|(kind, ..)| kind), Some(MessageType::Nak));
     // An unknown lease may belong to another server, and a request that names another server is for that one.
     assert_eq!(server.reply(&request(3, &[(option::REQUESTED_IP, ip(11))]), None), None);
     let other = request(3, &[(option::SERVER_ID, ip(9)), (option::REQUESTED_IP, ip(11))]);
@@ -121,7 +125,10 @@ fn port_4011_answers_to_the_port_of_the_request_if_there_is_a_boot_file() {
     let packet = Packet { client: ip(50), ..request(1, &[]) };
     assert_eq!(server.ask(&packet, Port::Boot, None), Answer::default());
     let (ack, to) = server.ask(&packet, Port::Boot, Some("undionly.kpxe")).reply.unwrap();
-    assert_eq!((ack.kind, &*ack.file, to), (Kind::Ack, "undionly.kpxe", SocketAddrV4::new(ip(50), 68)));
+    assert_eq!(
+        (ack.kind, &*ack.file, to),
+        (MessageType::Ack, "undionly.kpxe", SocketAddrV4::new(ip(50), 68))
+    );
 }
 
 #[test]

@@ -222,15 +222,15 @@ fn a_machine_that_runs_for_long_boots_its_disk_again() {
 #[test]
 fn offers_that_nobody_takes_are_explained() {
     let mut state = state(DhcpMode::Proxy);
-    let mut ask = |kind: Kind, options: &[(u8, &[u8])]| {
+    let mut ask = |kind: MessageType, options: &[(u8, &[u8])]| {
         let options = options.iter().map(|(number, value)| (*number, value.to_vec())).collect();
         let packet = Packet { kind, options, ..dhcp::tests::discover(1) };
         let from = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 68);
         state.dhcp(&packet, from, Port::Dhcp, at(0)).1.map(|news| news.why).unwrap_or_default()
     };
     let class = (option::VENDOR_CLASS, &b"PXEClient:Arch:00007:UNDI:003016"[..]);
-    let all = [(); 4].map(|()| ask(Kind::Discover, &[class]));
+    let all = [(); 4].map(|()| ask(MessageType::Discover, &[class]));
     assert!(all[3].contains("no DHCP server seems to give it an address"), "{all:?}");
-    ask(Kind::Request, &[class, (option::SERVER_ID, &[10, 0, 0, 2])]);
-    assert!(ask(Kind::Discover, &[class]).contains("nix8s pxe settings"));
+    ask(MessageType::Request, &[class, (option::SERVER_ID, &[10, 0, 0, 2])]);
+    assert!(ask(MessageType::Discover, &[class]).contains("nix8s pxe settings"));
 }

@@ -44,7 +44,7 @@ pub enum Program {
 }
 
 /// What `doctor` knows about a program.
-struct Row {
+struct ProgramRow {
     name: &'static str,
     /// The command that prints its version, or, if it has no such option, one that shows that it is
     /// installed.
@@ -58,23 +58,23 @@ struct Row {
 }
 
 impl Program {
-    fn row(self) -> Row {
+    fn row(self) -> ProgramRow {
         match self {
-            Self::Nix => Row {
+            Self::Nix => ProgramRow {
                 name: "nix",
                 argv: &["nix", "--version"],
                 least: Some((&[2, 19], "`nix flake update --flake`, which moves the inputs of systems")),
                 purpose: "evaluates, builds and copies systems",
                 advice: "Install Nix: https://nixos.org/download.",
             },
-            Self::Git => Row {
+            Self::Git => ProgramRow {
                 name: "git",
                 argv: &["git", "--version"],
                 least: None,
                 purpose: "nix reads a flake in a Git repository with it",
                 advice: "Install Git (Debian: git; `nix profile install nixpkgs#git`).",
             },
-            Self::Ssh => Row {
+            Self::Ssh => ProgramRow {
                 name: "ssh",
                 argv: &["ssh", "-V"],
                 least: Some((
@@ -84,14 +84,14 @@ impl Program {
                 purpose: "reaches machines",
                 advice: "Install OpenSSH's client (Debian: openssh-client).",
             },
-            Self::NixosAnywhere => Row {
+            Self::NixosAnywhere => ProgramRow {
                 name: "nixos-anywhere",
                 argv: &["nixos-anywhere", "--help"],
                 least: None,
                 purpose: "installs machines",
                 advice: "`nix profile install nixpkgs#nixos-anywhere`, 1.13 or newer.",
             },
-            Self::Sops => Row {
+            Self::Sops => ProgramRow {
                 name: "sops",
                 // Disables the check for a new version. Newer versions also have an option for that, which
                 // older ones refuse.
@@ -100,42 +100,42 @@ impl Program {
                 purpose: "reads and writes the secrets",
                 advice: "`nix profile install nixpkgs#sops`, or set `secrets.provider: age`, which needs no program.",
             },
-            Self::Bash => Row {
+            Self::Bash => ProgramRow {
                 name: "bash",
                 argv: &["bash", "--version"],
                 least: None,
                 purpose: "runs your scripts",
                 advice: "Install bash (Debian: bash).",
             },
-            Self::Helm => Row {
+            Self::Helm => ProgramRow {
                 name: "helm",
                 argv: &["helm", "version", "--short"],
                 least: Some((&[3, 8], "charts from `oci://` addresses")),
                 purpose: "renders charts",
                 advice: "`nix profile install nixpkgs#kubernetes-helm`.",
             },
-            Self::Kubectl => Row {
+            Self::Kubectl => ProgramRow {
                 name: "kubectl",
                 argv: &["kubectl", "version", "--client"],
                 least: None,
                 purpose: "builds kustomizations",
                 advice: "`nix profile install nixpkgs#kubectl`.",
             },
-            Self::Terraform => Row {
+            Self::Terraform => ProgramRow {
                 name: "terraform",
                 argv: &["terraform", "version"],
                 least: Some((&[1, 3], "optional attributes of the objects that describe machines")),
                 purpose: "creates machines",
                 advice: "Install Terraform (https://developer.hashicorp.com/terraform/install); or OpenTofu, and set `provisioning.terraform.binary: tofu`.",
             },
-            Self::Tofu => Row {
+            Self::Tofu => ProgramRow {
                 name: "tofu",
                 argv: &["tofu", "version"],
                 least: Some((&[1, 6], "its first release")),
                 purpose: "creates machines",
                 advice: "Install OpenTofu: https://opentofu.org/docs/intro/install.",
             },
-            Self::Lima => Row {
+            Self::Lima => ProgramRow {
                 name: "limactl",
                 argv: &["limactl", "--version"],
                 least: Some((
@@ -208,8 +208,8 @@ pub fn examine(facts: &Facts) -> Vec<Finding> {
     facts.programs.iter().map(|(program, seen)| one(&program.row(), seen)).chain(own).collect()
 }
 
-fn one(row: &Row, seen: &ProgramSeen) -> Finding {
-    let Row { name, argv, least, purpose, advice } = row;
+fn one(row: &ProgramRow, seen: &ProgramSeen) -> Finding {
+    let ProgramRow { name, argv, least, purpose, advice } = row;
     match (seen, least) {
         (ProgramSeen::Missing, _) => {
             Finding::problem(Check::Program, format!("{name} is not installed: it {purpose}"), *advice)

@@ -3,13 +3,13 @@
 use serde_json::Value;
 
 use super::Exported;
-use super::Known;
+use super::SupportedKeys;
 use crate::import::Note;
 use crate::import::Why;
 use crate::tool::nix::quoted;
 
 /// The keys that this format can express.
-const KNOWN: Known = Known {
+const KNOWN: SupportedKeys = SupportedKeys {
     tool: "cluster.nix",
     cluster: &["members", "ha", "distribution"],
     ha: &["vip", "firstServer"],

@@ -5,13 +5,13 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::Exported;
-use super::Known;
+use super::SupportedKeys;
 use super::nix;
 use crate::import::Note;
 use crate::import::Why;
 
 /// The keys that a hive can express.
-const KNOWN: Known = Known {
+const KNOWN: SupportedKeys = SupportedKeys {
     tool: "a hive",
     cluster: &["members", "build"],
     ha: &[],

@@ -34,7 +34,7 @@ fn members(cluster: &Value) -> Vec<(&String, &Value)> {
 }
 
 /// The keys that a format can express: all others are noted.
-struct Known {
+struct SupportedKeys {
     tool: &'static str,
     cluster: &'static [&'static str],
     ha: &'static [&'static str],
@@ -43,7 +43,7 @@ struct Known {
 
 /// Notes every key that is written in the configuration and that the format cannot express. Defaults are not
 /// noted.
-fn unknown(name: &str, written: &Value, known: &Known, notes: &mut Vec<Note>) {
+fn unknown(name: &str, written: &Value, known: &SupportedKeys, notes: &mut Vec<Note>) {
     others(written, "", &["nodes", "clusters", "nixpkgs"], known.tool, notes);
     let cluster = &written["clusters"][name];
     let path = format!("clusters.{name}");

@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 
 use super::Failures;
-use super::Held;
 use super::History;
 use super::Joined;
 use super::MachineHistory;
+use super::PendingActivation;
 use super::Restarts;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
@@ -131,7 +131,7 @@ impl History {
         let history = self.machine(machine);
         history.rebuild = false;
         history.rebuild_by = None;
-        history.held = (!action.is_switch()).then(|| Held { system: system.clone(), action });
+        history.held = (!action.is_switch()).then(|| PendingActivation { system: system.clone(), action });
         // Changes that need a reboot have not happened yet.
         if action != Action::Boot {
             self.switched(machine, system, at);

@@ -60,7 +60,7 @@ pub struct MachineHistory {
     /// The system that was activated by another action than a switch. The result of a reboot is kept until
     /// another system is wanted or the user asks for a change.
     #[serde(default)]
-    pub held: Option<Held>,
+    pub held: Option<PendingActivation>,
     /// Whether `node reinstall` was run, and how much may be erased for it. The next run uses this approval,
     /// and it ends with that installation.
     #[serde(default)]
@@ -110,7 +110,7 @@ pub struct Restarts {
 
 /// A system that is active only until the next reboot, or only from then on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Held {
+pub struct PendingActivation {
     /// The system that was activated.
     pub system: StorePath,
     /// [`Action::Boot`] or [`Action::Test`].

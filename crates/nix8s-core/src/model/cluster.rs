@@ -72,7 +72,7 @@ pub struct Cluster {
     /// The user's scripts, phases and reconcilers.
     pub bootstrap: Bootstrap,
     /// Configured features that this version of nix8s only validates; each becomes a Wait in the plan.
-    pub later: Vec<Later>,
+    pub later: Vec<Unimplemented>,
     /// Every member, by the name of its machine.
     pub machines: BTreeMap<MachineName, Arc<Machine>>,
     /// The fleet's loop settings, copied here for planning.
@@ -316,7 +316,7 @@ pub struct Platform {
 
 /// A configured feature that a later version of nix8s will support.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Later {
+pub struct Unimplemented {
     /// Its path in the configuration, for example `clusters.prod.metallb`.
     pub path: String,
     /// Its name, for display: `MetalLB address pools`.

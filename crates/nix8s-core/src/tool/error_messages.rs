@@ -3,8 +3,8 @@
 
 use super::Command;
 use super::Output;
+use super::error_message::ErrorMessage;
 use super::k0s;
-use super::known::Known;
 use super::kubeadm;
 use super::lima;
 use super::nix;
@@ -13,17 +13,17 @@ use super::on_node;
 use super::secrets;
 use super::terraform;
 /// The known message that matches this failure.
-pub fn known(command: &Command, output: &Output) -> Option<&'static Known> {
+pub fn known(command: &Command, output: &Output) -> Option<&'static ErrorMessage> {
     // `env` sets variables for the program that follows.
     let program = command.argv.iter().find(|word| *word != "env" && !word.contains('='));
-    let lists: [&[Known]; 3] = match program.map(String::as_str) {
-        Some("nix") => [nix::KNOWN, &[], &[]],
-        Some("nixos-anywhere") => [nixos_anywhere::KNOWN, nix::KNOWN, &[]],
-        Some("kubeadm") => [kubeadm::KNOWN, &[], &[]],
-        Some("k0s") => [k0s::KNOWN, &[], &[]],
-        Some("nix8s") => [on_node::KNOWN, kubeadm::KNOWN, secrets::KNOWN],
-        Some("limactl") => [lima::KNOWN, &[], &[]],
-        Some("terraform" | "tofu") => [terraform::KNOWN, &[], &[]],
+    let lists: [&[ErrorMessage]; 3] = match program.map(String::as_str) {
+        Some("nix") => [nix::MESSAGES, &[], &[]],
+        Some("nixos-anywhere") => [nixos_anywhere::MESSAGES, nix::MESSAGES, &[]],
+        Some("kubeadm") => [kubeadm::MESSAGES, &[], &[]],
+        Some("k0s") => [k0s::MESSAGES, &[], &[]],
+        Some("nix8s") => [on_node::MESSAGES, kubeadm::MESSAGES, secrets::MESSAGES],
+        Some("limactl") => [lima::MESSAGES, &[], &[]],
+        Some("terraform" | "tofu") => [terraform::MESSAGES, &[], &[]],
         Some(_) | None => [&[], &[], &[]],
     };
     lists.into_iter().flatten().find(|known| output.stderr.contains(known.says))

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 /// The end of a log. The greater one is newer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct End {
+pub struct LogEnd {
     /// The term of the last entry.
     pub term: u64,
     /// The index of the last entry.
@@ -23,7 +23,7 @@ const SNAPSHOT: u64 = 5;
 
 /// The end of the log in this file; `None` if it has no entry. An incomplete record at the end was never
 /// acknowledged.
-pub fn end(mut file: &[u8]) -> Option<End> {
+pub fn end(mut file: &[u8]) -> Option<LogEnd> {
     let mut last = None;
     while let Some((length, rest)) = file.split_first_chunk::<8>() {
         let field = u64::from_le_bytes(*length);
@@ -50,7 +50,7 @@ pub fn end(mut file: &[u8]) -> Option<End> {
 }
 
 /// The position in the log that a record refers to, and the type of the record.
-fn position(record: &[u8]) -> Option<(u64, End)> {
+fn position(record: &[u8]) -> Option<(u64, LogEnd)> {
     let (mut kind, mut data) = (0, &[][..]);
     for (field, value) in Fields(record) {
         match (field, value) {
@@ -72,8 +72,8 @@ fn position(record: &[u8]) -> Option<(u64, End)> {
             Value::Number(_) | Value::Bytes(_) => None,
         })
     };
-    let end = End { term: number(term).unwrap_or(0), index: number(index).unwrap_or(0) };
-    (end != End::default()).then_some((kind, end))
+    let end = LogEnd { term: number(term).unwrap_or(0), index: number(index).unwrap_or(0) };
+    (end != LogEnd::default()).then_some((kind, end))
 }
 
 /// The fields of a protobuf message, up to the first one that cannot be read.
@@ -139,17 +139,17 @@ mod tests {
     fn the_last_complete_entry_counts() {
         let metadata = frame(&[8, 1, 16, 9, 26, 2, 8, 1]);
         let whole = [metadata.clone(), entry(2, 7), entry(3, 8), vec![0; 64]].concat();
-        assert_eq!(end(&whole), Some(End { term: 3, index: 8 }));
+        assert_eq!(end(&whole), Some(LogEnd { term: 3, index: 8 }));
         let torn = [metadata.clone(), entry(2, 7), entry(3, 8)[..12].to_vec()].concat();
-        assert_eq!(end(&torn), Some(End { term: 2, index: 7 }));
+        assert_eq!(end(&torn), Some(LogEnd { term: 2, index: 7 }));
         assert_eq!(end(&metadata), None);
         let snapshot = frame(&[8, 5, 16, 9, 26, 4, 8, 100, 16, 4]);
-        assert_eq!(end(&snapshot), Some(End { term: 4, index: 100 }));
+        assert_eq!(end(&snapshot), Some(LogEnd { term: 4, index: 100 }));
     }
 
     #[test]
     fn a_higher_term_is_newer_whatever_the_index() {
-        assert!(End { term: 3, index: 8 } > End { term: 2, index: 900 });
+        assert!(LogEnd { term: 3, index: 8 } > LogEnd { term: 2, index: 900 });
     }
 
     proptest::proptest! {

@@ -2,8 +2,8 @@
 
 use super::Command;
 use super::NotUnderstood;
-use super::known::Known;
-use super::known::passing;
+use super::error_message::ErrorMessage;
+use super::error_message::transient;
 use crate::model::Machine;
 use crate::model::Role;
 use crate::redacted::Redacted;
@@ -62,7 +62,7 @@ pub fn restart(machine: &Machine) -> Command {
 }
 
 /// Known error messages of k0s.
-pub const KNOWN: &[Known] = &[passing(
+pub const MESSAGES: &[ErrorMessage] = &[transient(
     "failed to get k0s status",
     "k0s is still starting on the control plane that makes the token: nix8s tries again",
 )];

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::Command;
 use super::NotUnderstood;
-use super::known::Known;
-use super::known::lasting;
-use super::known::passing;
+use super::error_message::ErrorMessage;
+use super::error_message::permanent;
+use super::error_message::transient;
 use crate::authority::Goal;
 use crate::model::Machine;
 use crate::model::MachineName;
@@ -246,20 +246,20 @@ const WAITED_FOR: &str = "another kubeadm still runs there, and nix8s waits for 
     what it does, and `systemctl stop nix8s-runs-kubeadm` ends one that hangs";
 
 /// Known error messages of kubeadm.
-pub const KNOWN: &[Known] = &[
-    passing(BUSY, WAITED_FOR),
+pub const MESSAGES: &[ErrorMessage] = &[
+    transient(BUSY, WAITED_FOR),
     // From systemd-run, if the unit was started a moment earlier.
-    passing("Unit nix8s-runs-kubeadm.service was already loaded", WAITED_FOR),
-    lasting(
+    transient("Unit nix8s-runs-kubeadm.service was already loaded", WAITED_FOR),
+    permanent(
         "[ERROR CoreDNS",
         "kubeadm cannot migrate your Corefile: change it, or list this check in `ignorePreflightErrors` of `kubeadm.config`",
     ),
-    lasting("[ERROR NumCPU]", "a control plane needs two CPUs"),
-    lasting("[ERROR Mem]", "a control plane needs 1700 MB of memory"),
+    permanent("[ERROR NumCPU]", "a control plane needs two CPUs"),
+    permanent("[ERROR Mem]", "a control plane needs 1700 MB of memory"),
     // From nix/distributions/kubeadm/etcd/goes-on.sh
-    lasting("etcd is older than 3.5.26", "update every member to that version, then `nix8s node retry`"),
-    passing("[ERROR ImagePull]", "check whether the machine can reach the image registry"),
-    passing(
+    permanent("etcd is older than 3.5.26", "update every member to that version, then `nix8s node retry`"),
+    transient("[ERROR ImagePull]", "check whether the machine can reach the image registry"),
+    transient(
         "could not find a JWS signature",
         "the join token expired in between: a new one is made next time",
     ),
@@ -274,7 +274,7 @@ mod tests {
         let module = include_str!("../../../../nix/distributions/kubeadm/configuration.nix");
         assert!(module.contains("services.nix8s-kubeadm ") && !module.contains(&format!("services.{UNIT} ")));
         assert!(WAITED_FOR.contains(&format!("-u {UNIT}`")) && WAITED_FOR.contains(&format!("stop {UNIT}`")));
-        assert!(KNOWN.iter().any(|known| known.says.contains(&format!("Unit {UNIT}.service"))));
+        assert!(MESSAGES.iter().any(|known| known.says.contains(&format!("Unit {UNIT}.service"))));
     }
 
     #[test]

@@ -15,9 +15,9 @@ use super::Command;
 use super::FILES;
 use super::NotUnderstood;
 use super::SHORT;
-use super::known::Known;
-use super::known::lasting;
-use super::known::passing;
+use super::error_message::ErrorMessage;
+use super::error_message::permanent;
+use super::error_message::transient;
 use crate::created::VmState;
 use crate::digest;
 use crate::model::API_PORT;
@@ -248,17 +248,17 @@ pub fn ports(stdout: &str, name: &MachineName) -> Option<Ports> {
 }
 
 /// Known error messages of Lima.
-pub(super) const KNOWN: &[Known] = &[
-    lasting("requires Lima version", "install Lima 2.0 or newer: https://lima-vm.io/docs/installation"),
-    lasting("unknown flag", "install Lima 2.0 or newer: https://lima-vm.io/docs/installation"),
-    lasting(
+pub(super) const MESSAGES: &[ErrorMessage] = &[
+    permanent("requires Lima version", "install Lima 2.0 or newer: https://lima-vm.io/docs/installation"),
+    permanent("unknown flag", "install Lima 2.0 or newer: https://lima-vm.io/docs/installation"),
+    permanent(
         "is only supported on macOS",
         "choose addresses in 192.168.104.0/24 and leave `provisioning.lima.network` out",
     ),
-    lasting("QEMU binary", "install QEMU"),
-    lasting("must not run as the root user", "run nix8s as a user: virtual machines of Lima belong to one"),
-    lasting("UNIX_PATH_MAX", "give the machine a shorter `name`, or set $LIMA_HOME to a shorter path"),
-    passing("already in use", "another program has this port"),
+    permanent("QEMU binary", "install QEMU"),
+    permanent("must not run as the root user", "run nix8s as a user: virtual machines of Lima belong to one"),
+    permanent("UNIX_PATH_MAX", "give the machine a shorter `name`, or set $LIMA_HOME to a shorter path"),
+    transient("already in use", "another program has this port"),
 ];
 
 #[cfg(test)]

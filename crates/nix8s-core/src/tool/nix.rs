@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use super::Command;
 use super::NotUnderstood;
+use super::error_message::ErrorMessage;
+use super::error_message::permanent;
+use super::error_message::transient;
 use super::json;
-use super::known::Known;
-use super::known::lasting;
-use super::known::passing;
 use crate::model::Cluster;
 use crate::model::ClusterName;
 use crate::model::Machine;
@@ -283,22 +283,22 @@ pub fn copy(machine: &Machine, path: &StorePath) -> Command {
 }
 
 /// Known error messages of nix.
-pub const KNOWN: &[Known] = &[
-    passing("No space left on device", "free some space: nix-collect-garbage -d"),
-    passing(
+pub const MESSAGES: &[ErrorMessage] = &[
+    transient("No space left on device", "free some space: nix-collect-garbage -d"),
+    transient(
         "Could not resolve host",
         "check that this computer can resolve names and reach the binary caches",
     ),
-    lasting(
+    permanent(
         "hash mismatch in fixed-output derivation",
         "fix the hash in the configuration, then `nix8s node retry`",
     ),
-    lasting(
+    permanent(
         "lacks a signature by a trusted key",
         "add `ssh.user` to the machine's nix.settings.trusted-users, then `nix8s node retry`",
     ),
-    lasting("error: syntax error", "fix the configuration, then `nix8s node retry`"),
-    lasting(
+    permanent("error: syntax error", "fix the configuration, then `nix8s node retry`"),
+    permanent(
         "is required, but I am a",
         "a builder for that system is needed (nix.buildMachines), then `nix8s node retry`",
     ),

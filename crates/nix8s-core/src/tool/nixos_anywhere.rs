@@ -8,9 +8,9 @@ use super::FILES;
 use super::KNOWN_HOSTS;
 use super::PROGRAMS;
 use super::SHORT;
-use super::known::Known;
-use super::known::lasting;
-use super::known::passing;
+use super::error_message::ErrorMessage;
+use super::error_message::permanent;
+use super::error_message::transient;
 use crate::model::Anywhere;
 use crate::model::Cluster;
 use crate::model::EraseScope;
@@ -271,9 +271,9 @@ pub const EXTRA: &str = "extra";
 pub const IDENTITY_FILE: &str = "/var/lib/nix8s/identity.json";
 
 /// Known error messages of nixos-anywhere and of the ssh that it runs.
-pub const KNOWN: &[Known] = &[
-    lasting("Permission denied (publickey", "put the deploy key on the machine, then `nix8s node retry`"),
-    passing(
+pub const MESSAGES: &[ErrorMessage] = &[
+    permanent("Permission denied (publickey", "put the deploy key on the machine, then `nix8s node retry`"),
+    transient(
         "Connection timed out during banner exchange",
         "the machine answers but is overloaded, or the network is",
     ),

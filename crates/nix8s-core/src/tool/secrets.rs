@@ -10,9 +10,9 @@ use serde::Serialize;
 use super::Command;
 use super::NotUnderstood;
 use super::SHORT;
+use super::error_message::ErrorMessage;
+use super::error_message::permanent;
 use super::json;
-use super::known::Known;
-use super::known::lasting;
 use super::on_node::report::PublicKey;
 use crate::model::ClusterName;
 use crate::model::MachineName;
@@ -156,7 +156,7 @@ pub fn first_boot_printed(stdout: &Redacted) -> Result<BTreeMap<MachineName, Red
 }
 
 /// Known error messages of `nix8s secrets`.
-pub(super) const KNOWN: &[Known] = &[lasting(
+pub(super) const MESSAGES: &[ErrorMessage] = &[permanent(
     "no recipient is given for the secrets",
     "`nix8s secrets generate` makes an identity for you; or name recipients in `secrets.recipients`",
 )];

@@ -23,9 +23,9 @@ use serde_json::json;
 use super::Command;
 use super::FILES;
 use super::NotUnderstood;
-use super::known::Known;
-use super::known::lasting;
-use super::known::passing;
+use super::error_message::ErrorMessage;
+use super::error_message::permanent;
+use super::error_message::transient;
 use crate::created::CreatedMachine;
 use crate::created::ResourceAction;
 use crate::created::ResourceChange;
@@ -253,29 +253,35 @@ pub fn unlock(command: &Command, stderr: &str) -> Option<String> {
 }
 
 /// Known error messages of Terraform and OpenTofu.
-pub(super) const KNOWN: &[Known] = &[
-    passing("Error acquiring the state lock", "another process uses this state, or was killed while it did"),
-    passing("Saved plan is stale", "the state has changed since the plan: nix8s plans again"),
-    lasting("Error handling -chdir option", "`provisioning.terraform.dir` is the directory with your files"),
-    lasting("No configuration files", "`provisioning.terraform.dir` is the directory with your files"),
-    lasting("encountered problems during initiali", "correct your Terraform files"),
-    lasting(
+pub(super) const MESSAGES: &[ErrorMessage] = &[
+    transient(
+        "Error acquiring the state lock",
+        "another process uses this state, or was killed while it did",
+    ),
+    transient("Saved plan is stale", "the state has changed since the plan: nix8s plans again"),
+    permanent(
+        "Error handling -chdir option",
+        "`provisioning.terraform.dir` is the directory with your files",
+    ),
+    permanent("No configuration files", "`provisioning.terraform.dir` is the directory with your files"),
+    permanent("encountered problems during initiali", "correct your Terraform files"),
+    permanent(
         "Output \"machines\" not found",
         "your files need an output `machines`: addresses by the names of machines (docs/virtual-machines.md)",
     ),
-    lasting(
+    permanent(
         "undeclared input variable",
         "your files need the variables `machines` and `user_data` (docs/virtual-machines.md)",
     ),
-    lasting(
+    permanent(
         "Backend configuration changed",
         "move the state yourself, with `init -migrate-state` in the directory of the Terraform files",
     ),
-    lasting(
+    permanent(
         "Can't ask approval for state migration",
         "move the state yourself, with `init -migrate-state` in the directory of the Terraform files",
     ),
-    lasting(
+    permanent(
         "Backend initialization required",
         "move the state yourself, with `init -migrate-state` in the directory of the Terraform files",
     ),

@@ -34,7 +34,7 @@ const RELEASE: Duration = Duration::from_secs(3);
 /// The claim of a run to change the cluster.
 #[derive(Default)]
 pub(super) struct Claim {
-    held: Option<Held>,
+    held: Option<HeldLease>,
     other: Option<Other>,
     /// The user knows that the API server refuses the Lease.
     has_warned: bool,
@@ -58,12 +58,12 @@ pub(super) enum Turn {
 }
 
 /// A Lease that this run has, and the task that renews it.
-struct Held {
+struct HeldLease {
     me: String,
     renewal: JoinHandle<()>,
 }
 
-impl Drop for Held {
+impl Drop for HeldLease {
     fn drop(&mut self) {
         self.renewal.abort();
     }
@@ -104,7 +104,7 @@ impl Claim {
                 if known.is_none() {
                     store.write(layout::ID, id.as_bytes())?;
                 }
-                self.held = Some(Held { renewal: tokio::spawn(renew(world.clone(), me.clone())), me });
+                self.held = Some(HeldLease { renewal: tokio::spawn(renew(world.clone(), me.clone())), me });
                 self.other = None;
                 Ok(if after_another { Turn::OursAgain } else { Turn::Ours })
             }

@@ -23,8 +23,8 @@ use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::state::journal::Journal;
 use crate::stop::Stop;
-use crate::users;
-use crate::users::ForwardingObserver;
+use crate::user_reconcilers;
+use crate::user_reconcilers::ForwardingObserver;
 use crate::wake::Wake;
 use crate::world::World;
 
@@ -47,9 +47,9 @@ pub async fn keep(
     stop: &mut Stop,
     hear: &mut dyn Observer,
 ) -> io::Result<LoopEnd> {
-    let (tell, reported) = mpsc::channel(users::MESSAGES);
+    let (tell, reported) = mpsc::channel(user_reconcilers::MESSAGES);
     let (sender, settled) = watch::channel(BTreeSet::new());
-    let supervised = users::supervise(world, settled, wake.touches(), tell);
+    let supervised = user_reconcilers::supervise(world, settled, wake.touches(), tell);
     let kept = async {
         let mut hear = ForwardingObserver { hear, reported, settled: Some(sender) };
         // Users' reconcilers end with the loop, because it drops the sender that they listen to.

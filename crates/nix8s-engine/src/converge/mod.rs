@@ -41,8 +41,8 @@ use crate::state::marker;
 use crate::stop::Level;
 use crate::stop::Stop;
 use crate::summary;
-use crate::users;
-use crate::users::ReconcilerStatus;
+use crate::user_reconcilers;
+use crate::user_reconcilers::ReconcilerStatus;
 use crate::wake::Wake;
 use crate::world::World;
 use claim::Claim;
@@ -169,8 +169,8 @@ pub async fn converge(
 
 /// Runs users' one-shots once: their work is part of the desired state.
 async fn reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerStatus> {
-    let (tell, mut reported) = mpsc::channel(users::MESSAGES);
-    let came = users::once(world, &tell).await;
+    let (tell, mut reported) = mpsc::channel(user_reconcilers::MESSAGES);
+    let came = user_reconcilers::once(world, &tell).await;
     while let Ok(text) = reported.try_recv() {
         hear.hear(&Progress::Warning { text });
     }

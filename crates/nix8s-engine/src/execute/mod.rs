@@ -153,18 +153,18 @@ pub async fn execute(
     Ok(carried)
 }
 
-struct End {
+struct FinishedStep {
     index: usize,
     step: Arc<Step>,
     began: Timestamp,
     result: StepResult,
 }
 
-async fn carry_out(world: &World, index: usize, step: Arc<Step>, says: blocked::Sender) -> End {
+async fn carry_out(world: &World, index: usize, step: Arc<Step>, says: blocked::Sender) -> FinishedStep {
     let began = world.ports.clock.now();
     let mut hold = ObstacleReporter::new(index, says);
     let result = effect(world, &step.effect, &mut hold).await;
-    End { index, step, began, result }
+    FinishedStep { index, step, began, result }
 }
 
 /// Starts every step that can start; their Started events share one write.
@@ -200,12 +200,12 @@ fn end(
     world: &World,
     journal: &mut Journal,
     schedule: &mut Schedule,
-    ended: Vec<End>,
+    ended: Vec<FinishedStep>,
     hear: &mut dyn Observer,
     carried: &mut ExecutionResult,
 ) -> io::Result<()> {
     let at = world.ports.clock.now();
-    let took = |end: &End| u64::try_from(at.duration_since(end.began).as_millis()).unwrap_or(0);
+    let took = |end: &FinishedStep| u64::try_from(at.duration_since(end.began).as_millis()).unwrap_or(0);
     journal.record(ended.iter().map(|end| {
         let effect = end.step.effect.clone();
         match &end.result {

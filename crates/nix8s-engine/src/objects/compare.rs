@@ -70,7 +70,7 @@ pub async fn compare(
             changes: Vec::new(),
         };
         if seen.problems.is_empty() && seen.lacks.is_empty() {
-            let cx = Cx { world, wanted, settings, inventory };
+            let cx = Comparison { world, wanted, settings, inventory };
             cx.compare(set, &mut seen).await?;
         }
         all.insert(set.name.clone(), seen);
@@ -107,7 +107,7 @@ fn lacks_kind(kind: &ObjectKind) -> String {
     )
 }
 
-struct Cx<'w> {
+struct Comparison<'w> {
     world: &'w World,
     wanted: &'w Wanted,
     settings: &'w ObjectSet,
@@ -122,7 +122,7 @@ enum Found {
     Lacks(String),
 }
 
-impl Cx<'_> {
+impl Comparison<'_> {
     async fn compare(&self, set: &WantedSet, seen: &mut SetSeen) -> Result<(), KubeError> {
         let owned = self.owned(set).await?;
         let applied: BTreeMap<_, &Applied> =

@@ -40,7 +40,7 @@ pub struct Election {
 }
 
 /// A Lease that this instance holds.
-pub struct Held(Lease);
+pub struct Leadership(Lease);
 
 impl Election {
     /// The election of a namespace; `me` has to differ between instances, and between starts of one.
@@ -50,7 +50,7 @@ impl Election {
     }
 
     /// Waits until this instance leads. `tell` hears who leads meanwhile, and what went wrong.
-    pub async fn win(&self, mut tell: impl FnMut(&str)) -> Held {
+    pub async fn win(&self, mut tell: impl FnMut(&str)) -> Leadership {
         let mut seen: Option<(Option<String>, Instant)> = None;
         let mut told = String::new();
         loop {
@@ -71,11 +71,11 @@ impl Election {
     async fn attempt(
         &self,
         seen: &mut Option<(Option<String>, Instant)>,
-    ) -> Result<Result<Held, String>, kube::Error> {
+    ) -> Result<Result<Leadership, String>, kube::Error> {
         let Some(lease) = in_time(self.api.get_opt(&self.name)).await? else {
             let metadata = ObjectMeta { name: Some(self.name.clone()), ..ObjectMeta::default() };
             let lease = Lease { metadata, spec: Some(self.spec(0)) };
-            return Ok(Ok(Held(in_time(self.api.create(&PostParams::default(), &lease)).await?)));
+            return Ok(Ok(Leadership(in_time(self.api.create(&PostParams::default(), &lease)).await?)));
         };
         let version = lease.metadata.resource_version.clone();
         let since = match seen {
@@ -89,11 +89,11 @@ impl Election {
         }
         let lease = Lease { spec: Some(self.spec(spec.lease_transitions.unwrap_or(0) + 1)), ..lease };
         // The version in it makes sure that no other instance took it meanwhile.
-        Ok(Ok(Held(in_time(self.api.replace(&self.name, &PostParams::default(), &lease)).await?)))
+        Ok(Ok(Leadership(in_time(self.api.replace(&self.name, &PostParams::default(), &lease)).await?)))
     }
 
     /// Renews the Lease until it is lost, and returns why.
-    pub async fn hold(&self, held: &mut Held) -> String {
+    pub async fn hold(&self, held: &mut Leadership) -> String {
         let mut renewed = Instant::now();
         loop {
             sleep(PERIOD).await;
@@ -129,7 +129,7 @@ impl Election {
     }
 
     /// Gives the Lease back, so that another instance begins at once.
-    pub async fn release(&self, held: Held) {
+    pub async fn release(&self, held: Leadership) {
         let transitions = held.0.spec.as_ref().and_then(|spec| spec.lease_transitions);
         let spec = LeaseSpec { lease_transitions: transitions, ..LeaseSpec::default() };
         let lease = Lease { spec: Some(spec), ..held.0 };

@@ -33,14 +33,14 @@ pub struct LoginCredentials {
 #[derive(Debug, Default)]
 pub struct Login {
     given: LoginCredentials,
-    agent: tokio::sync::Mutex<Held>,
+    agent: tokio::sync::Mutex<DeployKey>,
     /// Machines whose sudo refused the password: it is not tried again, because repeated failures lock accounts.
     refused: Mutex<BTreeSet<MachineName>>,
 }
 
 /// The deploy key, if it was needed so far.
 #[derive(Debug, Default)]
-enum Held {
+enum DeployKey {
     /// It was not read yet, or may have changed.
     #[default]
     Unasked,
@@ -64,30 +64,30 @@ impl Login {
     ) -> Option<String> {
         let command = self.given.keys.as_ref()?;
         let mut held = self.agent.lock().await;
-        if let Held::Unasked = &*held {
+        if let DeployKey::Unasked = &*held {
             *held = match completed(command) {
                 Ok(command) => load(here, &command).await,
-                Err(error) => Held::Nothing(Some(error.to_string())),
+                Err(error) => DeployKey::Nothing(Some(error.to_string())),
             };
         }
         match &*held {
-            Held::Agent(agent) => Some(agent.socket().display().to_string()),
-            Held::Unasked | Held::Nothing(_) => None,
+            DeployKey::Agent(agent) => Some(agent.socket().display().to_string()),
+            DeployKey::Unasked | DeployKey::Nothing(_) => None,
         }
     }
 
     /// Why the deploy key cannot be used, if there is a problem.
     pub async fn why_not(&self) -> Option<String> {
         match &*self.agent.lock().await {
-            Held::Nothing(why) => why.clone(),
-            Held::Unasked | Held::Agent(_) => None,
+            DeployKey::Nothing(why) => why.clone(),
+            DeployKey::Unasked | DeployKey::Agent(_) => None,
         }
     }
 
     /// Drops the deploy key after a local command that may have created another one.
     pub async fn noted(&self, command: &Command) {
         if command.changes_keys {
-            *self.agent.lock().await = Held::Unasked;
+            *self.agent.lock().await = DeployKey::Unasked;
         }
     }
 
@@ -115,20 +115,20 @@ impl Login {
     }
 }
 
-async fn load(here: &Processes, command: &Command) -> Held {
+async fn load(here: &Processes, command: &Command) -> DeployKey {
     let output = match tokio::time::timeout(command.timeout, here.run(command)).await {
         Ok(Ok(output)) if output.status == 0 => output,
-        Ok(Ok(output)) => return Held::Nothing(Some(last_lines(&output.stderr))),
-        Ok(Err(error)) => return Held::Nothing(Some(error.to_string())),
-        Err(_) => return Held::Nothing(Some("reading the secrets takes too long".to_owned())),
+        Ok(Ok(output)) => return DeployKey::Nothing(Some(last_lines(&output.stderr))),
+        Ok(Err(error)) => return DeployKey::Nothing(Some(error.to_string())),
+        Err(_) => return DeployKey::Nothing(Some("reading the secrets takes too long".to_owned())),
     };
     let keys = match secrets::logins_printed(&output.stdout.into()) {
-        Ok(keys) if keys.is_empty() => return Held::Nothing(None),
+        Ok(keys) if keys.is_empty() => return DeployKey::Nothing(None),
         Ok(keys) => keys,
-        Err(error) => return Held::Nothing(Some(error.to_string())),
+        Err(error) => return DeployKey::Nothing(Some(error.to_string())),
     };
     match Agent::start(keys).await {
-        Ok(agent) => Held::Agent(Box::new(agent)),
-        Err(error) => Held::Nothing(Some(error.to_string())),
+        Ok(agent) => DeployKey::Agent(Box::new(agent)),
+        Err(error) => DeployKey::Nothing(Some(error.to_string())),
     }
 }

@@ -27,7 +27,7 @@ use crate::port::Store;
 
 /// The kind of a directory's state. Commands for one kind refuse the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum StateKind {
     /// Real machines.
     Real,
     /// Simulated ones.
@@ -80,7 +80,7 @@ pub enum OpenError {
     },
 }
 
-impl Kind {
+impl StateKind {
     fn word(self) -> &'static str {
         match self {
             Self::Real => "real machines",
@@ -126,15 +126,20 @@ impl StateDir {
     ///
     /// # Errors
     /// When it has the other kind of state, another process is planning, or it cannot be read or created.
-    pub fn open(base: &Path, cluster: &ClusterName, kind: Kind, access: Access) -> Result<Self, OpenError> {
+    pub fn open(
+        base: &Path,
+        cluster: &ClusterName,
+        kind: StateKind,
+        access: Access,
+    ) -> Result<Self, OpenError> {
         let root = base.join(kind.directory(cluster));
         let failed = |source| OpenError::Io { dir: root.clone(), source };
         let named =
             |source: io::Error| failed(io::Error::new(source.kind(), format!("{}: {source}", layout::KIND)));
         let found = match read_if_there(&root.join(layout::KIND)).map_err(named)? {
             None => None,
-            Some(text) if text == b"real\n" => Some(Kind::Real),
-            Some(text) if text == b"simulated\n" => Some(Kind::Simulated),
+            Some(text) if text == b"real\n" => Some(StateKind::Real),
+            Some(text) if text == b"simulated\n" => Some(StateKind::Simulated),
             Some(_) => {
                 let why = format!(
                     "its file `kind` is damaged: write `{}` into it",
@@ -144,7 +149,7 @@ impl StateDir {
             }
         };
         // The file of a simulation identifies it even if `kind` was lost.
-        let found = found.or_else(|| root.join(layout::WORLD).exists().then_some(Kind::Simulated));
+        let found = found.or_else(|| root.join(layout::WORLD).exists().then_some(StateKind::Simulated));
         if let Some(found) = found.filter(|found| *found != kind) {
             return Err(OpenError::OtherKind { dir: root, found: found.word(), wanted: kind.word() });
         }
@@ -158,7 +163,7 @@ impl StateDir {
                     file::remove_torn(&root, killed.pid).map_err(failed)?;
                 }
                 if found.is_none() {
-                    let word: &[u8] = if kind == Kind::Real { b"real\n" } else { b"simulated\n" };
+                    let word: &[u8] = if kind == StateKind::Real { b"real\n" } else { b"simulated\n" };
                     file::replace(&[(root.join(layout::KIND), word)], durability).map_err(failed)?;
                 }
                 Some(lock)

@@ -20,8 +20,8 @@ use nix8s_core::observed::System;
 use tempfile::TempDir;
 
 use super::dir::Access;
-use super::dir::Kind;
 use super::dir::StateDir;
+use super::dir::StateKind;
 use super::export;
 use super::export::Exporter;
 use super::lock::Holder;
@@ -128,7 +128,7 @@ fn n_07_nothing_is_removed_but_our_files_by_name() {
     let base = TempDir::new().unwrap();
     let c = "c".parse().unwrap();
     let holder = Holder::this("apply", Timestamp::UNIX_EPOCH);
-    let dir = StateDir::open(base.path(), &c, Kind::Real, Access::Plan(holder)).unwrap();
+    let dir = StateDir::open(base.path(), &c, StateKind::Real, Access::Plan(holder)).unwrap();
     let before = cluster(Distribution::K3s, &["w1"]);
     let mut seen = seen(&before);
     export_once(&dir, &before, &seen);

@@ -81,12 +81,12 @@ mod tests {
     use jiff::Timestamp;
 
     use super::super::dir::Access;
-    use super::super::dir::Kind;
+    use super::super::dir::StateKind;
     use super::super::lock::Holder;
     use super::*;
 
     fn open(base: &Path, access: Access) -> StateDir {
-        StateDir::open(base, &"prod".parse().unwrap(), Kind::Real, access).unwrap()
+        StateDir::open(base, &"prod".parse().unwrap(), StateKind::Real, access).unwrap()
     }
 
     #[test]

@@ -46,8 +46,8 @@ use super::layout;
 use super::truncation;
 use crate::port::Place;
 use crate::port::Store;
-use crate::users;
-use crate::users::ReconcilerStatus;
+use crate::user_reconcilers;
+use crate::user_reconcilers::ReconcilerStatus;
 
 /// The version of this file's format; other versions are ignored.
 const SCHEMA: u32 = 1;
@@ -194,7 +194,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
     for event in &since(store, overview.place)? {
         overview.take_in(event);
     }
-    overview.reconcilers = users::read(store)?;
+    overview.reconcilers = user_reconcilers::read(store)?;
     overview.backup = store.read(layout::BACKUP)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     Ok(Some(overview))
 }

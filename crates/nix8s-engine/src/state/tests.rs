@@ -16,9 +16,9 @@ use nix8s_core::model::Role;
 use tempfile::TempDir;
 
 use super::dir::Access;
-use super::dir::Kind;
 use super::dir::OpenError;
 use super::dir::StateDir;
+use super::dir::StateKind;
 use super::layout;
 use super::lock::Holder;
 use super::lock::LockError;
@@ -40,7 +40,7 @@ fn holder(command: &str) -> Holder {
     Holder::this(command, Timestamp::UNIX_EPOCH)
 }
 
-fn planner(base: &TempDir, kind: Kind) -> StateDir {
+fn planner(base: &TempDir, kind: StateKind) -> StateDir {
     StateDir::open(base.path(), &c(), kind, Access::Plan(holder("apply"))).unwrap()
 }
 
@@ -74,11 +74,11 @@ fn the_log_is_readable_at_every_byte_prefix_and_loses_only_what_was_not_reported
 fn a_torn_last_line_is_dropped_with_a_warning_and_cut_off_by_the_next_append() {
     for torn in ["{\"v\":1,\"se", "\0\0\0\0", "\0\0\n"] {
         let base = TempDir::new().unwrap();
-        planner(&base, Kind::Real).append(&events(1, 2)).unwrap();
+        planner(&base, StateKind::Real).append(&events(1, 2)).unwrap();
         let mut bytes = fs::read(log_of(&base)).unwrap();
         bytes.extend_from_slice(torn.as_bytes());
         fs::write(log_of(&base), bytes).unwrap();
-        let dir = planner(&base, Kind::Real);
+        let dir = planner(&base, StateKind::Real);
         assert_eq!(dir.events().unwrap(), events(1, 2), "{torn:?}");
         assert!(dir.take_warnings()[0].contains("torn"), "{torn:?}");
         dir.append(&events(3, 1)).unwrap();
@@ -100,11 +100,11 @@ fn a_whole_last_line_that_is_no_event_is_never_cut_off() {
         ("rubbish\n".to_owned(), false),
     ] {
         let base = TempDir::new().unwrap();
-        planner(&base, Kind::Real).append(&events(1, 2)).unwrap();
+        planner(&base, StateKind::Real).append(&events(1, 2)).unwrap();
         let mut bytes = fs::read(log_of(&base)).unwrap();
         bytes.extend_from_slice(last.as_bytes());
         fs::write(log_of(&base), &bytes).unwrap();
-        let dir = planner(&base, Kind::Real);
+        let dir = planner(&base, StateKind::Real);
         let said = dir.append(&events(3, 1)).unwrap_err().to_string();
         assert!(said.contains("events.jsonl"), "{said}");
         assert_eq!(said.contains("newer nix8s"), is_newer, "{last}: {said}");
@@ -117,7 +117,7 @@ fn a_whole_last_line_that_is_no_event_is_never_cut_off() {
 #[test]
 fn a_shortened_log_is_reported_once_and_repeats_no_request() {
     let base = TempDir::new().unwrap();
-    let store: Arc<dyn Store> = Arc::new(planner(&base, Kind::Real));
+    let store: Arc<dyn Store> = Arc::new(planner(&base, StateKind::Real));
     let (again, leaves, stays) = (name("m1"), name("m2"), name("m3"));
     let deleted = |machine: &nix8s_core::model::MachineName| What::MarkedDelete {
         machine: machine.clone(),
@@ -153,7 +153,7 @@ fn a_shortened_log_is_reported_once_and_repeats_no_request() {
 
 fn planner_after(dir: StateDir, base: &TempDir) -> StateDir {
     drop(dir);
-    planner(base, Kind::Real)
+    planner(base, StateKind::Real)
 }
 
 #[test]
@@ -167,9 +167,9 @@ fn damage_in_the_middle_says_file_line_and_what_to_do() {
     ];
     for (case, text, expected) in cases {
         let base = TempDir::new().unwrap();
-        drop(planner(&base, Kind::Real));
+        drop(planner(&base, StateKind::Real));
         fs::write(log_of(&base), text).unwrap();
-        let error = planner(&base, Kind::Real).events().unwrap_err().to_string();
+        let error = planner(&base, StateKind::Real).events().unwrap_err().to_string();
         assert!(error.contains(expected) && error.contains("events.jsonl"), "{case}: {error}");
         assert!(error.contains("sed -i '2,$d'"), "{case}: {error}");
     }
@@ -186,20 +186,21 @@ fn an_event_of_a_newer_nix8s_is_refused_and_not_misread() {
 #[test]
 fn a_second_planner_is_refused_with_who_holds_the_lock() {
     let base = TempDir::new().unwrap();
-    let first = planner(&base, Kind::Real);
-    let refused = StateDir::open(base.path(), &c(), Kind::Real, Access::Plan(holder("run"))).unwrap_err();
+    let first = planner(&base, StateKind::Real);
+    let refused =
+        StateDir::open(base.path(), &c(), StateKind::Real, Access::Plan(holder("run"))).unwrap_err();
     let OpenError::Lock(LockError::Held(Some(by))) = &refused else { panic!("{refused:?}") };
     assert_eq!((by.pid, by.command.as_str()), (std::process::id(), "apply"));
     assert!(refused.to_string().contains("`nix8s apply`"), "{refused}");
-    StateDir::open(base.path(), &c(), Kind::Real, Access::Read).unwrap();
+    StateDir::open(base.path(), &c(), StateKind::Real, Access::Read).unwrap();
     drop(first);
-    planner(&base, Kind::Real);
+    planner(&base, StateKind::Real);
 }
 
 #[test]
 fn temporary_files_of_a_killed_planner_are_removed_by_the_next() {
     let base = TempDir::new().unwrap();
-    drop(planner(&base, Kind::Real));
+    drop(planner(&base, StateKind::Real));
     let root = base.path().join("c");
     std::fs::create_dir_all(root.join("nodes/w1")).unwrap();
     let torn = |process: u32| root.join(format!("nodes/w1/.state.json.{process}.tmp"));
@@ -208,11 +209,11 @@ fn temporary_files_of_a_killed_planner_are_removed_by_the_next() {
         std::fs::write(path, "{").unwrap();
     }
     // A planner that ended normally leaves no files, and is not checked.
-    drop(planner(&base, Kind::Real));
+    drop(planner(&base, StateKind::Real));
     assert!(its.exists());
     let killed = Holder { pid: 4_000_000, ..holder("apply") };
     std::fs::write(root.join(layout::LOCK), serde_json::to_vec(&killed).unwrap()).unwrap();
-    let state = planner(&base, Kind::Real);
+    let state = planner(&base, StateKind::Real);
     assert!(!its.exists() && somebodys.exists());
     drop(state);
     assert_eq!(std::fs::read(root.join(layout::LOCK)).unwrap(), b"");
@@ -221,8 +222,8 @@ fn temporary_files_of_a_killed_planner_are_removed_by_the_next() {
 #[test]
 fn without_the_lock_nothing_is_written_but_markers() {
     let base = TempDir::new().unwrap();
-    drop(planner(&base, Kind::Real));
-    let reader = StateDir::open(base.path(), &c(), Kind::Real, Access::Read).unwrap();
+    drop(planner(&base, StateKind::Real));
+    let reader = StateDir::open(base.path(), &c(), StateKind::Real, Access::Read).unwrap();
     assert!(reader.append(&events(1, 1)).is_err());
     assert!(reader.write("k8s/initialized", b"x").is_err());
     reader.write(&layout::delete(&name("w1")), b"{}").unwrap();
@@ -231,25 +232,25 @@ fn without_the_lock_nothing_is_written_but_markers() {
 #[test]
 fn simulated_and_real_state_refuse_each_other() {
     let base = TempDir::new().unwrap();
-    drop(planner(&base, Kind::Simulated));
+    drop(planner(&base, StateKind::Simulated));
     assert!(base.path().join("c.sim").is_dir());
     fs::rename(base.path().join("c.sim"), base.path().join("c")).unwrap();
     for access in [Access::Read, Access::Plan(holder("apply"))] {
-        let refused = StateDir::open(base.path(), &c(), Kind::Real, access).unwrap_err();
+        let refused = StateDir::open(base.path(), &c(), StateKind::Real, access).unwrap_err();
         assert!(matches!(refused, OpenError::OtherKind { .. }), "{refused:?}");
         assert!(refused.to_string().contains("simulated machines"), "{refused}");
     }
     let base = TempDir::new().unwrap();
-    drop(planner(&base, Kind::Real));
+    drop(planner(&base, StateKind::Real));
     fs::rename(base.path().join("c"), base.path().join("c.sim")).unwrap();
-    let refused = StateDir::open(base.path(), &c(), Kind::Simulated, Access::Read).unwrap_err();
+    let refused = StateDir::open(base.path(), &c(), StateKind::Simulated, Access::Read).unwrap_err();
     assert!(matches!(refused, OpenError::OtherKind { .. }), "{refused:?}");
 }
 
 #[test]
 fn paths_cannot_leave_the_state_directory() {
     let base = TempDir::new().unwrap();
-    let dir = planner(&base, Kind::Real);
+    let dir = planner(&base, StateKind::Real);
     for path in
         ["../x", "/etc/passwd", "a/../../x", "a//b", "", ".", "a/.", "a\0b", "a b", "$(id)", "nodes/.x"]
     {
@@ -264,7 +265,7 @@ fn paths_cannot_leave_the_state_directory() {
 fn files_are_replaced_whole_and_read_by_their_owner_alone() {
     use std::os::unix::fs::PermissionsExt;
     let base = TempDir::new().unwrap();
-    let dir = planner(&base, Kind::Real);
+    let dir = planner(&base, StateKind::Real);
     let many: Vec<(String, Vec<u8>)> =
         (0..40).map(|i| (format!("nodes/m{i}/state.json"), vec![b'x'; i])).collect();
     dir.write_all(&many).unwrap();
@@ -280,7 +281,7 @@ fn files_are_replaced_whole_and_read_by_their_owner_alone() {
 #[test]
 fn a_write_that_was_cut_off_leaves_the_file_as_it_was() {
     let base = TempDir::new().unwrap();
-    let dir = planner(&base, Kind::Real);
+    let dir = planner(&base, StateKind::Real);
     dir.write("k8s/initialized", b"before").unwrap();
     // The state after a kill between writing the temporary file and renaming it.
     fs::write(base.path().join("c/k8s/.initialized.1.tmp"), b"aft").unwrap();
@@ -295,7 +296,7 @@ fn journal(store: &Arc<dyn Store>) -> Journal {
 #[tokio::test(start_paused = true)]
 async fn the_snapshot_has_the_same_history_as_the_events() {
     let base = TempDir::new().unwrap();
-    let store: Arc<dyn Store> = Arc::new(planner(&base, Kind::Simulated));
+    let store: Arc<dyn Store> = Arc::new(planner(&base, StateKind::Simulated));
     let mut first = journal(&store);
     first.record(events(1, 1500).into_iter().map(|event| event.what)).unwrap();
     first.keep_snapshot().unwrap();
@@ -310,7 +311,7 @@ async fn the_snapshot_has_the_same_history_as_the_events() {
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_events() {
     let base = TempDir::new().unwrap();
-    let store: Arc<dyn Store> = Arc::new(planner(&base, Kind::Simulated));
+    let store: Arc<dyn Store> = Arc::new(planner(&base, StateKind::Simulated));
     let mut first = journal(&store);
     first.record(events(1, 1500).into_iter().map(|event| event.what)).unwrap();
     first.keep_snapshot().unwrap();
@@ -329,7 +330,7 @@ async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_even
     drop((first, store));
     let path = base.path().join("c.sim").join(layout::LOG);
     fs::write(&path, log::encode(&events(1, 3))).unwrap();
-    let read = snapshot::read(&planner(&base, Kind::Simulated)).unwrap();
+    let read = snapshot::read(&planner(&base, StateKind::Simulated)).unwrap();
     assert_eq!((read.end.seq, read.history.machines.len()), (3, 3));
 }
 
@@ -353,10 +354,10 @@ fn memory_tears_an_append_as_a_kill_would() {
 #[test]
 fn marks_and_blank_lines_of_editors_are_ignored_in_the_log() {
     let base = TempDir::new().unwrap();
-    planner(&base, Kind::Real).append(&events(1, 2)).unwrap();
+    planner(&base, StateKind::Real).append(&events(1, 2)).unwrap();
     let text = fs::read_to_string(log_of(&base)).unwrap().replace('\n', "\r\n\r\n");
     fs::write(log_of(&base), format!("\u{feff}{text}")).unwrap();
-    let dir = planner(&base, Kind::Real);
+    let dir = planner(&base, StateKind::Real);
     assert_eq!(dir.events().unwrap(), events(1, 2));
     dir.append(&events(3, 1)).unwrap();
     assert_eq!(planner_after(dir, &base).events().unwrap(), events(1, 3));
@@ -365,7 +366,7 @@ fn marks_and_blank_lines_of_editors_are_ignored_in_the_log() {
 #[test]
 fn events_are_not_written_to_a_log_that_was_replaced() {
     let base = TempDir::new().unwrap();
-    let dir = planner(&base, Kind::Real);
+    let dir = planner(&base, StateKind::Real);
     dir.append(&events(1, 2)).unwrap();
     let replace = |bytes: &[u8]| {
         fs::write(base.path().join("new"), bytes).unwrap();
@@ -383,10 +384,10 @@ fn events_are_not_written_to_a_log_that_was_replaced() {
 #[test]
 fn a_planner_whose_lock_was_removed_writes_nothing_more() {
     let base = TempDir::new().unwrap();
-    let dir = planner(&base, Kind::Real);
+    let dir = planner(&base, StateKind::Real);
     dir.append(&events(1, 1)).unwrap();
     fs::remove_file(base.path().join("c").join(layout::LOCK)).unwrap();
-    let second = planner(&base, Kind::Real);
+    let second = planner(&base, StateKind::Real);
     for written in [dir.append(&events(2, 1)), dir.write("overview.json", b"{}")] {
         assert!(written.unwrap_err().to_string().contains("another one may work now"));
     }

@@ -25,7 +25,7 @@ use crate::world::metal::Installed;
 use crate::world::metal::KubeState;
 use crate::world::metal::Running;
 use crate::world::metal::SimDisk;
-use crate::world::system::Kind;
+use crate::world::system::BuiltSystem;
 
 impl SimExec {
     pub(super) async fn install(&self, arguments: &[&str], command: &Command) -> Output {
@@ -80,7 +80,7 @@ impl SimExec {
     async fn install_on(
         &self,
         to: Connection,
-        kind: Kind,
+        kind: BuiltSystem,
         mark: Mark,
         phases: &str,
         given_up: &[String],
@@ -134,7 +134,7 @@ fn target<'a>(arguments: &[&'a str]) -> Option<(&'a str, &'a str)> {
 
 /// The system to install: a store path on this computer, or a machine's system in a flake, which has the
 /// configured version.
-fn kind_of(world: &World, system: &str) -> Option<Kind> {
+fn kind_of(world: &World, system: &str) -> Option<BuiltSystem> {
     match system.rsplit_once('#') {
         None => world.systems.get(&StorePath::new(system)).cloned(),
         Some((_, machine)) => world.system_of(&machine.parse().ok()?, &world.fleet.version),
@@ -210,7 +210,7 @@ fn erase(
     Ok(())
 }
 
-fn put(world: &mut World, name: &MachineName, kind: &Kind, mark: &Mark) {
+fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
     let now = world.now;
     let path = kind.system.path.clone();
     world.know_system(kind.clone());

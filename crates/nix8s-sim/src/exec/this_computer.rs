@@ -360,7 +360,7 @@ fn version_in(attribute: &str) -> Option<Version> {
 }
 
 /// The system for the version and the machine in an attribute.
-pub(super) fn system_in(world: &World, attribute: &str) -> Option<crate::world::system::Kind> {
+pub(super) fn system_in(world: &World, attribute: &str) -> Option<crate::world::system::BuiltSystem> {
     let machine: MachineName = attribute.rsplit('.').next()?.parse().ok()?;
     world.system_of(&machine, &version_in(attribute)?)
 }

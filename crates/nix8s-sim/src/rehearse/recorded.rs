@@ -40,7 +40,7 @@ use crate::world::metal::Installed;
 use crate::world::metal::Metal;
 use crate::world::metal::Running;
 use crate::world::node::Node;
-use crate::world::system::Kind;
+use crate::world::system::BuiltSystem;
 use crate::world::system::evaluate;
 
 /// The start of a rehearsal.
@@ -201,7 +201,7 @@ impl Maker<'_> {
 
     /// The system of a machine: the wanted one if it ran that and nothing has changed since, else one that
     /// differs in the parts of the configuration that have changed.
-    fn runs(&mut self, name: &MachineName, machine: &Machine, recorded: &Recorded) -> Option<Kind> {
+    fn runs(&mut self, name: &MachineName, machine: &Machine, recorded: &Recorded) -> Option<BuiltSystem> {
         let foundation = &Foundation::of(self.cluster);
         let is = self.overview.as_ref().and_then(|overview| overview.machines.get(name)).cloned();
         let mut was = recorded.machine.clone().unwrap_or_else(|| machine.clone());
@@ -221,7 +221,7 @@ impl Maker<'_> {
             .or_else(|| evaluate(foundation, &was, &self.cluster.version))
     }
 
-    fn installed(&mut self, metal: &mut Metal, history: &MachineHistory, kind: &Kind) {
+    fn installed(&mut self, metal: &mut Metal, history: &MachineHistory, kind: &BuiltSystem) {
         let installation = history.provisioned.as_ref().map_or("recorded", |p| p.installation.as_str());
         if let Some(uuid) = history.provisioned.as_ref().and_then(|provisioned| provisioned.uuid.as_ref()) {
             metal.uuid.clone_from(uuid);
@@ -250,7 +250,7 @@ impl Maker<'_> {
         &mut self,
         metal: &mut Metal,
         history: &MachineHistory,
-        kind: &Kind,
+        kind: &BuiltSystem,
         recorded: &Recorded,
         id: u64,
     ) {
@@ -295,7 +295,7 @@ impl Maker<'_> {
     }
 
     /// Translates the history of its systems to those of this world.
-    fn remember(&mut self, name: &MachineName, recorded: &Recorded, kind: &Kind) {
+    fn remember(&mut self, name: &MachineName, recorded: &Recorded, kind: &BuiltSystem) {
         let is = self.overview.as_ref().and_then(|overview| overview.machines.get(name)).cloned();
         let unchanged = recorded.machine.as_ref().zip(self.cluster.machines.get(name));
         let unchanged = unchanged.is_some_and(|(was, wanted)| was.parts == wanted.parts);

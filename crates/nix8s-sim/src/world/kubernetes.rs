@@ -10,7 +10,7 @@ use super::World;
 use super::due::Due;
 use super::metal::Belongs;
 use super::metal::Running;
-use super::system::Kind;
+use super::system::BuiltSystem;
 use crate::exec::k0s::lets_in;
 
 /// How long k3s and k0s wait before they retry joining.
@@ -36,7 +36,7 @@ impl World {
     }
 
     /// The running system of a machine.
-    pub fn kind_on(&self, name: &MachineName) -> Option<&Kind> {
+    pub fn kind_on(&self, name: &MachineName) -> Option<&BuiltSystem> {
         self.systems.get(self.metal.get(name)?.running()?)
     }
 
@@ -155,7 +155,7 @@ impl World {
         if joined { Started::Yes } else { Started::Not }
     }
 
-    fn kubelet_runs(&mut self, name: &MachineName, kind: &Kind, start: u32) {
+    fn kubelet_runs(&mut self, name: &MachineName, kind: &BuiltSystem, start: u32) {
         let version = kind.system.version.clone();
         let now = self.now;
         let Some(metal) = self.metal_mut(name) else { return };

@@ -33,7 +33,7 @@ use metal::Metal;
 use node::Node;
 use pod::Workload;
 use pod::WorldPod;
-use system::Kind;
+use system::BuiltSystem;
 
 /// Milliseconds since 1970: cheap to compare and to store.
 pub type Ms = i64;
@@ -60,7 +60,7 @@ pub struct World {
     /// Pods, by name.
     pub pods: BTreeMap<String, WorldPod>,
     /// All systems that were ever evaluated or installed.
-    pub systems: BTreeMap<StorePath, Kind>,
+    pub systems: BTreeMap<StorePath, BuiltSystem>,
     /// Everything that does not belong to one machine.
     pub common: Common,
     /// Future events.

@@ -22,7 +22,7 @@ use crate::random::mix;
 
 /// A system, and what it was built for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kind {
+pub struct BuiltSystem {
     /// As `nix eval` prints it.
     pub system: System,
     /// The role that its units are for.
@@ -85,7 +85,7 @@ fn store_path(text: &str, name: &MachineName) -> StorePath {
 }
 
 /// The system of a machine with this version.
-pub fn evaluate(foundation: &Foundation, machine: &Machine, version: &Version) -> Option<Kind> {
+pub fn evaluate(foundation: &Foundation, machine: &Machine, version: &Version) -> Option<BuiltSystem> {
     let distribution = foundation.distribution;
     let version = match machine.role {
         Role::None => None,
@@ -109,7 +109,7 @@ pub fn evaluate(foundation: &Foundation, machine: &Machine, version: &Version) -
     let path = store_path(&text, &machine.name);
     let foundation = Some(foundation.clone()).filter(|_| machine.role != Role::None);
     let layout = Some(machine.disks.layout.clone()).filter(|layout| !layout.is_empty());
-    Some(Kind {
+    Some(BuiltSystem {
         system: System { path, parts, version, foundation, layout },
         role: machine.role,
         distribution,
@@ -159,7 +159,7 @@ impl World {
     }
 
     /// Records what a path contains, and decides whether it is broken.
-    pub fn know_system(&mut self, kind: Kind) {
+    pub fn know_system(&mut self, kind: BuiltSystem) {
         let path = kind.system.path.clone();
         if self.systems.contains_key(&path) {
             return;
@@ -192,7 +192,7 @@ impl World {
     }
 
     /// The system of a configured machine with this version.
-    pub fn system_of(&self, name: &MachineName, version: &Version) -> Option<Kind> {
+    pub fn system_of(&self, name: &MachineName, version: &Version) -> Option<BuiltSystem> {
         evaluate(&Foundation::of(&self.fleet), self.fleet.machines.get(name)?, version)
     }
 }

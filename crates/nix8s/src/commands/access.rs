@@ -17,7 +17,7 @@ use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::Machines;
 use nix8s_engine::real::Ways;
-use nix8s_engine::state::dir::Kind;
+use nix8s_engine::state::dir::StateKind;
 
 use crate::commands::Cx;
 use crate::commands::project;
@@ -107,7 +107,7 @@ pub fn line(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Result<Vec<Strin
         let message = format!("could not reach {}: {}", machine.name, not_reached(&error));
         return Err(CliError::new(ErrorKind::MachineFailed, message));
     }
-    let state = state_dir::state_base(cx.global)?.join(Kind::Real.directory(&cluster.name));
+    let state = state_dir::state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name));
     let ways = Ways::new(state.clone());
     let line = ways.line(&machine.name, &machine.ssh, host, Asks::Person, Connection::Shared);
     line.map_err(|error| {

@@ -21,7 +21,7 @@ use nix8s_engine::converge::Report;
 use nix8s_engine::converge::Settings;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
-use nix8s_engine::users::State;
+use nix8s_engine::user_reconcilers::State;
 
 use crate::commands::Cx;
 use crate::commands::approval;
@@ -246,19 +246,19 @@ pub fn carry_out(
     let screen = Screen::new(cx.out, world::time(cx.global));
     let mut stop = signal::stop(screen.teller())?;
     let report = world::runtime(cx.global)?.block_on(async {
-        let behind = world::behind(cx, cluster, state, approval)?;
-        let world = &behind.world;
+        let environment = world::environment(cx, cluster, state, approval)?;
+        let world = &environment.world;
         let settings = Settings { command: command.to_owned(), covered, patience };
         let mut asker = Asker { screen: &screen, out: cx.out, cluster, changed: &changed, asked };
         let report =
             converge::converge(world, &settings, &mut asker, &mut stop, &mut ScreenObserver(&screen)).await;
-        if let Err(error) = behind.close() {
+        if let Err(error) = environment.close() {
             cx.out.say(&format!(
                 "{} could not save the simulation: {error}",
                 cx.out.paint_err.yellow("warning:")
             ));
         }
-        behind.check()?;
+        environment.check()?;
         report.map_err(|error| {
             let fix = state_dir::no_room(&error).unwrap_or("Fix the cause.");
             CliError::new(

@@ -18,7 +18,7 @@ use crate::error::ErrorKind;
 use crate::output::clean;
 
 /// The cluster's Lease; dropping it lets others begin.
-pub struct Held {
+pub struct ExclusiveAccess {
     lease: Option<Exclusive>,
     /// Renews the Lease while the command works.
     runtime: Runtime,
@@ -26,12 +26,12 @@ pub struct Held {
 
 /// Waits until no nix8s on another computer changes the cluster, and lets none begin. Without an API server there is none
 /// to ask.
-pub fn hold(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Result<Held, CliError> {
+pub fn hold(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Result<ExclusiveAccess, CliError> {
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
     let lease = runtime.block_on(async {
-        let world = world::behind(cx, cluster, state, Approval::default())?.world;
+        let world = world::environment(cx, cluster, state, Approval::default())?.world;
         let waits = |host: &str| {
             cx.out.say(&format!("nix8s on {host} is changing {}: waiting for it to finish", cluster.name));
         };
@@ -43,10 +43,10 @@ pub fn hold(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Resul
         };
         Exclusive::wait(world, &mut hear, waits).await.map_err(|error| state_dir::unreadable(state, error))
     })?;
-    Ok(Held { lease: Some(lease), runtime })
+    Ok(ExclusiveAccess { lease: Some(lease), runtime })
 }
 
-impl Drop for Held {
+impl Drop for ExclusiveAccess {
     fn drop(&mut self) {
         if let Some(lease) = self.lease.take() {
             self.runtime.block_on(lease.end());

@@ -7,7 +7,7 @@ use nix8s_core::model::Fleet;
 use nix8s_core::model::Machine;
 use nix8s_engine::real::Machines;
 use nix8s_engine::real::Processes;
-use nix8s_engine::state::dir::Kind;
+use nix8s_engine::state::dir::StateKind;
 
 use crate::commands::Cx;
 use crate::commands::project;
@@ -50,7 +50,7 @@ pub fn accept(cx: &Cx<'_>, fleet: &Fleet, cluster: &Cluster, accepted: &[Accepte
         let message = "--accept-host-key is for real machines: simulated ones have no host keys";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
-    let state = state_dir::state_base(cx.global)?.join(Kind::Real.directory(&cluster.name));
+    let state = state_dir::state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name));
     let directory = sources::directory(cx).map_err(|error| {
         CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
     })?;

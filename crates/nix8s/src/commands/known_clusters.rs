@@ -8,8 +8,8 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_engine::port::Store;
-use nix8s_engine::state::dir::Kind;
 use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::lock::held_by;
 use nix8s_engine::state::overview;
@@ -100,9 +100,9 @@ fn names(cx: &Cx<'_>) -> Result<Vec<ClusterName>, CliError> {
     for entry in entries {
         let Ok(directory) = entry.map_err(failed)?.file_name().into_string() else { continue };
         let name = match (state_dir::kind(cx.global), directory.strip_suffix(".sim")) {
-            (Kind::Simulated, name) => name,
-            (Kind::Real, None) => Some(directory.as_str()),
-            (Kind::Real, Some(_)) => None,
+            (StateKind::Simulated, name) => name,
+            (StateKind::Real, None) => Some(directory.as_str()),
+            (StateKind::Real, Some(_)) => None,
         };
         names.extend(name.and_then(|name| name.parse().ok()));
     }

@@ -105,15 +105,15 @@ fn machines(cluster: &Cluster) -> impl Iterator<Item = &Arc<Machine>> {
 fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let state = state_dir::open_to_plan(cx, &cluster.name, "lima down")?;
     let stopped = world::runtime(cx.global)?.block_on(async {
-        let behind = world::behind(cx, cluster, &state, Approval::default())?;
-        let all = listed(&behind.world).await?;
+        let environment = world::environment(cx, cluster, &state, Approval::default())?;
+        let all = listed(&environment.world).await?;
         let mut stopped = 0;
         for machine in machines(cluster).filter(|machine| all.get(&machine.name) == Some(&VmState::Runs)) {
-            ran(&behind.world, &lima::stop(&machine.name)).await?;
+            ran(&environment.world, &lima::stop(&machine.name)).await?;
             cx.out.say(&format!("{} is shut down", machine.name));
             stopped += 1;
         }
-        behind.close().map_err(|error| state_dir::unreadable(&state, error))?;
+        environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
         Ok::<_, CliError>(stopped)
     })?;
     if cx.out.format == Format::Json {

@@ -23,7 +23,7 @@ use nix8s_core::model::Role;
 use nix8s_core::secret::known_hosts::booted;
 use nix8s_core::tool::on_node::discover::Discovered;
 use nix8s_core::tool::on_node::discover::Disk;
-use nix8s_engine::state::dir::Kind;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
 
 use crate::commands::Cx;
@@ -142,7 +142,7 @@ impl Draft {
         if cx.global.simulate {
             return Ok(());
         }
-        let state = state_dir::state_base(cx.global)?.join(Kind::Real.directory(&self.cluster));
+        let state = state_dir::state_base(cx.global)?.join(StateKind::Real.directory(&self.cluster));
         let key = self.found.report.host_key.as_str();
         known_hosts::change(&state, |existing| booted(existing, &self.machine, key))
     }

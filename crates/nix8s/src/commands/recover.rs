@@ -6,7 +6,7 @@ use nix8s_core::observed::majority;
 use nix8s_core::observed::voters;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::REPLACED;
-use nix8s_core::tool::etcd_wal::End;
+use nix8s_core::tool::etcd_wal::LogEnd;
 
 use crate::commands::Cx;
 use crate::commands::access;
@@ -70,13 +70,13 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
             "`nix8s apply` repairs everything else; `nix8s restore {name}` restores a backup."
         )));
     }
-    let mut ends: Vec<(End, &Present<'_>)> = Vec::new();
+    let mut ends: Vec<(LogEnd, &Present<'_>)> = Vec::new();
     // etcd cannot continue with a learner alone.
     let members = || present.iter().flat_map(|one| one.probe.etcd.iter().flatten());
     let is_learner = |name: &str| members().any(|member| member.learner && member.name == name);
     for one in present.iter().filter(|one| one.probe.datastore && !is_learner(one.machine.name.as_str())) {
         let said = control_planes::done(&machines, &backup::etcd_end(one.machine), &one.machine.name)?;
-        ends.extend(serde_json::from_str::<Option<End>>(&said).ok().flatten().map(|end| (end, one)));
+        ends.extend(serde_json::from_str::<Option<LogEnd>>(&said).ok().flatten().map(|end| (end, one)));
     }
     // If several logs have the same end, the first machine by name is chosen.
     let newest = ends.iter().rev().max_by_key(|(end, _)| *end).map(|(_, one)| *one);

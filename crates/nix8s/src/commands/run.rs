@@ -228,7 +228,7 @@ impl Keeper<'_> {
             });
         }
         let approval = none.approval(cluster, &history, approval::denied(policy, &none, &history))?;
-        let behind = world::behind(self.cx, cluster, self.state, approval)?;
+        let environment = world::environment(self.cx, cluster, self.state, approval)?;
         let watched = sources::directory(self.cx)
             .map(|directory| watcher::watch_paths(&directory, cluster, &self.caller));
         let _watcher = watched.map_err(|error| {
@@ -238,8 +238,8 @@ impl Keeper<'_> {
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);
         let mut ear = BoardObserver { board: &self.board, also: &mut also, looked: &mut looked };
-        let kept = keep(&behind.world, wake, stop, &mut ear).await;
-        behind.check()?;
+        let kept = keep(&environment.world, wake, stop, &mut ear).await;
+        environment.check()?;
         kept.map_err(|error| {
             let fix = state_dir::no_room(&error).unwrap_or("Fix the cause.");
             CliError::new(

@@ -112,9 +112,9 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
     }
     let state = state_dir::open_to_plan(cx, &cluster.name, "simulate")?;
     let text = world::runtime(cx.global)?.block_on(async {
-        let behind = world::behind(cx, &cluster, &Arc::clone(&state), Approval::default())?;
-        let text = behind.alter(|world| happen(world, happens, &name)).unwrap_or_default();
-        behind.close().map_err(|error| state_dir::unreadable(&state, error))?;
+        let environment = world::environment(cx, &cluster, &Arc::clone(&state), Approval::default())?;
+        let text = environment.alter(|world| happen(world, happens, &name)).unwrap_or_default();
+        environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
         Ok::<_, CliError>(text)
     })?;
     match cx.out.format {

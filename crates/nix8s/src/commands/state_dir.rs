@@ -11,9 +11,9 @@ use nix8s_engine::port::Store;
 use nix8s_engine::source;
 use nix8s_engine::source::Search;
 use nix8s_engine::state::dir::Access;
-use nix8s_engine::state::dir::Kind;
 use nix8s_engine::state::dir::OpenError;
 use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::lock::Holder;
 use nix8s_engine::state::lock::LockError;
 use nix8s_engine::state::snapshot;
@@ -25,8 +25,8 @@ use crate::global::Global;
 use crate::output::clean;
 
 /// The kind of state that a command uses.
-pub fn kind(global: &Global) -> Kind {
-    if global.simulate { Kind::Simulated } else { Kind::Real }
+pub fn kind(global: &Global) -> StateKind {
+    if global.simulate { StateKind::Simulated } else { StateKind::Real }
 }
 
 /// The directory that contains the clusters' state directories.

@@ -26,7 +26,7 @@ use nix8s_engine::port::ExecError;
 use nix8s_engine::real::programs::Programs;
 use nix8s_engine::source;
 use nix8s_engine::state::dir::Durability;
-use nix8s_engine::state::dir::Kind;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
 use nix8s_engine::state::layout;
 
@@ -61,7 +61,7 @@ pub fn made_of(cx: &Cx<'_>) -> Option<PathBuf> {
 
 /// The directory of a cluster's generated flake.
 pub(super) fn written(cx: &Cx<'_>, cluster: &ClusterName) -> Result<PathBuf, CliError> {
-    let dir = state_base(cx.global)?.join(Kind::Real.directory(cluster)).join(layout::FLAKE);
+    let dir = state_base(cx.global)?.join(StateKind::Real.directory(cluster)).join(layout::FLAKE);
     std::path::absolute(dir).map_err(|error| failed("could not find the state directory", error))
 }
 

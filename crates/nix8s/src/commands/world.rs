@@ -13,8 +13,8 @@ use nix8s_engine::real::Machines;
 use nix8s_engine::real::Processes;
 use nix8s_engine::real::leftover;
 use nix8s_engine::state::copy;
-use nix8s_engine::state::dir::Kind;
 use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::marker;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::state::snapshot;
@@ -89,18 +89,18 @@ impl Environment {
 }
 
 /// The environment of a cluster: a simulation, or the real machines. Must be called inside the runtime.
-pub fn behind(
+pub fn environment(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     state: &Arc<StateDir>,
     approval: Approval,
 ) -> Result<Environment, CliError> {
-    behind_in(cx, cluster, state, Arc::clone(state) as Arc<dyn Store>, approval)
+    environment_in(cx, cluster, state, Arc::clone(state) as Arc<dyn Store>, approval)
 }
 
 /// The environment of a cluster whose events are recorded in `store`, which is about the directory of
 /// `state`. Must be called inside the runtime.
-pub fn behind_in(
+pub fn environment_in(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     state: &Arc<StateDir>,
@@ -173,7 +173,7 @@ fn given(cluster: &Cluster) -> LoginCredentials {
 /// The machines of a cluster, for commands that need nothing else.
 pub fn machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliError> {
     let base = state_dir::state_base(cx.global)?;
-    let state = base.join(Kind::Real.directory(&cluster.name));
+    let state = base.join(StateKind::Real.directory(&cluster.name));
     known_hosts::rename(&state, cluster)?;
     let made = || {
         let here = Processes::in_directory(std::path::absolute(sources::directory(cx)?)?);

@@ -1,7 +1,7 @@
 //! Pages of configuration keys: generated from the schema, and from the example with every key.
 
 use nix8s_core::input::schema::keys;
-use nix8s_core::input::schema::keys::Known;
+use nix8s_core::input::schema::keys::KeyAtPath;
 use nix8s_core::input::schema::validate;
 use nix8s_core::setting::Note;
 use nix8s_core::syntax::parse::parse;
@@ -10,9 +10,9 @@ use nix8s_core::syntax::tree::Tree;
 
 use super::Defaults;
 use super::Example;
-use super::Kind;
 use super::OLDER;
 use super::Page;
+use super::PageKind;
 
 /// The example that contains every key at least once, which a test checks.
 const EVERY_KEY: &str = include_str!("../../../../examples/every-key.yaml");
@@ -74,7 +74,7 @@ fn together(found: Vec<Page>) -> Vec<Page> {
 
 /// The last parts of each key's path, as many as the user typed.
 pub fn names(parts: usize) -> impl Iterator<Item = String> {
-    keys::all().into_iter().map(move |Known { path, .. }| {
+    keys::all().into_iter().map(move |KeyAtPath { path, .. }| {
         let all: Vec<&str> = path.split('.').collect();
         all[all.len().saturating_sub(parts)..].join(".")
     })
@@ -88,7 +88,7 @@ fn ends_like(path: &str, wanted: &[&str]) -> bool {
         && parts.last().is_some_and(|last| last != "*")
 }
 
-fn page(Known { path, key, about }: &Known, tree: Option<&Tree>, defaults: &Defaults) -> Page {
+fn page(KeyAtPath { path, key, about }: &KeyAtPath, tree: Option<&Tree>, defaults: &Defaults) -> Page {
     let mut text = Vec::new();
     let mut see = Vec::new();
     match key.note {
@@ -114,7 +114,7 @@ fn page(Known { path, key, about }: &Known, tree: Option<&Tree>, defaults: &Defa
     }
     let title = about.unwrap_or(OLDER).to_owned();
     let example = tree.and_then(|tree| excerpt(tree, path)).map(Example::Excerpt);
-    Page { kind: Kind::Key, id: path.clone(), title, text, example, see }
+    Page { kind: PageKind::Key, id: path.clone(), title, text, example, see }
 }
 
 /// The lines of the example with a key, after the lines of its parents.

@@ -29,7 +29,7 @@ pub const OLDER: &str = "an older spelling.";
 /// The subject of a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub enum PageKind {
     /// A problem in the configuration.
     Code,
     /// An error that ended a command.
@@ -46,7 +46,7 @@ pub enum Kind {
     Key,
 }
 
-impl Kind {
+impl PageKind {
     /// Every kind, in the order of the list.
     pub const ALL: [Self; 7] =
         [Self::Code, Self::Error, Self::Rule, Self::Wait, Self::Stage, Self::Exit, Self::Key];
@@ -68,7 +68,7 @@ impl Kind {
 #[derive(Debug)]
 pub struct Page {
     /// Its subject.
-    pub kind: Kind,
+    pub kind: PageKind,
     /// The id that finds it.
     pub id: String,
     /// A short title.
@@ -107,32 +107,32 @@ pub fn find(word: &str) -> Vec<Page> {
 fn is_called(page: &Page, word: &str) -> bool {
     let id = page.id.to_lowercase();
     match page.kind {
-        Kind::Code | Kind::Error => {
+        PageKind::Code | PageKind::Error => {
             // `n8s-30` is N8S-0030, and 64 is an exit code.
             let number = word.strip_prefix("n8s-").or((word.len() == 4).then_some(word));
             let number = number.and_then(|number| number.parse::<u32>().ok());
             number.is_some_and(|number| id == format!("n8s-{number:04}"))
         }
-        Kind::Rule => {
+        PageKind::Rule => {
             let title = page.title.to_lowercase();
             let number = id.strip_prefix("rule ").unwrap_or(&id);
             let short = word.strip_prefix("rule").or_else(|| word.strip_prefix('r')).unwrap_or_default();
             title == word || short.trim_start_matches([' ', '-']) == number
         }
-        Kind::Exit => {
+        PageKind::Exit => {
             let number = id.strip_prefix("exit ").unwrap_or(&id);
             id == word || number == word || format!("exit-{number}") == word || page.title == word
         }
-        Kind::Wait => {
+        PageKind::Wait => {
             id == word || serde_json::from_value(word.into()).is_ok_and(|cause| id == cause_name(cause))
         }
-        Kind::Stage | Kind::Key => id == word,
+        PageKind::Stage | PageKind::Key => id == word,
     }
 }
 
 /// Every id and name of a page, to suggest one for an unknown value.
 pub fn names(word: &str) -> Vec<String> {
-    let other = |page: &Page| page.kind != Kind::Key;
+    let other = |page: &Page| page.kind != PageKind::Key;
     let mut names: Vec<String> = all().into_iter().filter(other).map(|page| page.id).collect();
     names.extend(RULES.iter().map(|row| row.name.to_owned()));
     names.extend(key::names(word.split('.').count()));
@@ -146,7 +146,7 @@ fn codes() -> Vec<Page> {
         let mut text = vec![code.explanation.to_owned()];
         text.extend(more.into_iter().flat_map(|section| section.text.clone()));
         Page {
-            kind: Kind::Code,
+            kind: PageKind::Code,
             id: code.id.to_owned(),
             title: code.title.to_owned(),
             text,
@@ -163,7 +163,7 @@ fn errors() -> Vec<Page> {
         let Section { text, example, .. } = texts.get(kind.code()).cloned().unwrap_or_default();
         let (id, title) = (kind.code().to_owned(), kind.title().to_owned());
         let see = vec![format!("exit {}", kind.exit().code())];
-        Page { kind: Kind::Error, id, title, text, example, see }
+        Page { kind: PageKind::Error, id, title, text, example, see }
     };
     ErrorKind::ALL.iter().map(page).collect()
 }
@@ -181,7 +181,7 @@ fn rules() -> Vec<Page> {
         let places: Vec<String> = row.held.iter().map(|place| held(place).to_owned()).collect();
         text.push(format!("It is held {}.", crate::report::words::sentence_list(&places)));
         Page {
-            kind: Kind::Rule,
+            kind: PageKind::Rule,
             id: format!("rule {}", row.number),
             title: row.name.to_owned(),
             text,
@@ -210,7 +210,7 @@ fn waits() -> Vec<Page> {
         }
         text.push(ends(cause).to_owned());
         Page {
-            kind: Kind::Wait,
+            kind: PageKind::Wait,
             id: cause_name(cause),
             title: title.unwrap_or_default().to_owned(),
             text,
@@ -229,7 +229,7 @@ fn stages() -> Vec<Page> {
         let limit = stage.limit().filter(|limit| !limit.is_zero());
         text.extend(limit.map(|limit| format!("After {} it is called stuck.", show_duration(limit))));
         Page {
-            kind: Kind::Stage,
+            kind: PageKind::Stage,
             id: stage.to_string(),
             title: title.unwrap_or_default().to_owned(),
             text,
@@ -246,7 +246,7 @@ fn exits() -> Vec<Page> {
         let code = exit.code().to_string();
         let Section { text, example, .. } = texts.get(code.as_str()).cloned().unwrap_or_default();
         let title = exit.as_str().to_owned();
-        Page { kind: Kind::Exit, id: format!("exit {code}"), title, text, example, see: Vec::new() }
+        Page { kind: PageKind::Exit, id: format!("exit {code}"), title, text, example, see: Vec::new() }
     };
     Exit::ALL.iter().map(page).collect()
 }

@@ -7,9 +7,9 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::Example;
-use super::Kind;
 use super::Line;
 use super::Page;
+use super::PageKind;
 use super::Side;
 use crate::output::Detail;
 use crate::output::Paint;
@@ -84,7 +84,7 @@ fn said(page: &Page, paint: Paint) -> String {
 /// Every page on one line, grouped by kind.
 pub fn list(pages: &[Page], paint: Paint) -> String {
     let mut out = String::new();
-    for kind in Kind::ALL {
+    for kind in PageKind::ALL {
         let of_kind: Vec<&Page> = pages.iter().filter(|page| page.kind == kind).collect();
         let width = of_kind.iter().map(|page| page.id.len()).max().unwrap_or(0).min(44);
         let gap = if out.is_empty() { "" } else { "\n" };

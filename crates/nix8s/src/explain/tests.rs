@@ -73,7 +73,7 @@ fn every_page_says_why_and_has_an_example() {
         assert!(!page.title.is_empty() && !page.text.is_empty(), "{}", page.id);
         let words: usize = page.text.iter().map(|text| text.split(' ').count()).sum();
         assert!(words > 1, "{}: {:?}", page.id, page.text);
-        let older = page.kind == Kind::Key && !page.see.is_empty();
+        let older = page.kind == PageKind::Key && !page.see.is_empty();
         let inline = page.id.starts_with("clusters.*.members.*.node.");
         let elsewhere = ["provisioning.terraform.dir"].contains(&page.id.as_str());
         let below_older = page.title == OLDER;
@@ -91,7 +91,7 @@ fn every_wait_and_stage_has_a_page_and_no_section_is_unused() {
         let cause: Cause = serde_json::from_value(name.into()).unwrap();
         // A cause is found by the name that it has in text, and by the one in JSON.
         let page = find(&cause_name(cause)).remove(0);
-        assert_eq!((page.kind, page.id), (Kind::Wait, find(name).remove(0).id));
+        assert_eq!((page.kind, page.id), (PageKind::Wait, find(name).remove(0).id));
     }
     let source = include_str!("../../../nix8s-core/src/lifecycle.rs");
     let list = source.split("pub enum Stage {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();

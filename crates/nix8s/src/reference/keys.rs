@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use nix8s_core::input::schema::keys;
-use nix8s_core::input::schema::keys::Known;
+use nix8s_core::input::schema::keys::KeyAtPath;
 use nix8s_core::input::schema::validate;
 use nix8s_core::setting::Note;
 
@@ -78,7 +78,7 @@ const ORDER: &[&str] = &[
 ];
 
 /// A key under the path by which it is described.
-type Row = (String, Known);
+type Row = (String, KeyAtPath);
 
 pub fn page() -> String {
     let mut out = format!(
@@ -127,7 +127,7 @@ fn part_of(name: &str) -> &'static str {
     PARTS.iter().find(|part| name.starts_with(part.begins)).expect("the last part takes everything").begins
 }
 
-fn row(out: &mut String, name: &str, Known { path, key, about }: &Known, defaults: &Defaults) {
+fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath, defaults: &Defaults) {
     let kind = match validate::describe(&key.kind) {
         kind if kind.ends_with("and holds a map") => "a map by name".to_owned(),
         kind => kind,

@@ -8,9 +8,9 @@ use nix8s_core::syntax::Severity;
 
 use super::MADE;
 use crate::explain::Example;
-use crate::explain::Kind;
 use crate::explain::Line;
 use crate::explain::Page;
+use crate::explain::PageKind;
 use crate::explain::Side;
 use crate::explain::all;
 
@@ -21,9 +21,9 @@ pub fn page() -> String {
          [reasons for waiting](#waits). In examples, lines with `-` are wrong, or what you see, and those with `+` are the fix.\n"
     );
     let sections = [
-        ("Problems", PROBLEMS.to_owned(), Kind::Code),
-        ("Errors", ERRORS.to_owned(), Kind::Error),
-        ("Waits", waits(), Kind::Wait),
+        ("Problems", PROBLEMS.to_owned(), PageKind::Code),
+        ("Errors", ERRORS.to_owned(), PageKind::Error),
+        ("Waits", waits(), PageKind::Wait),
     ];
     for (title, introduction, kind) in sections {
         write!(out, "\n## {title}\n\n{introduction}\n").expect("a text can be written to");
@@ -43,7 +43,7 @@ fn waits() -> String {
     let mut out = "What is wanted and cannot be done now is a [wait](../plan.md#waits) in the plan.\n\n\
                    | cause | meaning | ends |\n|---|---|---|"
         .to_owned();
-    for page in all().iter().filter(|page| page.kind == Kind::Wait) {
+    for page in all().iter().filter(|page| page.kind == PageKind::Wait) {
         let [.., ends] = page.text.as_slice() else { continue };
         write!(out, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capital(&page.title))
             .expect("a text can be written to");
@@ -118,7 +118,7 @@ fn lines(example: &Example) -> Vec<String> {
 
 #[test]
 fn numbers_tell_errors_from_warnings() {
-    for page in all().iter().filter(|page| page.kind == Kind::Code) {
+    for page in all().iter().filter(|page| page.kind == PageKind::Code) {
         let Some(example) = &page.example else { continue };
         let severity = |problem: &Diagnostic| problem.severity == Severity::Warning;
         let problems = load(&example.sources(Side::Wrong)).diagnostics;

@@ -156,7 +156,7 @@ fn excerpts<'a>(problems: &[&'a Diagnostic], sources: &[Source]) -> Excerpts<'a>
             };
             let places: Vec<&Place> = places.into_iter().collect();
             let line = line.trim_end_matches('\r');
-            let mut known = Known { line, scrubber: &scrubber, range: 0..0, is_clean: true };
+            let mut known = SecretSearch { line, scrubber: &scrubber, range: 0..0, is_clean: true };
             for (place, part) in places.iter().zip(near(line, &places)) {
                 let Some(Part { range, column, text }) = part else { continue };
                 let shown = if known.is_clean(range) {
@@ -187,14 +187,14 @@ struct Part {
 }
 
 /// A cache for the search for secrets in a line: positions are often close together, and the search takes time.
-struct Known<'l> {
+struct SecretSearch<'l> {
     line: &'l str,
     scrubber: &'l Scrubber,
     range: Range<usize>,
     is_clean: bool,
 }
 
-impl Known<'_> {
+impl SecretSearch<'_> {
     /// Whether a part of the line contains no secret.
     fn is_clean(&mut self, part: Range<usize>) -> bool {
         /// How many more characters are searched, for the next positions.

@@ -15,8 +15,8 @@ use nix8s_core::value::age;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 use nix8s_engine::state::overview::ScriptOverview;
-use nix8s_engine::users::ReconcilerStatus;
-use nix8s_engine::users::State;
+use nix8s_engine::user_reconcilers::ReconcilerStatus;
+use nix8s_engine::user_reconcilers::State;
 
 use crate::output::Detail;
 use crate::output::Paint;

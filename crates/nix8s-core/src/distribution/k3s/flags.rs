@@ -6,13 +6,13 @@ use std::sync::LazyLock;
 use serde::Deserialize;
 
 /// The list that the NixOS side reads, too.
-static KNOWN: LazyLock<Known> = LazyLock::new(|| {
+static KNOWN: LazyLock<FlagTable> = LazyLock::new(|| {
     let text = include_str!("../../../../../nix/distributions/k3s/flags.json");
     serde_json::from_str(text).expect("a test reads it")
 });
 
 #[derive(Deserialize)]
-struct Known {
+struct FlagTable {
     /// Short flags and their long names.
     short: BTreeMap<String, String>,
     /// Flags that users may not set, with reasons.

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::super::note::Why;
 use super::super::source::Part;
 use super::super::source::mark;
-use super::Cx;
+use super::Import;
 use super::Move;
 
 const MACHINE: &[Move] = &[
@@ -39,7 +39,7 @@ const DISKO: &[Move] = &[
 ];
 
 /// Imports a node configuration.
-pub fn template(part: &mut Part<'_>, key: &str, cx: &mut Cx<'_>) {
+pub fn template(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     let Some(name) = cx.templates.today(key).map(str::to_owned) else { return };
     let at = ["nodes", name.as_str()];
     cx.draft.put(&at, Value::Object(serde_json::Map::new()));
@@ -51,7 +51,7 @@ pub fn template(part: &mut Part<'_>, key: &str, cx: &mut Cx<'_>) {
 }
 
 /// Imports a machine of a provisioner.
-pub fn member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Cx<'_>) {
+pub fn member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import<'_>) {
     let Some(name) = cx.machines.today(key).map(str::to_owned) else { return };
     if let Some(template) = part.text(&["configuration"]) {
         let today = cx.templates.today(&template).map(str::to_owned);
@@ -94,7 +94,7 @@ pub fn member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Cx<'_>) {
 }
 
 /// Whether a machine, or a template that it extends, defines file systems or names a module that may do so.
-fn has_root(cx: &Cx<'_>, member: &[&str]) -> bool {
+fn has_root(cx: &Import<'_>, member: &[&str]) -> bool {
     let says: [&[&str]; 4] =
         [&["install", "disks", "main"], &["disko"], &["nixosModules"], &["nixos", "fileSystems"]];
     let mut at = member.to_vec();
@@ -113,7 +113,7 @@ fn has_root(cx: &Cx<'_>, member: &[&str]) -> bool {
 }
 
 /// Users other than root need sudo; cozystack-bootstrap had no setting for that.
-pub fn sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Cx<'_>) {
+pub fn sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     let of = |key| cx.draft.get(&[at, &["ssh", key]].concat());
     if of("sudo").is_none() && of("user").is_some_and(|user| user != "root") {
         cx.draft.put(&[at, &["ssh", "sudo"]].concat(), "passwordless");
@@ -128,7 +128,7 @@ pub fn sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Cx<'_>) {
 }
 
 /// Imports the settings that templates and members share.
-fn settings(part: &mut Part<'_>, at: &[&str], cx: &mut Cx<'_>) {
+fn settings(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     moved(part, MACHINE, at, cx);
     sudo(part, at, cx);
     moved(&mut part.below(&["extensions"]), EXTENSIONS, at, cx);
@@ -147,7 +147,7 @@ fn settings(part: &mut Part<'_>, at: &[&str], cx: &mut Cx<'_>) {
     }
 }
 
-fn moved(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Cx<'_>) {
+fn moved(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Import<'_>) {
     for (from, to) in moves {
         if let Some(value) = part.value(from) {
             cx.draft.put(&[at, to].concat(), value);
@@ -156,7 +156,7 @@ fn moved(part: &mut Part<'_>, moves: &[Move], at: &[&str], cx: &mut Cx<'_>) {
 }
 
 /// Imports NixOS options; those of cozystack-bootstrap's own modules become settings.
-fn nixos(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Cx<'_>) {
+fn nixos(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
     disko(&mut part.below(&[key, "cozystack", "disko"]), at, cx);
     moved(&mut part.below(&[key, "cozystack", "extensions"]), EXTENSIONS, at, cx);
     // The address under which Kubernetes knows the machine; SSH may use another one.
@@ -192,7 +192,7 @@ fn addresses(networking: &mut Part<'_>) {
     }
 }
 
-fn disko(part: &mut Part<'_>, at: &[&str], cx: &mut Cx<'_>) {
+fn disko(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     let mut put = |path: &[&str], value: Value| cx.draft.put(&[at, path].concat(), value);
     if part.peek(&["rawConfig"]).is_some() {
         if part.peek(&["profile"]).and_then(|profile| profile.text()).as_deref() == Some("custom") {

@@ -35,7 +35,7 @@ const CLUSTER: &[Move] = &[
 ];
 
 /// The state of an import.
-struct Cx<'d> {
+struct Import<'d> {
     draft: &'d mut Draft,
     /// The cluster's name.
     cluster: String,
@@ -49,7 +49,7 @@ struct Cx<'d> {
     hooks: usize,
 }
 
-impl Cx<'_> {
+impl Import<'_> {
     fn put(&mut self, path: &[&str], value: impl Into<Value>) {
         let at = [&["clusters", self.cluster.as_str()], path].concat();
         self.draft.put(&at, value);
@@ -69,7 +69,7 @@ pub fn import(source: &mut Source, draft: &mut Draft) {
     let templates = names::of(&mut part, &["nodeConfigurations"]);
     let machines = names::machines(&mut part);
     let scripts = script::names(&part);
-    let mut cx = Cx { draft, cluster, templates, machines, scripts, hooks: 0 };
+    let mut cx = Import { draft, cluster, templates, machines, scripts, hooks: 0 };
     identity(&mut part, &mut cx);
     availability(&mut part, &mut cx);
     reconciler(&mut part, &mut cx);
@@ -100,7 +100,7 @@ fn name(part: &mut Part<'_>) -> String {
     }
 }
 
-fn identity(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn identity(part: &mut Part<'_>, cx: &mut Import<'_>) {
     cx.put(&["distribution"], "kubeadm");
     if part.peek(&["cozystack"]).is_some() {
         let enable = part.flag(&["cozystack", "enable"]).unwrap_or(true);
@@ -126,7 +126,7 @@ fn identity(part: &mut Part<'_>, cx: &mut Cx<'_>) {
 }
 
 /// cozystack-bootstrap uses kube-vip as its load balancer.
-fn availability(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn availability(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["ha", "loadBalancer"];
     let enabled = part.flag(&["ha", "enabled"]).or_else(|| part.flag(&["ha", "enable"]));
     if enabled == Some(false) {
@@ -151,7 +151,7 @@ fn availability(part: &mut Part<'_>, cx: &mut Cx<'_>) {
     }
 }
 
-fn reconciler(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn reconciler(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for key in ["interval", "timeout"] {
         if let Some(value) = seconds(part, &["reconciler", key]) {
             cx.draft.put(&["reconciler", key], value);
@@ -178,7 +178,7 @@ fn reconciler(part: &mut Part<'_>, cx: &mut Cx<'_>) {
 
 /// Imports the rules that choose a template by hardware. Their conditions were nested; here they are in one
 /// map.
-fn rules(discovery: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn rules(discovery: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["autoConfiguration", "rules"];
     for (index, rule) in discovery.items(AT).into_iter().enumerate() {
         let item = format!("rules[{index}]");

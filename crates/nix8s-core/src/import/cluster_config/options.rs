@@ -4,13 +4,13 @@ use serde_json::Value;
 
 use super::super::note::Why;
 use super::super::source::Part;
-use super::Cx;
+use super::Import;
 use super::provisioner;
 use super::script;
 use super::seconds;
 
 /// Imports `provisioning` and `cozystack.provisioning`.
-pub fn all(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for at in [&["provisioning"][..], &["cozystack", "provisioning"]] {
         let mut own = part.below(at);
         if own.peek(&[]).is_some() {
@@ -19,7 +19,7 @@ pub fn all(part: &mut Part<'_>, cx: &mut Cx<'_>) {
     }
 }
 
-fn one(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn one(part: &mut Part<'_>, cx: &mut Import<'_>) {
     if let Some(method) = part.value(&["method"]) {
         cx.put(&["provisioner"], method);
     }
@@ -44,7 +44,7 @@ fn one(part: &mut Part<'_>, cx: &mut Cx<'_>) {
     }
 }
 
-fn parallel(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn parallel(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const INSTALL: &[&str] = &["reconciler", "concurrency", "install"];
     let most = part.value(&["parallel", "maxConcurrent"]);
     match part.flag(&["parallel", "enable"]) {
@@ -70,7 +70,7 @@ fn parallel(part: &mut Part<'_>, cx: &mut Cx<'_>) {
     }
 }
 
-fn machine(part: &mut Part<'_>, key: &str, cx: &mut Cx<'_>) {
+fn machine(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     let Some(name) = cx.machines.today(key).map(str::to_owned) else {
         for setting in part.keys() {
             part.leave(&[&setting], &format!("there is no machine {key}"), "remove it, or add the machine");

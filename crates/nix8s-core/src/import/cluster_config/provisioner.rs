@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::super::note::Why;
 use super::super::source::Part;
-use super::Cx;
+use super::Import;
 use super::Move;
 use super::machine;
 use super::seconds;
@@ -41,7 +41,7 @@ const SETTINGS: &[(&str, &[Move])] = &[
 ];
 
 /// Imports every provisioner with its machines.
-pub fn all(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
     let mut seen: Vec<String> = Vec::new();
     unknown(part);
     for kind in KINDS {
@@ -90,7 +90,7 @@ fn unknown(part: &mut Part<'_>) {
 }
 
 /// Imports settings at a provisioner's top level, below its `defaults`, or in its module's options.
-pub fn settings(part: &mut Part<'_>, kind: &str, cx: &mut Cx<'_>) {
+pub fn settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
     for key in SSH {
         if let Some(value) = part.value(&["ssh", key]) {
             cx.draft.put(&["provisioning", kind, "ssh", key], value);
@@ -111,7 +111,7 @@ pub fn settings(part: &mut Part<'_>, kind: &str, cx: &mut Cx<'_>) {
     machine::sudo(part, &["provisioning", kind], cx);
 }
 
-fn nixos_anywhere(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
     const AT: &[&str] = &["provisioning", "nixos-anywhere", "kexec"];
     // cozystack-bootstrap names the image as a Nix package, which cannot be imported; a path can.
     let enable = part.flag(&["kexec"]).or_else(|| part.flag(&["kexec", "enable"]));
@@ -126,7 +126,7 @@ fn nixos_anywhere(part: &mut Part<'_>, cx: &mut Cx<'_>) {
     }
 }
 
-fn pxe(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
     let ours = ["provisioning", "pxe"];
     for from in [&["server", "dhcp"][..], &["dhcp"]] {
         let mut dhcp = part.below(from);
@@ -176,7 +176,7 @@ fn pxe(part: &mut Part<'_>, cx: &mut Cx<'_>) {
     part.leave(&["callback", "port"], "machines report back to the port of HTTP", help);
 }
 
-fn nixos_rebuild(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+fn nixos_rebuild(part: &mut Part<'_>, cx: &mut Import<'_>) {
     if let Some(sudo) = part.flag(&["useRemoteSudo"]) {
         let word = if sudo { "passwordless" } else { "none" };
         cx.draft.put(&["provisioning", "nixos-rebuild", "ssh", "sudo"], word);

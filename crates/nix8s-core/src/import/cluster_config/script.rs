@@ -6,7 +6,7 @@ use serde_json::json;
 use super::super::note::Why;
 use super::super::source::Part;
 use super::super::source::mark;
-use super::Cx;
+use super::Import;
 use super::seconds;
 use crate::model::EXTENSION;
 use crate::syntax::tree::Tree;
@@ -70,7 +70,7 @@ pub fn names(part: &Part<'_>) -> Vec<String> {
 }
 
 /// Imports `reconciler.hooks`.
-pub fn hooks(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+pub fn hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for (key, when) in HOOKS {
         let (path, before) = (["reconciler", "hooks", key], cx.hooks);
         hook(part, &path, when, &Of::Cluster, cx);
@@ -87,7 +87,7 @@ pub fn hooks(part: &mut Part<'_>, cx: &mut Cx<'_>) {
 }
 
 /// Imports the commands of one hook; each becomes a script with a name.
-pub fn hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, cx: &mut Cx<'_>) {
+pub fn hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, cx: &mut Import<'_>) {
     let items = match part.peek(path) {
         None => return,
         Some(tree) if tree.items().is_empty() => part.take(path).into_iter().collect(),
@@ -135,7 +135,7 @@ fn body(part: &mut Part<'_>, path: &[&str], index: usize, item: &Tree) -> Option
 }
 
 /// Imports `bootstrap`.
-pub fn bootstrap(part: &mut Part<'_>, cx: &mut Cx<'_>) {
+pub fn bootstrap(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for phase in part.below(&["bootstrap", "phases"]).keys() {
         let mut own = part.below(&["bootstrap", "phases", &phase]);
         for key in ["order", "condition"] {
@@ -151,7 +151,7 @@ pub fn bootstrap(part: &mut Part<'_>, cx: &mut Cx<'_>) {
     }
 }
 
-fn scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Cx<'_>) {
+fn scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     for name in part.below(&["activationScripts"]).keys() {
         let to = [at, &["activationScripts", &name]].concat();
         let mut own = part.below(&["activationScripts", &name]);
@@ -175,7 +175,7 @@ fn scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Cx<'_>) {
     }
 }
 
-fn reconciler(part: &mut Part<'_>, key: &str, cx: &mut Cx<'_>) {
+fn reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     if let Some((_, ours)) = RECONCILERS.iter().find(|(name, _)| *name == key) {
         let message = format!("is a built-in reconciler there, which nix8s does by itself ({ours})");
         for setting in part.keys() {

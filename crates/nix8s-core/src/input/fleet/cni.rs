@@ -27,7 +27,7 @@ const K3S_API: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 644
 
 /// A pod network that is installed as a chart.
 #[derive(Debug)]
-pub struct Row {
+pub struct PodNetworkRow {
     /// Its name in `network.cni` and `helm.charts`.
     pub name: &'static str,
     /// Its chart.
@@ -45,8 +45,8 @@ pub struct Row {
 }
 
 /// Every pod network that is installed as a chart.
-pub const ALL: &[Row] = &[
-    Row {
+pub const ALL: &[PodNetworkRow] = &[
+    PodNetworkRow {
         name: "flannel",
         chart: "flannel/flannel",
         repository: Some("https://flannel-io.github.io/flannel/"),
@@ -55,7 +55,7 @@ pub const ALL: &[Row] = &[
         replaces_kube_proxy: false,
         values: flannel,
     },
-    Row {
+    PodNetworkRow {
         name: "cilium",
         chart: "cilium/cilium",
         repository: Some("https://helm.cilium.io/"),
@@ -64,7 +64,7 @@ pub const ALL: &[Row] = &[
         replaces_kube_proxy: true,
         values: cilium,
     },
-    Row {
+    PodNetworkRow {
         name: "calico",
         chart: "projectcalico/tigera-operator",
         repository: Some("https://docs.tigera.io/calico/charts"),
@@ -73,7 +73,7 @@ pub const ALL: &[Row] = &[
         replaces_kube_proxy: true,
         values: calico,
     },
-    Row {
+    PodNetworkRow {
         name: "kube-ovn",
         chart: "oci://ghcr.io/kubeovn/charts/kube-ovn-v2",
         repository: None,
@@ -130,7 +130,7 @@ impl<'c> Facts<'c> {
 /// The chart of a cluster's pod network.
 pub struct NetworkChart {
     /// The pod network.
-    pub row: &'static Row,
+    pub row: &'static PodNetworkRow,
     /// Its default values, which the configuration can override.
     pub values: Json,
 }
@@ -141,7 +141,7 @@ pub fn chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>) -> O
     Some(NetworkChart { row, values: (row.values)(facts) })
 }
 
-impl Row {
+impl PodNetworkRow {
     /// Whether it has a namespace of its own, which has to be created.
     pub fn is_apart(&self) -> bool {
         self.namespace != "kube-system"
@@ -149,7 +149,7 @@ impl Row {
 }
 
 /// The pod network that `network.cni` names. `None` if there is none, or it does not come from a chart.
-pub fn row(cluster: &Tree, distribution: Distribution) -> Option<&'static Row> {
+pub fn row(cluster: &Tree, distribution: Distribution) -> Option<&'static PodNetworkRow> {
     let cni = get::text(cluster, &["network", "cni"])?;
     let is_brought = distribution == Distribution::K3s && cni == "flannel";
     let has_other = is_brought || cluster.get("cozystack").is_some_and(is_asked_for);

@@ -1,8 +1,8 @@
 //! Features in a document that a later version of nix8s will support: checked now, and listed in the plan.
 
 use super::super::get;
-use crate::model::Later;
 use crate::model::Provisioner;
+use crate::model::Unimplemented;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Note;
@@ -13,14 +13,14 @@ use crate::syntax::tree::Tree;
 /// Collects features. Each is listed once, with the first path that uses it.
 #[derive(Debug, Default)]
 pub struct Features {
-    found: Vec<Later>,
+    found: Vec<Unimplemented>,
 }
 
 impl Features {
     /// Adds a feature.
     pub fn note(&mut self, path: &Path<'_>, what: &str) {
         if !self.found.iter().any(|known| known.what == what) {
-            self.found.push(Later { path: path.to_string(), what: what.to_owned() });
+            self.found.push(Unimplemented { path: path.to_string(), what: what.to_owned() });
         }
     }
 
@@ -64,7 +64,7 @@ impl Features {
     }
 
     /// All features, by path.
-    pub fn all(mut self) -> Vec<Later> {
+    pub fn all(mut self) -> Vec<Unimplemented> {
         self.found.sort_by(|a, b| a.path.cmp(&b.path));
         self.found
     }

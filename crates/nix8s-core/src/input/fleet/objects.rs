@@ -5,7 +5,7 @@ use super::super::get::Table;
 use super::super::schema::platform::CHART;
 use super::super::schema::platform::MANIFEST;
 use super::cni::NetworkChart;
-use super::cni::Row;
+use super::cni::PodNetworkRow;
 use super::later_version::is_asked_for;
 use super::metallb;
 use crate::model::Chart;
@@ -52,7 +52,8 @@ fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&NetworkChart>) ->
         chart,
         version: text("version").or_else(|| Some(usual?.version.to_owned())),
         repository: repository.or_else(|| Some(usual?.repository?.to_owned())),
-        create_namespace: get::flag(tree, &["createNamespace"]).unwrap_or(row.is_some_and(Row::is_apart)),
+        create_namespace: get::flag(tree, &["createNamespace"])
+            .unwrap_or(row.is_some_and(PodNetworkRow::is_apart)),
         usual: own.map(|own| own.values.clone()),
         values: tree.get("values").map(json::verbatim),
         values_file: text("valuesFile"),

@@ -36,7 +36,7 @@ const SHARED: &[(&str, &[&str], Kind)] = &[
 
 /// A key and its path.
 #[derive(Debug)]
-pub struct Known {
+pub struct KeyAtPath {
     /// In the notation of [`super::validate::known_paths`].
     pub path: String,
     /// The key.
@@ -46,8 +46,8 @@ pub struct Known {
 }
 
 /// All keys in the order of the schema, including deprecated ones.
-pub fn all() -> Vec<Known> {
-    let mut all: Vec<Known> = Vec::new();
+pub fn all() -> Vec<KeyAtPath> {
+    let mut all: Vec<KeyAtPath> = Vec::new();
     let mut older: Option<String> = None;
     each_key(&DOCUMENT, "", &mut |path, key| {
         let is_below = |above: &String| {
@@ -57,7 +57,7 @@ pub fn all() -> Vec<Known> {
             older = matches!(key.note, Note::Older(_)).then(|| path.to_owned());
         }
         let about = older.is_none().then_some(key.about);
-        all.push(Known { path: path.to_owned(), key, about });
+        all.push(KeyAtPath { path: path.to_owned(), key, about });
         Below::Look
     });
     all
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn every_key_says_what_it_is_for() {
-        for Known { path, about, .. } in all() {
+        for KeyAtPath { path, about, .. } in all() {
             assert!(about.is_none_or(|about| about.ends_with('.')), "{path}: {about:?}");
         }
     }

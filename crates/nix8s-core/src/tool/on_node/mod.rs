@@ -11,10 +11,10 @@ use std::time::Duration;
 use super::Command;
 use super::NotUnderstood;
 use super::SHORT;
+use super::error_message::ErrorMessage;
+use super::error_message::permanent;
+use super::error_message::transient;
 use super::json;
-use super::known::Known;
-use super::known::lasting;
-use super::known::passing;
 use super::secrets;
 use crate::model::Action;
 use crate::model::Distribution;
@@ -165,7 +165,7 @@ pub fn clean(machine: &Machine, distribution: Distribution) -> Command {
 }
 
 /// Known error messages of nix8s on machines.
-pub const KNOWN: &[Known] = &[
-    passing("No space left on device", "free some space on the machine: nix-collect-garbage -d"),
-    lasting("nix8s: command not found", "nix8s is not on the machine: its system was not made by nix8s"),
+pub const MESSAGES: &[ErrorMessage] = &[
+    transient("No space left on device", "free some space on the machine: nix-collect-garbage -d"),
+    permanent("nix8s: command not found", "nix8s is not on the machine: its system was not made by nix8s"),
 ];

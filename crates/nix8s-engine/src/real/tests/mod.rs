@@ -16,8 +16,8 @@ use super::leftover;
 use crate::port::Exec;
 use crate::port::Store;
 use crate::state::dir::Access;
-use crate::state::dir::Kind;
 use crate::state::dir::StateDir;
+use crate::state::dir::StateKind;
 use crate::state::layout;
 use crate::state::lock::Holder;
 use crate::state::memory::Memory;
@@ -86,7 +86,7 @@ async fn an_installation_writes_its_whole_output_to_a_private_log() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = "prod".parse().unwrap();
     let holder = Holder::this("test", jiff::Timestamp::UNIX_EPOCH);
-    let state = StateDir::open(directory.path(), &cluster, Kind::Real, Access::Plan(holder)).unwrap();
+    let state = StateDir::open(directory.path(), &cluster, StateKind::Real, Access::Plan(holder)).unwrap();
     let state: Arc<dyn Store> = Arc::new(state);
     let processes = Processes::on_record(directory.path().to_owned(), Arc::clone(&state));
     let machine = "prod-w1".parse().unwrap();

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use nix8s_core::backup::LastBackup;
 use nix8s_core::model::Cluster;
 use nix8s_engine::state::dir::Durability;
-use nix8s_engine::state::dir::Kind;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
 use nix8s_engine::state::layout;
 
@@ -16,7 +16,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 fn path(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, CliError> {
-    Ok(state_dir::state_base(cx.global)?.join(Kind::Real.directory(&cluster.name)).join(layout::BACKUP))
+    Ok(state_dir::state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name)).join(layout::BACKUP))
 }
 
 /// The newest backup that was made from this computer, and the last successful check. An unreadable record counts as

@@ -119,9 +119,9 @@ fn on<T>(
     }
     let state = state_dir::open_to_plan(cx, &cluster.name, "node")?;
     world::runtime(cx.global)?.block_on(async {
-        let behind = world::behind(cx, cluster, &Arc::clone(&state), Approval::default())?;
-        let result = work(&behind.world).await;
-        behind.close().map_err(|error| state_dir::unreadable(&state, error))?;
+        let environment = world::environment(cx, cluster, &Arc::clone(&state), Approval::default())?;
+        let result = work(&environment.world).await;
+        environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
         result
     })
 }

@@ -10,7 +10,7 @@ use futures_util::stream::select_all;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::manifests::NAME;
 use nix8s_engine::operator::lease::Election;
-use nix8s_engine::operator::lease::Held;
+use nix8s_engine::operator::lease::Leadership;
 use nix8s_engine::operator::resources::Change;
 use nix8s_engine::operator::resources::Resources;
 use nix8s_engine::stop::Level;
@@ -145,7 +145,7 @@ async fn serve(cx: &Cx<'_>, args: &RunArgs, global: Global, mut stop: Stop) -> R
 }
 
 /// Waits until this instance leads; `None` if it is asked to stop before.
-async fn lead(cx: &Cx<'_>, election: &Election, health: &Health, stop: &mut Stop) -> Option<Held> {
+async fn lead(cx: &Cx<'_>, election: &Election, health: &Health, stop: &mut Stop) -> Option<Leadership> {
     let mut win = Box::pin(election.win(|text| cx.out.say(text)));
     loop {
         tokio::select! {

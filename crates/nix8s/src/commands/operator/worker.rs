@@ -259,14 +259,14 @@ impl Worker {
     fn keep(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
         let mut hear = self.ear(work);
         let kept = world::runtime(work.cx.global)?.block_on(async {
-            let behind = work.behind(approval)?;
+            let environment = work.environment(approval)?;
             let kept = tokio::select! {
-                kept = converge::keep(&behind.world, work.wake, stop, &mut hear) => kept,
+                kept = converge::keep(&environment.world, work.wake, stop, &mut hear) => kept,
                 // Ends never: it causes the loop to end.
                 kept = self.follow(work) => kept,
             };
-            behind.close().map_err(|error| state_dir::unreadable(work.state, error))?;
-            behind.check()?;
+            environment.close().map_err(|error| state_dir::unreadable(work.state, error))?;
+            environment.check()?;
             kept.map_err(|error| state_dir::unreadable(work.state, error))
         })?;
         Ok(kept == LoopEnd::Stopped)
@@ -318,11 +318,12 @@ impl Worker {
         let patience = Duration::from_secs(30);
         let settings = Settings { command: command.to_owned(), covered: Some(risk), patience };
         let report = world::runtime(work.cx.global)?.block_on(async {
-            let behind = work.behind(approval)?;
+            let environment = work.environment(approval)?;
             let mut approver = PreApproved(risk);
-            let report = converge::converge(&behind.world, &settings, &mut approver, stop, &mut hear).await;
-            behind.close().map_err(|error| state_dir::unreadable(work.state, error))?;
-            behind.check()?;
+            let report =
+                converge::converge(&environment.world, &settings, &mut approver, stop, &mut hear).await;
+            environment.close().map_err(|error| state_dir::unreadable(work.state, error))?;
+            environment.check()?;
             report.map_err(|error| state_dir::unreadable(work.state, error))
         })?;
         let waits = match &report.ending {
@@ -409,8 +410,8 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
-    fn behind(&self, approval: Approval) -> Result<world::Environment, CliError> {
+    fn environment(&self, approval: Approval) -> Result<world::Environment, CliError> {
         let store = Mirrored { local: Arc::clone(self.state), kept: Arc::clone(self.kept) };
-        world::behind_in(self.cx, self.cluster, self.state, Arc::new(store), approval)
+        world::environment_in(self.cx, self.cluster, self.state, Arc::new(store), approval)
     }
 }

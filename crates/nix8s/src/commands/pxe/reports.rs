@@ -19,7 +19,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::secret::known_hosts::booted;
 use nix8s_engine::state::created;
 use nix8s_engine::state::dir::Durability;
-use nix8s_engine::state::dir::Kind;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
 
 use super::server;
@@ -58,7 +58,7 @@ pub fn keep(cx: &Cx<'_>, fleet: &Current) -> Result<Keep, CliError> {
             .as_ref()
             .and_then(|(cluster, name)| fleet.clusters.get(cluster)?.machines.get(name));
         let (Some(machine), Some((cluster, _))) = (machine, &reported.machine) else { return Ok(()) };
-        let state = base.join(Kind::Real.directory(cluster));
+        let state = base.join(StateKind::Real.directory(cluster));
         file::make_directory(&state)?;
         // `ip: auto`: the address that it got.
         if machine.vm.as_ref().is_some_and(|vm| vm.ip.is_none()) {

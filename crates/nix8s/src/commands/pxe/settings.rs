@@ -27,7 +27,7 @@ Examples:
 pub struct SettingsArgs {
     /// The DHCP server
     #[arg(value_enum)]
-    server: Kind,
+    server: DhcpServer,
     /// The directory with boot loaders in `ipxe` [default: boot.d in the state directory]
     #[arg(long, value_name = "DIR")]
     files: Option<PathBuf>,
@@ -35,7 +35,7 @@ pub struct SettingsArgs {
 
 /// A DHCP server.
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Kind {
+enum DhcpServer {
     /// dnsmasq, which many routers run
     Dnsmasq,
     /// Kea
@@ -61,10 +61,10 @@ pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
     }
     let interface = server::interface(&fleet.pxe)?;
     let other = match server {
-        Kind::Dnsmasq => Other::Dnsmasq,
-        Kind::Kea => Other::Kea,
-        Kind::Isc => Other::Isc,
-        Kind::Windows => Other::Windows,
+        DhcpServer::Dnsmasq => Other::Dnsmasq,
+        DhcpServer::Kea => Other::Kea,
+        DhcpServer::Isc => Other::Isc,
+        DhcpServer::Windows => Other::Windows,
     };
     cx.out.data(&advice::settings(other, interface.ip(), fleet.pxe.http_port, &loaders));
     Ok(Exit::Done)

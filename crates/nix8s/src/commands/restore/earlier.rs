@@ -47,7 +47,7 @@ pub fn prepare(
     let history = state_dir::history(state)?;
     systems::prepare(cx, cluster, &history)?;
     let (seen, _) = world::runtime(cx.global)?.block_on(async {
-        let world = world::behind(cx, cluster, state, Approval::default())?.world;
+        let world = world::environment(cx, cluster, state, Approval::default())?.world;
         Ok::<_, CliError>(look(&world, &history).await)
     })?;
     let WayBack { prepare, switch } = way_back(cluster, &seen, first).map_err(|why| {
@@ -81,7 +81,7 @@ pub fn carry_out(
     let all = plan.steps.len();
     let plan = Arc::new(plan);
     let came = world::runtime(cx.global)?.block_on(async {
-        let world = world::behind(cx, cluster, state, Approval::default())?.world;
+        let world = world::environment(cx, cluster, state, Approval::default())?.world;
         let ports = &world.ports;
         let unwritable = |error| state_dir::unreadable(state, error);
         let mut journal =

@@ -28,7 +28,7 @@ use nix8s_core::secret::known_hosts;
 use nix8s_core::syntax::text::decode_all;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_engine::state::dir::Durability;
-use nix8s_engine::state::dir::Kind;
+use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
 
 use crate::commands::Cx;
@@ -106,7 +106,7 @@ pub fn open(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vault, CliError> {
         directory,
         shown: settings.file.clone(),
         identity: identity::there(),
-        state: state_dir::state_base(cx.global)?.join(Kind::Real.directory(&cluster.name)),
+        state: state_dir::state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name)),
         cluster: Arc::clone(cluster),
     })
 }

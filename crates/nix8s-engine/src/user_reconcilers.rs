@@ -123,7 +123,7 @@ pub async fn supervise(
     let enabled = world.cluster.bootstrap.reconcilers.iter().filter(|(_, reconciler)| reconciler.enable);
     let all: FuturesUnordered<_> = enabled
         .map(|(name, reconciler)| {
-            let one = One::new(world, name, reconciler, tell.clone());
+            let one = Supervised::new(world, name, reconciler, tell.clone());
             one.supervise(settled.clone(), &ready, touches.clone())
         })
         .collect();
@@ -144,7 +144,7 @@ pub async fn once(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerS
         // The configuration check refuses cycles.
         let at = left.iter().position(|name| !waits(name)).unwrap_or(0);
         let name = left.remove(at);
-        let mut one = One::new(world, name, &reconcilers[name], tell.clone());
+        let mut one = Supervised::new(world, name, &reconcilers[name], tell.clone());
         one.start();
         let ended = one.run(Box::pin(std::future::pending())).await;
         one.ended(ended.expect("it is never asked to stop"));
@@ -172,7 +172,7 @@ fn forget_former(world: &World, tell: &mpsc::Sender<String>) {
 }
 
 /// A user's reconciler under supervision.
-struct One<'a> {
+struct Supervised<'a> {
     world: &'a World,
     reconciler: &'a UserReconciler,
     command: Command,
@@ -180,7 +180,7 @@ struct One<'a> {
     tell: mpsc::Sender<String>,
 }
 
-impl<'a> One<'a> {
+impl<'a> Supervised<'a> {
     fn new(world: &'a World, name: &str, reconciler: &'a UserReconciler, tell: mpsc::Sender<String>) -> Self {
         let root = world.state_dir();
         let about = ScriptContext { cluster: &world.cluster, name: None, machine: None, state_dir: &root };

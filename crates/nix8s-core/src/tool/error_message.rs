@@ -4,7 +4,7 @@ use crate::effect::FailureClass;
 
 /// A known error message of a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Known {
+pub struct ErrorMessage {
     /// A part of the message.
     pub says: &'static str,
     /// Whether a retry can help.
@@ -14,11 +14,11 @@ pub struct Known {
 }
 
 /// A message after which a retry may succeed.
-pub(super) const fn passing(says: &'static str, hint: &'static str) -> Known {
-    Known { says, class: FailureClass::Transient, hint }
+pub(super) const fn transient(says: &'static str, hint: &'static str) -> ErrorMessage {
+    ErrorMessage { says, class: FailureClass::Transient, hint }
 }
 
 /// A message after which a retry fails until the user changes something.
-pub(super) const fn lasting(says: &'static str, hint: &'static str) -> Known {
-    Known { says, class: FailureClass::Permanent, hint }
+pub(super) const fn permanent(says: &'static str, hint: &'static str) -> ErrorMessage {
+    ErrorMessage { says, class: FailureClass::Permanent, hint }
 }
