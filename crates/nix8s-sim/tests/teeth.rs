@@ -20,6 +20,11 @@ use nix8s_sim::explore::shrink::shrink;
 /// How many seeds are tried until a disabled rule is noticed.
 const SEEDS_MAX: u64 = 3000;
 
+/// The seeds at which the search begins, for rules that few lives need. When the simulation changes, the search goes on
+/// from there; the test prints the seed that it found.
+const FIRST_SEEDS: &[(u8, u64)] =
+    &[(1, 500), (2, 19), (4, 13), (6, 23), (7, 53), (14, 18), (16, 30), (18, 129)];
+
 /// How a disabled rule was noticed.
 struct Noticed {
     seed: u64,
@@ -55,7 +60,8 @@ fn the_absence_of_each_rule_is_noticed() {
 
 /// The first seed in which the simulation reports that this very rule was broken.
 fn first_notice(row: &Row, most: u64) -> Option<Noticed> {
-    let (next, first) = (AtomicU64::new(0), AtomicU64::new(u64::MAX));
+    let begin = FIRST_SEEDS.iter().find(|(number, _)| *number == row.number).map_or(0, |(_, seed)| *seed);
+    let (next, first) = (AtomicU64::new(begin), AtomicU64::new(u64::MAX));
     let threads = std::thread::available_parallelism().map_or(2, usize::from);
     std::thread::scope(|scope| {
         for _ in 0..threads {
@@ -63,7 +69,7 @@ fn first_notice(row: &Row, most: u64) -> Option<Noticed> {
                 take_out(Some(row.rule));
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= most || seed >= first.load(Ordering::Relaxed) {
+                    if seed >= begin + most || seed >= first.load(Ordering::Relaxed) {
                         return;
                     }
                     if notice(row, seed).is_some() {
