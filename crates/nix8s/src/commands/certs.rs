@@ -41,7 +41,7 @@ enum Verb {
     /// Show when certificates expire; exit with 1 if one does within 30 days
     #[command(after_help = EXAMPLES)]
     Check(Of),
-    /// Renew all certificates with the next `apply`
+    /// Renew the certificates of control planes with the next `apply`
     #[command(after_help = EXAMPLES)]
     Renew(Of),
     Rotate(rotate::RotateArgs),
