@@ -5,6 +5,8 @@
 //! get our own output (`--pipe` of systemd-run): that breaks with the connection, and a Go program dies when it cannot
 //! write to it, even if SIGPIPE is ignored.
 
+pub mod etcd;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
@@ -24,12 +26,25 @@ use crate::error::Exit;
 /// Runs kubeadm with these arguments: that of the running system, or of another system on this machine.
 pub fn kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[String]) -> Result<Exit, CliError> {
     is_free(machine)?;
+    match arguments {
+        [verb, ..] if verb == "init" => {
+            let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+            return init(machine, &arguments).map(|()| Exit::Done);
+        }
+        [verb, how, ..] if verb == "upgrade" && how == "apply" => etcd::prepare_upgrade(machine)?,
+        _ => {}
+    }
     let of = of.map(|system| machine.at(system.as_str()).join("sw/bin/kubeadm").display().to_string());
     let program = of.as_deref().unwrap_or("kubeadm");
     let ignored = arguments.first().filter(|verb| *verb == "upgrade").map(|_| ignored_checks(machine));
     let arguments = arguments.iter().chain(&ignored).map(String::as_str);
     let argv: Vec<&str> = [program].into_iter().chain(arguments).collect();
     run(machine, &argv).map(|()| Exit::Done)
+}
+
+/// Runs kubeadm with these arguments, which initialise a cluster.
+pub fn init(machine: &Machine, arguments: &[&str]) -> Result<(), CliError> {
+    unit(machine, "init", &[&["sh", "-c", etcd::INIT, "sh"], arguments].concat(), &[])
 }
 
 /// The failed checks that `kubeadm upgrade` should ignore: those that were configured for joining the cluster, or for

@@ -133,6 +133,12 @@ fn an_etcd_member_that_has_lost_its_data_says_so() {
     assert_eq!(seen(), Some(true));
     project.write("var/log/pods/kube-system_etcd-cp3_3276/etcd/3.log", b"it starts\n");
     assert_eq!(seen(), None, "that was an earlier start");
+    // It may not begin a cluster, and has only made an empty database.
+    project.write("etc/kubernetes/manifests/etcd.yaml", b"    - --data-dir=/var/lib/etcd\n");
+    project.write("var/lib/etcd/member/snap/db", b"");
+    assert_eq!(seen(), Some(true));
+    project.write("var/lib/etcd/member/wal/0.wal", b"");
+    assert_eq!(seen(), None);
 }
 
 /// The answers of etcd 3.6 on a machine with both kinds of addresses, next to a member that is down and one that is a

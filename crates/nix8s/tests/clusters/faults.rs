@@ -128,6 +128,11 @@ fn the_data_of_etcd_is_gone(lab: &Lab, distribution: Distribution, wipe: &str) {
         // What a join of another machine leaves behind when its etcd never starts.
         let add = "etcd_find ''; etcd_ctl member add other --learner --peer-urls=https://10.80.0.99:2380";
         lab.host("cp2").sh(&format!("set +e\n{ETCD}{add}"));
+        // After the loss of a leader, the next one does not know how much data it had, and does not stop it.
+        for host in lab.hosts() {
+            let lead = "etcd_find ''; etcd_ctl move-leader $(etcd_ctl member list | sed -n 's/,.* prod-cp1,.*//p'); true";
+            host.sh(&format!("set +e\n{ETCD}{lead}"));
+        }
     }
     lab.host("cp1").sh(wipe);
     let said = comes_back(lab, distribution);

@@ -123,6 +123,16 @@ pub fn is_well(lab: &Lab, nodes: &[&str], version: &str) {
     assert!(plan["steps"] == Value::Array(Vec::new()) && waits.count() == 0, "{plan:#}");
     let servers: Vec<&str> = nodes.iter().copied().filter(|name| name.contains("cp")).collect();
     assert_eq!(voters(lab), servers);
+    // No member of kubeadm would begin a cluster of its own after losing its data.
+    for host in lab.hosts() {
+        let lacking = host.try_run(&[
+            "grep",
+            "-L",
+            "initial-cluster-state=existing",
+            "/etc/kubernetes/manifests/etcd.yaml",
+        ]);
+        assert_eq!(lacking.map(|ran| ran.stdout).unwrap_or_default(), "", "{}", host.name());
+    }
     let seen = kubectl(lab, &["get", "nodes", "--output=name"]);
     assert_eq!(seen.lines().count(), nodes.len(), "{seen}");
 }

@@ -249,7 +249,10 @@ elif [ -r "$etcd_keys/$etcd_ca.crt" ]; then
   # A member stops when the others know that it had more data than it has (raft, log.go, commitTo).
   lost='raft log corrupted, truncated, or lost'
   set -- "$root"/var/log/pods/kube-system_etcd-*/etcd/*.log
-  if [ -r "$1" ]; then
+  # One of kubeadm that may not begin a cluster stops before it has written a log.
+  if [ -n "$etcd" ] && [ -d "$root$etcd/member" ] && [ ! -e "$root$etcd/member/wal" ] && ! grep -q -- --wal-dir "$manifests/etcd.yaml"; then
+    section data-lost
+  elif [ -r "$1" ]; then
     # shellcheck disable=SC2012
     tail -n 100 "$(ls -t "$@" | head -n 1)" | grep -q "$lost" && section data-lost
   elif [ -n "$(journalctl --quiet --unit=k3s --unit=k0s --unit=k0scontroller --since=-5min --lines=1 --grep="$lost")" ]; then

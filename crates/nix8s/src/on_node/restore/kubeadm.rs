@@ -19,6 +19,7 @@ use crate::error::CliError;
 use crate::on_node::backup::Directory;
 use crate::on_node::failed;
 use crate::on_node::kubeadm;
+use crate::on_node::kubeadm::etcd::MANIFEST;
 use crate::on_node::machine::Machine;
 
 /// Restores etcd's data and the authorities, from which kubeadm creates everything else.
@@ -40,7 +41,7 @@ pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), CliError>
         "--skip-token-print",
         "--ignore-preflight-errors=DirAvailable--var-lib-etcd",
     ];
-    kubeadm::run(machine, &[&["kubeadm"], &words[..]].concat())
+    kubeadm::init(machine, &words)
 }
 
 /// The machine's configuration for initialising a cluster: JSON documents.
@@ -68,9 +69,6 @@ pub fn stop(machine: &Machine) -> Result<(), CliError> {
     machine.status(&["systemctl", "start", "containerd.service"])?;
     end_pod(machine, "etcd", "TERM")
 }
-
-/// The manifest from which kubeadm's kubelet starts etcd.
-const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
 /// Starts etcd once with the flag to remove its other members, and then without it.
 pub fn reset(machine: &Machine) -> Result<(), CliError> {

@@ -1,0 +1,88 @@
+//! Keeps an etcd member of kubeadm that has lost its data from beginning a new cluster.
+//!
+//! `kubeadm init` and `kubeadm upgrade` write a manifest in which the member is the only one of a new cluster (kubeadm,
+//! phases/etcd/local.go). etcd ignores that while it has data. Without data it would serve an empty cluster, and the
+//! first member, whose id is the same again, would mix what it has written with the log of the others.
+//! `--initial-cluster-state=existing` makes it stop instead.
+
+use serde_json::Value;
+use serde_json::json;
+
+use crate::error::CliError;
+use crate::on_node::failed;
+use crate::on_node::machine::Machine;
+
+/// The manifest from which kubeadm's kubelet starts etcd.
+pub const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
+
+/// Runs `kubeadm init`, and starts etcd again with the flag, which it cannot have at its first start.
+pub const INIT: &str = include_str!("init.sh");
+
+/// The flag of etcd, without its hyphens.
+const FLAG: &str = "initial-cluster-state";
+
+/// Adds the flag to the ConfigMap from which `kubeadm upgrade` writes the manifests of all control planes.
+pub fn prepare_upgrade(machine: &Machine) -> Result<(), CliError> {
+    if !machine.at(MANIFEST).exists() {
+        return Ok(());
+    }
+    let kubectl = |verb, more: [&str; 2]| {
+        let own = ["kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", "--request-timeout=30s", verb];
+        let object = ["--namespace=kube-system", "configmap/kubeadm-config"];
+        machine.said(&[&own[..], &object, &more].concat()).ok_or_else(|| {
+            failed(format!("kubectl could not {verb} the ConfigMap kubeadm-config in kube-system"))
+        })
+    };
+    let text = kubectl("get", ["--output", "jsonpath={.data.ClusterConfiguration}"])?;
+    let configuration = serde_saphyr::from_str(&text).map_err(|error| {
+        failed(format!("the ConfigMap kubeadm-config has no ClusterConfiguration: {error}"))
+    })?;
+    let Some(changed) = with_flag(configuration) else { return Ok(()) };
+    // JSON is YAML, and kubeadm writes it in its own style when it has upgraded.
+    let patch = json!({ "data": { "ClusterConfiguration": format!("{changed:#}") } });
+    kubectl("patch", ["--patch", &patch.to_string()]).map(drop)
+}
+
+/// A ClusterConfiguration with the flag; `None` if it has a value for it already, or no etcd of its own.
+fn with_flag(mut configuration: Value) -> Option<Value> {
+    let is_list = configuration["apiVersion"] != "kubeadm.k8s.io/v1beta3";
+    let local = configuration.pointer_mut("/etcd/local")?.as_object_mut()?;
+    match local.entry("extraArgs").or_insert_with(|| if is_list { json!([]) } else { json!({}) }) {
+        Value::Array(flags) if flags.iter().all(|flag| flag["name"] != FLAG) => {
+            flags.push(json!({ "name": FLAG, "value": "existing" }));
+        }
+        Value::Object(flags) if !flags.contains_key(FLAG) => {
+            flags.insert(FLAG.to_owned(), json!("existing"));
+        }
+        _ => return None,
+    }
+    Some(configuration)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn configuration(version: &str, etcd: &Value) -> Value {
+        json!({ "apiVersion": format!("kubeadm.k8s.io/{version}"), "etcd": etcd })
+    }
+
+    #[test]
+    fn the_flag_is_added_once_in_the_format_of_the_configuration() {
+        let own = json!({ "name": "quota-backend-bytes", "value": "8589934592" });
+        for (version, before, after) in [
+            ("v1beta4", json!({}), json!([{ "name": FLAG, "value": "existing" }])),
+            ("v1beta4", json!({ "extraArgs": [own] }), json!([own, { "name": FLAG, "value": "existing" }])),
+            ("v1beta3", json!({}), json!({ FLAG: "existing" })),
+        ] {
+            let changed = with_flag(configuration(version, &json!({ "local": before }))).unwrap();
+            assert_eq!(changed["etcd"]["local"]["extraArgs"], after);
+            assert_eq!(with_flag(changed), None);
+        }
+    }
+
+    #[test]
+    fn an_external_etcd_is_left_alone() {
+        assert_eq!(with_flag(configuration("v1beta4", &json!({ "external": {} }))), None);
+    }
+}
