@@ -51,7 +51,7 @@ test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds 
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make $(if $(ALL),all)
 	$(CARGO) test --workspace --locked --test kubernetes --test evictions --test objects
 	$(CARGO) test --workspace --locked --test operator --test clusters -- --test-threads=3
-	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=3 --ignored $(SCENARIOS))
+	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=2 --ignored $(SCENARIOS))
 
 test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/lab.md (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
