@@ -8,7 +8,7 @@
 # pip install ziglang). $PROFILE is the profile of Cargo, by default release.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-folder=$1
+directory=$1
 profile=${PROFILE:-release}
 own=$(uname -m)
 musl_gcc=${CC_MUSL:-musl-gcc}
@@ -18,7 +18,6 @@ missing() {
   exit 5
 }
 
-command -v rustup >/dev/null || missing "rustup, which has the standard library for other targets: https://rustup.rs"
 if ! command -v "$musl_gcc" >/dev/null; then
   if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
     DEBIAN_FRONTEND=noninteractive apt-get install -qq --yes --no-install-recommends musl-tools >&2
@@ -27,26 +26,28 @@ if ! command -v "$musl_gcc" >/dev/null; then
   fi
 fi
 
+# build ARCHITECTURE PROGRAM
 build() {
-  local architecture=$1 target=$1-unknown-linux-musl
-  rustup target add "$target" >&2
+  local architecture=$1 program=$2 target=$1-unknown-linux-musl
+  if [ "$architecture" != "$own" ] && ! command -v cargo-zigbuild >/dev/null; then
+    echo "SKIPPED $architecture: cargo-zigbuild is not installed (cargo install cargo-zigbuild; pip install ziglang)" >&2
+    return
+  fi
+  if [ ! -d "$(rustc --print target-libdir --target "$target")" ]; then
+    command -v rustup >/dev/null || missing "Rust's standard library for $target, or rustup to fetch it: https://rustup.rs"
+    rustup target add "$target" >&2
+  fi
   if [ "$architecture" = "$own" ]; then
     env "CC_${target//-/_}=$musl_gcc" cargo build --profile "$profile" --locked --package nix8s --target "$target" >&2
-  elif command -v cargo-zigbuild >/dev/null; then
-    cargo zigbuild --profile "$profile" --locked --package nix8s --target "$target" >&2
   else
-    echo "SKIPPED $architecture: cargo-zigbuild is not installed (cargo install cargo-zigbuild; pip install ziglang)" >&2
-    return 1
+    cargo zigbuild --profile "$profile" --locked --package nix8s --target "$target" >&2
   fi
+  install -D -m 755 "$built/$target/$profile/nix8s" "$program"
 }
 
 built=$(cargo metadata --format-version 1 --no-deps --offline | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
-mkdir -p "$folder/bin" "$folder/libexec/nix8s"
-build "$own"
-install -m 755 "$built/$own-unknown-linux-musl/$profile/nix8s" "$folder/bin/nix8s"
+build "$own" "$directory/bin/nix8s"
 for architecture in ${NIX8S_ARCHITECTURES-x86_64 aarch64}; do
-  if [ "$architecture" != "$own" ] && build "$architecture"; then
-    install -m 755 "$built/$architecture-unknown-linux-musl/$profile/nix8s" "$folder/libexec/nix8s/nix8s-$architecture-linux"
-  fi
+  [ "$architecture" = "$own" ] || build "$architecture" "$directory/libexec/nix8s/nix8s-$architecture-linux"
 done
-find "$folder" -type f -exec ls -l {} +
+find "$directory" -type f -exec ls -l {} +
