@@ -232,6 +232,12 @@ fn linstor_has_a_pool_on_each_machine_and_two_classes() {
     assert_eq!(objects[1]["spec"]["storagePools"][0], pool);
     assert_eq!(objects[3]["parameters"]["linstor.csi.linbit.com/autoPlace"], "1");
 
+    // Every distribution keeps the kubelet's files in /var/lib/kubelet, where the driver expects them.
+    project
+        .write("nix8s.yaml", text.replace("    linstor:", "    distribution: k0s\n    linstor:").as_bytes());
+    let of_k0s = well(&project, &["-o", "json", "objects"]).all();
+    assert!(of_k0s.contains("LinstorCluster") && !of_k0s.contains("/var/lib/k0s"), "{of_k0s}");
+
     // Cozystack brings the LinstorCluster, also when the user installs it.
     let project = with(
         "

@@ -80,7 +80,7 @@ pub fn build(
     let facts = cni::Facts::of(tree, distribution, &addresses, &ha, &machines);
     check::cni::check(&cluster, &facts, report);
     let mut objects = objects::read(tree, cni::chart(tree, distribution, &facts).as_ref());
-    objects.extend(linstor::read(tree, distribution, &members.all, &objects));
+    objects.extend(linstor::read(tree, &members.all, &objects));
     objects.extend(cozystack::package(tree, &facts));
     let gates = table::read(tree.get("gates"), &schema::GATES);
     let platform = wanted_platform(tree, &facts, &version, path, report);

@@ -9,7 +9,6 @@ use super::super::get;
 use super::super::schema::platform::STORAGE_POOL;
 use super::later_version::is_asked_for;
 use super::machine::Member;
-use crate::model::Distribution;
 use crate::model::MachineName;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;
@@ -32,12 +31,7 @@ pub fn copies(cluster: &Tree) -> usize {
 
 /// The objects that configure LINSTOR. `others` are the charts and manifests of the cluster, one of which may install
 /// Piraeus.
-pub fn read(
-    cluster: &Tree,
-    distribution: Distribution,
-    members: &[Member<'_>],
-    others: &[ObjectSet],
-) -> Option<ObjectSet> {
+pub fn read(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet]) -> Option<ObjectSet> {
     if !is_on(cluster) {
         return None;
     }
@@ -45,7 +39,7 @@ pub fn read(
     let mut objects = Vec::new();
     // Cozystack has its own, also where the user installs it.
     if !cluster.get("cozystack").is_some_and(is_asked_for) {
-        objects.push(object("LinstorCluster", "linstorcluster", &paths(distribution)));
+        objects.push(object("LinstorCluster", "linstorcluster", &json!({})));
     }
     let text = |key: &str| {
         let written = get::text(cluster, &["linstor", "storage", key]);
@@ -140,35 +134,6 @@ impl Source {
 
 fn object(kind: &str, name: &str, spec: &Json) -> Json {
     json!({ "apiVersion": "piraeus.io/v1", "kind": kind, "metadata": { "name": name }, "spec": spec })
-}
-
-/// Where the kubelet is, for the driver that mounts volumes (piraeus-operator, docs/how-to/k0s.md).
-fn paths(distribution: Distribution) -> Json {
-    if distribution != Distribution::K0s {
-        return json!({});
-    }
-    let kubelet = "/var/lib/k0s/kubelet";
-    let driver = format!("{kubelet}/plugins/linstor.csi.linbit.com");
-    let volume = |name: &str, path: &str| json!({ "name": name, "hostPath": { "path": path } });
-    let mount = json!({ "name": "publish-dir", "mountPath": kubelet, "mountPropagation": "Bidirectional" });
-    let arguments = [
-        "--v=5".to_owned(),
-        "--csi-address=/csi/csi.sock".to_owned(),
-        format!("--kubelet-registration-path={driver}/csi.sock"),
-        "--health-port=9809".to_owned(),
-    ];
-    let pod = json!({
-        "containers": [
-            { "name": "linstor-csi", "volumeMounts": [mount] },
-            { "name": "csi-node-driver-registrar", "args": arguments },
-        ],
-        "volumes": [
-            volume("publish-dir", kubelet),
-            volume("registration-dir", &format!("{kubelet}/plugins_registry")),
-            volume("plugin-dir", &driver),
-        ],
-    });
-    json!({ "csiNode": { "enabled": true, "podTemplate": { "spec": pod } } })
 }
 
 /// One class for volumes on a single machine, and one for replicated volumes. Without quorum, programs wait instead of
