@@ -18,4 +18,14 @@ pub(super) const ROW: Row = Row {
     units: &["k0s.service"],
     upgrades_components: false,
     has_tokens: false,
+    // The packages are always the user's own.
+    offered: (32, 37),
+    // The first that can keep the kubelet's files in /var/lib/kubelet.
+    oldest: Some(32),
+    // It labels an object with `k0s-ctrl-NAME` (replicatedhq/embedded-cluster#3792); labels have at most 63 characters.
+    control_plane_name_max: Some(63 - "k0s-ctrl-".len()),
+    is_one_program: true,
+    accepts_swap: true,
+    taints_control_planes: false,
+    renews_expired_kubelet: true,
 };

@@ -22,6 +22,13 @@ pub(super) const ROW: Row = Row {
     units: &["k3s.service"],
     upgrades_components: false,
     has_tokens: true,
+    offered: (28, 36),
+    oldest: None,
+    control_plane_name_max: None,
+    is_one_program: true,
+    accepts_swap: true,
+    taints_control_planes: false,
+    renews_expired_kubelet: true,
 };
 
 /// Deprecated keys.

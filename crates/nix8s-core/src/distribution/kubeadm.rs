@@ -17,4 +17,11 @@ pub(super) const ROW: Row = Row {
     units: &["kubelet.service", "containerd.service"],
     upgrades_components: true,
     has_tokens: false,
+    offered: (28, 37),
+    oldest: None,
+    control_plane_name_max: None,
+    is_one_program: false,
+    accepts_swap: false,
+    taints_control_planes: true,
+    renews_expired_kubelet: false,
 };

@@ -54,6 +54,22 @@ pub struct Row {
     pub upgrades_components: bool,
     /// Whether members need tokens that live as long as the cluster.
     pub has_tokens: bool,
+    /// The oldest and the newest minor release that nix8s offers (`nix/distributions/earlier.nix`). A flake may add others,
+    /// and a later nixpkgs has newer ones.
+    pub offered: (u32, u32),
+    /// The oldest minor release that nix8s can run at all, if that is later than for other distributions.
+    pub oldest: Option<u32>,
+    /// The longest name of a control plane, if it is shorter than a host name.
+    pub control_plane_name_max: Option<usize>,
+    /// Whether one program starts the kubelet and everything else, and joins again when it is restarted. Otherwise a command
+    /// joins the machine once, and refuses if it finds files of an earlier attempt.
+    pub is_one_program: bool,
+    /// Whether its kubelet starts on a machine with swap.
+    pub accepts_swap: bool,
+    /// Whether it keeps pods away from control planes by default.
+    pub taints_control_planes: bool,
+    /// Whether a restart replaces an expired certificate of the kubelet. Otherwise nix8s has to fetch a new one.
+    pub renews_expired_kubelet: bool,
 }
 
 /// Keys that all distributions have.

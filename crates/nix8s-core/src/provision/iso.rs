@@ -20,6 +20,7 @@ pub(super) const ROW: Row = Row {
     disk: SystemDisk::Named,
     needs_mac: false,
     learns_address: false,
+    creates: false,
     expects: "boot it from the image that `nix8s iso build` writes",
 };
 

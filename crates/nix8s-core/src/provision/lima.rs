@@ -20,6 +20,7 @@ pub(super) const ROW: Row = Row {
     disk: SystemDisk::Usual("/dev/vda"),
     needs_mac: false,
     learns_address: true,
+    creates: true,
     expects: "Lima creates it, and it answers when it has started",
 };
 

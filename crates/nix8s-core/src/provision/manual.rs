@@ -20,6 +20,7 @@ pub(super) const ROW: Row = Row {
     disk: SystemDisk::HasSystem,
     needs_mac: false,
     learns_address: false,
+    creates: false,
     expects: "install NixOS on it by hand, so that `ssh.user` can log in at its address; nix8s goes on when it answers",
 };
 

@@ -62,6 +62,8 @@ pub struct Row {
     pub needs_mac: bool,
     /// Whether it learns the addresses of its machines, so that `ip: auto` is allowed.
     pub learns_address: bool,
+    /// Whether nix8s has the machines created.
+    pub creates: bool,
     /// What it waits for if a machine does not answer, and what to do about it.
     pub expects: &'static str,
 }
@@ -152,7 +154,7 @@ impl Provisioner {
 
     /// Whether nix8s has the machine created.
     pub fn creates(self) -> bool {
-        matches!(self, Self::Lima | Self::Terraform)
+        self.row().creates
     }
 
     /// Whether nixos-anywhere installs the system.

@@ -22,6 +22,7 @@ pub(super) const ROW: Row = Row {
     disk: SystemDisk::Named,
     needs_mac: false,
     learns_address: false,
+    creates: false,
     expects: "boot any Linux with SSH on it, for example a NixOS installer, reachable at its address",
 };
 

@@ -20,6 +20,7 @@ pub(super) const ROW: Row = Row {
     disk: SystemDisk::HasSystem,
     needs_mac: false,
     learns_address: false,
+    creates: false,
     expects: "it should run NixOS already and answer over SSH at its address",
 };
 

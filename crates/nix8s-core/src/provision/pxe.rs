@@ -26,6 +26,7 @@ pub(super) const ROW: Row = Row {
     disk: SystemDisk::Named,
     needs_mac: true,
     learns_address: true,
+    creates: false,
     expects: "switch it on and let it boot over the network, while `nix8s pxe serve` or `nix8s apply --serve` runs",
 };
 

@@ -20,6 +20,7 @@ pub(super) const ROW: Row = Row {
     disk: SystemDisk::Usual("/dev/sda"),
     needs_mac: false,
     learns_address: true,
+    creates: true,
     expects: "Terraform creates it, and it answers when it has started",
 };
 

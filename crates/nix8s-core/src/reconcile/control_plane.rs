@@ -190,7 +190,7 @@ fn initialise(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     // Leftovers of a failed initialisation: no datastore, but files that prevent another attempt.
     let leftovers = view.probe.is_some_and(|p| p.distribution_state || p.kubelet);
-    if leftovers && cx.cluster.distribution == crate::model::Distribution::Kubeadm {
+    if leftovers && !cx.cluster.distribution.row().is_one_program {
         let effect = Effect::Clean { machine: first.clone(), orphan: true };
         out.step(Risk::Interrupts, effect, Purpose::LeftoversOfInit);
         return;

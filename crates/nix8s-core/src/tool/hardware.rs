@@ -15,7 +15,6 @@ use serde::Deserialize;
 use super::Command;
 use super::nix;
 use crate::model::Cluster;
-use crate::model::Distribution;
 use crate::model::Machine;
 
 /// The directory of the project with these files, unless `hardwareConfig` sets another one.
@@ -94,7 +93,7 @@ pub fn describe(machine: &Machine, cluster: &Cluster, scanned: &str, around: Opt
         let _ = writeln!(text, "{indent}{line}");
     }
     text.push_str("    )\n  ];\n");
-    let around = around.map(|around| Around::read(around, cluster.distribution != Distribution::Kubeadm));
+    let around = around.map(|around| Around::read(around, cluster.distribution.row().accepts_swap));
     let (settings, unsaid) = around.map(|around| around.settings()).unwrap_or_default();
     for setting in settings {
         let _ = writeln!(text, "  {setting};");

@@ -178,7 +178,7 @@ async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -
 
 /// Why k3s or k0s on a machine does not join, if it reports a reason.
 async fn refusal(world: &World, name: &MachineName) -> Option<String> {
-    let says = world.cluster.distribution != Distribution::Kubeadm;
+    let says = world.cluster.distribution.row().is_one_program;
     let machine = world.cluster.machines.get(name).filter(|_| says)?;
     let journal = world.exec(&journal::joins(machine)).await.ok()?;
     journal::refusal(&journal.stdout)

@@ -183,7 +183,7 @@ pub async fn restart(world: &World, name: &MachineName, voted: bool, renew: bool
     let doing = if renew { "renewing its certificates" } else { "restarting its kubelet" };
     run(world, doing, &command).await?;
     let is_expired = probe.kubelet_end.is_some_and(|end| end <= world.ports.clock.now());
-    if world.cluster.distribution != Distribution::Kubeadm || !(is_expired || renew) {
+    if world.cluster.distribution.row().renews_expired_kubelet || !(is_expired || renew) {
         return Ok(None);
     }
     renew_certificate(world, machine).await?;

@@ -9,7 +9,6 @@ use crate::distribution::ROWS;
 use crate::distribution::Row;
 use crate::model::API_PORT;
 use crate::model::Action;
-use crate::model::Distribution;
 use crate::model::Ha;
 use crate::model::HaMode;
 use crate::model::Provisioner;
@@ -88,7 +87,7 @@ fn pods(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
     let is_closed = |taint: &String| taint.ends_with(":NoSchedule") || taint.ends_with(":NoExecute");
     // kubeadm taints control planes unless taints are configured.
     let keeps_own = |member: &Member<'_>| {
-        cx.distribution == Distribution::Kubeadm
+        cx.distribution.row().taints_control_planes
             && member.machine.role == Role::ControlPlane
             && member
                 .settings
@@ -104,7 +103,7 @@ fn pods(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
     {
         return;
     }
-    let (message, help) = if cx.distribution == Distribution::Kubeadm {
+    let (message, help) = if cx.distribution.row().taints_control_planes {
         (
             "has no worker, and kubeadm keeps pods away from control planes: nothing would run",
             "set kubernetes.taints: [] on the control planes, or add a worker",

@@ -7,17 +7,12 @@ use super::super::fleet::machine::Member;
 use super::super::get;
 use super::super::resolve::Templates;
 use super::context::Cx;
-use crate::model::Distribution;
 use crate::model::MacAddr;
 use crate::model::Role;
 use crate::syntax::code;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
-
-/// The longest name of a control plane of k0s, which labels an object with `k0s-ctrl-NAME`
-/// (replicatedhq/embedded-cluster#3792); labels have at most 63 characters.
-const K0S_NAME_MAX: usize = 63 - "k0s-ctrl-".len();
 
 /// The number of members with a MAC address, in the whole document.
 #[derive(Debug, Default, Clone, Copy)]
@@ -69,9 +64,12 @@ pub fn check(cx: &Cx<'_>, members: &[Member<'_>], macs: &Macs, names: &mut Names
         }
         let length = member.machine.name.as_str().len();
         let is_control_plane = member.machine.role == Role::ControlPlane;
-        if cx.distribution == Distribution::K0s && is_control_plane && length > K0S_NAME_MAX {
+        let distribution = cx.distribution;
+        if let Some(max) =
+            distribution.row().control_plane_name_max.filter(|max| is_control_plane && length > *max)
+        {
             let message = format!(
-                "has a machine name of {length} characters, and control planes of k0s may have {K0S_NAME_MAX}"
+                "has a machine name of {length} characters, and control planes of {distribution} may have {max}"
             );
             let help = Some("set a shorter name".to_owned());
             report.error(Problem { code: code::UNFIT, span, path: &path, message, help });

@@ -5,7 +5,6 @@ use super::super::fleet::machine::Member;
 use super::super::get;
 use super::super::schema::validate::is_extension;
 use super::context::Cx;
-use crate::model::Distribution;
 use crate::model::Role;
 use crate::provision::SystemDisk;
 use crate::syntax::code;
@@ -234,7 +233,7 @@ fn file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
 
 /// Refuses swap with kubeadm, whose kubelet does not start with it. The kubelets of k3s and k0s do.
 fn swap(cx: &Cx<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
-    if cx.distribution != Distribution::Kubeadm || member.machine.role == Role::None {
+    if cx.distribution.row().accepts_swap || member.machine.role == Role::None {
         return;
     }
     let Some(size) = member.settings.tree.at(&["install", "swapSize"]) else { return };

@@ -5,22 +5,10 @@ use crate::model::Version;
 
 /// The oldest minor release of any supported distribution.
 const FIRST: u32 = 20;
-/// The first minor release of k0s that can keep the kubelet's files in `/var/lib/kubelet`.
-const FIRST_OF_K0S: u32 = 32;
 
-/// The oldest and the newest minor release that nix8s has packages for (`nix/distributions/earlier.nix`). A flake may add others,
-/// and a later nixpkgs has newer ones. Packages of k0s are always the user's own.
-pub fn offered(distribution: Distribution) -> (u32, u32) {
-    match distribution {
-        Distribution::K3s => (28, 36),
-        Distribution::Kubeadm => (28, 37),
-        Distribution::K0s => (FIRST_OF_K0S, 37),
-    }
-}
-
-/// Whether a version is among them.
+/// Whether nix8s has a package for a version.
 pub fn is_offered(version: &Version, distribution: Distribution) -> bool {
-    let (oldest, newest) = offered(distribution);
+    let (oldest, newest) = distribution.row().offered;
     (oldest..=newest).contains(&version.minor)
 }
 
@@ -52,14 +40,14 @@ pub fn read(text: &str, distribution: Distribution) -> Result<Version, (String, 
                 "was {meant} meant? Programs that write numbers drop the last zero: write version: \"{meant}\""
             )
         } else {
-            let (oldest, newest) = offered(distribution);
+            let (oldest, newest) = distribution.row().offered;
             format!("there are 1.{oldest} to 1.{newest}")
         };
         return Err((format!("there is no {distribution} {version}"), Some(help)));
     }
-    if good && distribution == Distribution::K0s && version.minor < FIRST_OF_K0S {
-        let help = format!("use 1.{FIRST_OF_K0S} or later");
-        return Err((format!("nix8s cannot run k0s {version}"), Some(help)));
+    if let Some(oldest) = distribution.row().oldest.filter(|oldest| good && version.minor < *oldest) {
+        let help = format!("use 1.{oldest} or later");
+        return Err((format!("nix8s cannot run {distribution} {version}"), Some(help)));
     }
     if good {
         return Ok(version);
@@ -79,7 +67,7 @@ mod tests {
             let releases = table.split("\n  \"1.").skip(1).filter(|release| release.contains(name));
             let minors: Vec<u32> = releases.map(|release| release[..2].parse().unwrap()).collect();
             let ends = (*minors.first().unwrap(), *minors.last().unwrap());
-            assert_eq!(ends, offered(distribution), "{name}");
+            assert_eq!(ends, distribution.row().offered, "{name}");
         }
     }
 

@@ -168,7 +168,7 @@ fn version(
     match check::version::read(&written.text().unwrap_or_default(), distribution) {
         Ok(version) => {
             if !check::version::is_offered(&version, distribution) {
-                let (oldest, newest) = check::version::offered(distribution);
+                let (oldest, newest) = distribution.row().offered;
                 let message =
                     format!("this nix8s has no {distribution} {version}: there are 1.{oldest} to 1.{newest}");
                 let help =

@@ -241,8 +241,7 @@ fn member_row(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situatio
 /// join was started and never confirmed looks the same. It is joined again instead, except with kubeadm,
 /// which refuses if there are old files.
 fn is_orphan(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
-    let restarts_help =
-        view.history.joining && cx.cluster.distribution != crate::model::Distribution::Kubeadm;
+    let restarts_help = view.history.joining && cx.cluster.distribution.row().is_one_program;
     holds_kubernetes(view) && !restarts_help
 }
 
@@ -252,7 +251,7 @@ fn is_orphan(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
 /// this state, and have no Node.
 fn is_left_behind(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
     let holds_data = view.probe.is_some_and(|probe| probe.datastore);
-    let holds_old_data = cx.cluster.distribution == crate::model::Distribution::Kubeadm && holds_data;
+    let holds_old_data = !cx.cluster.distribution.row().is_one_program && holds_data;
     // A member without a name has not started yet, and may be this one.
     let is_other = |member: &EtcdMember| !member.name.is_empty() && member.name != view.name.as_str();
     (holds_old_data || !holds_kubernetes(view))

@@ -10,7 +10,6 @@ use super::view::MachineView;
 use crate::authority::certificate::RENEWAL;
 use crate::effect::Cause;
 use crate::effect::EffectKind;
-use crate::model::Distribution;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
 
@@ -28,8 +27,8 @@ pub fn why_not(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
 /// was off itself.
 pub fn certificates_end(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Timestamp> {
     let probe = view.probe?;
-    let is_kubeadm = cx.cluster.distribution == Distribution::Kubeadm;
-    let kubelet = probe.kubelet_end.filter(|end| is_kubeadm && *end <= cx.now);
+    let needs_help = !cx.cluster.distribution.row().renews_expired_kubelet;
+    let kubelet = probe.kubelet_end.filter(|end| needs_help && *end <= cx.now);
     probe.certificates_end.into_iter().chain(kubelet).min()
 }
 
