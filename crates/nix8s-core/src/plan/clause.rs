@@ -1,7 +1,9 @@
 //! Parts of sentences that have several variants.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
+use jiff::Timestamp;
 use serde::Serialize;
 
 use super::sentence::sentences;
@@ -56,6 +58,40 @@ impl fmt::Display for Silence {
             Some(seconds) => write!(f, " for {}", age_of(seconds)),
             None => Ok(()),
         }
+    }
+}
+
+/// How long ago something happened.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct Age {
+    /// The time since then.
+    pub seconds: i64,
+}
+
+impl fmt::Display for Age {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&age_of(self.seconds))
+    }
+}
+
+/// A time of which sentences name only the day.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+pub struct Day(pub Timestamp);
+
+impl fmt::Display for Day {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.0.strftime("%Y-%m-%d"))
+    }
+}
+
+/// The disks that a machine has: their sizes in bytes, by path.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct DiskSizes(pub BTreeMap<String, u64>);
+
+impl fmt::Display for DiskSizes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let disks = self.0.iter().map(|(path, bytes)| format!("{path} ({} GB)", bytes / 1_000_000_000));
+        f.write_str(&disks.collect::<Vec<_>>().join(", "))
     }
 }
 

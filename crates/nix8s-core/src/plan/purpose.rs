@@ -1,5 +1,7 @@
 //! Why steps are planned: every sentence that a plan gives as a reason for a step.
 
+use super::Age;
+use super::Day;
 use super::sentence::sentences;
 use crate::model::List;
 use crate::model::MachineName;
@@ -78,12 +80,12 @@ sentences! {
     NotReadyAndLeaves "it is to be removed, and its node is not Ready";
     EtcdMemberWithoutNode "it is an etcd member without a node, and registers again when it restarts";
     HoldsSilentData "it has the cluster's data, and its API server does not answer";
-    CertificatesEnd { date: String } "they expire on {date}";
+    CertificatesEnd { date: Day } "they expire on {date}";
     EtcdIsFull { size: u64 } "etcd is read-only, because its database has reached its limit with {size} MB";
     WastesDisk { size: u64, used: u64 } "its database takes {size} MB for {used} MB of data";
-    BackupIsOld { age: String } "the newest one is {age} old";
+    BackupIsOld { age: Age } "the newest one is {age} old";
     NoBackup "there is none yet";
-    CheckIsOld { age: String } "the last good check was {age} ago";
+    CheckIsOld { age: Age } "the last good check was {age} ago";
     NoCheck "no backup has been checked yet";
     BackupBeforeUpgrade "control planes are upgraded, and the newest backup is older than an hour";
     BackupBeforeRemoval "a control plane is removed, and the newest backup is older than an hour";

@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use super::DiskSizes;
 use super::Fault;
 use super::Purpose;
 use super::Remedy;
@@ -99,8 +100,9 @@ sentences! {
     [NeedsErase] TerraformDestroysMember { name: MachineName, address: String }
         "Terraform would destroy {address}, and {name} is in the cluster: remove it first, with `nix8s node delete {name}` and `nix8s apply`; then \
          `nix8s apply --erase {name}`";
-    [Refused] TerraformDestroysOther { address: String, run: String }
-        "Terraform would destroy {address}, which has no name of a machine in its address: undo that change, or destroy it yourself and let Terraform forget it with `{run}`";
+    [Refused] TerraformDestroysOther { address: String, program: &'static str, directory: String }
+        "Terraform would destroy {address}, which has no name of a machine in its address: undo that change, or destroy it yourself and \
+         let Terraform forget it with `{program} -chdir={directory} state rm '{address}'`";
     [Refused] TerraformLostState { name: MachineName }
         "Terraform would create {name} again: its state is lost, or in another place. Restore the state; if the machine is \
          gone for good, `--erase {name}` lets Terraform create another";
@@ -160,7 +162,7 @@ sentences! {
     [WrongSystem] SudoAsks { name: MachineName }
         "{name} cannot be installed, because nixos-anywhere cannot enter a password for sudo: log in as root, or allow sudo without a \
          password and set `ssh.sudo: passwordless`";
-    [WrongSystem] DiskIsMissing { name: MachineName, path: String, has: String }
+    [WrongSystem] DiskIsMissing { name: MachineName, path: String, has: DiskSizes }
         "{name} should be installed on {path}, and has no such disk: it has {has}";
     [WrongSystem] JoinsAfterRestart { name: MachineName, system: String }
         "{name} joins once it runs {system}: restart it to boot that system";

@@ -8,8 +8,8 @@ use super::builder::PlanBuilder;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
+use crate::plan::Age;
 use crate::plan::Purpose;
-use crate::value::age;
 
 /// How old the newest backup may be before an upgrade or a removal. A rollout over several control planes
 /// makes one backup, not one for each.
@@ -28,7 +28,11 @@ fn make(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     match cx.seen.backup.made {
         Some(last) if cx.now.duration_since(last) < every => {}
         Some(last) => {
-            take(cx, Purpose::BackupIsOld { age: age(cx.now, last) }, out);
+            take(
+                cx,
+                Purpose::BackupIsOld { age: Age { seconds: cx.now.duration_since(last).as_secs() } },
+                out,
+            );
         }
         None => {
             take(cx, Purpose::NoBackup, out);
@@ -45,7 +49,7 @@ fn check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let every = SignedDuration::try_from(every).unwrap_or(SignedDuration::MAX);
     let reason = match cx.seen.backup.checked {
         Some(last) if cx.now.duration_since(last) < every => return,
-        Some(last) => Purpose::CheckIsOld { age: age(cx.now, last) },
+        Some(last) => Purpose::CheckIsOld { age: Age { seconds: cx.now.duration_since(last).as_secs() } },
         None => Purpose::NoCheck,
     };
     out.step(Risk::None, Effect::CheckBackup, reason);

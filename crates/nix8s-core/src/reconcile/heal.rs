@@ -14,6 +14,7 @@ use crate::effect::EffectKind;
 use crate::model::MachineName;
 use crate::observed::Space;
 use crate::observed::votes;
+use crate::plan::Day;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 
@@ -143,7 +144,7 @@ pub fn upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilde
             let voted = members.is_some_and(|members| votes(members, view.name));
             let reason = match view.history.renew {
                 true => Purpose::AskedForAgain,
-                false => Purpose::CertificatesEnd { date: end.strftime("%Y-%m-%d").to_string() },
+                false => Purpose::CertificatesEnd { date: Day(end) },
             };
             (Effect::Restart { machine: machine.clone(), voted, renew: true }, reason)
         }

@@ -2,6 +2,7 @@
 
 use insta::assert_snapshot;
 use nix8s_core::model::Distribution::K3s;
+use nix8s_core::plan::Reason;
 
 use crate::world::*;
 
@@ -53,8 +54,13 @@ fn a_single_server_with_etcd_or_another_control_plane_waits_for_the_state_of_etc
         let plan = world.plan();
         let of = plan.steps.iter().filter(|step| step.effect.machine() == Some(&name("cp1")));
         assert_eq!(of.map(|step| step.id.clone()).collect::<Vec<_>>(), [] as [&str; 0]);
-        let waits: Vec<_> =
-            plan.waits.iter().filter(|wait| wait.text.contains("could report the state of etcd")).collect();
+        let waits: Vec<_> = plan
+            .waits
+            .iter()
+            .filter(|wait| {
+                matches!(wait.reason, Some(Reason::EtcdIsUnknown { .. } | Reason::VoteIsUnknown { .. }))
+            })
+            .collect();
         assert_eq!(waits.len(), 1, "{:?}", plan.waits);
     }
 }

@@ -10,6 +10,7 @@ use nix8s_core::history::Failures;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::observed::Known;
+use nix8s_core::plan::Reason;
 
 use crate::world::*;
 
@@ -85,7 +86,7 @@ fn a_running_cluster_gets_no_new_secrets_because_their_file_is_missing() {
     let plan = world.plan();
     assert!(plan.steps.iter().all(|step| step.effect.kind() != EffectKind::GenerateSecrets));
     assert!(
-        plan.waits.iter().any(|wait| wait.text.contains("restore the file from Git")),
+        plan.waits.iter().any(|wait| matches!(wait.reason, Some(Reason::SecretsAreLost { .. }))),
         "{:?}",
         plan.waits
     );

@@ -21,6 +21,7 @@ use nix8s_core::model::Version;
 use nix8s_core::observed::Cordon;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::PAUSED_ANNOTATION;
+use nix8s_core::plan::Reason;
 use nix8s_core::reconcile;
 
 use crate::world::*;
@@ -206,7 +207,8 @@ fn a_machine_with_a_newer_version_than_the_next_step_waits_with_a_reason() {
     ahead.version = Some("v1.35.1".parse().unwrap());
     world.probe("cp1").running = Some(ahead);
     let wait = world.plan().waits.into_iter().find(|w| w.machine == Some(name("cp1"))).unwrap();
-    assert_eq!(wait.text, "cp1 runs v1.35.1: its other changes follow once every machine has reached 1.34");
+    let (runs, step) = ("v1.35.1".parse().unwrap(), "1.34".parse().unwrap());
+    assert_eq!(wait.reason, Some(Reason::IsAhead { name: name("cp1"), runs, step }));
 }
 
 #[test]
@@ -390,11 +392,8 @@ fn a_machine_keeps_its_system_if_the_new_one_needs_another_disk_layout() {
     assert!(plan.steps.iter().all(|step| step.effect.machine() != Some(&name("w1"))), "{}", world.planned());
     let wait = plan.waits.iter().find(|wait| wait.machine == Some(name("w1"))).unwrap();
     assert_eq!(wait.cause, Cause::NeedsErase);
-    assert!(
-        wait.text.contains("`install.profile` of w1 is lvm") && wait.text.contains("was simple"),
-        "{}",
-        wait.text
-    );
+    let [key, wanted, is] = ["install.profile", "lvm", "simple"].map(str::to_owned);
+    assert_eq!(wait.reason, Some(Reason::IsLaidOutOtherwise { name: name("w1"), key, wanted, is }));
 }
 
 /// GRUB would be written to the other disk, which may have data.

@@ -5,10 +5,12 @@ use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
+use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::KubeconfigSeen;
 use nix8s_core::observed::Os;
+use nix8s_core::plan::Reason;
 use nix8s_core::reconcile;
 
 use crate::world::*;
@@ -130,7 +132,11 @@ fn an_existing_cluster_is_reused_never_initialised_again() {
     (probe.datastore, probe.kubelet, probe.etcd) = (false, false, None);
     let plan = world.plan();
     assert!(plan.steps.iter().all(|s| s.effect.kind() != EffectKind::Init), "{}", show(&plan));
-    assert!(plan.waits.iter().any(|w| w.text.contains("restore a backup")), "{}", show(&plan));
+    assert!(
+        plan.waits.iter().any(|w| matches!(w.reason, Some(Reason::DataIsGone { .. }))),
+        "{}",
+        show(&plan)
+    );
 }
 
 #[test]
@@ -146,7 +152,11 @@ fn nothing_is_initialised_while_a_control_plane_is_silent() {
     world.silence("cp3");
     let plan = world.plan();
     assert!(plan.steps.iter().all(|s| s.effect.kind() != EffectKind::Init), "{}", show(&plan));
-    assert!(plan.waits.iter().any(|w| w.text.contains("cp3 did not answer")), "{}", show(&plan));
+    assert!(
+        plan.waits.iter().any(|w| w.reason == Some(Reason::NotAllWereSeen { silent: List::of(["cp3"]) })),
+        "{}",
+        show(&plan)
+    );
 }
 
 #[test]

@@ -15,6 +15,7 @@ use nix8s_core::observed::Known;
 use nix8s_core::observed::Probe;
 use nix8s_core::observed::Reach;
 use nix8s_core::plan::Plan;
+use nix8s_core::plan::Reason;
 
 use crate::world::*;
 
@@ -206,11 +207,18 @@ fn steps_without_approval_wait_and_the_others_run() {
     assert_eq!(first(&plan).as_deref(), Some("cordon:w1"), "{}", show(&plan));
     let forbidden = plan.waits.iter().find(|w| w.machine == Some(name("w2"))).unwrap();
     assert_eq!(forbidden.cause, Cause::NeedsPermit);
-    assert!(forbidden.text.contains("policy.remove"), "{}", forbidden.text);
+    assert_eq!(forbidden.reason, Some(Reason::RemovalNeedsApproval { name: name("w2") }));
     world.approval.denied.insert(Risk::Interrupts);
     let plan = world.plan();
     assert_eq!(first(&plan), None, "{}", show(&plan));
-    assert!(plan.waits.iter().any(|w| w.text.contains("policy.interrupt")), "{}", show(&plan));
+    assert!(
+        plan.waits.iter().any(|w| matches!(
+            w.reason,
+            Some(Reason::InterruptionNeedsApproval { .. } | Reason::WorkNeedsApproval { .. })
+        )),
+        "{}",
+        show(&plan)
+    );
 }
 
 fn event(what: What) -> Event {

@@ -22,6 +22,7 @@ use nix8s_core::observed::Known;
 use nix8s_core::observed::Volume;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Purpose;
+use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::check;
 use nix8s_core::plan::rule::EnforcedBy;
@@ -138,7 +139,11 @@ fn a_worker_that_runs_shows_that_there_is_a_cluster() {
     let plan = world.plan();
     let begins = [EffectKind::ElectFirstServer, EffectKind::Init, EffectKind::Clean];
     assert!(plan.steps.iter().all(|step| !begins.contains(&step.effect.kind())), "{}", show(&plan));
-    assert!(plan.waits.iter().any(|wait| wait.text.contains("Kubernetes runs on w1")), "{}", show(&plan));
+    assert!(
+        plan.waits.iter().any(|wait| matches!(wait.reason, Some(Reason::MembersOfUnknownBeginning { .. }))),
+        "{}",
+        show(&plan)
+    );
     // After `nix8s reset`, a control plane that was there before and has no data shows that the cluster is gone.
     let mut world = world;
     world.history("cp1").installs = 0;

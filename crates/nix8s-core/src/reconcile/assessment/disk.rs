@@ -6,6 +6,7 @@ use crate::hardware::Disk;
 use crate::model::EraseScope;
 use crate::model::InstallPhase;
 use crate::observed::Os;
+use crate::plan::DiskSizes;
 use crate::plan::Reason;
 
 /// Reports that a machine does not have a disk which the installation needs, and which disks it has. Systems
@@ -21,8 +22,7 @@ pub fn missing_disk(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
         !path.contains("-part") && !disks.iter().any(|disk| disk.paths.iter().any(|known| known == path))
     };
     let missing = machine.disks.erased(EraseScope::All).find(is_missing)?;
-    let named =
-        |disk: &Disk| disk.lasting_path().map(|path| format!("{path} ({} GB)", disk.size / 1_000_000_000));
-    let there: Vec<String> = disks.iter().filter_map(named).collect();
-    Some(Reason::DiskIsMissing { name: view.name.clone(), path: missing.to_owned(), has: there.join(", ") })
+    let sized = |disk: &Disk| Some((disk.lasting_path()?.to_string(), disk.size));
+    let has = DiskSizes(disks.iter().filter_map(sized).collect());
+    Some(Reason::DiskIsMissing { name: view.name.clone(), path: missing.to_owned(), has })
 }

@@ -231,10 +231,10 @@ fn refused<'p>(
     let ResourceChange { address, machine, does, tainted } = change;
     let address = address.clone();
     let Some(name) = machine else {
-        let dir = cx.seen.created.planned.as_ref().map_or(".", |plan| &plan.dir);
-        let run = format!("{} -chdir={dir} state rm '{address}'", terraform.program.as_str());
+        let directory = cx.seen.created.planned.as_ref().map_or(".", |plan| &plan.dir).to_owned();
+        let program = terraform.program.as_str();
         let is_lost = Rule::NeverErasedTwice.forbids(does.destroys());
-        return is_lost.then_some((None, Reason::TerraformDestroysOther { address, run }));
+        return is_lost.then_some((None, Reason::TerraformDestroysOther { address, program, directory }));
     };
     let is_named = cx.approval.erase.contains_key(name);
     let of = |reason| Some((Some(name), reason));
