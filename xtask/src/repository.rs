@@ -23,7 +23,7 @@ pub struct Repository {
 }
 
 /// Directories that are not part of the sources.
-const NOT_OURS: &[&str] = &[".git", "target", "mutants.out"];
+const NOT_SOURCES: &[&str] = &[".git", "target", "mutants.out"];
 
 impl Repository {
     /// Reads the checkout that this program was built from.
@@ -55,7 +55,7 @@ fn walk(root: &Path, directory: &Path, files: &mut Vec<File>) {
         let name = entry.file_name().to_string_lossy().into_owned();
         let kind = entry.file_type().expect("a file that was just listed has a type");
         if kind.is_dir() {
-            if !NOT_OURS.contains(&name.as_str()) && !name.ends_with(".sim") {
+            if !NOT_SOURCES.contains(&name.as_str()) && !name.ends_with(".sim") {
                 walk(root, &path, files);
             }
         } else if kind.is_file() {

@@ -29,7 +29,7 @@ pub enum NoInterface {
     #[error("could not list the network interfaces of this computer")]
     List(#[source] std::io::Error),
     /// No interface matches.
-    #[error("this computer has no interface {wanted}; it has {}", said(.there))]
+    #[error("this computer has no interface {wanted}; it has {}", listed(.there))]
     None {
         /// The name and address that were searched for.
         wanted: String,
@@ -37,14 +37,14 @@ pub enum NoInterface {
         there: Vec<Interface>,
     },
     /// Several interfaces match.
-    #[error("this computer has several interfaces: {}", said(.there))]
+    #[error("this computer has several interfaces: {}", listed(.there))]
     Several {
         /// The existing interfaces.
         there: Vec<Interface>,
     },
 }
 
-fn said(there: &[Interface]) -> String {
+fn listed(there: &[Interface]) -> String {
     let all: Vec<String> = there.iter().map(|it| format!("{} ({})", it.name, it.ip())).collect();
     if all.is_empty() { "none with an IPv4 address".to_owned() } else { all.join(", ") }
 }

@@ -146,8 +146,8 @@ impl Server {
                 let (length, from) = heard?;
                 // A packet that does not fit into the socket's buffer is lost, as it could be in the network.
                 let mut send = |bytes: &[u8]| drop(socket.try_send_to(bytes, from));
-                let came = transfers.hear(&buffer[..length], from, &loaders, began.elapsed(), &mut send);
-                transferred(came, from).into_iter().for_each(|news| self.tell(news));
+                let outcome = transfers.hear(&buffer[..length], from, &loaders, began.elapsed(), &mut send);
+                transferred(outcome, from).into_iter().for_each(|news| self.tell(news));
             }
             if Instant::now() >= next {
                 next = Instant::now() + TICK;
@@ -157,8 +157,8 @@ impl Server {
     }
 }
 
-fn transferred(came: tftp::News, from: SocketAddr) -> Option<News> {
-    let (got, why) = match came {
+fn transferred(outcome: tftp::News, from: SocketAddr) -> Option<News> {
+    let (got, why) = match outcome {
         tftp::News::None => return None,
         tftp::News::Sent(name) => (name, "it is a loader"),
         tftp::News::Refused(name, why) => (format!("no {name}"), why),

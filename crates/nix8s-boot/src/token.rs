@@ -25,7 +25,7 @@ struct Token {
     until: Timestamp,
     is_used: bool,
     /// Whether it was reported that the token was not used in time.
-    is_told: bool,
+    is_reported: bool,
 }
 
 /// Why a report is refused.
@@ -54,7 +54,7 @@ impl Tokens {
             let oldest = self.all.iter().min_by_key(|(_, token)| token.until).map(|(mac, _)| *mac);
             oldest.and_then(|oldest| self.all.remove(&oldest));
         }
-        self.all.insert(mac, Token { text, until: now + self.time, is_used: false, is_told: false });
+        self.all.insert(mac, Token { text, until: now + self.time, is_used: false, is_reported: false });
     }
 
     /// Uses a token for a report.
@@ -82,9 +82,9 @@ impl Tokens {
 
     /// Machines that did not report in time, each reported once.
     pub fn late(&mut self, now: Timestamp) -> Vec<MacAddr> {
-        let late = self.all.iter_mut().filter(|(_, it)| it.until < now && !it.is_used && !it.is_told);
+        let late = self.all.iter_mut().filter(|(_, it)| it.until < now && !it.is_used && !it.is_reported);
         late.map(|(mac, token)| {
-            token.is_told = true;
+            token.is_reported = true;
             *mac
         })
         .collect()

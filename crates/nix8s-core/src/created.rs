@@ -68,7 +68,8 @@ pub struct CreatedMachine {
     pub port: Option<u16>,
     /// Whether nix8s had it created: until it is installed, nothing on it is worth keeping.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_ours: bool,
+    #[serde(rename = "is_ours")]
+    pub is_managed: bool,
     /// The port on this computer at which its API server answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api: Option<u16>,
@@ -130,8 +131,8 @@ impl ResourceAction {
 
 impl Created {
     /// Whether nix8s had this machine created, or has ordered it.
-    pub fn is_ours(&self, name: &MachineName) -> bool {
-        self.ordered.contains(name) || self.machines.get(name).is_some_and(|machine| machine.is_ours)
+    pub fn is_managed(&self, name: &MachineName) -> bool {
+        self.ordered.contains(name) || self.machines.get(name).is_some_and(|machine| machine.is_managed)
     }
 
     /// The cluster with the addresses that its machines got; `None` if it has them.

@@ -21,10 +21,10 @@ use crate::model::Action;
 use crate::model::EraseScope;
 use crate::model::MachineName;
 use crate::model::OnFailure;
-use crate::model::Place;
 use crate::model::Provisioner;
 use crate::model::Reboot;
 use crate::model::Role;
+use crate::model::RunsOn;
 use crate::model::StorePath;
 use crate::model::Version;
 use crate::model::VmSettings;
@@ -339,7 +339,7 @@ pub enum Effect {
         /// Digest of its content: other content makes it another script.
         digest: String,
         /// Where it runs.
-        place: Place,
+        place: RunsOn,
         /// Whether the steps after it continue if it fails.
         on_failure: OnFailure,
     },

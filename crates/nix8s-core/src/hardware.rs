@@ -46,5 +46,6 @@ pub enum DiskContent {
     /// Something that was not put there by nix8s.
     Foreign,
     /// Partitions that nix8s created.
-    Ours,
+    #[serde(rename = "ours")]
+    Managed,
 }

@@ -145,8 +145,8 @@ impl History {
             }
             What::Failed { effect, failure } => self.failed(effect, failure, at),
             What::Recognised { machine, installation, uuid } => {
-                self.came_of_installing(machine, installation, at);
-                self.came_of_reinstalling(machine, installation, &event.run);
+                self.record_installation(machine, installation, at);
+                self.record_reinstallation(machine, installation, &event.run);
                 let history = self.machine(machine);
                 history.provisioned =
                     Some(Provisioned { installation: installation.clone(), uuid: Some(uuid.clone()), at });
@@ -239,9 +239,9 @@ impl History {
     /// A machine that cozystack-bootstrap installed: its mark and its hardware will be observed later.
     /// Whether machines that nix8s has installed or adopted are members: they work with the secrets of the cluster.
     pub fn has_given_secrets(&self) -> bool {
-        let is_ours =
+        let is_managed =
             |history: &MachineHistory| history.provisioned.as_ref().is_some_and(|it| it.uuid.is_some());
-        self.machines.values().any(|history| is_ours(history) && history.joined.is_some() && !history.lost)
+        self.machines.values().any(|history| is_managed(history) && history.joined.is_some() && !history.lost)
     }
 
     fn migrated(&mut self, name: &MachineName, migrated: &Migrated, at: Timestamp) {
@@ -264,7 +264,7 @@ impl History {
     /// The mark is neither that of the installation which should be replaced, nor that of one that was
     /// started: the log lacks events, for example because it was restored from a backup, and the
     /// reinstallation has been done. One approval never erases a machine twice.
-    fn came_of_reinstalling(&mut self, name: &MachineName, found: &str, run: &str) {
+    fn record_reinstallation(&mut self, name: &MachineName, found: &str, run: &str) {
         let history = self.machine(name);
         let known = history.provisioned.as_ref().map(|known| &known.installation).or(history.before.as_ref());
         if known.is_some_and(|known| known != found) && history.reinstall.take().is_some() {
@@ -275,7 +275,7 @@ impl History {
 
     /// The mark shows how an installation ended whose result was lost. With the mark of that installation it
     /// succeeded. With an earlier mark nothing was erased, and the approval for it is not used up.
-    fn came_of_installing(&mut self, name: &MachineName, found: &str, at: Timestamp) {
+    fn record_installation(&mut self, name: &MachineName, found: &str, at: Timestamp) {
         let history = self.machine(name);
         match history.installing.take() {
             Some(begun) if begun == found => {

@@ -161,7 +161,7 @@ fn stage(cx: &PlanContext<'_>, view: &MachineView<'_>, planned: &[EffectKind]) -
         Situation::Provision(_)
         | Situation::NeedsErase
         | Situation::WrongSystem
-        | Situation::NotOurs
+        | Situation::Unmanaged
         | Situation::Adopt => Discovered,
         Situation::Unknown | Situation::Orphan | Situation::Join => {
             let joining = planned.contains(&EffectKind::Join) || planned.contains(&EffectKind::Init);

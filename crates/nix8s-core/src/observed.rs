@@ -122,7 +122,8 @@ pub enum Reach {
     /// It refuses the login.
     Denied {
         /// The error message of ssh.
-        said: String,
+        #[serde(rename = "said")]
+        reported: String,
     },
     /// It accepted the connection and ran the probe.
     Answered,
@@ -153,7 +154,8 @@ pub struct Probe {
     pub copied: BTreeSet<StorePath>,
     /// Whether a switch is unconfirmed: if no confirmation arrives, the machine rolls back automatically.
     #[serde(default)]
-    pub armed: bool,
+    #[serde(rename = "armed")]
+    pub pending: bool,
     /// Whether the machine has booted the system of that switch, so that only the confirmation is missing.
     #[serde(default)]
     pub unconfirmed: bool,
@@ -237,7 +239,7 @@ impl Probe {
             generation: None,
             needs_reboot: false,
             copied: BTreeSet::new(),
-            armed: false,
+            pending: false,
             unconfirmed: false,
             kubelet: false,
             datastore: false,
@@ -333,10 +335,12 @@ pub struct Foundation {
     /// settings. Systems of earlier versions report the values under `network`, even if the distribution's
     /// settings override them.
     #[serde(default)]
-    pub as_told: bool,
+    #[serde(rename = "asTold")]
+    pub as_configured: bool,
     /// For the configuration: whether the distribution's own settings override `network`.
     #[serde(skip)]
-    pub is_told_otherwise: bool,
+    #[serde(rename = "isToldOtherwise")]
+    pub is_configured_otherwise: bool,
 }
 
 impl Foundation {
@@ -348,27 +352,27 @@ impl Foundation {
             service_cidr: cluster.network.service_cidr,
             cluster_domain: Some(cluster.cluster_domain.clone()),
             cni: Some(cluster.network.cni.clone()),
-            as_told: true,
-            is_told_otherwise: cluster.network.is_told_otherwise,
+            as_configured: true,
+            is_configured_otherwise: cluster.network.is_configured_otherwise,
         }
     }
 
     /// The first configuration key whose values differ: the one here, and the other one.
     pub fn differs(&self, other: &Self) -> Option<(&'static str, String, String)> {
-        let net = |key, ours: Networks, theirs: Networks| {
-            (ours != theirs).then(|| (key, ours.to_string(), theirs.to_string()))
+        let net = |key, managed: Networks, theirs: Networks| {
+            (managed != theirs).then(|| (key, managed.to_string(), theirs.to_string()))
         };
         if self.distribution != other.distribution {
             return Some(("distribution", self.distribution.to_string(), other.distribution.to_string()));
         }
-        if self.is_told_otherwise && !other.as_told {
+        if self.is_configured_otherwise && !other.as_configured {
             return None;
         }
         net("network.podCidr", self.pod_cidr, other.pod_cidr)
             .or_else(|| net("network.serviceCidr", self.service_cidr, other.service_cidr))
             .or_else(|| {
-                let (ours, theirs) = (self.cluster_domain.as_ref()?, other.cluster_domain.as_ref()?);
-                (ours != theirs).then(|| ("clusterDomain", ours.clone(), theirs.clone()))
+                let (managed, theirs) = (self.cluster_domain.as_ref()?, other.cluster_domain.as_ref()?);
+                (managed != theirs).then(|| ("clusterDomain", managed.clone(), theirs.clone()))
             })
     }
 }
@@ -437,7 +441,8 @@ pub enum Cordon {
     /// It is schedulable.
     None,
     /// nix8s cordoned it.
-    Ours,
+    #[serde(rename = "ours")]
+    Managed,
     /// The user or another program cordoned it: nix8s never uncordons it.
     Foreign,
 }

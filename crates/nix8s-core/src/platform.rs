@@ -154,8 +154,8 @@ pub fn package_id() -> ObjectId {
 /// The release of an operator, including one that the user installed.
 pub fn version(operator: &Value) -> Option<String> {
     let container = &operator["spec"]["template"]["spec"]["containers"][0];
-    let said = container["env"].as_array()?.iter().find(|env| env["name"] == VERSION)?;
-    said["value"].as_str().map(|version| version.trim_start_matches('v').to_owned())
+    let reported = container["env"].as_array()?.iter().find(|env| env["name"] == VERSION)?;
+    reported["value"].as_str().map(|version| version.trim_start_matches('v').to_owned())
 }
 
 #[cfg(test)]

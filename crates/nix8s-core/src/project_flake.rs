@@ -56,7 +56,7 @@ pub fn files(document: &Json) -> BTreeMap<String, String> {
 pub const OWN: &str = "nix8s-own-flake.nix";
 
 /// The directory with the Nix files of nix8s next to them.
-pub const OURS: &str = ".nix8s";
+pub const SHIPPED: &str = ".nix8s";
 
 /// A system in a user's flake, and the machine that is to have it.
 #[derive(Debug, Clone, Copy)]
@@ -85,7 +85,7 @@ pub fn around(inputs: &Json, wanted: Wanted<'_>) -> String {
 
   outputs = inputs:
     let own = (import ./{OWN}).outputs inputs; in
-    own // import ./{OURS}/lib/configuration.nix {{
+    own // import ./{SHIPPED}/lib/configuration.nix {{
       nixosConfigurations = own.nixosConfigurations or {{ }};
       name = {output};
       cluster = {cluster};

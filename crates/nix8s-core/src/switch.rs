@@ -38,7 +38,8 @@ pub struct PendingSwitch {
     pub confirming: bool,
     /// Whether a boot of the new system got far enough to record it.
     #[serde(default)]
-    pub came_up: bool,
+    #[serde(rename = "came_up")]
+    pub has_booted: bool,
     /// Whether it was activated without a reboot, successfully.
     #[serde(default)]
     pub activated: bool,
@@ -127,8 +128,9 @@ pub enum Activated {
 }
 
 /// Interprets the exit status of `switch-to-configuration`; `said` are its last lines.
-pub fn activated(status: i32, said: &str) -> Activated {
-    let no = |why: String| Activated::No(if said.is_empty() { why } else { format!("{why}: {said}") });
+pub fn activated(status: i32, reported: &str) -> Activated {
+    let no =
+        |why: String| Activated::No(if reported.is_empty() { why } else { format!("{why}: {reported}") });
     match status {
         0 => Activated::Yes,
         4 => Activated::WithFailedUnits,
@@ -157,13 +159,13 @@ pub enum Confirmed {
 
 /// Decides about a confirmation: it needs the nonce of the armed switch, and the new system must be running.
 pub fn confirmed(
-    armed: Option<&PendingSwitch>,
+    unconfirmed: Option<&PendingSwitch>,
     ended: Option<&SwitchResult>,
     nonce: &str,
     running: &StorePath,
 ) -> Confirmed {
-    if let Some(armed) = armed.filter(|armed| armed.nonce == nonce) {
-        let runs = armed.way == Way::Later || armed.to == *running;
+    if let Some(unconfirmed) = unconfirmed.filter(|unconfirmed| unconfirmed.nonce == nonce) {
+        let runs = unconfirmed.way == Way::Later || unconfirmed.to == *running;
         return if runs { Confirmed::Now } else { Confirmed::NotYet };
     }
     match ended.filter(|ended| ended.nonce == nonce) {
@@ -177,13 +179,13 @@ pub fn confirmed(
 /// Whether the machine runs the new system and only the confirmation is missing, which may then come from
 /// another run of nix8s than the one that started the switch. If the system is unchanged and only a reboot
 /// was wanted, nothing shows whether that has happened.
-pub fn only_lacks_confirmation(armed: &PendingSwitch, running: &StorePath) -> bool {
-    let is_done = match armed.way {
-        Way::Live => armed.activated,
-        Way::Boot => armed.from != armed.to,
+pub fn only_lacks_confirmation(unconfirmed: &PendingSwitch, running: &StorePath) -> bool {
+    let is_done = match unconfirmed.way {
+        Way::Live => unconfirmed.activated,
+        Way::Boot => unconfirmed.from != unconfirmed.to,
         Way::Later => false,
     };
-    is_done && armed.to == *running
+    is_done && unconfirmed.to == *running
 }
 
 /// What a machine does that has booted while a switch was armed.
@@ -199,8 +201,8 @@ pub enum AfterBoot {
 }
 
 /// Decides what a boot means for an armed switch.
-pub fn after_boot(armed: &PendingSwitch, running: &StorePath, boot: &str) -> AfterBoot {
-    match (armed.boot == boot, armed.to == *running) {
+pub fn after_boot(unconfirmed: &PendingSwitch, running: &StorePath, boot: &str) -> AfterBoot {
+    match (unconfirmed.boot == boot, unconfirmed.to == *running) {
         (true, _) => AfterBoot::Nothing,
         (false, true) => AfterBoot::Waits,
         (false, false) => AfterBoot::WentBack,
@@ -209,9 +211,9 @@ pub fn after_boot(armed: &PendingSwitch, running: &StorePath, boot: &str) -> Aft
 
 /// Whether a system that ended with a reboot was lost and did not fail: power failures happen. One that does
 /// not come up is not tried again, and one that is lost twice in a row is assumed to crash the machine.
-pub fn is_lost(armed: &PendingSwitch, before: Option<&SwitchResult>) -> bool {
-    let may_be_good = armed.way != Way::Boot || armed.came_up;
-    may_be_good && !before.is_some_and(|before| before.lost && before.to == armed.to)
+pub fn is_lost(unconfirmed: &PendingSwitch, before: Option<&SwitchResult>) -> bool {
+    let may_be_good = unconfirmed.way != Way::Boot || unconfirmed.has_booted;
+    may_be_good && !before.is_some_and(|before| before.lost && before.to == unconfirmed.to)
 }
 
 /// How the machine rolls back.
@@ -226,11 +228,11 @@ pub enum Back {
 }
 
 /// Decides how to roll back.
-pub fn back(armed: &PendingSwitch, running: &StorePath) -> Back {
-    match armed.way {
+pub fn back(unconfirmed: &PendingSwitch, running: &StorePath) -> Back {
+    match unconfirmed.way {
         // `/run/current-system` proves nothing: an activation that was killed halfway may have done anything.
         Way::Live => Back::Activate,
-        Way::Boot if armed.to == *running && armed.from != *running => Back::Reboot,
+        Way::Boot if unconfirmed.to == *running && unconfirmed.from != *running => Back::Reboot,
         Way::Boot | Way::Later => Back::Nothing,
     }
 }
@@ -243,7 +245,7 @@ mod tests {
         StorePath::new(&format!("/nix/store/{name}-nixos-system"))
     }
 
-    fn armed(way: Way) -> PendingSwitch {
+    fn pending_switch(way: Way) -> PendingSwitch {
         let (to, from) = (path("new"), path("old"));
         PendingSwitch {
             nonce: "n".to_owned(),
@@ -254,7 +256,7 @@ mod tests {
             test: false,
             once: false,
             confirming: false,
-            came_up: false,
+            has_booted: false,
             activated: false,
             window: 600,
             boot: "b1".to_owned(),
@@ -267,10 +269,11 @@ mod tests {
 
     #[test]
     fn rule_12_only_the_nonce_of_the_armed_switch_confirms_it() {
-        let live = armed(Way::Live);
-        let is = |armed: Option<&PendingSwitch>, ended: Option<&SwitchResult>, nonce: &str, running: &str| {
-            confirmed(armed, ended, nonce, &path(running))
-        };
+        let live = pending_switch(Way::Live);
+        let is = |unconfirmed: Option<&PendingSwitch>,
+                  ended: Option<&SwitchResult>,
+                  nonce: &str,
+                  running: &str| { confirmed(unconfirmed, ended, nonce, &path(running)) };
         assert_eq!(is(Some(&live), None, "n", "new"), Confirmed::Now);
         assert_eq!(is(Some(&live), None, "x", "new"), Confirmed::Unknown);
         assert_eq!(is(Some(&live), None, "", "new"), Confirmed::Unknown);
@@ -287,66 +290,66 @@ mod tests {
 
     #[test]
     fn rule_12_a_system_that_does_not_run_yet_is_not_confirmed() {
-        let boot = armed(Way::Boot);
+        let boot = pending_switch(Way::Boot);
         assert_eq!(
             confirmed(Some(&boot), None, "n", &path("old")),
             Confirmed::NotYet,
             "it has not rebooted yet"
         );
         assert_eq!(confirmed(Some(&boot), None, "n", &path("new")), Confirmed::Now);
-        assert_eq!(confirmed(Some(&armed(Way::Live)), None, "n", &path("old")), Confirmed::NotYet);
-        assert_eq!(confirmed(Some(&armed(Way::Later)), None, "n", &path("old")), Confirmed::Now);
+        assert_eq!(confirmed(Some(&pending_switch(Way::Live)), None, "n", &path("old")), Confirmed::NotYet);
+        assert_eq!(confirmed(Some(&pending_switch(Way::Later)), None, "n", &path("old")), Confirmed::Now);
     }
 
     #[test]
     fn rule_12_a_system_that_came_up_can_be_confirmed_by_another_run() {
-        assert!(only_lacks_confirmation(&armed(Way::Boot), &path("new")));
-        assert!(!only_lacks_confirmation(&armed(Way::Boot), &path("old")), "it is about to");
+        assert!(only_lacks_confirmation(&pending_switch(Way::Boot), &path("new")));
+        assert!(!only_lacks_confirmation(&pending_switch(Way::Boot), &path("old")), "it is about to");
         assert!(
-            !only_lacks_confirmation(&armed(Way::Live), &path("new")),
+            !only_lacks_confirmation(&pending_switch(Way::Live), &path("new")),
             "it is being activated, or that failed"
         );
         assert!(only_lacks_confirmation(
-            &PendingSwitch { activated: true, ..armed(Way::Live) },
+            &PendingSwitch { activated: true, ..pending_switch(Way::Live) },
             &path("new")
         ));
         assert!(!only_lacks_confirmation(
-            &PendingSwitch { from: path("new"), ..armed(Way::Boot) },
+            &PendingSwitch { from: path("new"), ..pending_switch(Way::Boot) },
             &path("new")
         ));
     }
 
     #[test]
     fn a_boot_shows_whether_the_machine_rolled_back() {
-        assert_eq!(after_boot(&armed(Way::Boot), &path("new"), "b2"), AfterBoot::Waits);
+        assert_eq!(after_boot(&pending_switch(Way::Boot), &path("new"), "b2"), AfterBoot::Waits);
         // This includes a machine that lost power while a system was activated without a reboot.
-        assert_eq!(after_boot(&armed(Way::Live), &path("old"), "b2"), AfterBoot::WentBack);
-        assert_eq!(after_boot(&armed(Way::Live), &path("old"), "b1"), AfterBoot::Nothing);
+        assert_eq!(after_boot(&pending_switch(Way::Live), &path("old"), "b2"), AfterBoot::WentBack);
+        assert_eq!(after_boot(&pending_switch(Way::Live), &path("old"), "b1"), AfterBoot::Nothing);
     }
 
     /// A power failure before the confirmation does not mark a good system as failed.
     #[test]
     fn a_system_may_be_lost_once() {
-        let up = PendingSwitch { came_up: true, ..armed(Way::Boot) };
+        let up = PendingSwitch { has_booted: true, ..pending_switch(Way::Boot) };
         let lost = SwitchResult { lost: true, ..ended(Some("the power failed")) };
         assert!(is_lost(&up, None) && is_lost(&up, Some(&ended(Some("late")))));
         assert!(!is_lost(&up, Some(&lost)), "twice in a row");
         assert!(is_lost(&up, Some(&SwitchResult { to: path("other"), ..lost.clone() })));
-        assert!(!is_lost(&armed(Way::Boot), None), "it never came up");
-        assert!(is_lost(&armed(Way::Live), None), "in the middle of its activation");
-        let said = confirmed(None, Some(&lost), "n", &path("old"));
-        assert_eq!(said, Confirmed::Lost("the power failed".to_owned()));
+        assert!(!is_lost(&pending_switch(Way::Boot), None), "it never came up");
+        assert!(is_lost(&pending_switch(Way::Live), None), "in the middle of its activation");
+        let reported = confirmed(None, Some(&lost), "n", &path("old"));
+        assert_eq!(reported, Confirmed::Lost("the power failed".to_owned()));
     }
 
     #[test]
     fn a_rollback_depends_on_how_the_system_was_activated() {
-        let to = |way, running: &str| back(&armed(way), &path(running));
+        let to = |way, running: &str| back(&pending_switch(way), &path(running));
         assert_eq!(to(Way::Live, "new"), Back::Activate);
         assert_eq!(to(Way::Live, "old"), Back::Activate, "an activation that was broken off");
         assert_eq!(to(Way::Boot, "new"), Back::Reboot);
         assert_eq!(to(Way::Boot, "old"), Back::Nothing, "it was never rebooted");
         assert_eq!(to(Way::Later, "old"), Back::Nothing);
-        let same = PendingSwitch { from: path("new"), ..armed(Way::Boot) };
+        let same = PendingSwitch { from: path("new"), ..pending_switch(Way::Boot) };
         assert_eq!(back(&same, &path("new")), Back::Nothing, "the same system, only rebooted");
     }
 

@@ -52,7 +52,7 @@ fn space(path: &str, free: u64) -> Space {
     Space { path: path.to_owned(), free, size: 100 << 30 }
 }
 
-fn looked(reach: Reach) -> Looked {
+fn probed(reach: Reach) -> Probed {
     let probe = (reach == Reach::Answered).then(|| {
         let hardware = Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks: Vec::new() };
         let mut probe = Probe::bare(Os::NixOs { release: "26.05".to_owned() }, hardware);
@@ -61,7 +61,7 @@ fn looked(reach: Reach) -> Looked {
         probe.kubelet = true;
         probe
     });
-    Looked { seen: MachineSeen { reach, probe }, why: None, between: (at(), at()) }
+    Probed { seen: MachineSeen { reach, probe }, why: None, between: (at(), at()) }
 }
 
 /// A running cluster without any problem.
@@ -86,7 +86,7 @@ fn well(cluster: &Cluster) -> Facts {
         },
         space: vec![space("/nix", 40 << 30)],
         secrets: Ok(wanted(cluster)),
-        machines: cluster.machines.keys().map(|name| (name.clone(), looked(Reach::Answered))).collect(),
+        machines: cluster.machines.keys().map(|name| (name.clone(), probed(Reach::Answered))).collect(),
         knocked: Ok(Reachability {
             names: knocks.names.iter().map(|n| (n.clone(), ["10.0.0.21".parse().unwrap()].into())).collect(),
             ports: knocks.ports.iter().map(|place| (place.clone(), PortState::Open)).collect(),
@@ -127,22 +127,22 @@ fn all_is_well() {
 
 #[test]
 fn a_program_that_is_missing_old_or_broken_is_a_finding() {
-    let said = |program, seen| wrong(|facts| drop(facts.programs.insert(program, seen)));
+    let printed = |program, seen| wrong(|facts| drop(facts.programs.insert(program, seen)));
     let number = |parts: &[u32]| ProgramSeen::There(Some(Number(parts.to_vec())));
     assert_snapshot!(
         [
-            said(Program::Nix, ProgramSeen::Missing),
-            said(Program::Nix, number(&[2, 9, 1])),
-            said(Program::Nix, ProgramSeen::There(None)),
-            said(Program::Ssh, number(&[7, 5])),
-            said(Program::Git, ProgramSeen::Failed("it is broken".to_owned())),
-            said(Program::NixosAnywhere, ProgramSeen::Missing),
-            said(Program::Sops, number(&[3, 9])),
-            said(Program::Bash, ProgramSeen::Missing),
+            printed(Program::Nix, ProgramSeen::Missing),
+            printed(Program::Nix, number(&[2, 9, 1])),
+            printed(Program::Nix, ProgramSeen::There(None)),
+            printed(Program::Ssh, number(&[7, 5])),
+            printed(Program::Git, ProgramSeen::Failed("it is broken".to_owned())),
+            printed(Program::NixosAnywhere, ProgramSeen::Missing),
+            printed(Program::Sops, number(&[3, 9])),
+            printed(Program::Bash, ProgramSeen::Missing),
         ]
         .join("\n")
     );
-    assert_eq!(said(Program::Nix, number(&[2, 19])), "");
+    assert_eq!(printed(Program::Nix, number(&[2, 19])), "");
 }
 
 #[test]
@@ -164,27 +164,27 @@ fn only_programs_that_this_configuration_uses_are_needed() {
 
 #[test]
 fn machines_that_do_not_answer() {
-    let said = |reach| wrong(|facts| drop(facts.machines.insert(name("prod-w1"), looked(reach))));
+    let printed = |reach| wrong(|facts| drop(facts.machines.insert(name("prod-w1"), probed(reach))));
     let fingerprint = || "SHA256:abc".to_owned();
     assert_snapshot!(
         [
-            said(Reach::Refused),
-            said(Reach::TimedOut),
-            said(Reach::WrongKey { fingerprint: fingerprint() }),
-            said(Reach::UnknownKey { fingerprint: fingerprint() }),
-            said(Reach::Denied { said: "Permission denied (publickey).".to_owned() }),
-            said(Reach::Denied { said: "sudo: a password is required".to_owned() }),
-            said(Reach::Unknown),
+            printed(Reach::Refused),
+            printed(Reach::TimedOut),
+            printed(Reach::WrongKey { fingerprint: fingerprint() }),
+            printed(Reach::UnknownKey { fingerprint: fingerprint() }),
+            printed(Reach::Denied { reported: "Permission denied (publickey).".to_owned() }),
+            printed(Reach::Denied { reported: "sudo: a password is required".to_owned() }),
+            printed(Reach::Unknown),
         ]
         .join("\n")
     );
     // It is no longer in the configuration, and it is unknown whether it still exists.
-    assert_snapshot!(wrong(|facts| drop(facts.machines.insert(name("prod-w9"), looked(Reach::TimedOut)))));
+    assert_snapshot!(wrong(|facts| drop(facts.machines.insert(name("prod-w9"), probed(Reach::TimedOut)))));
 }
 
 #[test]
 fn a_clock_that_is_wrong_is_a_finding() {
-    let said = |asked: i64, answered: i64, shown: i64| {
+    let printed = |asked: i64, answered: i64, shown: i64| {
         wrong(|facts| {
             let machine = facts.machines.get_mut(&name("prod-w1")).unwrap();
             let moment = |seconds| Timestamp::from_second(at().as_second() + seconds).unwrap();
@@ -195,9 +195,11 @@ fn a_clock_that_is_wrong_is_a_finding() {
     // The clock was read at some moment between the two: differences that this can explain are not reported.
     for (asked, answered, shown) in [(0, 0, 0), (0, 20, 20), (0, 20, 0), (0, 0, 1), (0, 20, -1), (0, 20, 21)]
     {
-        assert_eq!(said(asked, answered, shown), "", "{asked} {answered} {shown}");
+        assert_eq!(printed(asked, answered, shown), "", "{asked} {answered} {shown}");
     }
-    assert_snapshot!([said(0, 2, 7), said(0, 2, -59), said(0, 2, 62), said(0, 0, -3600)].join("\n"));
+    assert_snapshot!(
+        [printed(0, 2, 7), printed(0, 2, -59), printed(0, 2, 62), printed(0, 0, -3600)].join("\n")
+    );
 }
 
 #[test]
@@ -301,7 +303,7 @@ fn the_way_to_the_api_server() {
         facts.kubeconfig = Ok(KubeconfigSeen::Missing);
     };
     let silent = |facts: &mut Facts| {
-        facts.machines.insert(name("prod-cp1"), looked(Reach::TimedOut));
+        facts.machines.insert(name("prod-cp1"), probed(Reach::TimedOut));
         facts.kubeconfig = Err("the API server does not answer".to_owned());
     };
     assert_snapshot!(
@@ -332,7 +334,7 @@ fn a_host_name_that_does_not_resolve_is_a_finding() {
         wrong(|facts| {
             let Ok(knocked) = &mut facts.knocked else { panic!() };
             knocked.names = BTreeMap::from([("w1.lan".to_owned(), Default::default())]);
-            facts.machines.insert(name("prod-w1"), looked(reach));
+            facts.machines.insert(name("prod-w1"), probed(reach));
         })
     };
     assert_snapshot!(nowhere(Reach::Unknown));

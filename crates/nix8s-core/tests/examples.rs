@@ -84,8 +84,8 @@ fn every_key_that_is_known_is_in_the_example_of_every_key() {
 #[test]
 fn examples_with_disks_by_id_have_no_warnings() {
     for name in ["demo-ha.yaml", "fleet.yaml"] {
-        let said = show(&example(name).diagnostics);
-        assert!(!said.contains("N8S-0104"), "{said}");
+        let printed = show(&example(name).diagnostics);
+        assert!(!printed.contains("N8S-0104"), "{printed}");
     }
     assert_eq!(show(&example("demo-ha.yaml").diagnostics), "");
 }

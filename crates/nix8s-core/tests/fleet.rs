@@ -395,14 +395,14 @@ fn n_23_every_program_reaches_a_machine_as_the_configuration_says() {
     let w1 = machine(&cluster, "prod-w1");
     let system = StorePath::new("/nix/store/x");
     let kept = SshFiles { known_hosts: "known_hosts".to_owned(), is_all: false, sockets: None };
-    let looks = ssh::connect(&w1.ssh, "w1.example", &kept, Asks::Never, Connection::New).join(" ");
+    let observations = ssh::connect(&w1.ssh, "w1.example", &kept, Asks::Never, Connection::New).join(" ");
     let copies = nix::copy(&w1, &system).argv.join(" ");
     let here = System::Here { disko: &system, path: &system };
     let installs = nixos_anywhere::kexec(&w1, &cluster, here);
     let wrapper = &installs.files["bin/ssh"];
     let installs = format!("{} {}", installs.argv.join(" "), wrapper.text.expose());
-    for (who, line, said) in [
-        ("looks", looks, ["-- w1.example", "-p 2200", "-l admin", "-i keys/w1", "-J me@gate"]),
+    for (who, line, printed) in [
+        ("looks", observations, ["-- w1.example", "-p 2200", "-l admin", "-i keys/w1", "-J me@gate"]),
         ("copies", copies, ["@w1.example", "-p 2200", "//admin@", "-i keys/w1", "ProxyJump=me@gate"]),
         (
             "installs",
@@ -410,8 +410,8 @@ fn n_23_every_program_reaches_a_machine_as_the_configuration_says() {
             ["@w1.example", "--ssh-port 2200", " admin@", "-i keys/w1", "ProxyJump=me@gate"],
         ),
     ] {
-        for said in said {
-            assert!(line.contains(said), "who {who} does not say {said}: {line}");
+        for printed in printed {
+            assert!(line.contains(printed), "who {who} does not say {printed}: {line}");
         }
     }
 }

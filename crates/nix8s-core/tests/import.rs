@@ -152,12 +152,12 @@ fn unknown_keys_are_reported_at_any_path() {
             at["brandNewKey"] = json!("never seen");
             let after = imported(*design, &changed);
             let path = printed(&place);
-            let said = after.notes.iter().any(|note| {
+            let reported = after.notes.iter().any(|note| {
                 let above = path == note.path || path.starts_with(&format!("{}.", note.path));
                 note.path.contains("brandNewKey") || (above && matches!(note.why, Why::Left | Why::Secret))
             });
             let kept = after.document.to_string().contains("brandNewKey");
-            if !said && !kept && !stays_in_its_file(&path) {
+            if !reported && !kept && !stays_in_its_file(&path) {
                 lost.push(format!("{name}: {path}"));
             }
         }
@@ -184,7 +184,7 @@ fn values_of_the_wrong_type_are_not_lost() {
             let Ok(after) = import(*design, "earlier.json", changed.to_string().as_bytes()) else {
                 continue;
             };
-            let said = after.notes.iter().any(|note| {
+            let reported = after.notes.iter().any(|note| {
                 note.path == path
                     || note.message.contains("brand-new")
                     || note.path.starts_with(&format!("{path}."))
@@ -193,7 +193,7 @@ fn values_of_the_wrong_type_are_not_lost() {
                     || path.starts_with(&format!("{}[", note.path))
             });
             let kept = after.document.to_string().contains("brand-new");
-            if !said && !kept && !stays_in_its_file(&path) {
+            if !reported && !kept && !stays_in_its_file(&path) {
                 lost.push(format!("{name}: {path}: {value}"));
             }
         }
@@ -240,7 +240,7 @@ fn no_secret_is_imported() {
 }
 
 /// The notes for paths with this suffix.
-fn said<'n>(imported: &'n Imported, end: &str) -> &'n Note {
+fn note_at<'n>(imported: &'n Imported, end: &str) -> &'n Note {
     let mut notes = imported.notes.iter().filter(|note| note.path.ends_with(end));
     notes.next().unwrap_or_else(|| panic!("nothing about {end}: {:#?}", imported.notes))
 }
@@ -249,7 +249,7 @@ fn said<'n>(imported: &'n Imported, end: &str) -> &'n Note {
 fn c_02_cluster_nix_as_a_function_without_vip_has_its_machines() {
     let imported = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "function"));
     assert_eq!(imported.document["clusters"]["home"]["members"]["cp-01"]["ip"], "10.0.0.11");
-    assert_eq!(said(&imported, "vip").why, Why::Missing);
+    assert_eq!(note_at(&imported, "vip").why, Why::Missing);
 }
 
 #[test]
@@ -264,7 +264,7 @@ fn c_18_the_vrrp_router_of_a_running_cluster_is_kept_and_its_token_is_not() {
     let ha = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "ha"));
     assert_eq!(ha.document["clusters"]["production-cluster"]["ha"]["vrrpId"], 51);
     let function = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "function"));
-    assert_eq!(said(&function, "clusterToken").why, Why::Secret);
+    assert_eq!(note_at(&function, "clusterToken").why, Why::Secret);
     assert!(!function.document.to_string().contains("not-a-real-token"));
 }
 
@@ -281,7 +281,7 @@ fn d_08_scripts_do_not_wait_for_steps_that_are_not_there() {
     let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
     let script = &every.document["bootstrap"]["phases"]["custom-setup"]["activationScripts"]["setup-storage"];
     assert_eq!(script["deps"], json!(["check-network"]));
-    assert_eq!(said(&every, "setup-storage.deps[1]").why, Why::Left);
+    assert_eq!(note_at(&every, "setup-storage.deps[1]").why, Why::Left);
 }
 
 #[test]
@@ -289,14 +289,14 @@ fn d_10_swap_and_mount_options_that_cannot_work_are_named() {
     let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
     assert_eq!(every.document["nodes"]["worker"]["install"]["filesystem"]["options"], json!(["noatime"]));
     assert_eq!(every.document["nodes"]["worker"]["install"].get("swapSize"), None);
-    assert_eq!(said(&every, "nodeConfigurations.worker.disko.partitions.swap").why, Why::Changed);
-    assert_eq!(said(&every, "nodeConfigurations.worker.disko.filesystems.root.options[1]").why, Why::Left);
+    assert_eq!(note_at(&every, "nodeConfigurations.worker.disko.partitions.swap").why, Why::Changed);
+    assert_eq!(note_at(&every, "nodeConfigurations.worker.disko.filesystems.root.options[1]").why, Why::Left);
 }
 
 #[test]
 fn d_11_an_invalid_address_has_a_note() {
     let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
-    let note = said(&every, "networking.interfaces.kubernetes.ipv4.addresses[0]");
+    let note = note_at(&every, "networking.interfaces.kubernetes.ipv4.addresses[0]");
     assert_eq!((note.why, note.message.as_str()), (Why::Left, "10.0.300.10 is no IP address"));
     assert!(!every.document.to_string().contains("10.0.300.10"));
 }
@@ -320,7 +320,7 @@ fn conditions_that_are_not_a_map_have_a_note() {
     document["clusterConfig"]["provisioners"]["pxe"] = json!({});
     document["clusterConfig"]["reconciler"]["discovery"]["autoConfiguration"]["rules"] = rules;
     let imported = imported(Design::ClusterConfig, &document);
-    assert_eq!(said(&imported, "rules[0].match.hardware").why, Why::Left);
+    assert_eq!(note_at(&imported, "rules[0].match.hardware").why, Why::Left);
     let rule = &imported.document["provisioning"]["pxe"]["discovery"]["rules"][0];
     assert_eq!(rule["match"], json!({ "gpu": true }));
 }
@@ -331,7 +331,7 @@ fn n_27_a_private_key_inside_a_document_is_not_imported() {
     let key = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3Blbn\n-----END OPENSSH PRIVATE KEY-----\n";
     document["clusterConfig"]["provisioners"]["nixos-anywhere"]["defaults"]["ssh"]["keyFile"] = json!(key);
     let imported = imported(Design::ClusterConfig, &document);
-    assert_eq!(said(&imported, "defaults.ssh.keyFile").why, Why::Secret);
+    assert_eq!(note_at(&imported, "defaults.ssh.keyFile").why, Why::Secret);
     assert!(!imported.document.to_string().contains("PRIVATE KEY"));
 }
 
@@ -341,7 +341,7 @@ fn x_06_a_private_key_in_the_nix_store_has_a_note() {
     let stored = "/nix/store/4wm5rgmx1vgrqmvjb8j0xnjrnzllbk8q-deploy";
     document["clusterConfig"]["provisioners"]["nixos-anywhere"]["defaults"]["ssh"]["keyFile"] = json!(stored);
     let imported = imported(Design::ClusterConfig, &document);
-    let note = said(&imported, "defaults.ssh.keyFile");
+    let note = note_at(&imported, "defaults.ssh.keyFile");
     assert!(note.message.contains("every user of that computer can read"), "{}", note.message);
     assert!(!imported.document.to_string().contains("/nix/store"));
 }

@@ -9,11 +9,11 @@ fn source(name: &str, at: At, bytes: impl Into<Vec<u8>>) -> Source {
 }
 
 /// The problems of one source: `line:column code message`.
-fn said(bytes: impl Into<Vec<u8>>) -> Vec<String> {
-    said_of(&[source("x.yaml", At::Document, bytes)])
+fn problems(bytes: impl Into<Vec<u8>>) -> Vec<String> {
+    problems_of(&[source("x.yaml", At::Document, bytes)])
 }
 
-fn said_of(sources: &[Source]) -> Vec<String> {
+fn problems_of(sources: &[Source]) -> Vec<String> {
     let loaded = load(sources);
     let line = |d: nix8s_core::syntax::Diagnostic| {
         let place = d.place.map_or_else(String::new, |p| format!("{}:{}:{} ", p.file, p.line, p.column));
@@ -24,13 +24,16 @@ fn said_of(sources: &[Source]) -> Vec<String> {
 
 #[test]
 fn a_file_of_100_mb_is_refused_at_once() {
-    assert_eq!(said(vec![b'a'; 100_000_000]), ["x.yaml:1:1 N8S-0003 is 95 MiB large; the limit is 64 MiB"]);
+    assert_eq!(
+        problems(vec![b'a'; 100_000_000]),
+        ["x.yaml:1:1 N8S-0003 is 95 MiB large; the limit is 64 MiB"]
+    );
 }
 
 #[test]
 fn more_sources_than_can_be_numbered_are_refused_and_none_is_ignored() {
     let many = vec![source("x.yaml", At::Document, "nodes: {}\n"); 65_536];
-    assert_eq!(said_of(&many)[0], "N8S-0003 there are 65536 sources; the limit is 65535");
+    assert_eq!(problems_of(&many)[0], "N8S-0003 there are 65536 sources; the limit is 65535");
 }
 
 #[test]
@@ -42,9 +45,9 @@ fn nesting_10_000_deep_is_refused_in_every_style() {
     let blocks: String = (0..10_000).map(|level| format!("{}a:\n", " ".repeat(level))).collect();
     let closed = format!("{}{}", "[".repeat(10_000), "]".repeat(10_000));
     for text in [flow, maps, json, dashes, blocks, closed] {
-        let said = said(text.clone());
-        assert_eq!(said.len(), 1, "{said:?}");
-        assert!(said[0].contains("N8S-0007"), "{text:.20}: {said:?}");
+        let printed = problems(text.clone());
+        assert_eq!(printed.len(), 1, "{printed:?}");
+        assert!(printed[0].contains("N8S-0007"), "{text:.20}: {printed:?}");
     }
 }
 
@@ -54,8 +57,8 @@ fn nesting_through_aliases_is_limited() {
     for level in 1..200 {
         text.push_str(&format!("x-{level}: &a{level} [*a{}]\n", level - 1));
     }
-    let said = said(text);
-    assert!(said[0].contains("N8S-0007"), "{said:?}");
+    let printed = problems(text);
+    assert!(printed[0].contains("N8S-0007"), "{printed:?}");
 }
 
 #[test]
@@ -65,8 +68,8 @@ fn alias_bombs_are_refused() {
         let below = format!("*a{}", level - 1);
         text.push_str(&format!("x-{level}: &a{level} [{}]\n", [below.as_str(); 9].join(", ")));
     }
-    let said = said(text);
-    assert!(said[0].contains("N8S-0008 aliases copy more than 1000000 values"), "{said:?}");
+    let printed = problems(text);
+    assert!(printed[0].contains("N8S-0008 aliases copy more than 1000000 values"), "{printed:?}");
 }
 
 /// Strings are shared while a document is parsed, but not in the result.
@@ -74,8 +77,8 @@ fn alias_bombs_are_refused() {
 fn strings_copied_by_aliases_are_limited() {
     let text = "x".repeat(8192);
     let list = |name: &str| vec![name; 400].join(", ");
-    let said = said(format!("x-t: &t {text}\nx-l: &l [{}]\nx-m: [{}]\n", list("*t"), list("*l")));
-    assert!(said[0].contains("N8S-0008 aliases copy more than 32 MiB of text"), "{said:?}");
+    let printed = problems(format!("x-t: &t {text}\nx-l: &l [{}]\nx-m: [{}]\n", list("*t"), list("*l")));
+    assert!(printed[0].contains("N8S-0008 aliases copy more than 32 MiB of text"), "{printed:?}");
 }
 
 #[test]
@@ -86,59 +89,59 @@ fn utf_16_is_read_as_powershell_writes_it() {
         marked().flat_map(u16::to_le_bytes).collect::<Vec<u8>>(),
         marked().flat_map(u16::to_be_bytes).collect(),
     ] {
-        assert!(said(bytes)[0].contains("x.yaml:2:1 N8S-0020 unknown key \"nodez\""));
+        assert!(problems(bytes)[0].contains("x.yaml:2:1 N8S-0020 unknown key \"nodez\""));
     }
 }
 
 #[test]
 fn too_many_values_are_refused() {
-    let said = said(format!("x-a: [{}]", "0,".repeat(9_000_000)));
-    assert!(said[0].contains("N8S-0008"), "{said:?}");
+    let printed = problems(format!("x-a: [{}]", "0,".repeat(9_000_000)));
+    assert!(printed[0].contains("N8S-0008"), "{printed:?}");
 }
 
 #[test]
 fn an_alias_inside_its_own_anchor_is_refused() {
-    let said = said("x-a: &a [*a]\n");
-    assert_eq!(said, ["x.yaml:1:10 N8S-0004 refers to a value that contains itself"]);
+    let printed = problems("x-a: &a [*a]\n");
+    assert_eq!(printed, ["x.yaml:1:10 N8S-0004 refers to a value that contains itself"]);
 }
 
 #[test]
 fn nul_bytes_and_other_encodings_are_refused_with_their_place() {
-    assert_eq!(said(b"nodes: {}\n  \0".to_vec()), ["x.yaml:2:3 N8S-0002 contains a NUL byte"]);
+    assert_eq!(problems(b"nodes: {}\n  \0".to_vec()), ["x.yaml:2:3 N8S-0002 contains a NUL byte"]);
     assert_eq!(
-        said("ä: \u{e4}\nb: ".bytes().chain([0xff]).collect::<Vec<u8>>()),
+        problems("ä: \u{e4}\nb: ".bytes().chain([0xff]).collect::<Vec<u8>>()),
         ["x.yaml:2:4 N8S-0001 is not UTF-8"]
     );
-    assert!(said(b"n\0o\0:\0".to_vec())[0].contains("N8S-0002"));
-    assert_eq!(said("x-a:\n  b: \"c\\0\"\n"), ["x.yaml:2:6 N8S-0002 contains a NUL character"]);
+    assert!(problems(b"n\0o\0:\0".to_vec())[0].contains("N8S-0002"));
+    assert_eq!(problems("x-a:\n  b: \"c\\0\"\n"), ["x.yaml:2:6 N8S-0002 contains a NUL character"]);
 }
 
 #[test]
 fn keys_that_are_not_strings_are_refused() {
     for text in ["? [a, b]\n: c\n", "{[a]: b}", "{{a: b}: c}", "x-a: &a b\n*a : c\n"] {
-        let said = said(text);
-        assert!(said[0].contains("N8S-0009"), "{text}: {said:?}");
+        let printed = problems(text);
+        assert!(printed[0].contains("N8S-0009"), "{text}: {printed:?}");
     }
 }
 
 #[test]
 fn json_with_tabs_and_escapes_is_parsed() {
     let text = "{\r\n\t\"nodes\":\t{\"w\": {\"role\": \"worker\", \"nixos\": {\"a\": \"\\u00e4\\/\\n\\\"\"}}},\n\t\"nodez\": 1\n}";
-    let said = said(text);
-    assert!(said.iter().any(|line| line == "x.yaml:3:2 N8S-0020 unknown key \"nodez\""), "{said:?}");
+    let printed = problems(text);
+    assert!(printed.iter().any(|line| line == "x.yaml:3:2 N8S-0020 unknown key \"nodez\""), "{printed:?}");
 }
 
 #[test]
 fn a_byte_order_mark_is_not_part_of_the_first_key() {
-    assert!(said("\u{feff}nodes: {}\n")[0].contains("N8S-0109"));
+    assert!(problems("\u{feff}nodes: {}\n")[0].contains("N8S-0109"));
 }
 
 #[test]
 fn more_than_1000_problems_are_counted() {
     let members: String = (0..5000).map(|i| format!("      m{i}: {{ wrong: 1 }}\n")).collect();
-    let said = said(format!("clusters:\n  c:\n    version: \"1.34\"\n    members:\n{members}"));
-    assert_eq!(said.len(), 1001);
-    assert!(said[1000].contains("N8S-0012"), "{}", said[1000]);
+    let printed = problems(format!("clusters:\n  c:\n    version: \"1.34\"\n    members:\n{members}"));
+    assert_eq!(printed.len(), 1001);
+    assert!(printed[1000].contains("N8S-0012"), "{}", printed[1000]);
 }
 
 #[test]
@@ -147,7 +150,7 @@ fn a_chain_of_10_000_templates_is_resolved_without_recursion() {
     for i in 1..10_000 {
         text.push_str(&format!("  t{i}: {{ extends: t{} }}\n", i - 1));
     }
-    assert_eq!(said(text).len(), 1, "only that there are no clusters");
+    assert_eq!(problems(text).len(), 1, "only that there are no clusters");
 }
 
 #[test]
@@ -163,7 +166,7 @@ fn a_key_in_two_sources_is_refused_and_both_places_are_named() {
         source("policy.yaml", At::Key("policy".to_owned()), "erase: false\n"),
         source("nix8s.d/policy.yaml", At::Document, "policy: { erase: false, remove: true }\n"),
     ];
-    insta::assert_snapshot!(said_of(&sources).join("\n"), @r#"
+    insta::assert_snapshot!(problems_of(&sources).join("\n"), @r#"
     nix8s.d/more.yaml:2:3 N8S-0011 "a" is given here and at nodes/a.yaml:1:1
     nix8s.d/policy.yaml:1:11 N8S-0011 "erase" is given here and at policy.yaml:1:1
     "#);

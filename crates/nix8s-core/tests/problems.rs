@@ -19,7 +19,7 @@ fn directory() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/problems")
 }
 
-fn said(document: &str) -> (String, Vec<Diagnostic>) {
+fn diagnosed(document: &str) -> (String, Vec<Diagnostic>) {
     let bytes = document.as_bytes().to_vec();
     let loaded = load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]);
     let has_errors = loaded.diagnostics.iter().any(|d| d.severity == Severity::Error);
@@ -38,11 +38,11 @@ fn check(name: &str) {
     let path = directory().join(format!("{name}.txt"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let (document, wanted) = text.split_once(MARK).expect("a case holds a document and what is said");
-    let (said, _) = said(document);
+    let (printed, _) = diagnosed(document);
     if std::env::var_os("NIX8S_UPDATE").is_some() {
-        std::fs::write(&path, format!("{document}{MARK}{said}")).expect("the case can be written");
+        std::fs::write(&path, format!("{document}{MARK}{printed}")).expect("the case can be written");
     } else {
-        assert_eq!(said, wanted, "{}", path.display());
+        assert_eq!(printed, wanted, "{}", path.display());
     }
 }
 
@@ -214,7 +214,7 @@ fn every_code_in_the_table_has_a_case() {
         let text =
             std::fs::read_to_string(directory().join(format!("{name}.txt"))).expect("the case is there");
         let (document, _) = text.split_once(MARK).expect("a case holds a document and what is said");
-        seen.extend(said(document).1.iter().map(|d| d.code));
+        seen.extend(diagnosed(document).1.iter().map(|d| d.code));
     }
     let table: BTreeSet<&str> = nix8s_core::syntax::code::ALL.iter().map(|code| code.id).collect();
     assert_eq!(seen, table);

@@ -9,7 +9,7 @@ use futures_util::future::join;
 use futures_util::future::join3;
 use futures_util::stream;
 use nix8s_core::doctor::Facts;
-use nix8s_core::doctor::Looked;
+use nix8s_core::doctor::Probed;
 use nix8s_core::doctor::Program;
 use nix8s_core::doctor::ProgramSeen;
 use nix8s_core::doctor::StateSeen;
@@ -25,8 +25,8 @@ use nix8s_core::tool::ssh::remote::NOT_FOUND;
 use nix8s_core::tool::version;
 
 use crate::kubeconfig;
-use crate::observe::looked_at;
-use crate::observe::machine::look_closely;
+use crate::observe::machine::inspect_with_cause;
+use crate::observe::observed_machines;
 use crate::port::ExecError;
 use crate::state::layout;
 use crate::world::World;
@@ -99,16 +99,17 @@ async fn program_seen(world: &World, program: Program) -> ProgramSeen {
     }
 }
 
-async fn each_machine(world: &World, history: &History) -> BTreeMap<MachineName, Looked> {
+async fn each_machine(world: &World, history: &History) -> BTreeMap<MachineName, Probed> {
     let at_once = world.cluster.concurrency().observe.max(1);
     let now = || world.ports.clock.now();
     // Removed machines are not expected to answer.
-    let names = looked_at(&world.cluster, history).into_iter().filter(|name| !history.is_removed(name));
+    let names =
+        observed_machines(&world.cluster, history).into_iter().filter(|name| !history.is_removed(name));
     stream::iter(names)
         .map(|name| async move {
             let asked = now();
-            let (seen, why) = look_closely(world, name).await;
-            (name.clone(), Looked { seen, why, between: (asked, now()) })
+            let (seen, why) = inspect_with_cause(world, name).await;
+            (name.clone(), Probed { seen, why, between: (asked, now()) })
         })
         .buffer_unordered(at_once)
         .collect()
@@ -141,8 +142,8 @@ async fn answer<T, E: std::fmt::Display>(
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => read(&output.stdout).map_err(|error| error.to_string()),
         Ok(output) => {
-            let said = output.stderr.lines().find_map(|line| line.strip_prefix("error: "));
-            Err(said.map_or_else(|| last_lines(&output.stderr), str::to_owned))
+            let reported = output.stderr.lines().find_map(|line| line.strip_prefix("error: "));
+            Err(reported.map_or_else(|| last_lines(&output.stderr), str::to_owned))
         }
         Err(error) => Err(error.to_string()),
     }

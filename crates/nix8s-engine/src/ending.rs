@@ -17,7 +17,8 @@ pub enum Ending {
         waits: Vec<Wait>,
     },
     /// The remaining steps need the user's approval.
-    NeedsPermit {
+    #[serde(rename = "needs-permit")]
+    NeedsApproval {
         /// The waits that are left.
         waits: Vec<Wait>,
     },
@@ -51,7 +52,7 @@ impl Ending {
         match self {
             Self::Converged => "converged",
             Self::InPart { .. } => "in-part",
-            Self::NeedsPermit { .. } => "needs-permit",
+            Self::NeedsApproval { .. } => "needs-permit",
             Self::WaitsOutside { .. } => "waits-outside",
             Self::TimedOut { .. } => "timed-out",
             Self::Interrupted => "interrupted",

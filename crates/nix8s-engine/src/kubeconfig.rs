@@ -80,10 +80,10 @@ pub fn prepared(fetched: &str, server: &str, name: &str) -> Result<String, NotUs
 ///
 /// # Errors
 /// When the user's file is not a kubeconfig, or would lose something.
-pub fn merged(theirs: &str, ours: &str) -> Result<String, NotUsable> {
-    let (mut all, ours) = (read(theirs)?, read(ours)?);
+pub fn merged(theirs: &str, managed: &str) -> Result<String, NotUsable> {
+    let (mut all, managed) = (read(theirs)?, read(managed)?);
     if all.is_null() {
-        return write(&ours);
+        return write(&managed);
     }
     for list in ["clusters", "contexts", "users"] {
         let mut entries = match &all[list] {
@@ -91,7 +91,7 @@ pub fn merged(theirs: &str, ours: &str) -> Result<String, NotUsable> {
             Value::Array(entries) => entries.clone(),
             _ => return Err(NotUsable::NotAKubeconfig(format!("{list} is not a list"))),
         };
-        for entry in ours[list].as_array().into_iter().flatten() {
+        for entry in managed[list].as_array().into_iter().flatten() {
             match entries.iter_mut().find(|there| there["name"] == entry["name"]) {
                 Some(there) => *there = entry.clone(),
                 None => entries.push(entry.clone()),
@@ -100,11 +100,11 @@ pub fn merged(theirs: &str, ours: &str) -> Result<String, NotUsable> {
         all[list] = Value::Array(entries);
     }
     if all["current-context"].as_str().unwrap_or_default().is_empty() {
-        all["current-context"] = ours["current-context"].clone();
+        all["current-context"] = managed["current-context"].clone();
     }
     for key in ["apiVersion", "kind"] {
         if all[key].is_null() {
-            all[key] = ours[key].clone();
+            all[key] = managed[key].clone();
         }
     }
     write(&all)
@@ -115,11 +115,11 @@ pub fn merged(theirs: &str, ours: &str) -> Result<String, NotUsable> {
 ///
 /// # Errors
 /// When the user's file is not a kubeconfig, or would lose something else.
-pub fn without(theirs: &str, ours: &str) -> Result<Option<String>, NotUsable> {
-    let (mut all, ours) = (read(theirs)?, read(ours)?);
+pub fn without(theirs: &str, managed: &str) -> Result<Option<String>, NotUsable> {
+    let (mut all, managed) = (read(theirs)?, read(managed)?);
     let mut changed = Vec::new();
     for list in ["clusters", "contexts", "users"] {
-        let (Some(entries), Some(same)) = (all[list].as_array(), ours[list].as_array()) else {
+        let (Some(entries), Some(same)) = (all[list].as_array(), managed[list].as_array()) else {
             return Ok(None);
         };
         if same.is_empty() || !same.iter().all(|entry| entries.contains(entry)) {
@@ -131,7 +131,7 @@ pub fn without(theirs: &str, ours: &str) -> Result<Option<String>, NotUsable> {
     for (list, left) in changed {
         all[list] = Value::Array(left);
     }
-    if all["current-context"] == ours["current-context"] {
+    if all["current-context"] == managed["current-context"] {
         all["current-context"] = json!("");
     }
     write(&all).map(Some)
@@ -257,8 +257,8 @@ mod tests {
             - { name: home, cluster: { server: 'https://home' } }\n\
             contexts:\n- { name: home, context: { cluster: home, user: me, namespace: '0123' } }\n\
             users:\n- { name: me, user: { exec: { apiVersion: v1, command: login, args: ['true', '1e3'] } } }\n";
-        let ours = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
-        let once = merged(theirs, &ours).unwrap();
+        let managed = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
+        let once = merged(theirs, &managed).unwrap();
         let (before, after) = (read(theirs).unwrap(), read(&once).unwrap());
         let names = |list: &str| -> Vec<String> {
             let entries = after[list].as_array().unwrap().iter();
@@ -274,24 +274,24 @@ mod tests {
         for key in ["current-context", "preferences", "extra"] {
             assert_eq!(after[key], before[key], "{key}");
         }
-        assert_eq!(merged(&once, &ours).unwrap(), once);
+        assert_eq!(merged(&once, &managed).unwrap(), once);
     }
 
     #[test]
     fn our_entries_are_removed_and_all_others_stay() {
-        let ours = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
+        let managed = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
         let theirs = "apiVersion: v1\nkind: Config\ncurrent-context: home\nextra: 'yes'\n\
             clusters:\n- { name: home, cluster: { server: 'https://home' } }\n\
             contexts:\n- { name: home, context: { cluster: home, user: me } }\n\
             users:\n- { name: me, user: { token: '0123' } }\n";
-        let both = merged(theirs, &ours).unwrap();
-        let left = without(&both, &ours).unwrap().unwrap();
+        let both = merged(theirs, &managed).unwrap();
+        let left = without(&both, &managed).unwrap().unwrap();
         assert_eq!(read(&left).unwrap(), read(theirs).unwrap());
-        assert_eq!(without(&left, &ours), Ok(None));
+        assert_eq!(without(&left, &managed), Ok(None));
         // Another cluster of the same name.
         let other = prepared(K3S, "https://10.9.9.9:6443", "prod").unwrap();
-        assert_eq!(without(&merged(theirs, &other).unwrap(), &ours), Ok(None));
-        let own = read(&without(&ours, &ours).unwrap().unwrap()).unwrap();
+        assert_eq!(without(&merged(theirs, &other).unwrap(), &managed), Ok(None));
+        let own = read(&without(&managed, &managed).unwrap().unwrap()).unwrap();
         assert_eq!((&own["current-context"], &own["users"]), (&json!(""), &json!([])));
     }
 
@@ -314,11 +314,11 @@ mod tests {
 
     #[test]
     fn a_missing_kubeconfig_is_treated_as_an_empty_one() {
-        let ours = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
-        assert_eq!(merged("", &ours).unwrap(), ours);
+        let managed = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
+        assert_eq!(merged("", &managed).unwrap(), managed);
         // An empty kubeconfig, as kubectl writes it.
         let empty = "apiVersion: v1\nclusters: null\ncontexts: null\ncurrent-context: \"\"\nkind: Config\nusers: null\n";
-        assert_eq!(read(&merged(empty, &ours).unwrap()).unwrap(), read(&ours).unwrap());
+        assert_eq!(read(&merged(empty, &managed).unwrap()).unwrap(), read(&managed).unwrap());
     }
 
     /// Self-signed, by `openssl req -x509 -newkey ed25519 -days 3650`.

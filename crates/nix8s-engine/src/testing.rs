@@ -243,7 +243,7 @@ impl Api {
 
 #[async_trait]
 impl Kube for Api {
-    async fn look(&self) -> Result<ApiSeen, KubeError> {
+    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
         self.here()?;
         let mut seen = self.seen.lock().unwrap();
         self.finalizers.lock().unwrap().retain(|node, left| {
@@ -267,7 +267,7 @@ impl Kube for Api {
         let mut seen = self.seen.lock().unwrap();
         let found = seen.nodes.get_mut(node).ok_or_else(|| KubeError::NotFound { what: node.to_string() })?;
         if found.cordon == Cordon::None {
-            found.cordon = Cordon::Ours;
+            found.cordon = Cordon::Managed;
         }
         Ok(())
     }
@@ -276,7 +276,7 @@ impl Kube for Api {
         self.here()?;
         let mut seen = self.seen.lock().unwrap();
         let found = seen.nodes.get_mut(node).ok_or_else(|| KubeError::NotFound { what: node.to_string() })?;
-        if found.cordon == Cordon::Ours {
+        if found.cordon == Cordon::Managed {
             found.cordon = Cordon::None;
         }
         Ok(())

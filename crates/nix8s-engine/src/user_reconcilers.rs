@@ -98,7 +98,9 @@ pub fn read(store: &dyn Store) -> io::Result<Vec<ReconcilerStatus>> {
     let mut all = Vec::new();
     for file in store.list(layout::RECONCILERS)? {
         let Some(bytes) = store.read(&format!("{}/{file}", layout::RECONCILERS))? else { continue };
-        all.extend(serde_json::from_slice::<ReconcilerStatus>(&bytes).ok().filter(|came| came.schema == 1));
+        all.extend(
+            serde_json::from_slice::<ReconcilerStatus>(&bytes).ok().filter(|outcome| outcome.schema == 1),
+        );
     }
     Ok(all)
 }
@@ -138,7 +140,7 @@ pub async fn once(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerS
     let is_meant = |reconciler: &UserReconciler| reconciler.enable && !reconciler.is_long_running();
     let mut left: Vec<&String> =
         reconcilers.iter().filter(|(_, reconciler)| is_meant(reconciler)).map(|(name, _)| name).collect();
-    let mut came = Vec::new();
+    let mut outcome = Vec::new();
     while !left.is_empty() {
         let waits = |name: &&String| left.iter().any(|other| reconcilers[*name].after.contains(other));
         // The configuration check refuses cycles.
@@ -149,19 +151,24 @@ pub async fn once(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerS
         let ended = one.run(Box::pin(std::future::pending())).await;
         one.ended(ended.expect("it is never asked to stop"));
         one.keep();
-        came.push(one.came);
+        outcome.push(one.outcome);
     }
-    came
+    outcome
 }
 
 /// Removes the status of reconcilers that are no longer configured, because they are never started again.
 fn forget_former(world: &World, tell: &mpsc::Sender<String>) {
     let store = &world.ports.store;
     let forget = || {
-        for came in read(&**store)? {
-            if world.cluster.bootstrap.reconcilers.get(&came.name).is_none_or(|reconciler| !reconciler.enable)
+        for outcome in read(&**store)? {
+            if world
+                .cluster
+                .bootstrap
+                .reconcilers
+                .get(&outcome.name)
+                .is_none_or(|reconciler| !reconciler.enable)
             {
-                store.remove(&layout::reconciler(&came.name))?;
+                store.remove(&layout::reconciler(&outcome.name))?;
             }
         }
         io::Result::Ok(())
@@ -176,7 +183,7 @@ struct Supervised<'a> {
     world: &'a World,
     reconciler: &'a UserReconciler,
     command: Command,
-    came: ReconcilerStatus,
+    outcome: ReconcilerStatus,
     tell: mpsc::Sender<String>,
 }
 
@@ -186,7 +193,7 @@ impl<'a> Supervised<'a> {
         let about = ScriptContext { cluster: &world.cluster, name: None, machine: None, state_dir: &root };
         let interval = reconciler.interval.unwrap_or(world.cluster.reconciler.interval);
         let command = script::reconciler(name, &reconciler.run, interval, about);
-        let came = ReconcilerStatus {
+        let outcome = ReconcilerStatus {
             schema: 1,
             name: name.to_owned(),
             state: State::Waiting,
@@ -198,7 +205,7 @@ impl<'a> Supervised<'a> {
             message: None,
             next: None,
         };
-        Self { world, reconciler, command, came, tell }
+        Self { world, reconciler, command, outcome, tell }
     }
 
     async fn supervise(
@@ -214,20 +221,20 @@ impl<'a> Supervised<'a> {
             () = others(&self.reconciler.after, settled.clone(), ready.subscribe()) => {}
         }
         loop {
-            let touched = touches.borrow().get(&self.came.name).copied();
+            let touched = touches.borrow().get(&self.outcome.name).copied();
             self.start();
             if self.reconciler.is_long_running() {
-                is_ready(ready, &self.came.name);
+                is_ready(ready, &self.outcome.name);
             }
             self.keep();
             let Some(result) = self.run(Box::pin(end(settled.clone()))).await else { return self.stopped() };
             if self.ended(result) {
-                is_ready(ready, &self.came.name);
+                is_ready(ready, &self.outcome.name);
             }
             let pause = self.pause();
-            self.came.next = pause.and_then(|pause| self.world.ports.clock.now().checked_add(pause).ok());
+            self.outcome.next = pause.and_then(|pause| self.world.ports.clock.now().checked_add(pause).ok());
             self.keep();
-            let name = self.came.name.clone();
+            let name = self.outcome.name.clone();
             let touch = touches.wait_for(|touches| touches.get(&name).copied() != touched);
             let sleep = async {
                 match pause {
@@ -245,10 +252,10 @@ impl<'a> Supervised<'a> {
     }
 
     fn start(&mut self) {
-        self.came.state = State::Running;
-        self.came.starts += 1;
-        self.came.began = Some(self.world.ports.clock.now());
-        self.came.next = None;
+        self.outcome.state = State::Running;
+        self.outcome.starts += 1;
+        self.outcome.began = Some(self.world.ports.clock.now());
+        self.outcome.next = None;
     }
 
     /// Runs it to its end; `None` if it was stopped.
@@ -268,35 +275,36 @@ impl<'a> Supervised<'a> {
     fn ended(&mut self, result: Result<Output, ExecError>) -> bool {
         let now = self.world.ports.clock.now();
         let long = self.reconciler.is_long_running();
-        let ran = self.came.began.map_or(Duration::ZERO, |began| now.duration_since(began).unsigned_abs());
+        let ran = self.outcome.began.map_or(Duration::ZERO, |began| now.duration_since(began).unsigned_abs());
         let (status, message) = match result {
             Ok(output) => (Some(output.status), last_lines(&output.stderr)),
             Err(ExecError::TimedOut) => (None, format!("it did not end within {} s", ONE_SHOT.as_secs())),
             Err(error) => (None, error.to_string()),
         };
         let well = status == Some(0) && !long;
-        self.came.state = if well { State::Done } else { State::Failed };
-        let before = if well || (long && ran >= WELL_AFTER) { 0 } else { self.came.failures };
-        self.came.failures = if well { 0 } else { before + 1 };
-        self.came.ended = Some(now);
-        self.came.status = status;
-        self.came.message = Some(message.clone()).filter(|message| !message.is_empty());
+        self.outcome.state = if well { State::Done } else { State::Failed };
+        let before = if well || (long && ran >= WELL_AFTER) { 0 } else { self.outcome.failures };
+        self.outcome.failures = if well { 0 } else { before + 1 };
+        self.outcome.ended = Some(now);
+        self.outcome.status = status;
+        self.outcome.message = Some(message.clone()).filter(|message| !message.is_empty());
         if !well {
             let how = match (status, message.as_str()) {
                 (Some(status), "") => format!("exit code {status}"),
                 (Some(status), message) => format!("exit code {status}: {message}"),
                 (None, message) => message.to_owned(),
             };
-            self.say(format!("the reconciler {} ended: {how}", self.came.name));
+            self.say(format!("the reconciler {} ended: {how}", self.outcome.name));
         }
         well
     }
 
     /// How long to wait before it is started again; `None`: until something that it watches changes.
     fn pause(&self) -> Option<Duration> {
-        let backoff =
-            || BACKOFF_MIN.saturating_mul(1 << self.came.failures.saturating_sub(1).min(20)).min(BACKOFF_MAX);
-        match (self.came.state, self.reconciler.interval) {
+        let backoff = || {
+            BACKOFF_MIN.saturating_mul(1 << self.outcome.failures.saturating_sub(1).min(20)).min(BACKOFF_MAX)
+        };
+        match (self.outcome.state, self.reconciler.interval) {
             (State::Failed, None) => Some(backoff()),
             (State::Failed, Some(interval)) => Some(interval.max(backoff())),
             (State::Waiting | State::Running | State::Done | State::Stopped, interval) => interval,
@@ -305,17 +313,17 @@ impl<'a> Supervised<'a> {
 
     /// Records that it was stopped with the loop. If it had succeeded, it stays [`State::Done`].
     fn stopped(mut self) {
-        if self.came.state != State::Done {
-            self.came.state = State::Stopped;
+        if self.outcome.state != State::Done {
+            self.outcome.state = State::Stopped;
         }
-        self.came.next = None;
+        self.outcome.next = None;
         self.keep();
     }
 
     /// Saves its status. A failure to write is reported, and changes nothing else.
     fn keep(&self) {
-        let path = layout::reconciler(&self.came.name);
-        let bytes = serde_json::to_vec_pretty(&self.came).expect("plain data");
+        let path = layout::reconciler(&self.outcome.name);
+        let bytes = serde_json::to_vec_pretty(&self.outcome).expect("plain data");
         if let Err(error) = self.world.ports.store.write(&path, &bytes) {
             self.say(format!("writing {path}: {error}"));
         }

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 /// The number of calls of each kind so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Calls {
-    looks: u64,
+    observations: u64,
     reloads: u64,
 }
 
@@ -45,8 +45,8 @@ impl Caller {
     }
 
     /// Asks for another observation.
-    pub fn look(&self) {
-        self.0.send_modify(|calls| calls.looks += 1);
+    pub fn inspect(&self) {
+        self.0.send_modify(|calls| calls.observations += 1);
     }
 
     /// Reports that the configuration changed: loops start again with the new one.
@@ -93,7 +93,7 @@ mod tests {
         let mut wake = caller.listen();
         assert!(!wake.is_reload(), "that was before");
         assert_eq!(wake.called().now_or_never(), None);
-        caller.look();
+        caller.inspect();
         caller.reload();
         assert_eq!(wake.called().now_or_never(), Some(()));
         assert_eq!(wake.called().now_or_never(), None);

@@ -71,8 +71,8 @@ struct Counted {
 
 #[async_trait]
 impl Kube for Counted {
-    async fn look(&self) -> Result<ApiSeen, KubeError> {
-        self.api.look().await
+    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
+        self.api.inspect().await
     }
 
     async fn cordon(&self, node: &MachineName, owner: &str) -> Result<(), KubeError> {

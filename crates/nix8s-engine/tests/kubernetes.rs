@@ -100,7 +100,7 @@ fn in_the_lab() {
     let answer = runtime.block_on(async {
         match words[0] {
             "look" => {
-                format!("{:?}", api.look().await.map(|seen| seen.nodes.into_keys().collect::<Vec<_>>()))
+                format!("{:?}", api.inspect().await.map(|seen| seen.nodes.into_keys().collect::<Vec<_>>()))
             }
             "node" => format!(
                 "{:?}",
@@ -185,14 +185,14 @@ fn one_computer_at_a_time_has_the_lease() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(server) = lab.api_server_or_skip() else { return };
     let at = Cluster { lab: &lab, server };
-    let (ours, after_another) = ("Ok(Ours { after_another: false })", "Ok(Ours { after_another: true })");
+    let (managed, after_another) = ("Ok(Ours { after_another: false })", "Ok(Ours { after_another: true })");
     let version = || {
         let lease = at.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/nix8s");
         lease["metadata"]["resourceVersion"].as_str().unwrap().to_owned()
     };
-    assert_eq!(at.port("claim here/1"), ours);
+    assert_eq!(at.port("claim here/1"), managed);
     let before = version();
-    assert_eq!(at.port("claim here/1"), ours);
+    assert_eq!(at.port("claim here/1"), managed);
     let theirs = format!(r#"Ok(Others {{ host: "here", version: "{}" }})"#, version());
     assert_eq!(at.port("claim there/2"), theirs);
     assert_eq!(at.port("release there/2"), "Ok(())");
@@ -201,9 +201,9 @@ fn one_computer_at_a_time_has_the_lease() {
     assert_eq!(at.port(&format!("claim there/2 {}", version())), after_another);
     assert!(at.port("claim here/1").contains(r#"host: "there""#));
     // The same state directory, after its computer got another name.
-    assert_eq!(at.port("claim renamed/2"), ours);
+    assert_eq!(at.port("claim renamed/2"), managed);
     assert_eq!(at.port("release renamed/2"), "Ok(())");
-    assert_eq!(at.port("claim renamed/2"), ours, "nobody else had it");
+    assert_eq!(at.port("claim renamed/2"), managed, "nobody else had it");
     assert_eq!(at.port("release renamed/2"), "Ok(())");
     assert_eq!(at.port("claim here/1"), after_another);
 }

@@ -20,7 +20,7 @@ use nix8s_core::tool;
 use nix8s_core::tool::Output;
 use nix8s_engine::execute::Limits;
 use nix8s_engine::execute::execute;
-use nix8s_engine::observe::look;
+use nix8s_engine::observe::inspect;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::port::Ports;
@@ -89,17 +89,17 @@ fn in_the_lab() {
         let mut history = History::default();
         history.objects.insert("manifests.a".to_owned(), None);
         let began = std::time::Instant::now();
-        let (seen, _) = look(&world, &history).await;
+        let (seen, _) = inspect(&world, &history).await;
         println!("=> looked in {} ms", began.elapsed().as_millis());
         let now = ports.clock.now();
         let mut plan: Plan = reconcile::plan(&cluster, &seen, now, &world.approval);
-        let is_ours = |effect: &Effect| {
+        let is_managed = |effect: &Effect| {
             matches!(
                 effect,
                 Effect::ApplyObjects { .. } | Effect::DeleteObjects { .. } | Effect::InstallPlatform { .. }
             )
         };
-        plan.steps.retain(|step| is_ours(&step.effect));
+        plan.steps.retain(|step| is_managed(&step.effect));
         let sets = ["manifests.", "helm.", "cozystack:"];
         for wait in plan.waits.iter().filter(|wait| sets.iter().any(|set| wait.text.starts_with(set))) {
             println!("=> {:?}: {}", wait.cause, wait.text);

@@ -57,10 +57,10 @@ impl Lab {
         if read.is_ok() && line == "ready\n" {
             return Ok(ApiServer { lab: self, running, address });
         }
-        let mut said = String::new();
-        let _ = running.stderr.take().expect("it is piped").read_to_string(&mut said);
+        let mut reported = String::new();
+        let _ = running.stderr.take().expect("it is piped").read_to_string(&mut reported);
         let _ = running.wait();
-        Err(LabError::Failed { what: "start the API server".to_owned(), said })
+        Err(LabError::Failed { what: "start the API server".to_owned(), reported })
     }
 
     /// Like [`Lab::api_server`], for a test: if there can be no API server, it reports that.

@@ -194,7 +194,7 @@ impl Host<'_> {
 
     /// The output on its console.
     pub fn console(&self) -> String {
-        self.machine.said()
+        self.machine.console_text()
     }
 
     /// Runs a script of the lab outside the host, with the host's control group and network link.
@@ -282,7 +282,7 @@ impl Machine {
         boots.recv_timeout(BOOT).map_err(|_| LabError::NotUp {
             host: self.name.clone(),
             seconds: BOOT.as_secs(),
-            console: self.said(),
+            console: self.console_text(),
         })
     }
 
@@ -294,7 +294,7 @@ impl Machine {
         self.directory.join(format!("{}.console", self.name))
     }
 
-    fn said(&self) -> String {
+    fn console_text(&self) -> String {
         String::from_utf8_lossy(&fs::read(self.console()).unwrap_or_default()).into_owned()
     }
 }

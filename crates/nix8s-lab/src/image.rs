@@ -54,7 +54,7 @@ pub struct Console {
     machine: Child,
     typed: ChildStdin,
     shown: ChildStdout,
-    said: String,
+    reported: String,
 }
 
 impl Lab {
@@ -75,7 +75,7 @@ impl Lab {
         let mut machine = started.expect("nsenter runs");
         let typed = machine.stdin.take().expect("it is piped");
         let shown = machine.stdout.take().expect("it is piped");
-        Console { machine, typed, shown, said: String::new() }
+        Console { machine, typed, shown, reported: String::new() }
     }
 }
 
@@ -88,15 +88,15 @@ impl Console {
     pub fn until(&mut self, words: &str) -> String {
         let mut bytes = [0; 4096];
         loop {
-            if let Some(at) = self.said.find(words) {
-                return self.said.drain(..at + words.len()).collect();
+            if let Some(at) = self.reported.find(words) {
+                return self.reported.drain(..at + words.len()).collect();
             }
             let read = self.shown.read(&mut bytes).expect("a pipe can be read");
-            assert_ne!(read, 0, "the machine ended before it showed {words:?}: {}", self.said);
+            assert_ne!(read, 0, "the machine ended before it showed {words:?}: {}", self.reported);
             let shown = String::from_utf8_lossy(&bytes[..read]).replace(['\r', '\0'], "");
             // A test that fails shows it.
             print!("{shown}");
-            self.said.push_str(&shown);
+            self.reported.push_str(&shown);
         }
     }
 

@@ -85,10 +85,10 @@ pub const HOST: (&str, &str) = ("host.nix", include_str!("nixos/host.nix"));
 
 /// The configuration of the hosts.
 pub fn configuration(hosts: &[(&str, &str)]) -> String {
-    let metal = "    install: { disk: /dev/sda }\n";
+    let host = "    install: { disk: /dev/sda }\n";
     let more = format!(
-        "{metal}    network: {{ interface: eth0, dhcp: false }}\n    # What a container needs that has no disk to boot from.\n    \
+        "{host}    network: {{ interface: eth0, dhcp: false }}\n    # What a container needs that has no disk to boot from.\n    \
          nixosModules: [./host.nix]\n"
     );
-    toy::configuration(Distribution::K3s, programs::FIRST, hosts).replace(metal, &more)
+    toy::configuration(Distribution::K3s, programs::FIRST, hosts).replace(host, &more)
 }

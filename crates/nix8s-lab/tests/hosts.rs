@@ -43,16 +43,16 @@ fn a_host_can_be_cut_off_and_frozen_and_comes_back() {
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
     w1.cut();
-    let (code, _, said) = ssh(&lab, "w1", "true");
-    assert_eq!(code, 255, "{said}");
-    assert!(said.contains("timed out") || said.contains("No route to host"), "{said}");
+    let (code, _, printed) = ssh(&lab, "w1", "true");
+    assert_eq!(code, 255, "{printed}");
+    assert!(printed.contains("timed out") || printed.contains("No route to host"), "{printed}");
     w1.reconnect();
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
     w1.freeze();
-    let (code, _, said) = ssh(&lab, "w1", "true");
-    assert_eq!(code, 255, "{said}");
-    assert!(said.contains("timed out"), "{said}");
+    let (code, _, printed) = ssh(&lab, "w1", "true");
+    assert_eq!(code, 255, "{printed}");
+    assert!(printed.contains("timed out"), "{printed}");
     w1.thaw();
     assert_eq!(ssh(&lab, "w1", "true"), done());
 }
@@ -96,16 +96,16 @@ fn a_host_shows_another_key_and_its_disk_fills() {
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
     let w1 = lab.host("w1");
     w1.lie();
-    let (code, _, said) = ssh(&lab, "w1", "true");
-    assert_eq!(code, 255, "{said}");
-    assert!(said.contains("REMOTE HOST IDENTIFICATION HAS CHANGED"), "{said}");
+    let (code, _, printed) = ssh(&lab, "w1", "true");
+    assert_eq!(code, 255, "{printed}");
+    assert!(printed.contains("REMOTE HOST IDENTIFICATION HAS CHANGED"), "{printed}");
     w1.be_honest();
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
     w1.fill_disk();
-    let (code, _, said) = ssh(&lab, "w1", "echo more > /var/more");
+    let (code, _, printed) = ssh(&lab, "w1", "echo more > /var/more");
     assert_ne!(code, 0);
-    assert!(said.contains("No space left on device"), "{said}");
+    assert!(printed.contains("No space left on device"), "{printed}");
     w1.free_disk();
     assert_eq!(ssh(&lab, "w1", "echo more > /var/more"), done());
 }
@@ -131,9 +131,9 @@ fn programs_of_the_operator_use_its_home_and_can_be_killed() {
         .env("MORE", "more");
     let output = lab.operator(&command).output().unwrap();
     let home = lab.home().to_str().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert!(said.starts_with(&format!("{home}\n{home}\nmore\nnix (Nix) 2.")), "{said}");
-    assert!(said.contains("10.80.0.2/24"), "{said}");
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(printed.starts_with(&format!("{home}\n{home}\nmore\nnix (Nix) 2.")), "{printed}");
+    assert!(printed.contains("10.80.0.2/24"), "{printed}");
 
     // It holds a lock as long as it runs; killing it releases the lock.
     let lock = lab.home().join("lock");

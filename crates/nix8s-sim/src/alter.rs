@@ -7,10 +7,10 @@ use nix8s_core::observed::CORDON_ANNOTATION;
 
 use crate::world::Ms;
 use crate::world::World;
-use crate::world::metal::Content;
-use crate::world::metal::Installed;
-use crate::world::metal::KubeState;
-use crate::world::metal::Running;
+use crate::world::host::Content;
+use crate::world::host::Installed;
+use crate::world::host::KubeState;
+use crate::world::host::Running;
 use crate::world::node::Node;
 
 /// Cuts a machine's power.
@@ -25,8 +25,8 @@ pub fn power_on(world: &mut World, name: &MachineName) {
 
 /// The disk with a control plane's etcd data is replaced by a blank one.
 pub fn lose_data(world: &mut World, name: &MachineName) {
-    if let Some(metal) = world.metal_mut(name) {
-        metal.kube.datastore = None;
+    if let Some(host) = world.host_mut(name) {
+        host.kube.datastore = None;
     }
     world.reboot(name);
 }
@@ -68,15 +68,15 @@ pub fn delete_node(world: &mut World, name: &MachineName) {
 
 /// Puts another operating system on a machine's first disk and starts it.
 pub fn foreign_os(world: &mut World, name: &MachineName, os: &str) {
-    let Some(metal) = world.metal_mut(name) else { return };
-    if let Some(disk) = metal.disks.iter_mut().find(|d| !d.data) {
+    let Some(host) = world.host_mut(name) else { return };
+    if let Some(disk) = host.disks.iter_mut().find(|d| !d.data) {
         disk.content = Content::Foreign(os.to_owned());
     }
-    metal.installed = None;
-    metal.lived = false;
-    metal.os = Running::Foreign(os.to_owned());
-    metal.store.clear();
-    metal.kube = KubeState { start: metal.kube.start + 1, ..KubeState::default() };
+    host.installed = None;
+    host.lived = false;
+    host.os = Running::Foreign(os.to_owned());
+    host.store.clear();
+    host.kube = KubeState { start: host.kube.start + 1, ..KubeState::default() };
     world.refresh(name);
 }
 
@@ -87,30 +87,30 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
     let Some(kind) = world.system_of(name, &version) else { return };
     let path = kind.system.path.clone();
     world.know_system(kind);
-    let Some(metal) = world.metal_mut(name) else { return };
-    for disk in metal.disks.iter_mut().filter(|d| !d.data) {
-        disk.content = Content::Ours("by hand".to_owned());
+    let Some(host) = world.host_mut(name) else { return };
+    for disk in host.disks.iter_mut().filter(|d| !d.data) {
+        disk.content = Content::Managed("by hand".to_owned());
     }
-    metal.store.insert(path.clone(), now);
-    metal.installed = Some(Installed { running: path.clone(), default: path, once: None, mark: None });
-    metal.os = Running::NixOs;
+    host.store.insert(path.clone(), now);
+    host.installed = Some(Installed { running: path.clone(), default: path, once: None, mark: None });
+    host.os = Running::NixOs;
 }
 
 /// Leaves a machine in the state of an installation that was interrupted after erasing the disk.
 pub fn half_install(world: &mut World, name: &MachineName) {
-    let Some(metal) = world.metal_mut(name) else { return };
-    for disk in metal.disks.iter_mut().filter(|d| !d.data) {
-        disk.content = Content::Ours("half".to_owned());
+    let Some(host) = world.host_mut(name) else { return };
+    for disk in host.disks.iter_mut().filter(|d| !d.data) {
+        disk.content = Content::Managed("half".to_owned());
     }
-    metal.installed = None;
-    metal.os = metal.boot_target();
+    host.installed = None;
+    host.os = host.boot_target();
 }
 
 /// Replaces a machine by another one at the same address, with other hardware and another host key.
 pub fn replace(world: &mut World, name: &MachineName) {
-    if let Some(metal) = world.metal_mut(name) {
-        metal.key_known = false;
-        metal.uuid = format!("other-{}", metal.uuid);
+    if let Some(host) = world.host_mut(name) {
+        host.key_known = false;
+        host.uuid = format!("other-{}", host.uuid);
     }
 }
 
@@ -127,37 +127,32 @@ pub fn foreign_node(world: &mut World, name: &MachineName, like: &MachineName) {
 
 /// Replaces a machine by another one with blank disks, which answers as an installer.
 pub fn replace_blank(world: &mut World, machine: &nix8s_core::model::Machine) {
-    let before = world.metal.get(&machine.name);
+    let before = world.hosts.get(&machine.name);
     let seed = world.seed.wrapping_add(crate::random::hash(before.map_or("", |m| &m.uuid)));
     // Failures of systems are recorded by machine name, so they stay after the hardware was replaced, until
     // an installation.
     let failed = before.map(|m| m.failed.clone()).unwrap_or_default();
     let up_at = world.now;
-    let metal = crate::make::metal(seed, machine);
-    world.add_metal(crate::world::metal::Metal {
-        uuid: format!("new-{}", metal.uuid),
-        up_at,
-        failed,
-        ..metal
-    });
+    let host = crate::make::host_for(seed, machine);
+    world.add_host(crate::world::host::Host { uuid: format!("new-{}", host.uuid), up_at, failed, ..host });
 }
 
 /// Replaces a machine's system disk by a blank one; the machine answers as an installer.
 pub fn new_system_disk(world: &mut World, machine: &nix8s_core::model::Machine) {
-    let Some(before) = world.metal.get(&machine.name).cloned() else { return };
+    let Some(before) = world.hosts.get(&machine.name).cloned() else { return };
     replace_blank(world, machine);
-    if let Some(metal) = world.metal_mut(&machine.name) {
-        let is_new = |disk: &crate::world::metal::SimDisk| !disk.data;
-        let new = metal.disks.iter().filter(|disk| is_new(disk)).cloned();
-        metal.disks = new.chain(before.disks.into_iter().filter(|disk| disk.data)).collect();
-        (metal.uuid, metal.macs) = (before.uuid, before.macs);
+    if let Some(host) = world.host_mut(&machine.name) {
+        let is_new = |disk: &crate::world::host::SimDisk| !disk.data;
+        let new = host.disks.iter().filter(|disk| is_new(disk)).cloned();
+        host.disks = new.chain(before.disks.into_iter().filter(|disk| disk.data)).collect();
+        (host.uuid, host.macs) = (before.uuid, before.macs);
     }
 }
 
 /// Boots a machine from its installer although its disk is bootable.
 pub fn boot_installer(world: &mut World, name: &MachineName) {
     world.reboot(name);
-    if let Some(metal) = world.metal_mut(name) {
-        metal.os = Running::Installer;
+    if let Some(host) = world.host_mut(name) {
+        host.os = Running::Installer;
     }
 }

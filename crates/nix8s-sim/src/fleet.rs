@@ -24,13 +24,13 @@ use nix8s_core::model::Moment;
 use nix8s_core::model::NodeMeta;
 use nix8s_core::model::OnFailure;
 use nix8s_core::model::Parts;
-use nix8s_core::model::Place;
 use nix8s_core::model::Policy;
 use nix8s_core::model::Provisioner;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::ReconcilerSettings;
 use nix8s_core::model::Repeat;
 use nix8s_core::model::Role;
+use nix8s_core::model::RunsOn;
 use nix8s_core::model::Scope;
 use nix8s_core::model::Script;
 use nix8s_core::model::Ssh;
@@ -199,7 +199,8 @@ const HOOKS: &[Moment] = &[
 
 fn script(random: &mut Random, name: String, when: Moment, scope: Scope, content: &str) -> Script {
     let early = matches!(when, Moment::Before(Transition::Provision) | Moment::OnError);
-    let place = if scope == Scope::Node && !early && random.chance(300) { Place::Node } else { Place::Local };
+    let place =
+        if scope == Scope::Node && !early && random.chance(300) { RunsOn::Node } else { RunsOn::Local };
     Script {
         digest: format!("{name}-{content}"),
         name,

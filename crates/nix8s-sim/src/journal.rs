@@ -23,7 +23,7 @@ use crate::world::Key;
 use crate::world::Ms;
 use crate::world::World;
 use crate::world::due::Due;
-use crate::world::metal::Metal;
+use crate::world::host::Host;
 use crate::world::node::Node;
 use crate::world::pod::WorldPod;
 use crate::world::system::BuiltSystem;
@@ -58,7 +58,8 @@ enum Record<'a> {
     Count(u64),
     Secrets(Cow<'a, BTreeSet<Secret>>),
     Built(StorePath),
-    Metal(MachineName, Option<Box<Cow<'a, Metal>>>),
+    #[serde(rename = "Metal")]
+    Host(MachineName, Option<Box<Cow<'a, Host>>>),
     Node(MachineName, Option<Cow<'a, Node>>),
     Pod(String, Option<Cow<'a, WorldPod>>),
     System(StorePath, Option<Cow<'a, BuiltSystem>>),
@@ -175,9 +176,9 @@ fn record(world: &World, key: Key) -> Record<'_> {
         Key::Count => Record::Count(world.common.count),
         Key::Secrets => Record::Secrets(Cow::Borrowed(&world.common.secrets)),
         Key::Built(path) => Record::Built(path),
-        Key::Metal(name) => {
-            let value = world.metal.get(&name).map(Cow::Borrowed).map(Box::new);
-            Record::Metal(name, value)
+        Key::Host(name) => {
+            let value = world.hosts.get(&name).map(Cow::Borrowed).map(Box::new);
+            Record::Host(name, value)
         }
         Key::Node(name) => {
             let value = world.nodes.get(&name).map(Cow::Borrowed);
@@ -199,7 +200,7 @@ fn everything(world: &World) -> Vec<Record<'_>> {
     let keys = [Key::Common, Key::Secrets]
         .into_iter()
         .chain(world.common.built.iter().cloned().map(Key::Built))
-        .chain(world.metal.keys().cloned().map(Key::Metal))
+        .chain(world.hosts.keys().cloned().map(Key::Host))
         .chain(world.nodes.keys().cloned().map(Key::Node))
         .chain(world.pods.keys().cloned().map(Key::Pod))
         .chain(world.systems.keys().cloned().map(Key::System))
@@ -220,8 +221,8 @@ fn take_in(world: &mut World, record: Record<'_>) {
         Record::Built(path) => {
             world.common.built.insert(path);
         }
-        Record::Metal(_, Some(metal)) => world.add_metal(metal.into_owned()),
-        Record::Metal(name, None) => world.remove_metal(&name),
+        Record::Host(_, Some(host)) => world.add_host(host.into_owned()),
+        Record::Host(name, None) => world.remove_host(&name),
         Record::Node(name, Some(node)) => world.add_node(&name, node.into_owned()),
         Record::Node(name, None) => world.remove_node(&name),
         Record::Pod(_, Some(pod)) => world.add_pod(pod.into_owned()),

@@ -71,7 +71,7 @@ impl SimKube {
 
 #[async_trait]
 impl Kube for SimKube {
-    async fn look(&self) -> Result<ApiSeen, KubeError> {
+    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
         self.call("look", "", (0, 1), |w| {
             w.schedule();
             let nodes: std::collections::BTreeMap<_, _> =

@@ -13,19 +13,19 @@ use crate::random::Random;
 use crate::random::hash;
 use crate::world::Ms;
 use crate::world::World;
-use crate::world::metal::Content;
-use crate::world::metal::Health;
-use crate::world::metal::KubeState;
-use crate::world::metal::Metal;
-use crate::world::metal::Running;
-use crate::world::metal::SimDisk;
+use crate::world::host::Content;
+use crate::world::host::Health;
+use crate::world::host::Host;
+use crate::world::host::KubeState;
+use crate::world::host::Running;
+use crate::world::host::SimDisk;
 use crate::world::pod::Workload;
 
 /// A terabyte; each disk is a little larger, so that all of them differ.
 const TERABYTE: u64 = 1_000_204_886_016;
 
 /// The hardware of one machine: it is powered on, has blank disks, and answers as an installer.
-pub fn metal(seed: u64, machine: &Machine) -> Metal {
+pub fn host_for(seed: u64, machine: &Machine) -> Host {
     let mut random = Random::new(seed, machine.name.as_str());
     let bits = random.bits();
     let uuid = format!(
@@ -54,7 +54,7 @@ pub fn metal(seed: u64, machine: &Machine) -> Metal {
         }
         all.push(SimDisk { paths, serial, size: TERABYTE + at as u64, content: Content::Empty, data });
     }
-    Metal {
+    Host {
         name: machine.name.clone(),
         address: machine.ssh.host.clone().unwrap_or_else(|| machine.name.to_string()),
         uuid,
@@ -99,7 +99,7 @@ pub fn provide(world: &mut World) {
     world.awaits_name = false;
     for machine in fleet.machines.values() {
         // Terraform and Lima create theirs.
-        if world.metal.contains_key(&machine.name) || machine.provisioner.creates() {
+        if world.hosts.contains_key(&machine.name) || machine.provisioner.creates() {
             continue;
         }
         let there = machine.ssh.host.as_deref().and_then(|host| world.at_address(host)).cloned();
@@ -107,7 +107,7 @@ pub fn provide(world: &mut World) {
             Some(there) if world.is_member(&there) => world.awaits_name = true,
             Some(there) => world.rename(&there, &machine.name),
             None => {
-                world.add_metal(metal(world.seed, machine));
+                world.add_host(host_for(world.seed, machine));
                 if machine.provisioner.takes_over() {
                     alter::install_by_hand(world, &machine.name);
                 }

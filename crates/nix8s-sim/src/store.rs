@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
-use nix8s_engine::port::Place;
 use nix8s_engine::port::Store;
+use nix8s_engine::port::StoreLocation;
 
 use crate::fault::CallFault;
 use crate::shared::Shared;
@@ -73,11 +73,11 @@ impl Store for SimStore {
         appended
     }
 
-    fn events_after(&self, place: Place) -> io::Result<(Vec<Event>, Place)> {
+    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         self.inner.events_after(place)
     }
 
-    fn end(&self) -> Option<Place> {
+    fn end(&self) -> Option<StoreLocation> {
         self.inner.end()
     }
 

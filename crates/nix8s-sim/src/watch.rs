@@ -92,7 +92,7 @@ impl Watch {
             }
             if self.ready.contains(name) {
                 down += usize::from(!node.ready || node.cordon() != Cordon::None);
-                taken += usize::from(node.cordon() == Cordon::Ours);
+                taken += usize::from(node.cordon() == Cordon::Managed);
             }
         }
         self.workers_down = self.workers_down.max(down);

@@ -17,8 +17,8 @@ use nix8s_core::model::Distribution;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::Moment;
 use nix8s_core::model::OnFailure;
-use nix8s_core::model::Place;
 use nix8s_core::model::Repeat;
+use nix8s_core::model::RunsOn;
 use nix8s_core::model::Scope;
 use nix8s_core::model::Script;
 use nix8s_core::model::Transition;
@@ -88,14 +88,14 @@ async fn a_world_opened_again_is_as_it_was_left() {
     installed(&cluster, &ports).await;
     let init = ports.exec.run(&k3s::init(machine)).await.unwrap();
     assert_eq!(init.status, 0);
-    let left = before.with(|w| w.metal.clone());
+    let left = before.with(|w| w.hosts.clone());
     drop((before, ports));
 
     let after = nix8s_sim::open(dir.path(), &cluster, OPTIONS).unwrap();
-    assert_eq!(after.with(|w| w.metal.clone()), left);
+    assert_eq!(after.with(|w| w.hosts.clone()), left);
     let ports = after.ports(Arc::new(Memory::new()));
     ports.clock.sleep(std::time::Duration::from_secs(120)).await;
-    let seen = ports.kube.look().await.unwrap();
+    let seen = ports.kube.inspect().await.unwrap();
     assert!(seen.nodes[&machine.name].ready, "k3s continued to start while the world was closed");
 }
 
@@ -111,7 +111,7 @@ async fn every_byte_prefix_of_the_journal_opens() {
     for end in (first..whole.len()).step_by(7) {
         std::fs::write(&path, &whole[..end]).unwrap();
         let world = nix8s_sim::journal::Journal::read(dir.path(), &cluster).unwrap().unwrap();
-        assert_eq!(world.metal.len(), 1);
+        assert_eq!(world.hosts.len(), 1);
     }
 }
 
@@ -151,7 +151,7 @@ fn script(when: Moment, scope: Scope) -> Script {
         scope,
         nodes: None,
         on: None,
-        place: Place::Local,
+        place: RunsOn::Local,
         body: Body::Text("true".to_owned()),
         deps: Default::default(),
         condition: None,
@@ -274,7 +274,7 @@ async fn a_cluster_without_upgrades_outlives_its_certificates() {
             assert_eq!(converge(&cluster, &sim, &store, None).await, [], "{distribution}");
         }
         let left = |w: &mut nix8s_sim::world::World| {
-            let ends = w.metal.values().filter_map(|metal| metal.kube.certificates_end);
+            let ends = w.hosts.values().filter_map(|host| host.kube.certificates_end);
             ends.map(|end| (end - w.now) / (24 * 3600 * 1000)).collect::<Vec<_>>()
         };
         let left = sim.with(left);
@@ -292,7 +292,7 @@ async fn a_reboot_activates_a_boot_system_and_ends_a_tested_one() {
         let store = Arc::new(Memory::new());
         assert_eq!(converge(&cluster, &sim, &store, None).await, []);
         let name = cluster.machines.keys().next().unwrap().clone();
-        let is = || sim.with(|w| w.metal[&name].installed.clone().unwrap());
+        let is = || sim.with(|w| w.hosts[&name].installed.clone().unwrap());
         let before = is().running;
         for machine in cluster.machines.values_mut() {
             Arc::make_mut(&mut Arc::make_mut(machine).parts).kernel = "another".to_owned();
@@ -326,7 +326,7 @@ async fn taking_a_cluster_down_may_clean_only_its_own_machines() {
     assert_eq!(ports.exec.run(&clean).await.unwrap().status, 0);
     assert_eq!(sim.violations(), []);
     sim.with(|w| {
-        let installed = w.metal_mut(&machine.name).unwrap().installed.as_mut().unwrap();
+        let installed = w.host_mut(&machine.name).unwrap().installed.as_mut().unwrap();
         installed.mark.as_mut().unwrap().cluster = "other".to_owned();
     });
     ports.exec.run(&clean).await.unwrap();

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use nix8s_core::plan::rule::EnforcedBy;
 use nix8s_core::plan::rule::RULES;
-use nix8s_core::plan::rule::Row;
+use nix8s_core::plan::rule::RuleRow;
 use nix8s_core::plan::rule::take_out;
 use nix8s_sim::explore;
 use nix8s_sim::explore::Problem;
@@ -59,7 +59,7 @@ fn the_absence_of_each_rule_is_noticed() {
 }
 
 /// The first seed in which the simulation reports that this very rule was broken.
-fn first_notice(row: &Row, most: u64) -> Option<Noticed> {
+fn first_notice(row: &RuleRow, most: u64) -> Option<Noticed> {
     let begin = FIRST_SEEDS.iter().find(|(number, _)| *number == row.number).map_or(0, |(_, seed)| *seed);
     let (next, first) = (AtomicU64::new(begin), AtomicU64::new(u64::MAX));
     let threads = std::thread::available_parallelism().map_or(2, usize::from);
@@ -87,7 +87,7 @@ fn first_notice(row: &Row, most: u64) -> Option<Noticed> {
 }
 
 /// Other effects of the disabled rule: where to look if its violation is not noticed.
-fn instead(row: &Row, most: u64) -> String {
+fn instead(row: &RuleRow, most: u64) -> String {
     let finding = (0..most.min(INSTEAD_MAX)).find_map(|seed| {
         take_out(Some(row.rule));
         let without = explore::run(seed, Settings::default());
@@ -101,7 +101,7 @@ fn instead(row: &Row, most: u64) -> String {
 const INSTEAD_MAX: u64 = 200;
 
 /// How the simulation with this seed reports that the rule was broken, if it does.
-fn notice(row: &Row, seed: u64) -> Option<String> {
+fn notice(row: &RuleRow, seed: u64) -> Option<String> {
     if seed == u64::MAX {
         return None;
     }

@@ -232,7 +232,7 @@ pub struct CliError {
     /// The underlying error; its chain is printed once.
     pub source: Option<Box<dyn Error + Send + Sync>>,
     /// The last lines of a program's own message, printed below.
-    pub said: Vec<String>,
+    pub reported: Vec<String>,
     /// Advice: full sentences.
     pub hints: Vec<String>,
     /// Problems of the configuration, for programs; users have already seen them.
@@ -246,7 +246,7 @@ impl CliError {
             kind,
             message: message.into(),
             source: None,
-            said: Vec::new(),
+            reported: Vec::new(),
             hints: Vec::new(),
             problems: Vec::new(),
         }
@@ -258,8 +258,8 @@ impl CliError {
     }
 
     /// Adds a program's own message.
-    pub fn said(self, said: Vec<String>) -> Self {
-        Self { said, ..self }
+    pub fn with_output(self, reported: Vec<String>) -> Self {
+        Self { reported, ..self }
     }
 
     /// Adds advice.

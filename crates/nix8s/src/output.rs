@@ -119,7 +119,7 @@ pub struct Output {
     pub simulate: bool,
     failed: Mutex<Option<io::Error>>,
     /// The messages so far, if they are collected instead of printed.
-    said: Option<Mutex<Vec<String>>>,
+    reported: Option<Mutex<Vec<String>>>,
     /// The progress bars that draw live lines.
     bars: Mutex<Option<MultiProgress>>,
 }
@@ -139,7 +139,7 @@ impl Output {
             paint_err,
             simulate: false,
             failed: Mutex::new(None),
-            said: None,
+            reported: None,
             bars: Mutex::default(),
         }
     }
@@ -183,8 +183,8 @@ impl Output {
     pub fn say(&self, text: &str) {
         let text = if self.simulate { simulated(text) } else { text.into() };
         let text = &*text;
-        if let Some(said) = &self.said {
-            said.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
+        if let Some(reported) = &self.reported {
+            reported.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
             return;
         }
         let _ = writeln!(io::stderr().lock(), "{text}");
@@ -206,7 +206,7 @@ impl Output {
 
     /// An output with the same settings that collects its messages instead of printing them.
     pub fn kept(&self) -> Self {
-        let Self { format, detail, paint, paint_err, simulate, failed: _, said: _, bars: _ } = *self;
+        let Self { format, detail, paint, paint_err, simulate, failed: _, reported: _, bars: _ } = *self;
         Self {
             format,
             detail,
@@ -214,14 +214,16 @@ impl Output {
             paint_err,
             simulate,
             failed: Mutex::default(),
-            said: Some(Mutex::default()),
+            reported: Some(Mutex::default()),
             bars: Mutex::default(),
         }
     }
 
     /// The collected messages.
-    pub fn into_said(self) -> Vec<String> {
-        self.said.map(|said| said.into_inner().unwrap_or_else(PoisonError::into_inner)).unwrap_or_default()
+    pub fn into_messages(self) -> Vec<String> {
+        self.reported
+            .map(|reported| reported.into_inner().unwrap_or_else(PoisonError::into_inner))
+            .unwrap_or_default()
     }
 
     /// Prints a question; the answer is typed on the same line.
@@ -269,10 +271,10 @@ fn simulated(text: &str) -> Cow<'_, str> {
         let command = part.strip_prefix("nix8s ").filter(|_| at % 2 == 1 && at + 1 < parts.len());
         let is_both =
             command.and_then(|rest| rest.split(' ').next()).is_some_and(|word| BOTH.contains(&word));
-        let is_told = part.contains("--simulate")
+        let has_flag = part.contains("--simulate")
             || parts.get(at + 1).is_some_and(|next| next.starts_with(" without --simulate"));
         out.push_str(part);
-        if is_both && !is_told {
+        if is_both && !has_flag {
             out.push_str(" --simulate");
         }
         if at + 1 < parts.len() {
@@ -288,9 +290,9 @@ mod tests {
 
     #[test]
     fn commands_for_simulated_machines_say_so() {
-        let said = |text: &str| simulated(text).into_owned();
+        let reported = |text: &str| simulated(text).into_owned();
         assert_eq!(
-            said("`nix8s node retry w1`, then `nix8s apply`."),
+            reported("`nix8s node retry w1`, then `nix8s apply`."),
             "`nix8s node retry w1 --simulate`, then `nix8s apply --simulate`."
         );
         for same in [
@@ -299,7 +301,7 @@ mod tests {
             "`nix8s logs w1` or `apply`",
             "an open `nix8s apply",
         ] {
-            assert_eq!(said(same), same);
+            assert_eq!(reported(same), same);
         }
     }
 

@@ -86,8 +86,8 @@ fn compared(costs: Costs, report: &mut Report) {
             report.row(&format!("{what} at 50 hosts, {how}"), time, None);
         }
         let part = |other: &str| {
-            let (ours, others) = (of("nix8s", how)?, of(other, how)?);
-            Ok(Figure::Ratio(ours.time.as_secs_f64() / others.time.as_secs_f64().max(0.001)))
+            let (managed, others) = (of("nix8s", how)?, of(other, how)?);
+            Ok(Figure::Ratio(managed.time.as_secs_f64() / others.time.as_secs_f64().max(0.001)))
         };
         report.row(
             &format!("of what ansible takes, {how}"),
@@ -111,9 +111,9 @@ fn tried(scratch: &Scratch, hosts: usize, times: usize) -> Result<Costs, Failure
         .stdin(Stdio::null())
         .output()
         .map_err(|why| format!("could not run unshare: {why}"))?;
-    let said = String::from_utf8_lossy(&output.stderr);
+    let reported = String::from_utf8_lossy(&output.stderr);
     if !output.status.success() {
-        return Err(said.trim().to_owned());
+        return Err(reported.trim().to_owned());
     }
     let mut costs = Costs::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {

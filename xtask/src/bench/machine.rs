@@ -15,7 +15,7 @@ pub fn describe() -> String {
         "machine   {processor}, {cores} cores, memory {memory}\nsystem    {} {}\ncompiler  {}\nload      {load} before this began",
         std::env::consts::OS,
         kernel.trim(),
-        said("rustc", "--version"),
+        output_of("rustc", "--version"),
     )
 }
 
@@ -26,7 +26,7 @@ fn fact(path: &str, name: &str) -> Option<String> {
     rows.find(|(key, _)| key.trim() == name).map(|(_, value)| value.trim().to_owned())
 }
 
-fn said(program: &str, argument: &str) -> String {
+fn output_of(program: &str, argument: &str) -> String {
     match Command::new(program).arg(argument).output() {
         Ok(output) => String::from_utf8_lossy(&output.stdout).trim().to_owned(),
         Err(_) => "not known".to_owned(),

@@ -11,7 +11,7 @@ use crate::repository::Repository;
 /// The exact dependencies of a crate, so that names that are no longer needed are removed, too.
 struct Allowed {
     package: &'static str,
-    ours: &'static [&'static str],
+    managed: &'static [&'static str],
     others: &'static [&'static str],
     /// Crates of this workspace that only its tests may use.
     tests: &'static [&'static str],
@@ -21,7 +21,7 @@ struct Allowed {
 const ALLOWED: &[Allowed] = &[
     Allowed {
         package: "nix8s-core",
-        ours: &[],
+        managed: &[],
         others: &[
             "granit-parser",
             "ipnet",
@@ -40,7 +40,7 @@ const ALLOWED: &[Allowed] = &[
     },
     Allowed {
         package: "nix8s-engine",
-        ours: &["nix8s-core"],
+        managed: &["nix8s-core"],
         others: &[
             "async-trait",
             "base64",
@@ -62,13 +62,13 @@ const ALLOWED: &[Allowed] = &[
     },
     Allowed {
         package: "nix8s-sim",
-        ours: &["nix8s-core", "nix8s-engine"],
+        managed: &["nix8s-core", "nix8s-engine"],
         others: &["async-trait", "ipnet", "jiff", "rustix", "serde", "serde_json", "tokio"],
         tests: &[],
     },
     Allowed {
         package: "nix8s-boot",
-        ours: &["nix8s-core"],
+        managed: &["nix8s-core"],
         others: &[
             "axum",
             "getrandom",
@@ -86,7 +86,7 @@ const ALLOWED: &[Allowed] = &[
     },
     Allowed {
         package: "nix8s",
-        ours: &["nix8s-boot", "nix8s-core", "nix8s-engine", "nix8s-sim"],
+        managed: &["nix8s-boot", "nix8s-core", "nix8s-engine", "nix8s-sim"],
         others: &[
             "age",
             "async-trait",
@@ -130,11 +130,11 @@ const ALLOWED: &[Allowed] = &[
     // For tests and experiments: no release depends on it.
     Allowed {
         package: "nix8s-lab",
-        ours: &[],
+        managed: &[],
         others: &["include_dir", "rustix", "serde_json", "sha2", "tempfile", "thiserror"],
         tests: &[],
     },
-    Allowed { package: "xtask", ours: &[], others: &["nix", "serde_json"], tests: &[] },
+    Allowed { package: "xtask", managed: &[], others: &["nix", "serde_json"], tests: &[] },
 ];
 
 /// Crates that core may not depend on, even indirectly: for clocks, sockets, other programs, random numbers.
@@ -178,7 +178,7 @@ fn metadata() -> Result<Value, String> {
 /// Compares the direct dependencies of each package with the allowed ones.
 fn direct(metadata: &Value, allowed: &[Allowed]) -> Vec<String> {
     let packages: Vec<&Value> = metadata["packages"].as_array().into_iter().flatten().collect();
-    let ours: BTreeSet<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
+    let managed: BTreeSet<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
     let mut complaints = Vec::new();
     for package in &packages {
         let name = package["name"].as_str().unwrap_or_default();
@@ -187,15 +187,15 @@ fn direct(metadata: &Value, allowed: &[Allowed]) -> Vec<String> {
             continue;
         };
         let mut unused: BTreeSet<&str> =
-            row.ours.iter().chain(row.others).chain(row.tests).copied().collect();
+            row.managed.iter().chain(row.others).chain(row.tests).copied().collect();
         for dependency in package["dependencies"].as_array().into_iter().flatten() {
             let used = dependency["name"].as_str().unwrap_or_default();
             // Tests may use any crate, except those of this workspace that are higher in the order.
             let is_for_tests = dependency["kind"].as_str() == Some("dev");
-            if is_for_tests && !ours.contains(used) {
+            if is_for_tests && !managed.contains(used) {
                 continue;
             }
-            let is_allowed = row.ours.contains(&used)
+            let is_allowed = row.managed.contains(&used)
                 || row.others.contains(&used)
                 || is_for_tests && row.tests.contains(&used);
             if is_allowed {
@@ -263,7 +263,7 @@ mod tests {
     use super::super::tests::with;
     use super::*;
 
-    const ONLY: &[Allowed] = &[Allowed { package: "a", ours: &["b"], others: &["serde"], tests: &[] }];
+    const ONLY: &[Allowed] = &[Allowed { package: "a", managed: &["b"], others: &["serde"], tests: &[] }];
 
     fn complaints(dependencies: &Value) -> Vec<String> {
         let packages = json!([{ "name": "a", "dependencies": dependencies }]);
@@ -280,7 +280,7 @@ mod tests {
 
     #[test]
     fn a_crate_for_tests_is_not_a_normal_dependency() {
-        let row = |package, tests| Allowed { package, ours: &[], others: &[], tests };
+        let row = |package, tests| Allowed { package, managed: &[], others: &[], tests };
         let allowed = [row("a", &["lab"]), row("lab", &[])];
         let with = |kind: Value| {
             let a = json!({ "name": "a", "dependencies": [{ "name": "lab", "kind": kind }] });

@@ -1,4 +1,4 @@
-//! The field's own terms, in docs, in what nix8s prints and in comments: their replacements do not come back.
+//! The field's own terms, in docs, in what nix8s prints, in comments and in names: their replacements do not come back.
 
 use crate::repository::File;
 use crate::repository::Repository;
@@ -56,6 +56,24 @@ const COMMENT_TERMS: &[(&str, &str)] = &[
     ("foreign", "unmanaged, other"),
 ];
 
+/// Words that are not used in the names of variables, functions, types and constants.
+const NAME_TERMS: &[(&str, &str)] = &[
+    ("said", "reported, printed, configured"),
+    ("told", "reported, printed, configured"),
+    ("came", "outcome, result"),
+    ("ours", "managed"),
+    ("armed", "unconfirmed"),
+    ("metal", "hardware, host"),
+    ("folder", "directory"),
+    ("look", "inspect, observation"),
+    ("anew", "again"),
+    ("nobody", "what is missing"),
+    ("somebody", "who is meant"),
+];
+
+/// A name of more words is the sentence of a test.
+const NAME_WORDS_MAX: usize = 3;
+
 /// Where comments are checked.
 const COMMENTED: &[&str] = &["crates/", "examples/", "nix/", "scripts/", "templates/", "xtask/"];
 
@@ -69,7 +87,11 @@ const NOT_COMMENTED: &[&str] = &[
 
 /// Complains about such words.
 pub fn check(repository: &Repository) -> Vec<String> {
-    repository.files.iter().flat_map(|file| [in_prose(file), in_comments(file)].concat()).collect()
+    repository
+        .files
+        .iter()
+        .flat_map(|file| [in_prose(file), in_comments(file), in_names(file)].concat())
+        .collect()
 }
 
 fn in_prose(file: &File) -> Vec<String> {
@@ -107,6 +129,31 @@ fn in_comments(file: &File) -> Vec<String> {
         if is_comment { line.to_lowercase() } else { String::new() }
     };
     complaints(&file.path, &file.text, comment, &[TERMS, COMMENT_TERMS].concat())
+}
+
+fn in_names(file: &File) -> Vec<String> {
+    if !file.path.ends_with(".rs") {
+        return Vec::new();
+    }
+    complaints(&file.path, &file.text, declared, NAME_TERMS)
+}
+
+/// The words of the name that a line of Rust declares.
+fn declared(line: &str) -> String {
+    const MODIFIERS: &[&str] = &["pub", "pub(super)", "pub(crate)", "async", "mut"];
+    const DECLARING: &[&str] = &["let", "fn", "struct", "enum", "const", "mod"];
+    let mut parts = line.split_whitespace().filter(|part| !MODIFIERS.contains(part));
+    let name = parts.next().filter(|first| DECLARING.contains(first)).and_then(|_| parts.next());
+    let name = name.unwrap_or_default().chars().take_while(|c| c.is_alphanumeric() || *c == '_');
+    let (mut words, mut was_lower) = (String::new(), false);
+    for c in name {
+        if c == '_' || (was_lower && c.is_uppercase()) {
+            words.push(' ');
+        }
+        words.extend(c.to_lowercase().filter(|c| *c != '_'));
+        was_lower = c.is_lowercase();
+    }
+    if words.split(' ').count() > NAME_WORDS_MAX { String::new() } else { words }
 }
 
 fn complaints(
@@ -154,7 +201,7 @@ mod tests {
         let page = ("docs/a.md", "Install it anew.\nWhoever asks.\nrenewed\n");
         let code = (
             "crates/nix8s/src/a.rs",
-            "// nobody\nlet nobody = \"nobody\";\nsay(\"mend it\");\nsay(\"a long \\\n  anew\");\n",
+            "// nobody\nlet user = \"nobody\";\nsay(\"mend it\");\nsay(\"a long \\\n  anew\");\n",
         );
         let found = check(&with(&[page, code]));
         let message = ("nix/a.nix", "# nobody\n{\n  description = \"is made anew\";\n}\n");
@@ -163,9 +210,15 @@ mod tests {
     }
 
     #[test]
+    fn old_words_are_found_in_names() {
+        let code = "let mut said = 1;\npub struct NotOurs;\nconst IS_ARMED: u8 = 0;\nfn clients_are_told_apart() {}\nlet hours = 1;\n";
+        assert_eq!(check(&with(&[("crates/nix8s/src/a.rs", code)])).len(), 3);
+    }
+
+    #[test]
     fn old_words_are_found_in_comments() {
         let rust =
-            "/// What `gates` are told.\nlet folder = \"a foreign folder\";\n// Nobody leaves a gateway.\n";
+            "/// What `gates` are told.\nlet path = \"a foreign folder\";\n// Nobody leaves a gateway.\n";
         let nix = "{\n  # It stands beside a stand-in.\n}\n";
         for (path, text, count) in [
             ("crates/nix8s-core/src/a.rs", rust, 2),

@@ -90,7 +90,7 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
         reply: Some(reply(request, settings, kind, lease.as_ref())),
         lease,
     };
-    let is_ours = packet.ip(option::SERVER_ID).is_none_or(|server| server == settings.server);
+    let is_managed = packet.ip(option::SERVER_ID).is_none_or(|server| server == settings.server);
     match (settings.mode, request.port, packet.kind) {
         (DhcpMode::Off, ..) => Answer::default(),
         (_, Port::Boot, MessageType::Request | MessageType::Inform) if request.file.is_some() => {
@@ -102,7 +102,7 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
             with(MessageType::Offer, None)
         }
         (DhcpMode::Proxy, _, MessageType::Request)
-            if request.file.is_some() && is_ours && is_named(packet) =>
+            if request.file.is_some() && is_managed && is_named(packet) =>
         {
             with(MessageType::Ack, None)
         }
@@ -120,13 +120,13 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
         (DhcpMode::Full, _, MessageType::Request) => match requested(packet, settings, leases, now) {
             Asked::Granted(lease) => with(MessageType::Ack, Some(lease)),
             Asked::Refused => with(MessageType::Nak, None),
-            Asked::NotOurs => Answer::default(),
+            Asked::Unmanaged => Answer::default(),
         },
         (DhcpMode::Full, _, MessageType::Inform) => with(MessageType::Ack, None),
-        (DhcpMode::Full, _, MessageType::Release) if is_ours => {
+        (DhcpMode::Full, _, MessageType::Release) if is_managed => {
             Answer { reply: None, lease: leases.release(packet.mac, packet.client, now) }
         }
-        (DhcpMode::Full, _, MessageType::Decline) if is_ours => {
+        (DhcpMode::Full, _, MessageType::Decline) if is_managed => {
             let ip = packet.ip(option::REQUESTED_IP).unwrap_or(packet.client);
             Answer { reply: None, lease: leases.decline(packet.mac, ip, settings.lease, now) }
         }
@@ -147,21 +147,21 @@ enum Asked {
     Granted(Lease),
     Refused,
     /// It is for another server, or the lease is unknown.
-    NotOurs,
+    Unmanaged,
 }
 
 fn requested(packet: &Packet, settings: &Settings, leases: &mut Leases, now: Timestamp) -> Asked {
     let server = packet.ip(option::SERVER_ID);
     if server.is_some_and(|server| server != settings.server) {
-        return Asked::NotOurs;
+        return Asked::Unmanaged;
     }
     let keeps = !packet.client.is_unspecified();
     let wanted = if keeps { Some(packet.client) } else { packet.ip(option::REQUESTED_IP) };
-    let Some(ip) = wanted else { return Asked::NotOurs };
+    let Some(ip) = wanted else { return Asked::Unmanaged };
     // The client remembers an address from before its restart, which may be from another server.
     let remembers = server.is_none() && !keeps;
     if remembers && leases.of(packet.mac).is_none() && settings.subnet.contains(&ip) {
-        return Asked::NotOurs;
+        return Asked::Unmanaged;
     }
     match leases.grant(packet.mac, ip, settings.lease, now) {
         Some(lease) => Asked::Granted(lease),

@@ -3,10 +3,10 @@
 pub mod refused;
 
 use super::Distribution;
+use super::DistributionRow;
 use super::FLAGS;
-use super::Row;
 
-pub(super) const ROW: Row = Row {
+pub(super) const ROW: DistributionRow = DistributionRow {
     distribution: Distribution::K0s,
     name: "k0s",
     about: "Settings of k0s.",

@@ -3,14 +3,14 @@
 pub mod flags;
 
 use super::Distribution;
+use super::DistributionRow;
 use super::FLAGS;
-use super::Row;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::form;
 use crate::setting::older;
 
-pub(super) const ROW: Row = Row {
+pub(super) const ROW: DistributionRow = DistributionRow {
     distribution: Distribution::K3s,
     name: "k3s",
     about: "Settings of k3s.",

@@ -2,10 +2,10 @@
 //! created when needed.
 
 use super::Distribution;
+use super::DistributionRow;
 use super::FLAGS;
-use super::Row;
 
-pub(super) const ROW: Row = Row {
+pub(super) const ROW: DistributionRow = DistributionRow {
     distribution: Distribution::Kubeadm,
     name: "kubeadm",
     about: "Settings of kubeadm.",

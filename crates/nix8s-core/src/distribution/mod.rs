@@ -26,11 +26,11 @@ pub enum Distribution {
 }
 
 /// Every distribution, in the order of the documentation.
-pub const ROWS: &[Row] = &[k3s::ROW, kubeadm::ROW, k0s::ROW];
+pub const ROWS: &[DistributionRow] = &[k3s::ROW, kubeadm::ROW, k0s::ROW];
 
 /// The static properties of a distribution. How machines join, leave and are restored is implemented elsewhere.
 #[derive(Debug)]
-pub struct Row {
+pub struct DistributionRow {
     /// The distribution.
     pub distribution: Distribution,
     /// Its name in the configuration.
@@ -112,7 +112,7 @@ pub const KEYS: &[Key] = &{
     keys
 };
 
-impl Row {
+impl DistributionRow {
     const fn key(&self) -> Key {
         key(self.name, Kind::Table(self.settings), self.about)
     }
@@ -125,7 +125,7 @@ impl Distribution {
     }
 
     /// Its row in [`ROWS`].
-    pub fn row(self) -> &'static Row {
+    pub fn row(self) -> &'static DistributionRow {
         ROWS.iter().find(|row| row.distribution == self).expect("every distribution has a row")
     }
 }

@@ -80,7 +80,7 @@ pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
 }
 
 fn answers(facts: &Facts, name: &MachineName) -> bool {
-    facts.machines.get(name).is_some_and(|looked| looked.seen.reach == Reach::Answered)
+    facts.machines.get(name).is_some_and(|probed| probed.seen.reach == Reach::Answered)
 }
 
 fn dns(machine: &Machine, facts: &Facts, knocked: &Reachability) -> Option<Finding> {
@@ -102,7 +102,7 @@ fn dns(machine: &Machine, facts: &Facts, knocked: &Reachability) -> Option<Findi
 
 /// Whether an API server should be listening on a control plane.
 fn should_listen(facts: &Facts, machine: &Machine) -> bool {
-    let probe = facts.machines.get(&machine.name).and_then(|looked| looked.seen.probe.as_ref());
+    let probe = facts.machines.get(&machine.name).and_then(|probed| probed.seen.probe.as_ref());
     probe.is_some_and(|probe| probe.kubelet)
 }
 

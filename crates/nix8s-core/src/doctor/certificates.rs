@@ -15,7 +15,7 @@ use crate::observed::Probe;
 /// Reports the certificate that expires first, and the authority. Machines that report none are left out.
 pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let probes =
-        || facts.machines.iter().filter_map(|(name, looked)| Some((name, looked.seen.probe.as_ref()?)));
+        || facts.machines.iter().filter_map(|(name, probed)| Some((name, probed.seen.probe.as_ref()?)));
     // A kubelet renews its own certificate, unless that has expired.
     let ends = |probe: &Probe| {
         probe.kubelet_end.filter(|end| *end <= facts.at).into_iter().chain(probe.certificates_end).min()

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use super::Check;
 use super::Finding;
-use super::Looked;
+use super::Probed;
 use super::Room;
 use super::listed;
 use super::room;
@@ -62,21 +62,21 @@ const SKEW_WARNING_S: i64 = 1;
 const SKEW_PROBLEM_S: i64 = 60;
 
 /// Checks one machine. One that does not answer has no clock and no disks to check.
-pub fn examine(cluster: &Cluster, name: &MachineName, looked: &Looked) -> Vec<Finding> {
+pub fn examine(cluster: &Cluster, name: &MachineName, probed: &Probed) -> Vec<Finding> {
     let machine = cluster.machines.get(name).map(AsRef::as_ref);
-    let mut findings = vec![ssh(name, machine, looked)];
-    if let Some(probe) = &looked.seen.probe {
-        findings.extend(clock(name, probe, looked.between));
+    let mut findings = vec![ssh(name, machine, probed)];
+    if let Some(probe) = &probed.seen.probe {
+        findings.extend(clock(name, probe, probed.between));
         findings.extend(space(name, probe));
     }
     findings.into_iter().map(|finding| finding.of(name)).collect()
 }
 
-fn ssh(name: &MachineName, machine: Option<&Machine>, looked: &Looked) -> Finding {
+fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Finding {
     let problem = |text: String, advice: String| Finding::problem(Check::Ssh, text, advice);
     let Some(machine) = machine else {
-        let text = format!("{name} is no longer in the configuration, and {}", answers(&looked.seen.reach));
-        return match looked.seen.reach {
+        let text = format!("{name} is no longer in the configuration, and {}", answers(&probed.seen.reach));
+        return match probed.seen.reach {
             Reach::Answered => Finding::ok(Check::Ssh, text),
             _ => {
                 let advice = format!("If it is gone for good: `nix8s node delete --lost {name}`.");
@@ -87,25 +87,25 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, looked: &Looked) -> Findin
     let host = machine.ssh.host.as_deref().unwrap_or("an unknown address");
     let (port, user) = (machine.ssh.port, &machine.ssh.user);
     let at = if port == 22 { host.to_owned() } else { format!("{host}, port {port}") };
-    let look = format!("`nix8s ssh {name}` shows what OpenSSH says.");
-    match &looked.seen.reach {
+    let observation = format!("`nix8s ssh {name}` shows what OpenSSH says.");
+    match &probed.seen.reach {
         Reach::Answered => {
-            let runs = looked.seen.probe.as_ref().map(|probe| runs(&probe.os)).unwrap_or_default();
+            let runs = probed.seen.probe.as_ref().map(|probe| runs(&probe.os)).unwrap_or_default();
             Finding::ok(Check::Ssh, format!("{name} answers at {at}{runs}"))
         }
         Reach::Refused => problem(
             format!("{name} is up, but nothing listens at {at}"),
             format!(
-                "Start sshd there, or set `ssh.port` to its port; a firewall may also refuse connections. {look}"
+                "Start sshd there, or set `ssh.port` to its port; a firewall may also refuse connections. {observation}"
             ),
         ),
         Reach::TimedOut => {
             let way = machine.ssh.jump.as_ref().map(|jump| format!(" by way of {jump}")).unwrap_or_default();
-            let why = looked.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+            let why = probed.why.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
             problem(
                 format!("{name} does not answer at {at}{way}{why}"),
                 format!(
-                    "Check that it is on, that the address is right, and that no firewall drops port {port}. {look}"
+                    "Check that it is on, that the address is right, and that no firewall drops port {port}. {observation}"
                 ),
             )
         }
@@ -119,26 +119,26 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, looked: &Looked) -> Findin
                 "Compare it with the one on its console, then run `nix8s apply --accept-host-key {name}={fingerprint}`, or set `ssh.hostKey`."
             ),
         ),
-        Reach::Denied { said } => {
-            if let Some(advice) = way_advice(said) {
-                return problem(format!("{name} cannot be reached: {said}: {advice}"), look);
+        Reach::Denied { reported } => {
+            if let Some(advice) = way_advice(reported) {
+                return problem(format!("{name} cannot be reached: {reported}: {advice}"), observation);
             }
-            let advice = if said.contains("sudo") {
+            let advice = if reported.contains("sudo") {
                 format!("Allow {user} sudo without a password there (`NOPASSWD`), or set another `ssh.user`.")
             } else {
                 format!(
-                    "Add your public key to the authorized keys of {user} there, or set `ssh.keyFile`. {look}"
+                    "Add your public key to the authorized keys of {user} there, or set `ssh.keyFile`. {observation}"
                 )
             };
-            problem(format!("{name} refuses the login of {user}: {said}"), advice)
+            problem(format!("{name} refuses the login of {user}: {reported}"), advice)
         }
         Reach::Unknown if machine.ssh.host.is_none() => problem(
             format!("{name} has no known address: `ip` is auto"),
             "Set `ssh.host` until it is discovered.".to_owned(),
         ),
         Reach::Unknown => {
-            let why = looked.why.as_deref().unwrap_or("the reason is not known");
-            problem(format!("{name} could not be checked: {why}"), look)
+            let why = probed.why.as_deref().unwrap_or("the reason is not known");
+            problem(format!("{name} could not be checked: {why}"), observation)
         }
     }
 }

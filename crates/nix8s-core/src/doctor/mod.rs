@@ -41,7 +41,7 @@ pub struct Facts {
     /// Secrets that exist, or why that is unknown.
     pub secrets: Result<BTreeSet<Secret>, String>,
     /// Every machine that was checked.
-    pub machines: BTreeMap<MachineName, Looked>,
+    pub machines: BTreeMap<MachineName, Probed>,
     /// Names and ports, as seen from this computer; or why that is unknown.
     pub knocked: Result<Reachability, String>,
     /// The stored kubeconfig, or why nothing is known about it.
@@ -56,7 +56,7 @@ impl Facts {
     /// Whether the cluster exists: according to its history, or to a control plane.
     fn has_begun(&self, cluster: &Cluster) -> bool {
         let has_datastore = |name: &MachineName| {
-            let probe = self.machines.get(name).and_then(|looked| looked.seen.probe.as_ref());
+            let probe = self.machines.get(name).and_then(|probed| probed.seen.probe.as_ref());
             probe.is_some_and(|probe| probe.datastore && matches!(probe.os, Os::NixOs { .. }))
         };
         self.history.initialized.is_some() || cluster.control_planes().any(|m| has_datastore(&m.name))
@@ -89,7 +89,7 @@ pub struct StateSeen {
 
 /// One check of a machine.
 #[derive(Debug, Clone)]
-pub struct Looked {
+pub struct Probed {
     /// What it answered.
     pub seen: MachineSeen,
     /// What went wrong, if that is not one of the answers in `seen`.
@@ -209,8 +209,8 @@ impl Finding {
 pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let mut findings = program::examine(facts);
     findings.extend(this_computer::examine(cluster, facts));
-    for (name, looked) in &facts.machines {
-        findings.extend(machine::examine(cluster, name, looked));
+    for (name, probed) in &facts.machines {
+        findings.extend(machine::examine(cluster, name, probed));
     }
     findings.extend(api::examine(cluster, facts));
     findings.extend(certificates::examine(cluster, facts));

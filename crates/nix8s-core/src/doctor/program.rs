@@ -10,8 +10,8 @@ use crate::model::Body;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::ObjectSource;
-use crate::model::Place;
 use crate::model::Provisioner;
+use crate::model::RunsOn;
 use crate::model::SecretProvider;
 use crate::model::TerraformProgram;
 use crate::tool::version::Number;
@@ -184,7 +184,7 @@ pub fn needed(cluster: &Cluster, in_git: bool) -> BTreeSet<Program> {
         all.insert(Program::Sops);
     }
     let is_text = |body: &Body| matches!(body, Body::Text(_));
-    let mut here = cluster.bootstrap.scripts.iter().filter(|script| script.place == Place::Local);
+    let mut here = cluster.bootstrap.scripts.iter().filter(|script| script.place == RunsOn::Local);
     if here.any(|script| is_text(&script.body) || script.condition.as_ref().is_some_and(is_text)) {
         all.insert(Program::Bash);
     }

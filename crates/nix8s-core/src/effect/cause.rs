@@ -45,9 +45,11 @@ pub enum Cause {
     /// A system failed its health checks; the rollout stops.
     Halted,
     /// This machine's wanted system failed its health checks before.
-    BadSystem,
+    #[serde(rename = "bad-system")]
+    FailedSystem,
     /// The API would be unavailable, or more machines affected than allowed: needs the user's approval.
-    NeedsPermit,
+    #[serde(rename = "needs-permit")]
+    NeedsApproval,
     /// Nix refuses the configuration or one of its modules.
     NoSystem,
     /// What is configured cannot be done like this: the API server refuses an object, or Terraform would do something
@@ -110,7 +112,7 @@ impl Cause {
             | Self::GivenUp
             | Self::Unknown
             | Self::Halted
-            | Self::BadSystem
+            | Self::FailedSystem
             | Self::NoSystem
             | Self::Refused
             | Self::OtherCluster
@@ -121,7 +123,7 @@ impl Cause {
             | Self::LostData
             | Self::DiskFull
             | Self::WrongClock => ResolvedBy::Outside,
-            Self::NeedsErase | Self::NeedsPermit => ResolvedBy::Approval,
+            Self::NeedsErase | Self::NeedsApproval => ResolvedBy::Approval,
         }
     }
 }

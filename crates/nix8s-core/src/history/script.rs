@@ -13,7 +13,7 @@ use crate::effect::Effect;
 use crate::event::Failure;
 use crate::model::MachineName;
 use crate::model::OnFailure;
-use crate::model::Place;
+use crate::model::RunsOn;
 use crate::model::Transition;
 
 /// How often something happened, and when last.
@@ -83,8 +83,8 @@ impl MachineHistory {
 
     /// Whether it was ever installed or a member: a machine that never was cannot leave.
     pub fn was_there(&self) -> bool {
-        let came = self.happened(Transition::Provision) + self.happened(Transition::Join);
-        self.provisioned.is_some() || self.joined.is_some() || came > 0
+        let outcome = self.happened(Transition::Provision) + self.happened(Transition::Join);
+        self.provisioned.is_some() || self.joined.is_some() || outcome > 0
     }
 }
 
@@ -110,7 +110,7 @@ impl History {
         let history = self.script_mut(script, machine.as_ref());
         history.done = Some(ScriptDone { key: key.clone(), at, note: note.map(str::to_owned) });
         history.failed = None;
-        history.on_machine = *place == Place::Node;
+        history.on_machine = *place == RunsOn::Node;
     }
 
     pub(super) fn script_failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
@@ -119,7 +119,7 @@ impl History {
         };
         let (key, digest, message) = (key.clone(), digest.clone(), failure.message.clone());
         let history = self.script_mut(script, machine.as_ref());
-        history.on_machine = *place == Place::Node;
+        history.on_machine = *place == RunsOn::Node;
         if *on_failure == OnFailure::Continue {
             history.done = Some(ScriptDone { key: key.clone(), at, note: None });
         }

@@ -46,11 +46,11 @@ pub struct Machine {
 /// Takes the flags of a machine, as a string or as a list. An item may contain several arguments: NixOS joins
 /// them with spaces.
 pub fn take(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
-    let said = match part.text(path) {
+    let reported = match part.text(path) {
         Some(text) => vec![text],
         None => part.texts(path).into_iter().map(|(_, text)| text).collect(),
     };
-    let words: Vec<String> = said.iter().flat_map(|text| words(text)).collect();
+    let words: Vec<String> = reported.iter().flat_map(|text| words(text)).collect();
     let (flags, others) = flags::read(words.iter().map(String::as_str));
     if !others.is_empty() {
         let message = format!("{} belongs to no flag, and is left out", others.join(" "));
@@ -85,13 +85,13 @@ fn words(text: &str) -> Vec<String> {
 /// Imports the flags that are about one machine, and returns the rest.
 pub fn own(flags: Vec<Flag>, own: &[&str], part: &mut Part<'_>, draft: &mut Draft) -> Vec<Flag> {
     const AT: &[&str] = &["services", "k3s", "extraFlags"];
-    let (mut left, mut ours) = (Vec::new(), Vec::new());
+    let (mut left, mut managed) = (Vec::new(), Vec::new());
     let address = node_ip(&flags);
     for flag in flags {
         let value = flag.value.as_deref().unwrap_or_default();
         match &*flag.name {
-            "node-ip" => ours.push(format!("--node-ip={value}")),
-            "advertise-address" if address.as_deref() == Some(value) => ours.push(flag.to_string()),
+            "node-ip" => managed.push(format!("--node-ip={value}")),
+            "advertise-address" if address.as_deref() == Some(value) => managed.push(flag.to_string()),
             "node-label" => {
                 for label in value.split(',') {
                     let (key, value) = label.split_once('=').unwrap_or((label, ""));
@@ -115,8 +115,8 @@ pub fn own(flags: Vec<Flag>, own: &[&str], part: &mut Part<'_>, draft: &mut Draf
             _ => left.push(flag),
         }
     }
-    if !ours.is_empty() {
-        let message = format!("{} is left out: nix8s sets it from each machine's ip", ours.join(" "));
+    if !managed.is_empty() {
+        let message = format!("{} is left out: nix8s sets it from each machine's ip", managed.join(" "));
         part.note(Why::Left, AT, message, "nothing to do");
     }
     left

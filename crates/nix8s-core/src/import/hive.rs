@@ -159,10 +159,10 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
         shared(&mut part);
     }
     name(&mut part, key, &own, draft);
-    let said = k3s_flags(&mut part);
-    address(&mut part, &own, rest, flags::node_ip(&said), draft);
+    let reported = k3s_flags(&mut part);
+    address(&mut part, &own, rest, flags::node_ip(&reported), draft);
     settings(&mut part, &own, rest, draft);
-    role(&mut part, key, &own, said, draft, found);
+    role(&mut part, key, &own, reported, draft, found);
     let has_layout = draft.get(&[&own[..], &["disko"]].concat()).is_some();
     let kind = if has_layout { "nixos-anywhere" } else { "nixos-rebuild" };
     draft.put(&[&own[..], &["provisioner"]].concat(), kind);
@@ -184,9 +184,10 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
 
 /// Notes settings in the machine's file that nix8s sets as well.
 fn shared(part: &mut Part<'_>) {
-    for (path, ours) in [(&["services", "k3s"][..], "what k3s does"), (&["disko", "devices"], "the disks")] {
+    for (path, managed) in [(&["services", "k3s"][..], "what k3s does"), (&["disko", "devices"], "the disks")]
+    {
         if part.peek(path).is_some() {
-            let message = format!("stays in the machine's file, and nix8s sets {ours} as well");
+            let message = format!("stays in the machine's file, and nix8s sets {managed} as well");
             part.note(Why::Changed, path, message, "take it out of the file: what both say may contradict");
         }
     }
@@ -325,7 +326,14 @@ fn settings(part: &mut Part<'_>, own: &[&str], rest: Rest, draft: &mut Draft) {
     }
 }
 
-fn role(part: &mut Part<'_>, key: &str, own: &[&str], said: Vec<Flag>, draft: &mut Draft, found: &mut Found) {
+fn role(
+    part: &mut Part<'_>,
+    key: &str,
+    own: &[&str],
+    reported: Vec<Flag>,
+    draft: &mut Draft,
+    found: &mut Found,
+) {
     let enable = part.flag(&["services", "k3s", "enable"]);
     let role = part.text(&["services", "k3s", "role"]);
     if enable != Some(true) {
@@ -342,12 +350,12 @@ fn role(part: &mut Part<'_>, key: &str, own: &[&str], said: Vec<Flag>, draft: &m
         }
     };
     draft.put(&[own, &["role"]].concat(), role);
-    let begins = said.iter().any(|flag| flag.name == "cluster-init");
+    let begins = reported.iter().any(|flag| flag.name == "cluster-init");
     if part.flag(&["services", "k3s", "clusterInit"]) == Some(true) || begins {
         draft.put(&[CLUSTER, &["ha", "firstServer"]].concat(), key);
     }
     token(part);
-    let flags = flags::own(said, own, part, draft);
+    let flags = flags::own(reported, own, part, draft);
     found.flags.push(flags::Machine { key: key.to_owned(), role, flags });
     for item in part.items(&["services", "k3s", "disable"]) {
         let Some(value) = part.carry(&["services", "k3s", "disable"], &item) else { continue };

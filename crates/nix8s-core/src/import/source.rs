@@ -74,14 +74,14 @@ impl Source {
     }
 
     /// The error for a document that is in another format than the user said.
-    pub fn is_of(&self, is: Design, said: Design) -> Diagnostic {
-        let (is, said) = (is.as_str(), said.as_str());
+    pub fn is_of(&self, is: Design, reported: Design) -> Diagnostic {
+        let (is, reported) = (is.as_str(), reported.as_str());
         Diagnostic {
             code: code::KIND,
             severity: Severity::Error,
             place: None,
             path: String::new(),
-            message: format!("this is a configuration of {is}, not of {said}"),
+            message: format!("this is a configuration of {is}, not of {reported}"),
             help: Some(format!("use `--from {is}`")),
         }
     }

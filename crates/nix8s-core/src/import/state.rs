@@ -34,7 +34,7 @@ pub struct Migration {
 
 /// What the files say about a machine.
 #[derive(Debug, Default)]
-struct Said {
+struct ImportedMachine {
     provisioned: bool,
     joined: bool,
     delete: bool,
@@ -43,7 +43,7 @@ struct Said {
 
 /// Reads `files` from the directory `from`, for the cluster as it is configured today.
 pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
-    let (mut machines, mut notes) = (BTreeMap::<String, Said>::new(), Vec::new());
+    let (mut machines, mut notes) = (BTreeMap::<String, ImportedMachine>::new(), Vec::new());
     let mut initialized = false;
     for (path, text) in files {
         match read(path, text) {
@@ -66,8 +66,8 @@ pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
         }
     }
     let mut known = BTreeMap::new();
-    for (older, said) in machines {
-        if !(said.provisioned || said.joined || said.delete) {
+    for (older, reported) in machines {
+        if !(reported.provisioned || reported.joined || reported.delete) {
             continue;
         }
         let Some(name) = today(cluster, &older) else {
@@ -76,7 +76,7 @@ pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
             notes.push(left(&format!("nodes/{older}"), message, help));
             continue;
         };
-        known.insert(name.clone(), said);
+        known.insert(name.clone(), reported);
     }
     if files.contains_key(INIT_MARK) {
         found_first(cluster, &mut known);
@@ -84,10 +84,10 @@ pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
     let first_server = initialized.then(|| first(cluster, &known)).flatten();
     let machines: BTreeMap<MachineName, Migrated> = known
         .into_iter()
-        .map(|(name, said)| {
+        .map(|(name, reported)| {
             let configured = cluster.machines.get(&name).map(|machine| machine.role);
-            let role = said.role.or(configured).filter(|_| said.joined);
-            (name, Migrated { joined: role, delete: said.delete })
+            let role = reported.role.or(configured).filter(|_| reported.joined);
+            (name, Migrated { joined: role, delete: reported.delete })
         })
         .collect();
     let is_nothing = machines.is_empty() && !initialized;
@@ -101,7 +101,7 @@ fn left(path: &str, message: &str, help: &str) -> Note {
 }
 
 /// Applies a file's content to what is known about a machine.
-type Says = fn(&mut Said, &str);
+type Says = fn(&mut ImportedMachine, &str);
 
 enum Read<'a> {
     Machine(&'a str, Says),
@@ -119,26 +119,26 @@ fn read<'a>(path: &'a str, text: &str) -> Read<'a> {
     let parts: Vec<&str> = path.split('/').collect();
     match parts.as_slice() {
         // The layout with one directory for each reconciler.
-        ["nodes", name, "config.json"] => Read::Machine(name, |said, text| {
-            said.provisioned = true;
-            said.role = said.role.or(role_in(text));
+        ["nodes", name, "config.json"] => Read::Machine(name, |reported, text| {
+            reported.provisioned = true;
+            reported.role = reported.role.or(role_in(text));
         }),
-        ["nodes", name, "DELETE"] => Read::Machine(name, |said, _| said.delete = true),
+        ["nodes", name, "DELETE"] => Read::Machine(name, |reported, _| reported.delete = true),
         ["k8s", "members", name] => {
-            Read::Both(name, |said, _| (said.provisioned, said.joined) = (true, true))
+            Read::Both(name, |reported, _| (reported.provisioned, reported.joined) = (true, true))
         }
         ["k8s", "initialized" | "kubeconfig"] | ["cluster", "kubeconfig"] => Read::Initialized,
         // The layout with one state file for each machine.
         ["nodes", name, "desired.json"] => {
-            Read::Machine(name, |said, text| said.role = said.role.or(role_in(text)))
+            Read::Machine(name, |reported, text| reported.role = reported.role.or(role_in(text)))
         }
         ["nodes", name, "state"] => match text.trim() {
             "pending" | "discovered" => Read::Silent,
             "joined" | "ready" | "updating" | "draining" => {
-                Read::Both(name, |said, _| (said.provisioned, said.joined) = (true, true))
+                Read::Both(name, |reported, _| (reported.provisioned, reported.joined) = (true, true))
             }
             // This includes interrupted installations, which may have changed the disk.
-            _ => Read::Machine(name, |said, _| said.provisioned = true),
+            _ => Read::Machine(name, |reported, _| reported.provisioned = true),
         },
         // The layout with one marker file for each completed step.
         [INIT_MARK | "kubeconfig"] => Read::Initialized,
@@ -159,17 +159,18 @@ fn done<'a>(mark: &'a str) -> Read<'a> {
     let stem = mark.strip_suffix(".done").unwrap_or(mark);
     let joined = |role: Says, name| Read::Both(name, role);
     if let Some(name) = stem.strip_prefix("provision-") {
-        return Read::Machine(name, |said, _| said.provisioned = true);
+        return Read::Machine(name, |reported, _| reported.provisioned = true);
     }
     if let Some(name) = stem.strip_prefix("join-cp-") {
-        let says: Says = |said, _| {
-            (said.provisioned, said.joined, said.role) = (true, true, Some(Role::ControlPlane));
+        let says: Says = |reported, _| {
+            (reported.provisioned, reported.joined, reported.role) = (true, true, Some(Role::ControlPlane));
         };
         return joined(says, name);
     }
     if let Some(name) = stem.strip_prefix("join-worker-") {
-        let says: Says =
-            |said, _| (said.provisioned, said.joined, said.role) = (true, true, Some(Role::Worker));
+        let says: Says = |reported, _| {
+            (reported.provisioned, reported.joined, reported.role) = (true, true, Some(Role::Worker));
+        };
         return joined(says, name);
     }
     Read::Left("nix8s reads what runs on the cluster from the cluster itself", "nothing to do")
@@ -193,27 +194,27 @@ fn today<'a>(cluster: &'a Cluster, older: &str) -> Option<&'a MachineName> {
 
 /// Marks the first server as joined. The layout with marker files has no such marker for it: it is the only installed
 /// control plane without one.
-fn found_first(cluster: &Cluster, known: &mut BTreeMap<MachineName, Said>) {
+fn found_first(cluster: &Cluster, known: &mut BTreeMap<MachineName, ImportedMachine>) {
     let is_control_plane = |name: &MachineName| {
         cluster.machines.get(name).is_some_and(|machine| machine.role == Role::ControlPlane)
     };
     let installed: BTreeSet<MachineName> = known
         .iter()
-        .filter(|(name, said)| said.provisioned && !said.joined && is_control_plane(name))
+        .filter(|(name, reported)| reported.provisioned && !reported.joined && is_control_plane(name))
         .map(|(name, _)| name.clone())
         .collect();
-    let others = known.iter().any(|(name, said)| said.joined && is_control_plane(name));
+    let others = known.iter().any(|(name, reported)| reported.joined && is_control_plane(name));
     // cozystack-bootstrap chose the first one by name. If others have joined and several have not, it cannot
     // be determined.
     let first = if others && installed.len() > 1 { None } else { installed.into_iter().next() };
-    if let Some(said) = first.and_then(|name| known.get_mut(&name)) {
-        said.joined = true;
+    if let Some(reported) = first.and_then(|name| known.get_mut(&name)) {
+        reported.joined = true;
     }
 }
 
 /// The machine that initialised the cluster: the first control plane by name, as cozystack-bootstrap chose
 /// it, if it is a member.
-fn first(cluster: &Cluster, known: &BTreeMap<MachineName, Said>) -> Option<MachineName> {
+fn first(cluster: &Cluster, known: &BTreeMap<MachineName, ImportedMachine>) -> Option<MachineName> {
     let mut control_planes = cluster.control_planes().map(|machine| &machine.name);
-    control_planes.find(|name| known.get(*name).is_some_and(|said| said.joined)).cloned()
+    control_planes.find(|name| known.get(*name).is_some_and(|reported| reported.joined)).cloned()
 }

@@ -65,10 +65,10 @@ const FEATURES: [(&str, &[&str]); 2] =
 /// Adds `enable: true` to features that are configured without it.
 fn switch_on(shown: &mut Json, features: &[&str]) {
     for feature in features {
-        if let Some(Json::Object(said)) = shown.get_mut(feature)
-            && !said.is_empty()
+        if let Some(Json::Object(configured)) = shown.get_mut(feature)
+            && !configured.is_empty()
         {
-            said.entry("enable").or_insert(true.into());
+            configured.entry("enable").or_insert(true.into());
         }
     }
 }

@@ -38,7 +38,7 @@ use settings::Settings;
 
 /// The context for building clusters.
 #[derive(Debug)]
-pub struct Cx<'d> {
+pub struct FleetContext<'d> {
     /// The document.
     pub document: &'d Tree,
     /// The resolved templates.
@@ -57,7 +57,7 @@ pub struct Cx<'d> {
 pub fn build(document: &Tree, templates: &Templates, report: &mut Report) -> Fleet {
     let settings = templates.iter().map(|(name, tree)| (name, Arc::new(Settings::read(tree)))).collect();
     let macs = super::check::identity::count(document, templates);
-    let cx = Cx {
+    let cx = FleetContext {
         document,
         templates,
         settings,

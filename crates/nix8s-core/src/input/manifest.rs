@@ -23,10 +23,10 @@ pub fn is_one(source: &Source) -> bool {
     let kind = place.iter().filter(|key| !key.is_empty()).try_fold(&DOCUMENT, |kind, key| kind.below(key));
     let keys = keys(&decode_all(&source.bytes));
     let has = |key: &str| keys.contains(key);
-    has("apiVersion") && has("kind") && kind.is_some_and(|kind| !is_ours(kind, &keys))
+    has("apiVersion") && has("kind") && kind.is_some_and(|kind| !is_managed(kind, &keys))
 }
 
-fn is_ours(kind: &Kind, keys: &BTreeSet<String>) -> bool {
+fn is_managed(kind: &Kind, keys: &BTreeSet<String>) -> bool {
     // In a map with names that users choose, any key may be a name. Kubernetes objects have `metadata`.
     if !kind.insides().is_empty() {
         return !keys.contains("metadata");

@@ -20,8 +20,8 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Reads a table into a type of the model.
-pub fn read<T: DeserializeOwned>(said: Option<&Tree>, table: &'static Kind) -> T {
-    model(filled(said, table))
+pub fn read<T: DeserializeOwned>(configured: Option<&Tree>, table: &'static Kind) -> T {
+    model(filled(configured, table))
 }
 
 /// Converts the result of [`filled`] into a type of the model.
@@ -30,13 +30,13 @@ pub fn model<T: DeserializeOwned>(filled: Json) -> T {
 }
 
 /// A table with defaults for missing keys. Invalid values have been reported, and count as missing.
-pub fn filled(said: Option<&Tree>, table: &'static Kind) -> Json {
+pub fn filled(configured: Option<&Tree>, table: &'static Kind) -> Json {
     let mut all = Map::new();
     for key in table.keys().into_iter().filter(|key| !matches!(key.note, Note::Older(_))) {
-        let said = said.and_then(|tree| tree.get(key.name));
-        let value = match (&key.kind, said) {
-            (Kind::Table(_), said) => Some(filled(said, &key.kind)),
-            (kind, Some(said)) if fits(said, kind) => Some(written(said, kind)),
+        let configured = configured.and_then(|tree| tree.get(key.name));
+        let value = match (&key.kind, configured) {
+            (Kind::Table(_), configured) => Some(filled(configured, &key.kind)),
+            (kind, Some(configured)) if fits(configured, kind) => Some(written(configured, kind)),
             (_, _) => key.default_value(),
         };
         all.extend(value.map(|value| (key.name.to_owned(), value)));
@@ -44,18 +44,18 @@ pub fn filled(said: Option<&Tree>, table: &'static Kind) -> Json {
     Json::Object(all)
 }
 
-fn written(said: &Tree, kind: &'static Kind) -> Json {
+fn written(configured: &Tree, kind: &'static Kind) -> Json {
     match kind {
         Kind::List(item) if matches!(item, Kind::Table(_)) => {
-            said.items().iter().map(|said| filled(Some(said), item)).collect()
+            configured.items().iter().map(|configured| filled(Some(configured), item)).collect()
         }
-        _ => json::value(said),
+        _ => json::value(configured),
     }
 }
 
-fn fits(said: &Tree, kind: &Kind) -> bool {
+fn fits(configured: &Tree, kind: &Kind) -> bool {
     let mut report = Report::default();
-    validate::check(said, kind, &Path::Root, &mut report);
+    validate::check(configured, kind, &Path::Root, &mut report);
     report.is_clean()
 }
 

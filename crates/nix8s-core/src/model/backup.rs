@@ -37,13 +37,13 @@ pub struct Backup {
 fn one_or_several<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Destination>, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
-    enum Said {
+    enum Places {
         One(String),
         Several(Vec<String>),
     }
-    let said = match Said::deserialize(from)? {
-        Said::One(place) => vec![place],
-        Said::Several(places) => places,
+    let reported = match Places::deserialize(from)? {
+        Places::One(place) => vec![place],
+        Places::Several(places) => places,
     };
-    said.iter().map(|place| place.parse().map_err(D::Error::custom)).collect()
+    reported.iter().map(|place| place.parse().map_err(D::Error::custom)).collect()
 }

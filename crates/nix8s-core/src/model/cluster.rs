@@ -22,10 +22,10 @@ use super::Machine;
 use super::MachineName;
 use super::Networks;
 use super::ObjectSet;
-use super::Place;
 use super::Policy;
 use super::ReconcilerSettings;
 use super::Role;
+use super::RunsOn;
 use super::SecretSettings;
 use super::Terraform;
 use super::Version;
@@ -120,7 +120,8 @@ pub struct ClusterNetwork {
     /// Encryption of traffic between machines.
     pub mesh: Mesh,
     /// Whether these networks, or the domain, come from the distribution's own settings instead of `network`.
-    pub is_told_otherwise: bool,
+    #[serde(rename = "is_told_otherwise")]
+    pub is_configured_otherwise: bool,
     /// Whether the distribution includes a pod network. If not, the user installs one after the first machine
     /// has joined.
     pub connects_pods: bool,
@@ -286,7 +287,7 @@ pub struct ScriptGate {
     pub run: Body,
     /// Where it runs.
     #[serde(rename = "where")]
-    pub place: Place,
+    pub place: RunsOn,
 }
 
 /// One of `gates.promql`. Exactly one limit is given.

@@ -99,7 +99,7 @@ pub struct Script {
     pub on: Option<MachineName>,
     /// Where it runs.
     #[serde(rename = "where")]
-    pub place: Place,
+    pub place: RunsOn,
     /// The command or the text of the script.
     pub body: Body,
     /// Scripts that must run before it.
@@ -164,7 +164,7 @@ pub enum Scope {
 /// Where a script runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Place {
+pub enum RunsOn {
     /// On the computer that runs nix8s.
     Local,
     /// On the machine that the script is for.

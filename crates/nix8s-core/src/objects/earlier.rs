@@ -25,10 +25,10 @@ pub struct EarlierObject {
 /// `None` if it owns none.
 pub fn as_applied(live: &Value) -> Option<Value> {
     let entries = live["metadata"]["managedFields"].as_array()?;
-    let is_ours = |entry: &&Value| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply";
-    let ours = entries.iter().find(is_ours)?;
-    let mut object = part(&ours["fieldsV1"], live);
-    object["apiVersion"] = ours["apiVersion"].clone();
+    let is_managed = |entry: &&Value| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply";
+    let managed = entries.iter().find(is_managed)?;
+    let mut object = part(&managed["fieldsV1"], live);
+    object["apiVersion"] = managed["apiVersion"].clone();
     object["kind"] = live["kind"].clone();
     if object["metadata"].is_null() {
         object["metadata"] = json!({});

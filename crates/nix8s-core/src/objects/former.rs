@@ -24,20 +24,20 @@ pub fn taken_over(live: &Value) -> Option<Vec<Value>> {
     let entries = live["metadata"]["managedFields"].as_array()?;
     let mut all: Vec<Value> = entries.iter().filter(|entry| !is_former(entry)).cloned().collect();
     let version = &entries.iter().find(|entry| is_former(entry))?["apiVersion"];
-    let is_ours = |entry: &&mut Value| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply";
+    let is_managed = |entry: &&mut Value| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply";
     let mut fields = Value::Object(Map::new());
     for entry in entries.iter().filter(|entry| is_former(entry) && entry["apiVersion"] == *version) {
         unite(&mut fields, &entry["fieldsV1"]);
     }
-    if let Some(ours) = all.iter_mut().find(is_ours) {
-        unite(&mut ours["fieldsV1"], &fields);
+    if let Some(managed) = all.iter_mut().find(is_managed) {
+        unite(&mut managed["fieldsV1"], &fields);
         return Some(all);
     }
-    let mut ours = entries.iter().find(|entry| is_former(entry))?.clone();
-    ours["manager"] = FIELD_MANAGER.into();
-    ours["operation"] = "Apply".into();
-    ours["fieldsV1"] = fields;
-    all.push(ours);
+    let mut managed = entries.iter().find(|entry| is_former(entry))?.clone();
+    managed["manager"] = FIELD_MANAGER.into();
+    managed["operation"] = "Apply".into();
+    managed["fieldsV1"] = fields;
+    all.push(managed);
     Some(all)
 }
 

@@ -13,7 +13,7 @@ fn entries(object: &Value) -> impl Iterator<Item = &Value> {
     object["metadata"]["managedFields"].as_array().into_iter().flatten()
 }
 
-fn is_ours(entry: &Value) -> bool {
+fn is_managed(entry: &Value) -> bool {
     entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply"
 }
 
@@ -22,13 +22,13 @@ fn is_ours(entry: &Value) -> bool {
 /// A program that changes or removes a field takes it from its owners. So as long as this digest is the same
 /// as after nix8s applied the object, no other program has changed these fields.
 pub fn owned(object: &Value) -> Option<String> {
-    let ours = entries(object).find(|entry| is_ours(entry))?;
-    Some(digest::of(ours["fieldsV1"].to_string().as_bytes()))
+    let managed = entries(object).find(|entry| is_managed(entry))?;
+    Some(digest::of(managed["fieldsV1"].to_string().as_bytes()))
 }
 
 /// The last other program that set a field, if there is one.
 pub fn of(live: &Value, path: &[Part]) -> Option<String> {
-    let others = entries(live).filter(|entry| !is_ours(entry) && has(&entry["fieldsV1"], path));
+    let others = entries(live).filter(|entry| !is_managed(entry) && has(&entry["fieldsV1"], path));
     let last = others.max_by_key(|entry| entry["time"].as_str().unwrap_or_default())?;
     last["manager"].as_str().map(str::to_owned)
 }

@@ -62,7 +62,7 @@ pub fn why_not_ready(id: &ObjectId, live: &Value) -> Option<String> {
             enough(ready, number(&status["desiredNumberScheduled"]))
         }
         ("batch", "Job") => match condition(status, "Failed") {
-            Some(failed) if failed["status"] == "True" => Some(format!("it failed: {}", said(failed))),
+            Some(failed) if failed["status"] == "True" => Some(format!("it failed: {}", message_of(failed))),
             _ => (!holds(status, "Complete")).then(|| "it has not finished yet".to_owned()),
         },
         ("apiextensions.k8s.io", "CustomResourceDefinition") => {
@@ -73,7 +73,9 @@ pub fn why_not_ready(id: &ObjectId, live: &Value) -> Option<String> {
         ("", _) => None,
         // The condition that most controllers set on custom resources.
         _ => match condition(status, "Ready") {
-            Some(ready) if ready["status"] != "True" => Some(format!("it is not Ready: {}", said(ready))),
+            Some(ready) if ready["status"] != "True" => {
+                Some(format!("it is not Ready: {}", message_of(ready)))
+            }
             _ => None,
         },
     }
@@ -89,10 +91,10 @@ fn holds(status: &Value, kind: &str) -> bool {
 
 fn failed(status: &Value) -> Option<String> {
     let progressing = condition(status, "Progressing").filter(|condition| condition["status"] == "False");
-    progressing.or_else(|| condition(status, "ReplicaFailure")).map(said)
+    progressing.or_else(|| condition(status, "ReplicaFailure")).map(message_of)
 }
 
-fn said(condition: &Value) -> String {
+fn message_of(condition: &Value) -> String {
     let text = |key: &str| condition[key].as_str().filter(|text| !text.is_empty());
     text("message").or_else(|| text("reason")).unwrap_or("it does not say why").to_owned()
 }

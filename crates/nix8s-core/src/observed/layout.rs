@@ -33,12 +33,12 @@ impl Probe {
         let wanted = configured.main.as_deref().filter(|_| configured.mirror.is_none())?;
         let disks = &self.hardware.disks;
         let has = |disk: &Disk, path: &str| disk.paths.iter().any(|known| known == path);
-        if disks.iter().find(|disk| has(disk, wanted))?.content == DiskContent::Ours {
+        if disks.iter().find(|disk| has(disk, wanted))?.content == DiskContent::Managed {
             return None;
         }
         let is_for_data =
             |disk: &Disk| configured.data.iter().chain(&configured.etcd).any(|path| has(disk, path));
-        let system = disks.iter().find(|disk| disk.content == DiskContent::Ours && !is_for_data(disk))?;
+        let system = disks.iter().find(|disk| disk.content == DiskContent::Managed && !is_for_data(disk))?;
         Some(OtherLayout { key: "install.disk", wanted, is: system.lasting_path()? })
     }
 }

@@ -19,7 +19,7 @@ use crate::input::At;
 use crate::input::Source;
 use crate::model::Bootstrap;
 use crate::model::Cluster;
-use crate::model::Place;
+use crate::model::RunsOn;
 use crate::setting::form;
 use crate::setting::form::Form;
 use crate::syntax::Diagnostic;
@@ -121,7 +121,7 @@ pub(super) fn accepted(document: Value, name: &str) -> Result<Value, Vec<Refusal
 fn on_the_operator(cluster: &Cluster) -> Vec<Refusal> {
     let Bootstrap { scripts, reconcilers, phases } = &cluster.bootstrap;
     let mut refusals = Vec::new();
-    let local = scripts.iter().filter(|script| script.place == Place::Local).map(|script| &script.name);
+    let local = scripts.iter().filter(|script| script.place == RunsOn::Local).map(|script| &script.name);
     let conditions = phases.iter().filter(|phase| phase.condition.is_some()).map(|phase| &phase.name);
     for name in local.chain(conditions).chain(reconcilers.keys()).collect::<BTreeSet<_>>() {
         let message = format!(

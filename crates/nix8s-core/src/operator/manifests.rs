@@ -71,8 +71,8 @@ fn object(api: &str, kind: &str, name: &str, namespace: Option<&str>, more: Valu
 pub fn rights(settings: &Settings, namespace: &str) -> [Value; 2] {
     let [machines, configurations, clusters] = Kind::ALL.map(Kind::row);
     let rule = |group: &str, resources: &[String], verbs: &[&str]| json!({ "apiGroups": [group], "resources": resources, "verbs": verbs });
-    let status = |row: super::Row| format!("{}/status", row.plural);
-    let finalizers = |row: super::Row| format!("{}/finalizers", row.plural);
+    let status = |row: super::ResourceRow| format!("{}/status", row.plural);
+    let finalizers = |row: super::ResourceRow| format!("{}/finalizers", row.plural);
     let all = [machines, configurations].map(|row| row.plural.to_owned());
     let rules = json!([
         rule(machines.group, &all, &["get", "list", "watch", "patch"]),

@@ -65,7 +65,7 @@ pub enum Kind {
 
 /// How a kind is called.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Row {
+pub struct ResourceRow {
     /// Its API group.
     pub group: &'static str,
     /// Its name.
@@ -79,15 +79,19 @@ impl Kind {
     pub const ALL: [Self; 3] = [Self::Machine, Self::NixosConfiguration, Self::KubernetesCluster];
 
     /// How it is called.
-    pub fn row(self) -> Row {
+    pub fn row(self) -> ResourceRow {
         match self {
-            Self::Machine => Row { group: "nio.homystack.com", kind: "Machine", plural: "machines" },
-            Self::NixosConfiguration => {
-                Row { group: "nio.homystack.com", kind: "NixosConfiguration", plural: "nixosconfigurations" }
-            }
-            Self::KubernetesCluster => {
-                Row { group: "nico.homystack.com", kind: "KubernetesCluster", plural: "kubernetesclusters" }
-            }
+            Self::Machine => ResourceRow { group: "nio.homystack.com", kind: "Machine", plural: "machines" },
+            Self::NixosConfiguration => ResourceRow {
+                group: "nio.homystack.com",
+                kind: "NixosConfiguration",
+                plural: "nixosconfigurations",
+            },
+            Self::KubernetesCluster => ResourceRow {
+                group: "nico.homystack.com",
+                kind: "KubernetesCluster",
+                plural: "kubernetesclusters",
+            },
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::effect::Cause;
 use crate::effect::ResolvedBy;
 use crate::lifecycle::Stage;
 use crate::plan::Plan;
-pub use machine::Look;
+pub use machine::MachineObservation;
 pub use machine::REACHABLE;
 pub use machine::applied;
 pub use machine::machine;

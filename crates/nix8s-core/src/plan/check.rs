@@ -214,8 +214,9 @@ impl<'a> Check<'a> {
     fn unexplained_members(&mut self, step: &Step, first: &MachineName) {
         for (name, seen) in self.seen.machines.iter().filter(|(name, _)| *name != first) {
             let Some(probe) = &seen.probe else { continue };
-            let is_ours = probe.mark.as_ref().is_some_and(|mark| mark.cluster == self.cluster.name.as_str());
-            if is_ours && probe.kubelet {
+            let is_managed =
+                probe.mark.as_ref().is_some_and(|mark| mark.cluster == self.cluster.name.as_str());
+            if is_managed && probe.kubelet {
                 let text = format!("{name} runs Kubernetes as a machine of this cluster");
                 self.broken(Rule::InitialisedOnce, &step.id, text);
             }
@@ -237,7 +238,7 @@ impl<'a> Check<'a> {
         let Effect::Switch { machine, system, .. } = &step.effect else { return };
         let history = self.seen.history.machines.get(machine);
         if history.is_some_and(|p| p.bad.contains_key(system)) {
-            self.broken(Rule::BadSystems, &step.id, format!("{system} failed on {machine} before"));
+            self.broken(Rule::FailedSystems, &step.id, format!("{system} failed on {machine} before"));
         }
         if self.failed > self.cluster.upgrade.failure_budget && self.node(machine).is_some() {
             self.broken(Rule::RollHalts, &step.id, format!("{machine} would follow machines that failed"));
@@ -247,7 +248,7 @@ impl<'a> Check<'a> {
     /// Control planes and workers change in the right order (rule 8).
     fn order(&mut self, step: &Step) {
         if let Effect::Init { machine } | Effect::Join { machine, .. } = &step.effect
-            && self.probe(machine).is_some_and(|p| p.armed)
+            && self.probe(machine).is_some_and(|p| p.pending)
         {
             let text = format!(
                 "{machine} is rolling back to another system, and which version that has is not known"
@@ -312,7 +313,7 @@ impl<'a> Check<'a> {
     /// Within a version, a control plane with another system waits for workers that could be updated.
     fn workers_first(&mut self, step: &Step, machine: &MachineName) {
         if self.cluster.upgrade.control_planes_first
-            || self.node(machine).is_some_and(|n| n.cordon == Cordon::Ours)
+            || self.node(machine).is_some_and(|n| n.cordon == Cordon::Managed)
         {
             return;
         }

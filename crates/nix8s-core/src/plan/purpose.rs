@@ -53,7 +53,7 @@ sentences! {
     IsErasedAfterwards "its disk is erased next";
     LeavesEtcdFirst { why: Box<Purpose> } "{why}; first from etcd, to keep the quorum";
     LeftoversAreRemoved "data disks are not touched";
-    SaidToBeGone "it was declared lost";
+    DeclaredLost "it was declared lost";
     HasLeft "it has left";
     ClusterIsTakenDown { cluster: String } "{cluster} is destroyed; data disks are not touched";
 

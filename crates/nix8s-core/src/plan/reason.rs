@@ -59,8 +59,8 @@ sentences! {
 
     // Machines that do not answer.
     [NotThereYet] IsNotThereYet { name: MachineName, expects: &'static str } "{name} does not answer yet: {expects}";
-    [NotThereYet] NewIsDenied { name: MachineName, said: String, advice: String } "{name} refuses the login ({said}): {advice}";
-    [Silent] IsDenied { name: MachineName, said: String, advice: String } "{name} refuses the login ({said}): {advice}";
+    [NotThereYet] NewIsDenied { name: MachineName, reported: String, advice: String } "{name} refuses the login ({reported}): {advice}";
+    [Silent] IsDenied { name: MachineName, reported: String, advice: String } "{name} refuses the login ({reported}): {advice}";
     [Silent] IsSilent { name: MachineName, silence: Silence }
         "{name} {silence}: start it or repair its network; if it is gone for good, run `nix8s node delete --lost {name}`";
     [Silent] WorkerWorksElsewhere { name: MachineName, at: IpAddr, wanted: IpAddr }
@@ -117,7 +117,7 @@ sentences! {
         "Terraform would change {names} at once and may restart them, and at most {max} may be down: change fewer of them in the configuration at \
          once, or raise `upgrade.maxUnavailable`";
     [Earlier] TerraformComesLater { other: MachineName } "Terraform changes machines when {other} has changed";
-    [NeedsPermit] TerraformNeedsApproval { names: List }
+    [NeedsApproval] TerraformNeedsApproval { names: List }
         "Terraform would change {names}, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
          without --yes";
     [Unknown] LimaDoesNotAnswer { name: MachineName }
@@ -219,7 +219,7 @@ sentences! {
         "{name} has etcd data, and no control plane could report whether it is a member";
     [Unknown] LeavesWhenEtcdIsKnown { name: MachineName }
         "{name} is removed once a control plane can report whether it is an etcd member";
-    [NeedsPermit] NoMemberIsLeft { name: MachineName, cluster: String }
+    [NeedsApproval] NoMemberIsLeft { name: MachineName, cluster: String }
         "{name} is not removed, because {cluster} no longer has any members: add them again, or remove the whole cluster with \
          `nix8s destroy {cluster}`";
     [Unknown] LeavesWhenApiAnswers { name: MachineName } "{name} is removed once the API server answers again";
@@ -246,7 +246,7 @@ sentences! {
     [Earlier] CreationLacksSecrets "Terraform needs secrets that could not be generated yet";
     [Earlier] LacksSecrets { name: MachineName } "{name} needs secrets that could not be generated yet";
     [Earlier] FirstIsNotInstalled { name: MachineName } "{name}, which initialises the cluster, is not installed yet";
-    [Earlier] NobodyAcceptsIt { name: MachineName } "{name} joins once a control plane is Ready";
+    [Earlier] NoControlPlaneToJoin { name: MachineName } "{name} joins once a control plane is Ready";
     [Earlier] JoinsAfterJoin { name: MachineName, other: MachineName }
         "{name} joins after {other}: control planes join one at a time";
     [Earlier] JoinsAfterChange { name: MachineName, other: MachineName }
@@ -326,7 +326,7 @@ sentences! {
     // etcd's majority.
     [Quorum] MembersAreIll { name: MachineName, ill: List }
         "{name} joins once every etcd member is healthy and votes; {ill} does not yet";
-    [Quorum] NobodyTakesItOut { name: MachineName } "{name} leaves etcd once another control plane is Ready";
+    [Quorum] NoControlPlaneToRemoveIt { name: MachineName } "{name} leaves etcd once another control plane is Ready";
     [Quorum] BreaksMajority { name: MachineName, healthy: usize, voters: usize, needed: usize }
         "{name} waits: without it, {healthy} of {voters} etcd members would be healthy, and quorum needs {needed}";
     [Quorum] VoteIsNeeded { name: MachineName, healthy: usize, voters: usize }
@@ -336,40 +336,40 @@ sentences! {
          with the data of {holder}";
 
     // What needs the user.
-    [NeedsPermit] WorkNeedsApproval { name: MachineName }
+    [NeedsApproval] WorkNeedsApproval { name: MachineName }
         "{name} has pending changes, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
          without --yes";
-    [NeedsPermit] InterruptionNeedsApproval { name: MachineName }
+    [NeedsApproval] InterruptionNeedsApproval { name: MachineName }
         "{name} would be interrupted, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
          without --yes";
-    [NeedsPermit] RemovalNeedsApproval { name: MachineName }
+    [NeedsApproval] RemovalNeedsApproval { name: MachineName }
         "{name} would be removed, which policy does not approve: set `policy.remove: true`, or run `nix8s apply` on a terminal without \
          --yes";
-    [NeedsPermit] ErasingNeedsApproval { name: MachineName }
+    [NeedsApproval] ErasingNeedsApproval { name: MachineName }
         "{name} would be erased, which needs your approval: `--erase {name}`, or `nix8s apply` on a terminal without --yes";
-    [NeedsPermit] TooManyAreAffected { count: u32, max: u32 }
+    [NeedsApproval] TooManyAreAffected { count: u32, max: u32 }
         "{count} machines would be interrupted or removed, and policy approves {max}: name machines with --node, or approve all with \
          `--max-affected {count}`";
-    [NeedsPermit] ApplyWillAsk { count: u32 }
+    [NeedsApproval] ApplyWillAsk { count: u32 }
         "{count} machines are interrupted or removed, more than policy approves: `apply` asks for approval on a terminal, and needs \
          `--max-affected {count}` with --yes";
-    [NeedsPermit] TooManyAreCleaned { name: MachineName, count: usize, max: usize }
+    [NeedsApproval] TooManyAreCleaned { name: MachineName, count: usize, max: usize }
         "{name} has files of an earlier membership; cleaning it too would affect {count} machines, and policy approves {max}: name \
          machines with --node, or approve all with `--max-affected {count}`";
-    [NeedsPermit] GetsAnotherRole { name: MachineName, is: Role, wanted: Role }
+    [NeedsApproval] GetsAnotherRole { name: MachineName, is: Role, wanted: Role }
         "{name} is a {is} and is configured as a {wanted}: `--node {name}` approves that it is removed and joins again";
-    [NeedsPermit] OutageOfMembers { name: MachineName, voters: usize }
+    [NeedsApproval] OutageOfMembers { name: MachineName, voters: usize }
         "the API would be down while {name} changes, because the cluster has {voters} etcd member(s): set `policy.interrupt: true`, or add \
          control planes";
-    [NeedsPermit] OutageOfOnlyCopy { name: MachineName }
+    [NeedsApproval] OutageOfOnlyCopy { name: MachineName }
         "the API would be down while {name} changes, because it is the only one with the cluster's data: set `policy.interrupt: true`, or \
          add control planes";
-    [NeedsPermit] IsOnlyCopy { name: MachineName, cluster: String }
+    [NeedsApproval] IsOnlyCopy { name: MachineName, cluster: String }
         "{name} has the only copy of the cluster's data: `nix8s destroy {cluster}` removes the whole cluster";
-    [NeedsPermit] HasOnlyCopyOfVolume { name: MachineName, volume: String }
+    [NeedsApproval] HasOnlyCopyOfVolume { name: MachineName, volume: String }
         "{name} would be removed, and has the only copy of the volume {volume}: move it to another machine (`linstor node evacuate {name}`), or \
          delete the volume";
-    [NeedsPermit] EveryMemberLeaves { name: MachineName, cluster: String }
+    [NeedsApproval] EveryMemberLeaves { name: MachineName, cluster: String }
         "{name} and every other etcd member would be removed, and the cluster's data with them: keep a control plane (add it to the \
          configuration again, or `nix8s node undelete` it), or remove the whole cluster with `nix8s destroy {cluster}`";
 
@@ -401,11 +401,11 @@ sentences! {
     [NoPodNetwork] LacksPodNetwork { name: MachineName, pods: Networks }
         "{name} is not Ready because no pod network is installed: choose one (`network.cni`), or install one with kubectl for the pod \
          addresses {pods}";
-    [BadSystem] FailedBeforeJoining { name: MachineName, why: String }
+    [FailedSystem] FailedBeforeJoining { name: MachineName, why: String }
         "the configured system failed on {name} before it could join: {why}. Change the configuration, or run `nix8s node retry {name}`";
-    [BadSystem] FailedBefore { name: MachineName, why: String }
+    [FailedSystem] FailedBefore { name: MachineName, why: String }
         "the configured system failed on {name}: {why}. Change the configuration, or run `nix8s node retry {name}`";
-    [BadSystem] NothingToRollBackTo { name: MachineName, why: String }
+    [FailedSystem] NothingToRollBackTo { name: MachineName, why: String }
         "{name} runs a system that failed its health checks ({why}), and has no previous system. Change the configuration, or run `nix8s \
          node retry {name}`";
     [Halted] RolloutStops { first: MachineName, on: Several, fault: Fault }

@@ -41,7 +41,7 @@ pub enum Rule {
     ///     planned one.
     DiskConfirmed,
     /// 16. A system that failed its health checks is not rolled out again automatically.
-    BadSystems,
+    FailedSystems,
     /// 17. If more machines than `maxAffected` are affected, or a role changes, the user has to approve it
     ///     by name.
     BlastRadius,
@@ -63,7 +63,7 @@ pub enum EnforcedBy {
 
 /// A row of the list.
 #[derive(Debug)]
-pub struct Row {
+pub struct RuleRow {
     /// The rule that this row describes.
     pub rule: Rule,
     /// Its number in the documentation.
@@ -76,12 +76,12 @@ pub struct Row {
 
 macro_rules! rows {
     ($($number:literal $rule:ident $name:literal [$($held:ident),+];)+) => {
-        &[$(Row { rule: Rule::$rule, number: $number, name: $name, held: &[$(EnforcedBy::$held),+] }),+]
+        &[$(RuleRow { rule: Rule::$rule, number: $number, name: $name, held: &[$(EnforcedBy::$held),+] }),+]
     };
 }
 
 /// Every rule, in order.
-pub const RULES: &[Row] = rows! {
+pub const RULES: &[RuleRow] = rows! {
     1 UnknownIsNotAbsent "unknown is not absent" [Plan];
     2 NeverErasedTwice "never erased twice" [Plan, Machine];
     3 InitialisedOnce "initialised once" [Plan];
@@ -97,7 +97,7 @@ pub const RULES: &[Row] = rows! {
     13 NoStoredTokens "no stored tokens" [Executor];
     14 CordonOwner "your cordons stay" [Plan, Executor];
     15 DiskConfirmed "the disk is the planned one" [Machine];
-    16 BadSystems "failed systems are not retried" [Plan];
+    16 FailedSystems "failed systems are not retried" [Plan];
     17 BlastRadius "few machines at a time" [Plan];
     18 VolumeCopies "volumes keep a copy" [Plan];
 };
@@ -109,7 +109,7 @@ impl Rule {
     }
 
     /// The row of this rule.
-    pub fn row(self) -> &'static Row {
+    pub fn row(self) -> &'static RuleRow {
         RULES.iter().find(|row| row.rule == self).expect("a test walks the list")
     }
 }

@@ -4,14 +4,14 @@
 use super::ALL;
 use super::FirstSystem;
 use super::Provisioner;
-use super::Row;
+use super::ProvisionerRow;
 use super::SystemDisk;
 use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::key;
 
-pub(super) const ROW: Row = Row {
+pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Iso,
     name: "iso",
     about: "Machines that boot an image which nix8s builds.",

@@ -40,12 +40,12 @@ pub enum Provisioner {
 }
 
 /// Every provisioner, in the order of the documentation.
-pub const ROWS: &[Row] =
+pub const ROWS: &[ProvisionerRow] =
     &[nixos_anywhere::ROW, nixos_rebuild::ROW, manual::ROW, pxe::ROW, lima::ROW, terraform::ROW, iso::ROW];
 
 /// The properties of a provisioner.
 #[derive(Debug)]
-pub struct Row {
+pub struct ProvisionerRow {
     /// The provisioner.
     pub provisioner: Provisioner,
     /// Its name in the configuration.
@@ -130,7 +130,7 @@ pub const KEYS: &[Key] = &{
     keys
 };
 
-impl Row {
+impl ProvisionerRow {
     const fn key(&self) -> Key {
         key(self.name, Kind::Table(self.settings), self.about)
     }
@@ -143,7 +143,7 @@ impl Provisioner {
     }
 
     /// Its row in [`ROWS`].
-    pub fn row(self) -> &'static Row {
+    pub fn row(self) -> &'static ProvisionerRow {
         ROWS.iter().find(|row| row.provisioner == self).expect("every provisioner has a row")
     }
 

@@ -4,7 +4,7 @@
 use super::ALL;
 use super::FirstSystem;
 use super::Provisioner;
-use super::Row;
+use super::ProvisionerRow;
 use super::SystemDisk;
 use crate::setting::form;
 use crate::setting::Key;
@@ -13,7 +13,7 @@ use crate::setting::TEXTS;
 use crate::setting::key;
 use crate::setting::older;
 
-pub(super) const ROW: Row = Row {
+pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::NixosAnywhere,
     name: "nixos-anywhere",
     about: "Install over SSH from any running Linux, with kexec.",

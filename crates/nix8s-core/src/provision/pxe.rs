@@ -3,7 +3,7 @@
 use super::ALL;
 use super::FirstSystem;
 use super::Provisioner;
-use super::Row;
+use super::ProvisionerRow;
 use super::SystemDisk;
 use crate::setting::form;
 use crate::setting::Key;
@@ -17,7 +17,7 @@ use crate::setting::older;
 /// `provisioning.pxe`.
 pub const PXE: Kind = Kind::Table(ROW.settings);
 
-pub(super) const ROW: Row = Row {
+pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Pxe,
     name: "pxe",
     about: "Install by network boot: nix8s answers DHCP, TFTP and HTTP.",

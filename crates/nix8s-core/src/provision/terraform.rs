@@ -3,7 +3,7 @@
 use super::ALL;
 use super::FirstSystem;
 use super::Provisioner;
-use super::Row;
+use super::ProvisionerRow;
 use super::SystemDisk;
 use crate::setting::form;
 use crate::setting::Key;
@@ -11,7 +11,7 @@ use crate::setting::Kind;
 use crate::setting::key;
 use crate::setting::key_or;
 
-pub(super) const ROW: Row = Row {
+pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Terraform,
     name: "terraform",
     about: "Machines that Terraform or OpenTofu creates.",

@@ -258,8 +258,8 @@ fn why_not(
     if let Some(other) = changing {
         return Reason::JoinsAfterChange { name, other: other.clone() };
     }
-    if cx.lets_in(view.name).is_none() {
-        return Reason::NobodyAcceptsIt { name };
+    if cx.joins_via(view.name).is_none() {
+        return Reason::NoControlPlaneToJoin { name };
     }
     if let Some(only) = cx.views.values().find(|v| cx.is_without_etcd(v)) {
         return Reason::DataIsInFile { name, only: only.name.clone() };

@@ -166,7 +166,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
                 probe.copied.insert(system.clone());
             });
         }
-        Effect::Cordon { machine } => change_node(seen, machine, |node| node.cordon = Cordon::Ours),
+        Effect::Cordon { machine } => change_node(seen, machine, |node| node.cordon = Cordon::Managed),
         Effect::Uncordon { machine } => change_node(seen, machine, |node| node.cordon = Cordon::None),
         Effect::UpgradeComponents { machine, version, apply, .. } => {
             change_probe(seen, machine, |probe| probe.components = Some(version.clone()));
@@ -183,7 +183,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
             }
         }
         Effect::Confirm { machine, system } => change_probe(seen, machine, |probe| {
-            (probe.armed, probe.unconfirmed) = (false, false);
+            (probe.pending, probe.unconfirmed) = (false, false);
             probe.boots = Some(system.clone());
         }),
         Effect::Rollback { machine, to: _ } => change_probe(seen, machine, |probe| probe.running = None),
@@ -249,7 +249,7 @@ fn starts(seen: &mut Observed, machine: &MachineName) {
     let ip = Some(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     seen.created
         .machines
-        .insert(machine.clone(), CreatedMachine { ip, is_ours: true, ..CreatedMachine::default() });
+        .insert(machine.clone(), CreatedMachine { ip, is_managed: true, ..CreatedMachine::default() });
     let hardware = Hardware { uuid: format!("foreseen-{machine}"), macs: Vec::new(), disks: Vec::new() };
     let probe = Probe::bare(Os::Foreign("the system of its image".to_owned()), hardware);
     seen.machines.insert(machine.clone(), MachineSeen { reach: Reach::Answered, probe: Some(probe) });

@@ -99,7 +99,7 @@ pub fn plan(
         }
         Heal::Until(until) => {
             // It may recover before that.
-            let until = until.min(cx.next_look());
+            let until = until.min(cx.next_observation());
             out.wait_until(Some(name), Reason::MayRecover { name: name.clone(), why }, until);
         }
         Heal::Exhausted => {

@@ -50,7 +50,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if is_too_early(cx, api, out) {
         return out.wait_each(Reason::ObjectsComeLast);
     }
-    if let Some(network) = cx.cluster.network.cni_set.as_ref().filter(|_| connects_nobody(api)) {
+    if let Some(network) = cx.cluster.network.cni_set.as_ref().filter(|_| connects_no_pods(api)) {
         let count = all.len();
         all.retain(|(_, effect, _)| matches!(effect, Effect::ApplyObjects { set, .. } if set == network));
         if all.len() < count {
@@ -162,7 +162,7 @@ fn is_too_early(cx: &PlanContext<'_>, api: &ApiSeen, out: &PlanBuilder<'_, '_>) 
 }
 
 /// Whether only the pods of the pod network itself can run yet.
-fn connects_nobody(api: &ApiSeen) -> bool {
+fn connects_no_pods(api: &ApiSeen) -> bool {
     api.nodes.values().any(|node| node.lacks_network) && !api.nodes.values().any(|node| node.ready)
 }
 

@@ -27,7 +27,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         } else if view.situation == Situation::WithoutData && !cx.disruptions.refused.contains_key(view.name)
         {
             let reason = Reason::MayRecover { name: view.name.clone(), why: Purpose::EtcdDataIsGone };
-            let until = restarts::recovers_until(view, cx.now).min(cx.next_look());
+            let until = restarts::recovers_until(view, cx.now).min(cx.next_observation());
             out.wait_until(Some(view.name), reason, until);
         } else if matches!(view.situation, Situation::LeaveToErase | Situation::WithoutData)
             || view.changes_role()
@@ -142,7 +142,7 @@ fn depart(
     }
     if Rule::LeaveBeforeDelete.forbids(cx.member(name).is_some()) {
         let Some(via) = cx.via(Some(name)) else {
-            out.wait(Some(name), Reason::NobodyTakesItOut { name: name.clone() });
+            out.wait(Some(name), Reason::NoControlPlaneToRemoveIt { name: name.clone() });
             return None;
         };
         let effect = Effect::LeaveEtcd { machine: machine(), via: via.name.clone(), there: !gone };
@@ -153,7 +153,7 @@ fn depart(
         links.push((Effect::Clean { machine: machine(), orphan: false }, Purpose::LeftoversAreRemoved));
     }
     if let Some(node) = view.node_seen() {
-        let reason = if gone { Purpose::SaidToBeGone } else { why };
+        let reason = if gone { Purpose::DeclaredLost } else { why };
         links.push((Effect::DeleteNode { machine: machine(), uid: node.uid.clone() }, reason));
     }
     Some(links)

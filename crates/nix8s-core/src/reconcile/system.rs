@@ -144,7 +144,7 @@ fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a S
 /// A run that ended between a switch and its confirmation left the switch unconfirmed. The machine rolls back
 /// automatically, and until then the system that it runs proves nothing.
 pub(super) fn undone(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    out.wait_until(Some(view.name), Reason::IsRollingBack { name: view.name.clone() }, cx.next_look());
+    out.wait_until(Some(view.name), Reason::IsRollingBack { name: view.name.clone() }, cx.next_observation());
 }
 
 /// A machine that has not joined the cluster yet is switched at once, because it runs no pods.
@@ -232,7 +232,7 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
             let pointless = cx.disruptions.refused.get(view.name).is_some_and(|refusal| {
                 matches!(
                     refusal.cause(),
-                    Cause::VersionSkew | Cause::NeedsPermit | Cause::NotNamed | Cause::BadSystem
+                    Cause::VersionSkew | Cause::NeedsApproval | Cause::NotNamed | Cause::FailedSystem
                 )
             });
             if let Some(wanted) = view.wanted.filter(|_| view.class != Class::Same && !pointless) {

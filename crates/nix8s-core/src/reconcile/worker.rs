@@ -32,7 +32,11 @@ fn forget_node(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuild
     let (name, Some(node)) = (view.name, view.node_seen()) else { return };
     let holds_data = view.probe.is_some_and(|probe| probe.datastore);
     if node.ready && !holds_data {
-        return out.wait_until(Some(name), Reason::NodeIsStillReady { name: name.clone() }, cx.next_look());
+        return out.wait_until(
+            Some(name),
+            Reason::NodeIsStillReady { name: name.clone() },
+            cx.next_observation(),
+        );
     }
     let reason = match holds_data {
         true => Purpose::EtcdWentOnWithoutIt,
@@ -79,8 +83,8 @@ fn join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
     if !cx.is_named(name) {
         return out.wait(Some(name), Reason::WouldJoin { name: name.clone() });
     }
-    let Some(via) = cx.lets_in(name) else {
-        return out.wait(Some(name), Reason::NobodyAcceptsIt { name: name.clone() });
+    let Some(via) = cx.joins_via(name) else {
+        return out.wait(Some(name), Reason::NoControlPlaneToJoin { name: name.clone() });
     };
     let in_doubt = Rule::Order.refuses(cx.control_plane_in_doubt());
     let doubt =

@@ -10,40 +10,41 @@ use crate::model::MachineName;
 use crate::secret::Secret;
 
 /// Marks the lines that nix8s writes; text after the key is a comment.
-const OURS: &str = "nix8s:";
+const MARK: &str = "nix8s:";
 
 /// Marks the line with the host key of a machine's installer, which the installer reported itself.
 const INSTALLER: &str = "nix8s-installer:";
 
 /// The file with the host key of a machine's installer, which replaces that of an earlier one.
 pub fn booted(existing: &str, machine: &Machine, key: &str) -> String {
-    let ours = format!("{INSTALLER}{}", machine.name);
-    let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*ours));
-    let line = format!("{} {key} {ours}", names(machine).join(","));
+    let managed = format!("{INSTALLER}{}", machine.name);
+    let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
+    let line = format!("{} {key} {managed}", names(machine).join(","));
     kept.chain([&*line]).map(|line| format!("{line}\n")).collect()
 }
 
 /// The file with the host key of a virtual machine that was just created, in place of the key of the one before.
 pub fn created(existing: &str, machine: &Machine, key: &str) -> String {
-    let ours = format!("{OURS}{}", machine.name);
-    let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*ours));
+    let managed = format!("{MARK}{}", machine.name);
+    let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
     booted(&kept.map(|line| format!("{line}\n")).collect::<String>(), machine, key)
 }
 
 /// The file without the keys that were accepted for a machine before it had one that nix8s generated: that of
 /// its installer.
 pub fn settled(existing: &str, machine: &Machine) -> String {
-    let ours = format!("{OURS}{}", machine.name);
-    let is_ours = |line: &str| line.split_whitespace().next_back() == Some(&*ours);
+    let managed = format!("{MARK}{}", machine.name);
+    let is_managed = |line: &str| line.split_whitespace().next_back() == Some(&*managed);
     let names = names(machine);
     let is_its = |line: &str| {
         let hosts = line.split_whitespace().next().unwrap_or_default();
         hosts.split(',').all(|host| names.iter().any(|name| name == host))
     };
-    if !existing.lines().any(is_ours) {
+    if !existing.lines().any(is_managed) {
         return existing.to_owned();
     }
-    let kept = existing.lines().filter(|line| is_ours(line) || line.starts_with(['#', '@']) || !is_its(line));
+    let kept =
+        existing.lines().filter(|line| is_managed(line) || line.starts_with(['#', '@']) || !is_its(line));
     kept.map(|line| format!("{line}\n")).collect()
 }
 
@@ -63,7 +64,7 @@ fn names(machine: &Machine) -> Vec<String> {
 /// still the same one.
 pub fn renamed(existing: &str, cluster: &Cluster) -> String {
     let line = |line: &str| {
-        let name = line.split_whitespace().next_back()?.strip_prefix(OURS)?;
+        let name = line.split_whitespace().next_back()?.strip_prefix(MARK)?;
         let machine = cluster.machines.values().find(|machine| machine.name.as_str() == name)?;
         Some(format!("{} {}", names(machine).join(","), line.split_once(' ')?.1))
     };
@@ -78,8 +79,8 @@ pub fn renamed(existing: &str, cluster: &Cluster) -> String {
 /// Each machine is listed by address and by name. After a rotation both keys are listed, because the machine
 /// uses the new one as soon as it has it.
 pub fn merge(existing: &str, cluster: &Cluster, publics: &Publics, given: Option<&MachineName>) -> String {
-    let owner = |line: &str| line.split_whitespace().next_back()?.strip_prefix(OURS).map(str::to_owned);
-    let ours: BTreeSet<String> =
+    let owner = |line: &str| line.split_whitespace().next_back()?.strip_prefix(MARK).map(str::to_owned);
+    let managed: BTreeSet<String> =
         existing.lines().filter_map(owner).chain(given.map(ToString::to_string)).collect();
     let configured: BTreeSet<String> = cluster.machines.values().flat_map(|machine| names(machine)).collect();
     let stays = |line: &&str| {
@@ -91,12 +92,12 @@ pub fn merge(existing: &str, cluster: &Cluster, publics: &Publics, given: Option
         let _ = writeln!(out, "{line}");
     }
     let is_given =
-        |machine: &Machine| ours.contains(machine.name.as_str()) && !cluster.keeps_host_key(machine);
+        |machine: &Machine| managed.contains(machine.name.as_str()) && !cluster.keeps_host_key(machine);
     for machine in cluster.machines.values().filter(|machine| is_given(machine)) {
         let Some(public) = publics.get(&Secret::HostKey(machine.name.clone())) else { continue };
         let hosts = names(machine);
         for key in public.all() {
-            let _ = writeln!(out, "{} {key} {OURS}{}", hosts.join(","), machine.name);
+            let _ = writeln!(out, "{} {key} {MARK}{}", hosts.join(","), machine.name);
         }
     }
     out

@@ -204,7 +204,7 @@ fn duration(text: &str, least: Duration, unit: &str) -> Result<(), Option<String
         Err(_) if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) => {
             Err(Some(format!("write the unit, for example {text}{unit}")))
         }
-        Err(_) => Err(in_words(text).map(|ours| format!("write {ours}"))),
+        Err(_) => Err(in_words(text).map(|managed| format!("write {managed}"))),
     }
 }
 
@@ -220,8 +220,8 @@ fn in_words(text: &str) -> Option<String> {
         "d" | "day" | "days" => "d",
         _ => return None,
     };
-    let ours = format!("{number}{unit}");
-    parse_duration(&ours).is_ok().then_some(ours)
+    let managed = format!("{number}{unit}");
+    parse_duration(&managed).is_ok().then_some(managed)
 }
 
 fn schedule(text: &str) -> Result<(), Option<String>> {

@@ -27,7 +27,7 @@ pub struct Report {
     /// in the same line.
     odd: Vec<(Span, String)>,
     /// Codes already reported, by place: a problem of a template is not repeated for each of its members.
-    said: BTreeSet<(Span, &'static str)>,
+    reported: BTreeSet<(Span, &'static str)>,
 }
 
 /// A problem to report.
@@ -195,7 +195,7 @@ impl Report {
 
     fn keep(&mut self, severity: Severity, problem: Problem<'_>) {
         let Problem { code, span, path, message, help } = problem;
-        if span.line > 0 && !self.said.insert((span, code)) {
+        if span.line > 0 && !self.reported.insert((span, code)) {
             return;
         }
         if self.kept.len() >= KEPT_MAX {

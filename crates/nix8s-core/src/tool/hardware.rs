@@ -30,7 +30,7 @@ pub fn directory(flag: Option<bool>, text: Option<&str>) -> Option<String> {
 }
 
 /// The beginning of the first line of files that nix8s wrote, and may overwrite.
-pub const OURS: &str = "# Written by `nix8s node hardware";
+pub const HEADER: &str = "# Written by `nix8s node hardware";
 
 /// A machine with many disks takes a while.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -77,13 +77,13 @@ pub struct Description {
     /// The NixOS module for its system.
     pub module: String,
     /// What could not be determined, and the option that the user has to set for it.
-    pub unsaid: Vec<(&'static str, &'static str)>,
+    pub undetermined: Vec<(&'static str, &'static str)>,
 }
 
 /// Writes the file of a machine from the output of [`scan`] and [`around`].
 pub fn describe(machine: &Machine, cluster: &Cluster, scanned: &str, around: Option<&str>) -> Description {
     let mut text = format!(
-        "{OURS} {}`, which overwrites it. Settings of your own belong under `nixos`.\n{{\n  imports = [\n    (\n",
+        "{HEADER} {}`, which overwrites it. Settings of your own belong under `nixos`.\n{{\n  imports = [\n    (\n",
         machine.name
     );
     // Its header says that the file must not be changed.
@@ -94,12 +94,12 @@ pub fn describe(machine: &Machine, cluster: &Cluster, scanned: &str, around: Opt
     }
     text.push_str("    )\n  ];\n");
     let around = around.map(|around| Around::read(around, cluster.distribution.row().accepts_swap));
-    let (settings, unsaid) = around.map(|around| around.settings()).unwrap_or_default();
+    let (settings, undetermined) = around.map(|around| around.settings()).unwrap_or_default();
     for setting in settings {
         let _ = writeln!(text, "  {setting};");
     }
     text.push_str("}\n");
-    Description { module: text, unsaid }
+    Description { module: text, undetermined }
 }
 
 /// A line of fstab(5).
@@ -126,13 +126,13 @@ impl Entry {
 
     /// Its options, preceded by these keys.
     fn value(&self, keys: &[(&str, &str)]) -> String {
-        let said = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quoted(value)));
+        let reported = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quoted(value)));
         let options: Vec<&str> =
             self.options.iter().map(String::as_str).filter(|option| !NOT_KEPT.contains(option)).collect();
         let options = (!options.is_empty()).then(|| format!("options = {};", list(&options)));
         let is_early = self.options.iter().any(|option| option == EARLY);
         let early = is_early.then(|| "neededForBoot = true;".to_owned());
-        format!("{{ {} }}", said.chain(options).chain(early).collect::<Vec<_>>().join(" "))
+        format!("{{ {} }}", reported.chain(options).chain(early).collect::<Vec<_>>().join(" "))
     }
 }
 
@@ -166,10 +166,15 @@ struct Between {
 
 impl Between {
     /// Whether one of the devices, or a device on top of it, is needed.
-    fn look(&mut self, blocks: &[Block], below: Option<&Block>, is_wanted: &dyn Fn(&Block) -> bool) -> bool {
+    fn is_needed(
+        &mut self,
+        blocks: &[Block],
+        below: Option<&Block>,
+        is_wanted: &dyn Fn(&Block) -> bool,
+    ) -> bool {
         let mut any = false;
         for block in blocks {
-            if !(self.look(&block.children, Some(block), is_wanted) | is_wanted(block)) {
+            if !(self.is_needed(&block.children, Some(block), is_wanted) | is_wanted(block)) {
                 continue;
             }
             any = true;
@@ -223,32 +228,32 @@ impl<'t> Around<'t> {
         }
         let Disks { blockdevices } = serde_json::from_str(&self.all("disks").concat()).ok()?;
         let mut between = Between::default();
-        let is_ours = |place: &String| {
+        let is_managed = |place: &String| {
             let is_swap = place == "[SWAP]";
             self.entries.iter().any(|entry| entry.place == *place || (is_swap && entry.kind == "swap"))
         };
         // All devices of a file system have its UUID, and it is mounted from one of them.
         let mounted: BTreeSet<&String> = all(&blockdevices)
             .into_iter()
-            .filter(|block| block.mountpoints.iter().flatten().any(is_ours))
+            .filter(|block| block.mountpoints.iter().flatten().any(is_managed))
             .filter_map(|block| block.uuid.as_ref())
             .collect();
         let is_wanted = |block: &Block| {
             block.uuid.as_ref().is_some_and(|uuid| mounted.contains(uuid))
                 || block.fstype.as_deref() == Some("zfs_member")
         };
-        between.look(&blockdevices, None, &is_wanted);
+        between.is_needed(&blockdevices, None, &is_wanted);
         Some(between)
     }
 
     /// Options that `nixos-generate-config` leaves to the user, or derives from the current mounts.
     fn settings(&self) -> (Vec<String>, Vec<(&'static str, &'static str)>) {
         let mut settings = Vec::new();
-        let mut unsaid = Vec::new();
+        let mut undetermined = Vec::new();
 
         let between = self.between();
         if between.is_none() {
-            unsaid.push(("the devices below its file systems", "boot.initrd"));
+            undetermined.push(("the devices below its file systems", "boot.initrd"));
         }
         let Between { mut encrypted, has_lvm, has_raid } = between.unwrap_or_default();
         // The keys of devices that are opened after the initrd are on the machine.
@@ -263,7 +268,8 @@ impl<'t> Around<'t> {
             settings.push(format!("boot.initrd.luks.devices.{}.device = {device}", nix::quoted(name)));
         }
         if !encrypted.is_empty() {
-            unsaid.push(("how its disks are decrypted, if not by a passphrase", "boot.initrd.luks.devices"));
+            undetermined
+                .push(("how its disks are decrypted, if not by a passphrase", "boot.initrd.luks.devices"));
         }
         if has_lvm {
             settings.push("boot.initrd.services.lvm.enable = true".to_owned());
@@ -284,7 +290,7 @@ impl<'t> Around<'t> {
             .filter(|entry| entry.kind == "swap")
             .partition(|entry| entry.device.starts_with("/dev/mapper/dev-"));
         if !new_key.is_empty() {
-            unsaid.push(("which swap it encrypts again each time", "swapDevices"));
+            undetermined.push(("which swap it encrypts again each time", "swapDevices"));
         }
         if !swap.is_empty() {
             let swap: Vec<String> =
@@ -312,10 +318,10 @@ impl<'t> Around<'t> {
 
         let loader = self.loader();
         if loader.is_empty() {
-            unsaid.push(("what starts it", "boot.loader"));
+            undetermined.push(("what starts it", "boot.loader"));
         }
         settings.extend(loader);
-        (settings, unsaid)
+        (settings, undetermined)
     }
 
     /// Empty if it is neither systemd-boot nor GRUB.
@@ -333,8 +339,8 @@ impl<'t> Around<'t> {
         }
         let mut starts_by_uefi = false;
         let mut places = Vec::new();
-        for said in self.all("grub") {
-            let [path, efi, devices, esp, ..] = said.split('|').collect::<Vec<_>>()[..] else { continue };
+        for reported in self.all("grub") {
+            let [path, efi, devices, esp, ..] = reported.split('|').collect::<Vec<_>>()[..] else { continue };
             let mut place = format!(
                 "path = {}; devices = {};",
                 nix::quoted(path),

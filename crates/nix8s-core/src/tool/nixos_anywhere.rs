@@ -63,8 +63,8 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     let anywhere = &cluster.anywhere;
     // Only with this phase does nixos-anywhere log in as another user than root, because root may not be able
     // to log in yet.
-    let lets_in = machine.ssh.user != "root" && anywhere.has(InstallPhase::Kexec);
-    let mut argv = reaching(machine, cluster, given.system, lets_in.then_some(RUNS_ALREADY));
+    let joins_via = machine.ssh.user != "root" && anywhere.has(InstallPhase::Kexec);
+    let mut argv = reaching(machine, cluster, given.system, joins_via.then_some(RUNS_ALREADY));
     let mut say = |words: &[&str]| argv.extend(words.iter().map(|word| (*word).to_owned()));
     if let Some(key) = machine.disk_key.as_ref().filter(|_| anywhere.has(InstallPhase::Disko)) {
         say(&["--disk-encryption-keys", DISK_KEY, key]);
@@ -77,7 +77,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     if !given.secrets.contains_key(HOST_KEY) {
         say(&["--copy-host-keys"]);
     }
-    let phases = anywhere.phases.iter().filter(|phase| lets_in || **phase != InstallPhase::Kexec);
+    let phases = anywhere.phases.iter().filter(|phase| joins_via || **phase != InstallPhase::Kexec);
     let phases: Vec<&str> = phases.map(|phase| phase.as_str()).collect();
     say(&["--extra-files", &format!("{FILES}/{EXTRA}"), "--phases", &phases.join(",")]);
     let mut command = called(machine, argv);
@@ -111,8 +111,8 @@ pub fn installer(machine: &Machine, anywhere: &Anywhere) -> Machine {
     machine.ssh.user = "root".to_owned();
     machine.ssh.sudo = Sudo::None;
     let mut flags = anywhere.extra_flags.iter().skip_while(|flag| *flag != INSTALLER_PORT).skip(1);
-    let said = flags.next().and_then(|port| port.parse().ok());
-    machine.ssh.port = said.or(forwarded(&machine)).unwrap_or(22);
+    let reported = flags.next().and_then(|port| port.parse().ok());
+    machine.ssh.port = reported.or(forwarded(&machine)).unwrap_or(22);
     machine
 }
 
@@ -208,7 +208,7 @@ pub enum Flag {
     /// The user; it takes this many arguments.
     Takes(usize),
     /// Only nix8s; the text says what to use instead.
-    Ours(&'static str),
+    Managed(&'static str),
     /// The flag is unknown.
     Unknown,
 }
@@ -231,7 +231,7 @@ const TAKES: &[(&str, usize)] = &[
 ];
 
 /// The flags that nix8s sets itself.
-const OURS: &[(&str, &str)] = &[
+const RESERVED_FLAGS: &[(&str, &str)] = &[
     ("--ssh-option", "which host keys count, and by which way a machine is reached, is in its ssh"),
     ("--flake", "the system is that of the machine"),
     ("-f", "the system is that of the machine"),
@@ -259,9 +259,10 @@ const OURS: &[(&str, &str)] = &[
 
 /// Looks up who may set a flag.
 pub fn flag(word: &str) -> Flag {
-    let ours = OURS.iter().find(|(flag, _)| *flag == word).map(|(_, instead)| Flag::Ours(instead));
+    let managed =
+        RESERVED_FLAGS.iter().find(|(flag, _)| *flag == word).map(|(_, instead)| Flag::Managed(instead));
     let takes = || TAKES.iter().find(|(flag, _)| *flag == word).map(|(_, count)| Flag::Takes(*count));
-    ours.or_else(takes).unwrap_or(Flag::Unknown)
+    managed.or_else(takes).unwrap_or(Flag::Unknown)
 }
 
 /// The directory with files that are copied to the new root.
@@ -414,7 +415,7 @@ mod tests {
         let twice: Vec<&str> = TAKES
             .iter()
             .map(|(flag, _)| *flag)
-            .filter(|flag| OURS.iter().any(|(ours, _)| ours == flag))
+            .filter(|flag| RESERVED_FLAGS.iter().any(|(managed, _)| managed == flag))
             .collect();
         assert_eq!(twice, Vec::<&str>::new());
         assert_eq!(flag("StrictHostKeyChecking=no"), Flag::Unknown);

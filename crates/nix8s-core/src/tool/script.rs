@@ -10,8 +10,8 @@ use crate::model::Body;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::MachineName;
-use crate::model::Place;
 use crate::model::Role;
+use crate::model::RunsOn;
 use crate::model::Script;
 use crate::model::ScriptGate;
 use crate::secret::delivery::File;
@@ -66,7 +66,7 @@ pub fn run(script: &Script, about: ScriptContext<'_>) -> Option<Command> {
 pub fn condition(
     script: &Script,
     condition: &Body,
-    place: Place,
+    place: RunsOn,
     about: ScriptContext<'_>,
 ) -> Option<Command> {
     let named = [(CONDITION_OF, script.name.clone()), ("NIX8S_WHEN", script.when.to_string())];
@@ -84,12 +84,12 @@ pub fn reconciler(name: &str, argv: &[String], interval: Duration, about: Script
     let interval = ("RECONCILE_INTERVAL", interval.as_secs().to_string());
     let named = [(RECONCILER, name.to_owned()), interval];
     let body = Body::Run(argv.to_vec());
-    command(&body, Place::Local, about, named, Duration::MAX).expect("it runs on this computer")
+    command(&body, RunsOn::Local, about, named, Duration::MAX).expect("it runs on this computer")
 }
 
 fn command(
     body: &Body,
-    place: Place,
+    place: RunsOn,
     about: ScriptContext<'_>,
     named: [(&str, String); 2],
     timeout: Duration,
@@ -106,19 +106,19 @@ fn command(
         }
     }
     let command = match (place, about.machine) {
-        (Place::Local, _) => Command::here(argv, timeout),
-        (Place::Node, Some(machine)) => Command::on(machine, argv, timeout),
-        (Place::Node, None) => return None,
+        (RunsOn::Local, _) => Command::here(argv, timeout),
+        (RunsOn::Node, Some(machine)) => Command::on(machine, argv, timeout),
+        (RunsOn::Node, None) => return None,
     };
     Some(Command { files, ..command })
 }
 
 /// The environment variables of every script.
-fn environment(place: Place, about: ScriptContext<'_>) -> Vec<(&'static str, String)> {
+fn environment(place: RunsOn, about: ScriptContext<'_>) -> Vec<(&'static str, String)> {
     let ScriptContext { cluster, name, machine, state_dir } = about;
     let (state_dir, kubeconfig) = match place {
-        Place::Local => (state_dir.to_owned(), format!("{state_dir}/k8s/kubeconfig")),
-        Place::Node => {
+        RunsOn::Local => (state_dir.to_owned(), format!("{state_dir}/k8s/kubeconfig")),
+        RunsOn::Node => {
             let control_plane = machine.is_some_and(|machine| machine.role == Role::ControlPlane);
             (
                 STATE_DIR_ON_MACHINE.to_owned(),

@@ -7,7 +7,7 @@ use super::NotUnderstood;
 use super::SHORT;
 
 /// Asks about a device, and all that is on it.
-pub fn look(device: &str) -> Command {
+pub fn inspect(device: &str) -> Command {
     let columns = "PATH,TYPE,SIZE,MODEL,RO,RM,HOTPLUG,TRAN,MOUNTPOINTS";
     Command::here(["lsblk", "--json", "--bytes", "--output", columns, "--", device], SHORT)
 }
@@ -39,7 +39,7 @@ pub struct Device {
     children: Vec<Self>,
 }
 
-/// The device in the output of [`look`].
+/// The device in the output of [`inspect`].
 ///
 /// # Errors
 /// If it has another format.
@@ -147,22 +147,25 @@ mod tests {
         assert_eq!(stick.takes(2 * GB), Ok(()));
         assert_eq!(stick.describe(), "SanDisk Ultra, 16 GB");
         assert!(!stick.is_removable() && Device { tran: Some("usb".to_owned()), ..stick }.is_removable());
-        let said = |device: Device| device.takes(2 * GB).unwrap_err().to_string();
-        assert_eq!(said(device("disk", 16 * GB, &on("/"))), "this computer runs from /dev/sdb: / is on it");
+        let reported = |device: Device| device.takes(2 * GB).unwrap_err().to_string();
         assert_eq!(
-            said(device("disk", 16 * GB, &on("[SWAP]"))),
+            reported(device("disk", 16 * GB, &on("/"))),
+            "this computer runs from /dev/sdb: / is on it"
+        );
+        assert_eq!(
+            reported(device("disk", 16 * GB, &on("[SWAP]"))),
             "this computer runs from /dev/sdb: [SWAP] is on it"
         );
         assert_eq!(
-            said(device("disk", 16 * GB, &on("/media/me/OLD"))),
+            reported(device("disk", 16 * GB, &on("/media/me/OLD"))),
             "/dev/sdb is in use at /media/me/OLD: unmount that first (`umount /media/me/OLD`)"
         );
         assert_eq!(
-            said(device("part", 16 * GB, &json!([]))),
+            reported(device("part", 16 * GB, &json!([]))),
             "/dev/sdb is a part, not a whole disk: name the disk"
         );
         assert_eq!(
-            said(device("disk", GB, &json!([]))),
+            reported(device("disk", GB, &json!([]))),
             "/dev/sdb holds 1000 MB, and the image has 2000 MB: use a larger one"
         );
         assert!(seen("{\"blockdevices\":[]}").is_err());

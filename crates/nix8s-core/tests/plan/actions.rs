@@ -53,7 +53,7 @@ fn carry_out(world: &mut World) {
 }
 
 /// What the plan reports about the worker.
-fn said(world: &World) -> String {
+fn report_on_worker(world: &World) -> String {
     let waits = world.plan().waits.into_iter().filter(|wait| wait.machine == Some(name("w1")));
     waits.map(|wait| format!("{:?}: {}", wait.cause, wait.text)).collect()
 }
@@ -64,13 +64,13 @@ fn boot_interrupts_nothing_and_takes_effect_at_the_next_restart() {
     assert_eq!(ids(&world), ["switch:w1"]);
     carry_out(&mut world);
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(said(&world), @"AsAsked: w1 boots w1-kerne at its next restart, as requested");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 boots w1-kerne at its next restart, as requested");
     // The user reboots it.
     let system = wanted(&world);
     world.probe("w1").running = Some(system);
     assert_eq!(ids(&world), ["check-gates:w1"], "it is asked what must hold when it runs");
     carry_out(&mut world);
-    assert_eq!(said(&world), "");
+    assert_eq!(report_on_worker(&world), "");
 }
 
 #[test]
@@ -100,11 +100,11 @@ fn test_lasts_until_a_restart_and_is_not_repeated_after_it() {
     assert_eq!(ids(&world), ["cordon:w1", "drain:w1", "switch:w1", "check-gates:w1", "uncordon:w1"]);
     carry_out(&mut world);
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(said(&world), @"AsAsked: w1 tests w1-kerne, and boots w1-kerne at its next restart: `nix8s node rebuild w1 --action switch` keeps the new system");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 tests w1-kerne, and boots w1-kerne at its next restart: `nix8s node rebuild w1 --action switch` keeps the new system");
     world.probe("w1").running = before.clone();
     world.history("w1").good = before.map(|system| system.path);
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(said(&world), @"AsAsked: w1 rolled back from w1-kerne, which it was testing. `nix8s node rebuild w1` installs it; so does a change of the configuration");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 rolled back from w1-kerne, which it was testing. `nix8s node rebuild w1` installs it; so does a change of the configuration");
     // Another change, or a command of the user, ends that.
     happens(&mut world, What::Retry { machine: name("w1") });
     assert!(ids(&world).contains(&"switch:w1".to_owned()));
@@ -117,7 +117,7 @@ fn a_switch_makes_a_tested_system_permanent() {
     happens(&mut world, What::Rebuild { machine: name("w1"), action: Some(Action::Switch) });
     assert_eq!(ids(&world), ["switch:w1", "check-gates:w1"], "nothing differs but what it starts into");
     carry_out(&mut world);
-    assert_eq!((ids(&world), said(&world)), (Vec::new(), String::new()));
+    assert_eq!((ids(&world), report_on_worker(&world)), (Vec::new(), String::new()));
 }
 
 #[test]
@@ -149,14 +149,14 @@ fn a_system_that_needs_a_restart_which_is_not_allowed_waits_for_one() {
     world.probe("w1").running = Some(before.clone());
     world.history("w1").good = Some(before.path);
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(said(&world), @"AsAsked: w1 boots w1-kerne at its next restart, as requested");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 boots w1-kerne at its next restart, as requested");
     // A running system reports what it was booted with.
     let system = wanted(&world);
     world.history("w1").good = Some(system.path.clone());
     world.probe("w1").running = Some(system);
     world.probe("w1").needs_reboot = true;
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(said(&world), @"AsAsked: w1 runs the previous kernel until it is rebooted");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 runs the previous kernel until it is rebooted");
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn with_boot_a_machine_joins_after_the_restart() {
     assert_eq!(ids(&world), ["switch:w1"]);
     carry_out(&mut world);
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(said(&world), @"WrongSystem: w1 joins once it runs w1-kerne: restart it to boot that system");
+    assert_snapshot!(report_on_worker(&world), @"WrongSystem: w1 joins once it runs w1-kerne: restart it to boot that system");
     let system = wanted(&world);
     world.probe("w1").running = Some(system);
     assert_eq!(ids(&world), ["join:w1"]);

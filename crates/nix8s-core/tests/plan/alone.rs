@@ -30,7 +30,7 @@ fn a_server_with_sqlite_is_updated_if_outages_are_approved() {
     ");
     world.approval.denied.insert(nix8s_core::approval::Risk::Interrupts);
     assert!(world.plan().steps.is_empty());
-    assert!(world.planned().contains("NeedsPermit"), "{}", world.planned());
+    assert!(world.planned().contains("NeedsApproval"), "{}", world.planned());
 }
 
 #[test]

@@ -239,7 +239,7 @@ fn x_13_a_node_that_fails_its_health_checks_stops_the_rollout_and_rolls_back() {
     world.history("w1").bad.insert(bad.path.clone(), "node w1 did not become Ready".to_owned());
     let probe = world.probe("w1");
     probe.running = Some(bad);
-    world.node("w1").cordon = Cordon::Ours;
+    world.node("w1").cordon = Cordon::Managed;
     assert_snapshot!(world.planned());
     // After the rollback its health checks run again, and it is uncordoned; no other machine is updated.
     world.probe("w1").running = Some(before);
@@ -249,7 +249,7 @@ fn x_13_a_node_that_fails_its_health_checks_stops_the_rollout_and_rolls_back() {
 #[test]
 fn a_cordon_of_nix8s_ends_when_the_configuration_is_reverted() {
     let mut world = cluster(K3s);
-    world.node("w1").cordon = Cordon::Ours;
+    world.node("w1").cordon = Cordon::Managed;
     assert_snapshot!(world.planned(), @"uncordon:w1: it is Ready and its system is healthy");
 }
 
@@ -269,7 +269,7 @@ fn an_interrupted_update_continues_before_others_start() {
     let mut world = cluster(K3s);
     world.new_kernel();
     world.copy_all();
-    world.node("w2").cordon = Cordon::Ours;
+    world.node("w2").cordon = Cordon::Managed;
     let switches: Vec<String> =
         world.plan().steps.into_iter().map(|s| s.id).filter(|i| i.starts_with("switch")).collect();
     assert_eq!(switches, ["switch:w2"]);
@@ -408,7 +408,7 @@ fn a_machine_keeps_its_system_if_another_system_disk_is_configured() {
     let with_main = |main: &str, second| {
         let mut world = ready(K3s, &["cp1", "w1"]);
         let probe = world.probe("w1");
-        probe.hardware.disks = vec![disk("sda", DiskContent::Ours), disk("sdb", second)];
+        probe.hardware.disks = vec![disk("sda", DiskContent::Managed), disk("sdb", second)];
         probe.running.as_mut().unwrap().layout = Some(BTreeMap::new());
         let disks = Disks { main: Some(main.to_owned()), ..Disks::default() };
         world.machine("w1").disks = Arc::new(disks);

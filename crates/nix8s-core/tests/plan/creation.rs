@@ -75,7 +75,7 @@ fn answer(world: &mut World, changes: &[(&str, ResourceAction)], known: &[&str])
 fn exist(world: &mut World, names: &[&str]) {
     for n in names {
         let ip = world.machine(n).ip;
-        let machine = CreatedMachine { ip, is_ours: true, ..CreatedMachine::default() };
+        let machine = CreatedMachine { ip, is_managed: true, ..CreatedMachine::default() };
         world.seen.created.machines.insert(name(n), machine);
     }
 }
@@ -159,8 +159,8 @@ fn a_lost_state_creates_no_second_machine() {
     assert_snapshot!(about(&world), @"- Refused: Terraform would create w1 again: its state is lost, or in another place. Restore the state; if the machine is gone for good, `--erase w1` lets Terraform create another");
     // The user brings the state back.
     world.seen.created.asked = Some(world.seen.at - SignedDuration::from_mins(2));
-    let said = about(&world);
-    assert!(said.contains("plan-machines: ") && said.contains("Refused: "), "{said}");
+    let printed = about(&world);
+    assert!(printed.contains("plan-machines: ") && printed.contains("Refused: "), "{printed}");
     // Another disk of a machine that it knows.
     answer_again(&mut world, &[("disk.m[\"w1\"]", ResourceAction::Create)], &["w1"]);
     assert_snapshot!(about(&world), @"apply-machines: this is what it would change for the configured machines");
@@ -174,8 +174,11 @@ fn a_lost_state_creates_no_second_machine_before_the_first_is_installed() {
     ["w1", "w2"].into_iter().for_each(|name| world.silence(name));
     let create = ResourceAction::Create;
     answer(&mut world, &[("vm.m[\"w1\"]", create), ("vm.m[\"w2\"]", create)], &[]);
-    let said = about(&world);
-    assert!(said.contains("Terraform would create w1 again") && !said.contains("apply-machines"), "{said}");
+    let printed = about(&world);
+    assert!(
+        printed.contains("Terraform would create w1 again") && !printed.contains("apply-machines"),
+        "{printed}"
+    );
 }
 
 /// A whole cluster that is out of reach looks to a Terraform without its state as if it was gone.
@@ -234,7 +237,7 @@ fn a_new_virtual_machine_is_installed_without_a_question_and_another_is_not() {
     for n in ["w1", "w2"] {
         world.probe(n).os = Os::Foreign("Debian GNU/Linux 12".to_owned());
     }
-    world.seen.created.machines.get_mut(&name("w2")).unwrap().is_ours = false;
+    world.seen.created.machines.get_mut(&name("w2")).unwrap().is_managed = false;
     let plan = world.planned();
     assert!(plan.contains("install:w1") && !plan.contains("install:w2"), "{plan}");
     assert!(plan.contains("w2 runs Debian GNU/Linux 12: erase it with `--erase w2`"), "{plan}");
@@ -272,10 +275,10 @@ fn a_machine_that_cannot_be_created_is_not_waited_for() {
         message: "Lima is too old".to_owned(),
     };
     world.history("w1").failures.insert(EffectKind::StartMachine, failed);
-    let said = world.planned();
+    let printed = world.planned();
     assert!(
-        said.contains("GivenUp: start-machine failed on w1") && !said.contains("NotThereYet: w1"),
-        "{said}"
+        printed.contains("GivenUp: start-machine failed on w1") && !printed.contains("NotThereYet: w1"),
+        "{printed}"
     );
 }
 

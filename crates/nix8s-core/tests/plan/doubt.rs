@@ -133,7 +133,7 @@ fn control_planes_wait_for_a_worker_that_is_rolling_back() {
     let before = world.seen.wanted.known().unwrap()[&name("w2")].clone();
     world.probe("w2").running = Some(before.clone());
     world.history("w2").good = Some(before.path);
-    world.probe("w1").armed = true;
+    world.probe("w1").pending = true;
     assert_eq!(steps_of(&world, "cp2"), [] as [&str; 0]);
     assert_eq!(wait_of(&world, "cp2"), Some(Cause::Earlier));
 }
@@ -145,7 +145,7 @@ fn a_system_that_booted_during_an_interrupted_run_is_confirmed_by_the_next_one()
     world.copy_all();
     let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
     let probe = world.probe("w1");
-    (probe.running, probe.armed) = (Some(wanted), true);
+    (probe.running, probe.pending) = (Some(wanted), true);
     assert_eq!(steps_of(&world, "w1"), [] as [&str; 0], "the result of its activation is unknown");
     world.probe("w1").unconfirmed = true;
     assert_eq!(steps_of(&world, "w1"), ["confirm:w1"]);
@@ -266,7 +266,7 @@ fn a_control_plane_with_an_interrupted_join_and_an_old_version_is_updated_before
     let wanted = world.seen.wanted.known().unwrap()[&name("cp4")].path.clone();
     world.history("cp4").bad.insert(wanted, "the machine rolled back to the previous system".to_owned());
     assert_eq!(steps_of(&world, "cp4"), [] as [&str; 0]);
-    assert_eq!(wait_of(&world, "cp4"), Some(Cause::BadSystem));
+    assert_eq!(wait_of(&world, "cp4"), Some(Cause::FailedSystem));
 }
 
 #[test]
@@ -274,7 +274,7 @@ fn a_machine_that_is_rolling_back_neither_initialises_nor_joins_a_cluster() {
     for (role, names) in [("w2", ["cp1", "w1", "w2"]), ("cp2", ["cp1", "cp2", "w1"])] {
         let mut world = ready(K3s, &names);
         world.not_joined(role);
-        world.probe(role).armed = true;
+        world.probe(role).pending = true;
         assert_eq!(steps_of(&world, role), [] as [&str; 0]);
         assert_eq!(wait_of(&world, role), Some(Cause::BackOff));
     }
@@ -284,7 +284,7 @@ fn a_machine_that_is_rolling_back_neither_initialises_nor_joins_a_cluster() {
     world.seen.api = nix8s_core::observed::Known::Unknown;
     world.seen.history.initialized = None;
     assert_eq!(steps_of(&world, "cp1"), ["init:cp1"]);
-    world.probe("cp1").armed = true;
+    world.probe("cp1").pending = true;
     assert_eq!(steps_of(&world, "cp1"), [] as [&str; 0]);
 }
 
@@ -322,10 +322,10 @@ fn a_control_plane_that_is_rolling_back_blocks_updates_of_the_others() {
     world.evaluate("a");
     world.copy_all();
     // Both were started earlier: cp3's switch was not confirmed, and cp1's had not begun.
-    world.node("cp1").cordon = nix8s_core::observed::Cordon::Ours;
-    world.node("cp3").cordon = nix8s_core::observed::Cordon::Ours;
+    world.node("cp1").cordon = nix8s_core::observed::Cordon::Managed;
+    world.node("cp3").cordon = nix8s_core::observed::Cordon::Managed;
     assert_eq!(steps_of(&world, "cp1").first().map(String::as_str), Some("drain:cp1"));
-    world.probe("cp3").armed = true;
+    world.probe("cp3").pending = true;
     assert_eq!(steps_of(&world, "cp1"), ["uncordon:cp1"], "it is Ready and its system is healthy");
 }
 

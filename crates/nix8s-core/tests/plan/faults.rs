@@ -105,7 +105,7 @@ fn x_09_there_is_one_first_server() {
 #[test]
 fn x_17_names_that_begin_alike_are_different_machines() {
     let mut world = ready(K3s, &["cp1", "w1", "w10"]);
-    world.node("w1").cordon = nix8s_core::observed::Cordon::Ours;
+    world.node("w1").cordon = nix8s_core::observed::Cordon::Managed;
     world.node("w10").cordon = nix8s_core::observed::Cordon::Foreign;
     let ids: Vec<String> = world.plan().steps.into_iter().map(|s| s.id).collect();
     assert_eq!(ids, ["uncordon:w1"]);
@@ -177,9 +177,9 @@ fn unknown_facts_are_reported_as_waits_and_not_as_converged() {
     assert!(evaluation_failed.plan().is_empty());
     evaluation_failed.seen.wanted = Known::Unknown;
     assert_eq!(about_the_cluster(&evaluation_failed), [Cause::Unknown]);
-    let mut nobody_checked = ready(K3s, &["cp1", "w1"]);
-    nobody_checked.seen.kubeconfig = Known::Unknown;
-    assert_eq!(about_the_cluster(&nobody_checked), [Cause::Unknown]);
+    let mut unchecked = ready(K3s, &["cp1", "w1"]);
+    unchecked.seen.kubeconfig = Known::Unknown;
+    assert_eq!(about_the_cluster(&unchecked), [Cause::Unknown]);
 }
 
 /// A run that is killed between initialising the cluster and fetching its kubeconfig leaves a cluster whose

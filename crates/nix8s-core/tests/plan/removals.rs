@@ -99,7 +99,7 @@ fn a_role_changes_only_when_named() {
     for n in ["cp1", "cp2", "cp3", "w1"] {
         world.probe(n).membership = Some(digest.clone());
     }
-    assert_snapshot!(world.planned(), @"- NeedsPermit: cp3 is a control plane and is configured as a worker: `--node cp3` approves that it is removed and joins again");
+    assert_snapshot!(world.planned(), @"- NeedsApproval: cp3 is a control plane and is configured as a worker: `--node cp3` approves that it is removed and joins again");
     world.approval.nodes = Some([name("cp3")].into());
     assert_snapshot!(world.planned());
 }
@@ -206,7 +206,7 @@ fn steps_without_approval_wait_and_the_others_run() {
     let first = |plan: &Plan| plan.steps.first().map(|s| s.id.clone());
     assert_eq!(first(&plan).as_deref(), Some("cordon:w1"), "{}", show(&plan));
     let forbidden = plan.waits.iter().find(|w| w.machine == Some(name("w2"))).unwrap();
-    assert_eq!(forbidden.cause, Cause::NeedsPermit);
+    assert_eq!(forbidden.cause, Cause::NeedsApproval);
     assert_eq!(forbidden.reason, Some(Reason::RemovalNeedsApproval { name: name("w2") }));
     world.approval.denied.insert(Risk::Interrupts);
     let plan = world.plan();
@@ -343,5 +343,5 @@ fn a_reinstallation_needs_no_second_approval() {
     world.approval.denied = [Risk::Removes].into();
     world.approval.erase.insert(name("w1"), EraseScope::System);
     let plan = world.planned();
-    assert!(plan.contains("drain:w1") && !plan.contains("NeedsPermit"), "{plan}");
+    assert!(plan.contains("drain:w1") && !plan.contains("NeedsApproval"), "{plan}");
 }

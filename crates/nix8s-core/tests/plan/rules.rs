@@ -198,7 +198,7 @@ fn rules_7_and_16_failed_systems_stop_the_rollout_and_are_not_repeated() {
     let bad = world.seen.wanted.known().unwrap()[&name("w1")].path.clone();
     world.history("w1").bad.insert(bad, "not Ready".to_owned());
     assert_eq!(broken(&world, vec![switch(&world, "w2")]), [Rule::RollHalts]);
-    assert!(broken(&world, vec![switch(&world, "w1")]).contains(&Rule::BadSystems));
+    assert!(broken(&world, vec![switch(&world, "w1")]).contains(&Rule::FailedSystems));
     world.cluster.upgrade.failure_budget = 1;
     assert_eq!(broken(&world, vec![switch(&world, "w2")]), []);
 }
@@ -237,7 +237,7 @@ fn rule_9_etcd_is_left_before_the_node_goes() {
 fn rule_14_nix8s_only_uncordons_what_it_cordoned() {
     let mut world = ready(K3s, &FIVE);
     let uncordon = || vec![Effect::Uncordon { machine: name("w1") }];
-    world.node("w1").cordon = Cordon::Ours;
+    world.node("w1").cordon = Cordon::Managed;
     assert_eq!(broken(&world, uncordon()), []);
     world.node("w1").cordon = Cordon::Foreign;
     assert_eq!(broken(&world, uncordon()), [Rule::CordonOwner]);
@@ -280,7 +280,7 @@ fn rule_17_counts_a_silent_machine_whose_removal_has_started() {
     world.approval.max_affected = Some(4);
     world.cluster.upgrade.max_unavailable = 2;
     world.history("w1").delete = true;
-    world.node("w1").cordon = Cordon::Ours;
+    world.node("w1").cordon = Cordon::Managed;
     world.new_kernel();
     world.copy_all();
     world.silence("w1");
@@ -326,6 +326,6 @@ fn rule_18_volumes_keep_a_copy() {
     world.probe("w1").volumes = vec![volume("w2", CopyState::Syncing)];
     assert_eq!(broken(&world, drain("w1")), [Rule::VolumeCopies]);
     // A machine that was drained before is switched.
-    world.node("w1").cordon = Cordon::Ours;
+    world.node("w1").cordon = Cordon::Managed;
     assert_eq!(broken(&world, vec![switch(&world, "w1")]), [Rule::VolumeCopies]);
 }

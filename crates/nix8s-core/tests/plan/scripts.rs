@@ -27,7 +27,7 @@ pub fn script(name: &str, when: Moment) -> Script {
         scope: Scope::Cluster,
         nodes: None,
         on: None,
-        place: Place::Local,
+        place: RunsOn::Local,
         body: Body::Text("true".to_owned()),
         deps: BTreeSet::new(),
         condition: None,
@@ -238,7 +238,7 @@ fn a_failed_hook_after_an_update_stops_the_rollout_and_leaves_no_cordon() {
     assert_eq!(steps[3].id, "script:post:w1");
     let wanted = world.seen.wanted.known().unwrap()[&name("w1")].clone();
     world.probe("w1").running = Some(wanted);
-    world.node("w1").cordon = nix8s_core::observed::Cordon::Ours;
+    world.node("w1").cordon = nix8s_core::observed::Cordon::Managed;
     fails(&mut world, "script:post:w1");
     assert_snapshot!(world.planned(), @r"
     check-gates:w1: this system has not passed them on this machine yet
@@ -353,7 +353,7 @@ fn a_failed_script_blocks_later_phases_but_not_updates_that_have_started() {
     world.machine("cp1").skip = true;
     world.new_kernel();
     world.copy_all();
-    world.node("w2").cordon = nix8s_core::observed::Cordon::Ours;
+    world.node("w2").cordon = nix8s_core::observed::Cordon::Managed;
     let mut world = with(world, vec![script("first", phase("pre"))]);
     fails(&mut world, "script:first");
     assert_snapshot!(world.planned(), @r"
@@ -438,7 +438,7 @@ fn scripts_do_not_run_on_skipped_machines() {
         world.silence(machine);
     }
     world.seen.history = nix8s_core::history::History::default();
-    let on = Script { place: Place::Node, on: Some(name("cp1")), ..script("there", phase("post")) };
+    let on = Script { place: RunsOn::Node, on: Some(name("cp1")), ..script("there", phase("post")) };
     let scripts = vec![script("here", phase("pre")), of_machines(script("each", phase("post"))), on];
     let world = with(world, scripts);
     assert_snapshot!(world.planned(), @r"

@@ -117,7 +117,7 @@ fn nothing_is_installed_on_a_missing_disk() {
 #[test]
 fn row_8_an_apparent_installation_of_nix8s_needs_approval() {
     let mut world = blank(K3s, &["cp1", "w1"]);
-    world.probe("w1").hardware.disks[0].content = DiskContent::Ours;
+    world.probe("w1").hardware.disks[0].content = DiskContent::Managed;
     assert_snapshot!(about_w1(&world), @"- NeedsErase: the disks of w1 have the layout of an installation by nix8s, of an unknown machine: boot from the disk, or erase it with `--erase w1`");
     // An installation that was started and never finished is known.
     world.history("w1").installing = Some("begun".to_owned());
@@ -150,7 +150,7 @@ fn row_9_another_system_needs_approval() {
     world.approval.erase_all_new = true;
     assert_snapshot!(about_w1(&world), @"install:w1 [Erases]: it runs Debian GNU/Linux 12, and erasing it is approved  after generate-secrets");
     // A disk with the layout of nix8s is not new, whatever runs on the machine.
-    world.probe("w1").hardware.disks[0].content = DiskContent::Ours;
+    world.probe("w1").hardware.disks[0].content = DiskContent::Managed;
     assert!(
         about_w1(&world).starts_with("- NeedsErase: the disks of w1 have the layout"),
         "{}",

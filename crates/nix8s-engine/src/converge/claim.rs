@@ -49,12 +49,12 @@ struct Other {
 }
 
 /// Whether this run may change the cluster now.
-pub(super) enum Turn {
-    Ours,
+pub(super) enum LeaseState {
+    Kept,
     /// It may, after it has observed the cluster again: another run has changed it.
-    OursAgain,
+    Regained,
     /// The run on this host does.
-    Theirs(String),
+    HeldBy(String),
 }
 
 /// A Lease that this run has, and the task that renews it.
@@ -79,9 +79,9 @@ impl Claim {
         world: &World,
         is_served: bool,
         hear: &mut dyn Observer,
-    ) -> io::Result<Turn> {
+    ) -> io::Result<LeaseState> {
         if self.held.as_ref().is_some_and(|held| !held.renewal.is_finished()) {
-            return Ok(Turn::Ours);
+            return Ok(LeaseState::Kept);
         }
         self.held = None;
         let (store, now) = (&world.ports.store, world.ports.clock.now());
@@ -98,17 +98,17 @@ impl Claim {
                 if self.other.as_ref().is_none_or(|before| before.version != version) {
                     self.other = Some(Other { host: host.clone(), version, since: now });
                 }
-                Ok(Turn::Theirs(host))
+                Ok(LeaseState::HeldBy(host))
             }
-            Ok(Claimed::Ours { after_another }) => {
+            Ok(Claimed::ByThisRun { after_another }) => {
                 if known.is_none() {
                     store.write(layout::ID, id.as_bytes())?;
                 }
                 self.held = Some(HeldLease { renewal: tokio::spawn(renew(world.clone(), me.clone())), me });
                 self.other = None;
-                Ok(if after_another { Turn::OursAgain } else { Turn::Ours })
+                Ok(if after_another { LeaseState::Regained } else { LeaseState::Kept })
             }
-            Ok(Claimed::NotNeeded) => Ok(Turn::Ours),
+            Ok(Claimed::NotNeeded) => Ok(LeaseState::Kept),
             Err(KubeError::Unreachable | KubeError::NotReached { .. }) => Ok(self.without_answer(now)),
             Err(refused) => {
                 if !std::mem::replace(&mut self.has_warned, true) {
@@ -117,15 +117,15 @@ impl Claim {
                     );
                     hear.hear(&Progress::Warning { text });
                 }
-                Ok(Turn::Ours)
+                Ok(LeaseState::Kept)
             }
         }
     }
 
     /// Without an answer, the API server itself may be what has to be repaired.
-    fn without_answer(&self, now: Timestamp) -> Turn {
+    fn without_answer(&self, now: Timestamp) -> LeaseState {
         let other = self.other.as_ref().filter(|other| now.duration_since(other.since) < SILENCE);
-        other.map_or(Turn::Ours, |other| Turn::Theirs(other.host.clone()))
+        other.map_or(LeaseState::Kept, |other| LeaseState::HeldBy(other.host.clone()))
     }
 
     /// Lets others begin at once.
@@ -152,9 +152,9 @@ impl Exclusive {
     /// # Errors
     /// When the state directory cannot be read or written.
     pub async fn wait(world: World, hear: &mut dyn Observer, waits: impl Fn(&str)) -> io::Result<Self> {
-        let (mut claim, mut has_said) = (Claim::default(), false);
-        while let Turn::Theirs(host) = claim.take(&world, true, hear).await? {
-            if !std::mem::replace(&mut has_said, true) {
+        let (mut claim, mut has_reported) = (Claim::default(), false);
+        while let LeaseState::HeldBy(host) = claim.take(&world, true, hear).await? {
+            if !std::mem::replace(&mut has_reported, true) {
                 waits(&host);
             }
             world.sleep(POLL).await;

@@ -17,7 +17,7 @@ use super::PreApproved;
 use super::Report;
 use super::Run;
 use super::Settings;
-use super::patience::next_look;
+use super::patience::next_observation;
 use crate::ending::Ending;
 use crate::progress::Observer;
 use crate::progress::Progress;
@@ -87,7 +87,7 @@ async fn round(world: &World, wake: &Wake, stop: &mut Stop, hear: &mut dyn Obser
             }
             // Not finished: the machines that it has affected still count (rule 17).
             Ending::InPart { .. }
-            | Ending::NeedsPermit { .. }
+            | Ending::NeedsApproval { .. }
             | Ending::WaitsOutside { .. }
             | Ending::TimedOut { .. }
             | Ending::Refused { .. } => {}
@@ -108,7 +108,7 @@ impl Run<'_> {
     async fn rest(&mut self, ending: Ending, stop: &mut Stop, hear: &mut dyn Observer) -> Option<Ending> {
         let now = self.world.ports.clock.now();
         let waits: &[Wait] = self.plan.as_deref().map_or(&[], |plan| &plan.waits);
-        let until = next_look(waits, now, self.world.cluster.reconciler.interval);
+        let until = next_observation(waits, now, self.world.cluster.reconciler.interval);
         hear.hear(&Progress::Rested { ending, until });
         self.pause(Duration::try_from(until.duration_since(now)).unwrap_or_default(), stop).await
     }

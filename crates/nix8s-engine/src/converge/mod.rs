@@ -47,13 +47,13 @@ use crate::wake::Wake;
 use crate::world::World;
 use claim::Claim;
 pub use claim::Exclusive;
-use claim::Turn;
+use claim::LeaseState;
 pub use keep::LoopEnd;
 pub use keep::keep;
 use patience::Patience;
 use patience::expected;
 use patience::given_up;
-use patience::next_look;
+use patience::next_observation;
 use patience::patience;
 use patience::signed;
 use records::Records;
@@ -170,11 +170,11 @@ pub async fn converge(
 /// Runs users' one-shots once: their work is part of the desired state.
 async fn reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerStatus> {
     let (tell, mut reported) = mpsc::channel(user_reconcilers::MESSAGES);
-    let came = user_reconcilers::once(world, &tell).await;
+    let outcome = user_reconcilers::once(world, &tell).await;
     while let Ok(text) = reported.try_recv() {
         hear.hear(&Progress::Warning { text });
     }
-    came
+    outcome
 }
 
 /// A run in progress.
@@ -284,11 +284,11 @@ impl<'a> Run<'a> {
         self.world = self.world.relocated()?;
         let world = &self.world.clone();
         marker::take_in(&*world.ports.store, &world.cluster, journal)?;
-        let looking = observe(world, journal, hear);
+        let observing = observe(world, journal, hear);
         let seen = tokio::select! {
             biased;
             () = stop.reaches(Level::AfterRunning) => return Ok(Some(Ending::Interrupted)),
-            seen = looking => seen?,
+            seen = observing => seen?,
         };
         let now = world.ports.clock.now();
         let plan = Arc::new(reconcile::plan(&world.cluster, &seen, now, &world.approval));
@@ -319,12 +319,12 @@ impl<'a> Run<'a> {
             Err(ending) => return Ok(Some(ending)),
         };
         match self.claim.take(world, seen.api.known().is_some(), hear).await? {
-            Turn::Ours => {}
-            Turn::OursAgain => {
+            LeaseState::Kept => {}
+            LeaseState::Regained => {
                 self.plan = None;
                 return Ok(None);
             }
-            Turn::Theirs(host) => {
+            LeaseState::HeldBy(host) => {
                 let waits = vec![Wait::new(None, Reason::ChangedElsewhere { host }, None)];
                 let plan = Arc::new(Plan { steps: Vec::new(), waits, ..(*plan).clone() });
                 self.plan = Some(plan.clone());
@@ -389,7 +389,7 @@ impl<'a> Run<'a> {
     async fn wait(
         &mut self,
         plan: &Plan,
-        looked: Timestamp,
+        probed: Timestamp,
         now: Timestamp,
         stop: &mut Stop,
         hear: &mut dyn Observer,
@@ -416,8 +416,8 @@ impl<'a> Run<'a> {
         if now >= self.deadline {
             return Some(Ending::TimedOut { waits: plan.waits.clone() });
         }
-        let until = next_look(&plan.waits, now, settings.interval).min(self.deadline);
-        let until = expected(&plan.waits, self.moved, looked, now).map_or(until, |at| at.min(until));
+        let until = next_observation(&plan.waits, now, settings.interval).min(self.deadline);
+        let until = expected(&plan.waits, self.moved, probed, now).map_or(until, |at| at.min(until));
         hear.hear(&Progress::Waiting { waits: Arc::new(plan.waits.clone()), until });
         self.pause(Duration::try_from(until.duration_since(now)).unwrap_or_default(), stop).await
     }
@@ -425,9 +425,9 @@ impl<'a> Run<'a> {
 
 /// How long steps of one plan may start. Observing a large fleet takes a while, and should take at most a twentieth of
 /// a run; less for larger fleets, as long as no step that has become possible waits longer than [`WINDOW_LARGE_MAX`].
-fn window(looked: Timestamp, now: Timestamp, machines: usize) -> Duration {
-    let look = Duration::try_from(now.duration_since(looked)).unwrap_or_default();
+fn window(probed: Timestamp, now: Timestamp, machines: usize) -> Duration {
+    let observation = Duration::try_from(now.duration_since(probed)).unwrap_or_default();
     let large = u32::try_from(machines / 200).unwrap_or(u32::MAX);
-    let longer = look.saturating_mul(large.saturating_add(20)).min(WINDOW_LARGE_MAX);
-    (look * 20).max(longer).max(WINDOW_MIN)
+    let longer = observation.saturating_mul(large.saturating_add(20)).min(WINDOW_LARGE_MAX);
+    (observation * 20).max(longer).max(WINDOW_MIN)
 }

@@ -20,7 +20,7 @@ const EXPECTED_MIN: SignedDuration = SignedDuration::from_secs(2);
 pub(super) fn given_up(waits: Vec<Wait>) -> Ending {
     let needs_permit = waits.iter().any(|wait| wait.cause.ends() == ResolvedBy::Approval);
     let outside = waits.iter().any(|wait| wait.cause.ends() == ResolvedBy::Outside);
-    if needs_permit && !outside { Ending::NeedsPermit { waits } } else { Ending::WaitsOutside { waits } }
+    if needs_permit && !outside { Ending::NeedsApproval { waits } } else { Ending::WaitsOutside { waits } }
 }
 
 /// How long waiting makes sense while nothing changes.
@@ -91,8 +91,8 @@ fn resolves_itself(cause: Cause) -> bool {
         | Cause::Pause
         | Cause::Quorum
         | Cause::Halted
-        | Cause::BadSystem
-        | Cause::NeedsPermit
+        | Cause::FailedSystem
+        | Cause::NeedsApproval
         | Cause::NoSystem
         | Cause::Refused
         | Cause::OtherCluster
@@ -113,17 +113,17 @@ pub(super) fn signed(duration: Duration) -> SignedDuration {
 pub(super) fn expected(
     waits: &[Wait],
     moved: Timestamp,
-    looked: Timestamp,
+    probed: Timestamp,
     now: Timestamp,
 ) -> Option<Timestamp> {
     let comes = |wait: &Wait| wait.until.is_none() && resolves_itself(wait.cause);
-    let pause = (now.duration_since(moved) / 2).max(now.duration_since(looked)).max(EXPECTED_MIN);
+    let pause = (now.duration_since(moved) / 2).max(now.duration_since(probed)).max(EXPECTED_MIN);
     waits.iter().any(comes).then(|| now + pause)
 }
 
 /// When to observe again: after the interval, or when the earliest wait ends, whichever is first. The interval is
 /// ignored only if every wait has a known end.
-pub(super) fn next_look(waits: &[Wait], now: Timestamp, interval: Duration) -> Timestamp {
+pub(super) fn next_observation(waits: &[Wait], now: Timestamp, interval: Duration) -> Timestamp {
     let open = |wait: &&Wait| wait.cause.ends() != ResolvedBy::Info;
     let earliest = waits.iter().filter(open).filter_map(|wait| wait.until).min();
     let all_timed = waits.iter().filter(open).all(|wait| wait.until.is_some());

@@ -13,7 +13,7 @@ use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 
 use super::patience::Patience;
-use super::patience::next_look;
+use super::patience::next_observation;
 use super::patience::patience;
 use super::*;
 use crate::port::ExecError;
@@ -203,8 +203,8 @@ fn patience_follows_what_could_still_happen() {
 #[test]
 fn an_expected_machine_is_checked_soon_and_then_less_often() {
     let at = |second: i64| Timestamp::from_second(second).unwrap();
-    let after = |waits: &[Wait], looked: i64, now: i64| {
-        expected(waits, at(0), at(looked), at(now)).map(|next| next.as_second() - now)
+    let after = |waits: &[Wait], probed: i64, now: i64| {
+        expected(waits, at(0), at(probed), at(now)).map(|next| next.as_second() - now)
     };
     let boots = [wait(Cause::Silent, None), wait(Cause::Earlier, None)];
     assert_eq!([0, 3, 10, 60].map(|now| after(&boots, now, now)), [Some(2), Some(2), Some(5), Some(30)]);
@@ -215,7 +215,7 @@ fn an_expected_machine_is_checked_soon_and_then_less_often() {
 #[test]
 fn the_next_observation_is_when_something_may_have_changed() {
     let at = |second| Timestamp::from_second(second).unwrap();
-    let next = |waits: &[Wait]| next_look(waits, at(0), Duration::from_secs(30));
+    let next = |waits: &[Wait]| next_observation(waits, at(0), Duration::from_secs(30));
     assert_eq!(next(&[wait(Cause::Silent, None)]), at(30));
     assert_eq!(next(&[wait(Cause::Pause, Some(10)), wait(Cause::Silent, None)]), at(10));
     assert_eq!(next(&[wait(Cause::BackOff, Some(120)), wait(Cause::Silent, None)]), at(30));
@@ -260,8 +260,8 @@ async fn a_loop_continues_where_apply_would_end_and_records_no_idle_runs() {
     let ((kept, heard, now), ()) = tokio::join!(kept(&fakes, &caller, &mut stop), ask);
     assert_eq!((kept, now.as_second()), (LoopEnd::Stopped, 100_000));
     assert!(heard.iter().any(|line| line.starts_with("rests: waits-outside")), "{heard:?}");
-    let looks = heard.iter().filter(|line| line.starts_with("cycle")).count();
-    assert!((3000..=3400).contains(&looks), "{looks} observations, one every 30 s");
+    let observations = heard.iter().filter(|line| line.starts_with("cycle")).count();
+    assert!((3000..=3400).contains(&observations), "{observations} observations, one every 30 s");
     assert_eq!(outcomes(&fakes), [""; 0]);
     let events = fakes.store.events().unwrap();
     assert!(events.len() < 10);
@@ -275,14 +275,14 @@ async fn a_loop_is_woken_and_begins_again_with_another_configuration() {
     let (caller, mut stop) = (crate::wake::Caller::new(), Stop::never());
     let call = async {
         tokio::time::sleep(Duration::from_secs(1000)).await;
-        caller.look();
+        caller.inspect();
         tokio::time::sleep(Duration::from_secs(1)).await;
         caller.reload();
     };
     let ((kept, heard, now), ()) = tokio::join!(kept(&fakes, &caller, &mut stop), call);
     assert_eq!((kept, now.as_second()), (LoopEnd::Reconfigured, 1001));
-    let looks = heard.iter().filter(|line| line.starts_with("cycle")).count();
-    assert!((30..=45).contains(&looks), "{looks}");
+    let observations = heard.iter().filter(|line| line.starts_with("cycle")).count();
+    assert!((30..=45).contains(&observations), "{observations}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -28,7 +28,7 @@ pub struct ObstacleReporter {
     /// The current obstacle, and its start.
     since: Option<(String, Timestamp)>,
     /// The obstacle that was last reported.
-    said: Option<String>,
+    reported: Option<String>,
 }
 
 /// How long an obstacle must last before it is reported: pods take time to end, and nodes to become Ready.
@@ -37,7 +37,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 impl ObstacleReporter {
     /// For a step that nothing blocks yet.
     pub fn new(index: usize, says: Sender) -> Self {
-        Self { index, says, since: None, said: None }
+        Self { index, says, since: None, reported: None }
     }
 
     /// Updates the current obstacle.
@@ -47,8 +47,8 @@ impl ObstacleReporter {
             Some(_) | None => now,
         };
         let lasts = now.duration_since(since).unsigned_abs() >= PATIENCE;
-        if lasts && self.said.as_deref() != Some(why) {
-            self.said = Some(why.to_owned());
+        if lasts && self.reported.as_deref() != Some(why) {
+            self.reported = Some(why.to_owned());
             // The receiver is gone when the run is being stopped.
             let _ = self.says.send(BlockedStep { index: self.index, why: why.to_owned() });
         }

@@ -74,7 +74,7 @@ pub async fn plan(world: &World, digest: &str, machines: &BTreeMap<MachineName, 
         change(world, |record| (record.asked, record.planned) = (asked, planned))?;
         return Ok(Some(format!("it would change {count} of its resources")));
     }
-    look(world, &at, &machines).await?;
+    record_outputs(world, &at, &machines).await?;
     let applied = Some(digest.to_owned());
     change(world, |record| (record.asked, record.applied, record.planned) = (asked, applied, None))?;
     Ok(Some("everything is there".to_owned()))
@@ -92,15 +92,19 @@ pub async fn apply(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> 
         record.ordered.extend(new.iter().cloned());
     })?;
     let applied = ran(world, "creating machines with Terraform", &at.apply(), &[0]).await;
-    let looked = look(world, &at, &BTreeMap::new()).await;
+    let probed = record_outputs(world, &at, &BTreeMap::new()).await;
     applied?;
-    looked?;
+    probed?;
     change(world, |record| record.applied = Some(digest.to_owned()))?;
     Ok(None)
 }
 
 /// Records where Terraform's machines are, and accepts the host keys of new ones.
-async fn look(world: &World, at: &At, machines: &BTreeMap<MachineName, VmSettings>) -> Result<(), Failure> {
+async fn record_outputs(
+    world: &World,
+    at: &At,
+    machines: &BTreeMap<MachineName, VmSettings>,
+) -> Result<(), Failure> {
     let output = ran(world, "reading Terraform's outputs", &at.output(), &[0]).await?;
     let places = terraform::addresses(&output.stdout).map_err(|e| permanent(e.to_string()))?;
     change(world, |record| {
@@ -115,8 +119,8 @@ async fn look(world: &World, at: &At, machines: &BTreeMap<MachineName, VmSetting
             let settings = machines.get(&name).cloned().or_else(configured);
             let settings =
                 settings.or_else(|| before.map(|before| before.settings.clone())).unwrap_or_default();
-            let is_ours = record.ordered.contains(&name) || before.is_some_and(|before| before.is_ours);
-            record.machines.insert(name, CreatedMachine { is_ours, settings, ..place });
+            let is_managed = record.ordered.contains(&name) || before.is_some_and(|before| before.is_managed);
+            record.machines.insert(name, CreatedMachine { is_managed, settings, ..place });
         }
     })?;
     accept(world).await

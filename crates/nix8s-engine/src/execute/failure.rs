@@ -45,7 +45,9 @@ pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
             permanent(message),
             "compare it with what the machine's console shows; then run again with `--accept-host-key NODE=FINGERPRINT`",
         ),
-        ExecError::Denied { said } => hint(permanent(message), nix8s_core::tool::ssh::denied_advice(said)),
+        ExecError::Denied { reported } => {
+            hint(permanent(message), nix8s_core::tool::ssh::denied_advice(reported))
+        }
         ExecError::Refused
         | ExecError::TimedOut
         | ExecError::NotConnected { .. }

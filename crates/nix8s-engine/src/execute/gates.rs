@@ -76,7 +76,7 @@ async fn each(world: &World, machine: &Machine) -> Vec<Gate> {
     let mut all = vec![gate("installed", Answer::Yes)];
     let failed = on_machine(world, machine).await;
     let says = |name: &String| match &failed {
-        Ok(failed) => failed.get(name).map_or(Answer::Yes, |said| Answer::No(said.clone())),
+        Ok(failed) => failed.get(name).map_or(Answer::Yes, |reported| Answer::No(reported.clone())),
         Err(why) => Answer::NotAsked(why.clone()),
     };
     let named = gates.units.iter().chain(gates.http.iter().map(|http| &http.url));
@@ -151,8 +151,8 @@ async fn together(world: &World, machine: &Machine) -> Answer {
 async fn built_in(world: &World, machine: &Machine) -> Answer {
     match on_machine(world, machine).await {
         Ok(failed) => {
-            if let Some((gate, said)) = failed.into_iter().next() {
-                return Answer::No(format!("{gate}: {said}"));
+            if let Some((gate, reported)) = failed.into_iter().next() {
+                return Answer::No(format!("{gate}: {reported}"));
             }
         }
         Err(why) => return Answer::NotAsked(why),
@@ -220,8 +220,8 @@ mod tests {
     use nix8s_core::model::Body;
     use nix8s_core::model::Distribution;
     use nix8s_core::model::HttpGate;
-    use nix8s_core::model::Place;
     use nix8s_core::model::PromqlGate;
+    use nix8s_core::model::RunsOn;
     use nix8s_core::model::ScriptGate;
 
     use super::*;
@@ -294,7 +294,7 @@ mod tests {
         let fakes = Fakes::new();
         let mut cluster = cluster(Distribution::K3s, &["w1"]);
         let run = Body::Run(vec!["./smoke.sh".to_owned(), "--fast".to_owned()]);
-        cluster.gates.script = vec![ScriptGate { run, place: Place::Local }];
+        cluster.gates.script = vec![ScriptGate { run, place: RunsOn::Local }];
         let errors = PromqlGate {
             url: "http://prometheus/".to_owned(),
             query: "errors{node=\"$NODE\"}".to_owned(),

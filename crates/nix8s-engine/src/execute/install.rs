@@ -194,7 +194,7 @@ async fn confirm(world: &World, machine: &Machine, install: &Install<'_>) -> Res
         hardware: install.hardware.clone(),
         erase: erased(world, machine, install.scope),
         foreign: install.scope >= EraseScope::Foreign,
-        ours: install.again || world.approval.erase.contains_key(&machine.name),
+        managed: install.again || world.approval.erase.contains_key(&machine.name),
         mark: install.again.then(|| mark(world, &machine.name, install.installation)),
         any_mark: world.approval.erase.contains_key(&machine.name),
     };
@@ -227,7 +227,7 @@ pub async fn adopt(world: &World, name: &MachineName, installation: &str, hardwa
         hardware: hardware.clone(),
         erase: Vec::new(),
         foreign: true,
-        ours: true,
+        managed: true,
         mark: Some(mark.clone()),
         any_mark: false,
     };

@@ -37,7 +37,7 @@ const LOOKS: Duration = Duration::from_secs(60);
 /// Initialises the cluster, unless the machine turns out to have a datastore (rule 3, checked again right before).
 pub async fn init(world: &World, name: &MachineName) -> StepResult {
     let machine = machine(world, name)?;
-    if look(world, machine, "checking whether it has a datastore").await?.datastore {
+    if probed(world, machine, "checking whether it has a datastore").await?.datastore {
         return Err(transient("a datastore has appeared since the plan was made, and is used"));
     }
     match world.cluster.distribution {
@@ -54,7 +54,7 @@ pub async fn init(world: &World, name: &MachineName) -> StepResult {
     appears(world, name, Some(name)).await
 }
 
-async fn look(world: &World, machine: &Machine, doing: &str) -> Result<Probe, Failure> {
+async fn probed(world: &World, machine: &Machine, doing: &str) -> Result<Probe, Failure> {
     let asked = run(world, doing, &on_node::probe(machine)).await?;
     on_node::probed(&asked.stdout).map_err(|e| transient(e.to_string()))
 }
@@ -68,7 +68,7 @@ pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Res
         Distribution::K3s => stay_in_k3s(world, machine, token).await,
         Distribution::Kubeadm => Ok(()),
         Distribution::K0s => {
-            let probe = look(world, machine, "checking whether it runs k0s").await?;
+            let probe = probed(world, machine, "checking whether it runs k0s").await?;
             if probe.kubelet {
                 run(world, "configuring its k0s to stay in the cluster", &k0s::stay(machine)).await?;
             }
@@ -78,7 +78,7 @@ pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Res
 }
 
 async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> Result<(), Failure> {
-    let probe = look(world, machine, "checking whether it runs k3s").await?;
+    let probe = probed(world, machine, "checking whether it runs k3s").await?;
     let role = world.exec(&on_node::read(machine, k3s::ROLE_FILE)).await;
     if !probe.kubelet || role.is_ok_and(|role| role.status == 0 && !role.stdout.trim().is_empty()) {
         return Ok(());
@@ -157,7 +157,7 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
 /// control planes join one at a time. etcd accepts only one learner, and one member for each address; of the
 /// distributions only k3s removes them by itself.
 async fn remove_unstarted_members(world: &World, via: &Machine) -> Result<(), Failure> {
-    let members = look(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
+    let members = probed(world, via, "listing the members of etcd").await?.etcd.unwrap_or_default();
     for member in members.iter().filter(|member| member.name.is_empty()) {
         let command = etcd::remove_member(via, &member.id);
         run(world, "removing a member of etcd that has never started", &command).await?;
@@ -199,7 +199,7 @@ fn advice(world: &World, name: &MachineName, refusal: &str) -> String {
 /// `first`: the control plane that begins the cluster, if this is it.
 async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
     let begun = world.ports.clock.now();
-    let (deadline, mut look) = (begun + APPEAR, begun + LOOKS);
+    let (deadline, mut observation) = (begun + APPEAR, begun + LOOKS);
     let mut last = String::new();
     let mut refused = None;
     loop {
@@ -220,7 +220,7 @@ async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>)
                 "the API server refuses the request"
             }
         };
-        if world.ports.clock.now() >= look {
+        if world.ports.clock.now() >= observation {
             let now = refusal(world, name).await;
             // An error that is reported twice in a minute does not go away by itself.
             if let (Some(before), Some(now)) = (&refused, &now)
@@ -230,7 +230,7 @@ async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>)
                 let failure = transient(format!("it does not join; its {program} says: {now}"));
                 return Err(hint(failure, advice(world, name, now)));
             }
-            (refused, look) = (now, world.ports.clock.now() + LOOKS);
+            (refused, observation) = (now, world.ports.clock.now() + LOOKS);
         }
         if world.ports.clock.now() >= deadline {
             let last = if last.is_empty() { last } else { format!(" ({last})") };

@@ -66,7 +66,7 @@ async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Res
     let ports = Ports::free(name, is_used);
     let instance = lima::instance(name, settings, ports, &scripts.remove(name).unwrap_or_default());
     // On record before it exists: one that is not would count as another user's.
-    let machine = CreatedMachine { is_ours: true, ..machine(ports, settings) };
+    let machine = CreatedMachine { is_managed: true, ..machine(ports, settings) };
     change(world, |record| {
         record.ordered.insert(name.clone());
         record.machines.insert(name.clone(), machine);

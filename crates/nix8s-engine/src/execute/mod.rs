@@ -102,7 +102,7 @@ pub async fn execute(
     let mut carried = ExecutionResult::default();
     let mut schedule = Schedule::new(&plan.steps, world.cluster.concurrency());
     let mut running = FuturesUnordered::new();
-    let (says, mut said) = blocked::channel();
+    let (says, mut reported) = blocked::channel();
     let closes = world.ports.clock.now() + limits.window;
     loop {
         let mut level = stop.level();
@@ -124,7 +124,7 @@ pub async fn execute(
             biased;
             () = stop.reaches(next_level) => level = stop.level(),
             Some(end) = running.next() => ended.push(end),
-            Some(blocked::BlockedStep { index, why }) = said.recv() => {
+            Some(blocked::BlockedStep { index, why }) = reported.recv() => {
                 let step = schedule.step(index);
                 let at = world.ports.clock.now();
                 journal.record([What::Held { effect: step.effect.clone(), why: why.clone() }])?;

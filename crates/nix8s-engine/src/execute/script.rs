@@ -4,7 +4,7 @@ use nix8s_core::event::Failure;
 use nix8s_core::history::NOT_NEEDED;
 use nix8s_core::model::Body;
 use nix8s_core::model::MachineName;
-use nix8s_core::model::Place;
+use nix8s_core::model::RunsOn;
 use nix8s_core::model::Script;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::script;
@@ -28,16 +28,16 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
     };
     let name = about.or(script.on.as_ref());
     let machine = match (name, script.place) {
-        (Some(name), Place::Node) => Some(machine(world, name)?),
+        (Some(name), RunsOn::Node) => Some(machine(world, name)?),
         // A script that runs on this computer needs no address of the machine.
-        (Some(name), Place::Local) => world.machine(name),
+        (Some(name), RunsOn::Local) => world.machine(name),
         (None, _) => None,
     };
     let machine = machine.map(|machine| &**machine);
     let state_dir = world.state_dir();
     let about = ScriptContext { cluster: &world.cluster, name, machine, state_dir: &state_dir };
     let of_phase =
-        bootstrap.phase_condition(script).map(|body| (body, Place::Local, "its phase's condition"));
+        bootstrap.phase_condition(script).map(|body| (body, RunsOn::Local, "its phase's condition"));
     let own = script.condition.as_ref().map(|body| (body, script.place, "its condition"));
     for (body, place, what) in of_phase.into_iter().chain(own) {
         if let Some(status) = refuses(world, script, body, place, about, what).await? {
@@ -54,8 +54,8 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
 
 /// The message of a successful script.
 fn says(stderr: &str) -> Option<String> {
-    let said = last_lines(stderr);
-    (!said.is_empty()).then(|| format!("it says: {said}"))
+    let reported = last_lines(stderr);
+    (!reported.is_empty()).then(|| format!("it says: {reported}"))
 }
 
 /// Runs a condition; returns its status if it does not hold.
@@ -63,7 +63,7 @@ async fn refuses(
     world: &World,
     script: &Script,
     body: &Body,
-    place: Place,
+    place: RunsOn,
     about: ScriptContext<'_>,
     what: &str,
 ) -> Result<Option<i32>, Failure> {

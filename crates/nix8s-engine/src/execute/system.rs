@@ -35,7 +35,7 @@ use super::failure::run;
 use super::failure::transient;
 use super::failure::unknown_output;
 use super::kubelet::renew_certificate;
-use crate::observe::machine::look;
+use crate::observe::machine::inspect;
 use crate::port::ExecError;
 use crate::world::World;
 
@@ -194,21 +194,21 @@ pub async fn restart(world: &World, name: &MachineName, voted: bool, renew: bool
 /// first, and the last member that gains by it clears the alarm.
 pub async fn defragment(world: &World, name: &MachineName) -> StepResult {
     let machine = machine(world, name)?;
-    let look = async || {
+    let observation = async || {
         let status = run(world, "asking etcd for the size of its databases", &etcd::status(machine)).await?;
         etcd::databases(&status.stdout).map_err(|error| transient(error.to_string()))
     };
-    let before = look().await?;
+    let before = observation().await?;
     if before.is_full {
         // It fails if there is nothing to remove.
         let _ = world.exec(&etcd::compact(machine, before.revision)).await;
     }
     run(world, "defragmenting etcd", &etcd::defragment(machine)).await?;
-    if !before.is_full || look().await?.is_fragmented {
+    if !before.is_full || observation().await?.is_fragmented {
         return Ok(None);
     }
     run(world, "letting etcd accept writes again", &etcd::disarm(machine)).await?;
-    if look().await?.is_full {
+    if observation().await?.is_full {
         let settings = world.cluster.distribution.row().etcd_arguments;
         return Err(transient(format!(
             "etcd is read-only: its database is full even without earlier revisions. Delete objects that are not needed, or \
@@ -246,6 +246,6 @@ async fn why_not(
 /// The member list from the first other control plane that knows it.
 async fn members_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
     let others = world.cluster.managed_control_planes().filter(|machine| machine.name != *name);
-    let asked: FuturesUnordered<_> = others.map(|machine| look(world, &machine.name)).collect();
+    let asked: FuturesUnordered<_> = others.map(|machine| inspect(world, &machine.name)).collect();
     pin!(asked.filter_map(async |seen| seen.probe?.etcd)).next().await
 }

@@ -135,17 +135,18 @@ impl Comparison<'_> {
             let key = wanted.id.key();
             let before = applied.get(&key).and_then(|applied| applied.digests.as_ref());
             // What runs once may have been deleted afterwards.
-            let is_left = |ours: &String| match owned.get(&key) {
+            let is_left = |managed: &String| match owned.get(&key) {
                 _ if Hook::is(&wanted.object) => true,
-                Some(now) => now == ours,
+                Some(now) => now == managed,
                 None => vanishes(&wanted.object),
             };
             let is_not_for_now = Hook::of(&wanted.object, self.inventory.during()) == Some(Hook::Never);
-            is_not_for_now || before.is_some_and(|(content, ours)| *content == wanted.digest && is_left(ours))
+            is_not_for_now
+                || before.is_some_and(|(content, managed)| *content == wanted.digest && is_left(managed))
         };
         let others = set.objects.iter().filter(|object| !is_as_applied(object));
         let found: Vec<Found> = stream::iter(others)
-            .map(|wanted| self.look(wanted, renews))
+            .map(|wanted| self.inspect(wanted, renews))
             .buffered(AT_ONCE)
             .try_collect()
             .await?;
@@ -188,7 +189,7 @@ impl Comparison<'_> {
         Ok(ids().filter_map(owned).collect())
     }
 
-    async fn look(&self, wanted: &WantedObject, renews: bool) -> Result<Found, KubeError> {
+    async fn inspect(&self, wanted: &WantedObject, renews: bool) -> Result<Found, KubeError> {
         let id = &wanted.id;
         let objects = self.world.ports.kube.objects();
         let live = match self.world.kube(REQUEST, objects.get(id)).await {

@@ -69,7 +69,7 @@ fn cluster_exists(world: &World, seen: &Observed) -> bool {
     seen.api.known().is_some() || world.cluster.control_planes().any(datastore)
 }
 
-fn is_ours(world: &World, name: &MachineName, mark: &nix8s_core::observed::Mark) -> bool {
+fn is_managed(world: &World, name: &MachineName, mark: &nix8s_core::observed::Mark) -> bool {
     mark.cluster == world.cluster.name.as_str() && mark.machine == name.as_str()
 }
 
@@ -83,7 +83,7 @@ fn recognised(
     changes: &mut Vec<What>,
 ) -> bool {
     let Some(probe) = &machine.probe else { return false };
-    let Some(mark) = probe.mark.as_ref().filter(|mark| is_ours(world, name, mark)) else { return false };
+    let Some(mark) = probe.mark.as_ref().filter(|mark| is_managed(world, name, mark)) else { return false };
     // An installation that was interrupted before its first boot does not count.
     if probe.os == Os::Installer && !mark.booted && history.installing.as_ref() == Some(&mark.installation) {
         return false;

@@ -10,12 +10,12 @@ use crate::world::World;
 use nix8s_core::tool::last_lines;
 
 /// Observes one machine. A failure is a result too: it says how the machine was unreachable.
-pub async fn look(world: &World, name: &MachineName) -> MachineSeen {
-    look_closely(world, name).await.0
+pub async fn inspect(world: &World, name: &MachineName) -> MachineSeen {
+    inspect_with_cause(world, name).await.0
 }
 
 /// Observes one machine; returns the error message, too, if the kind of failure alone does not explain it.
-pub async fn look_closely(world: &World, name: &MachineName) -> (MachineSeen, Option<String>) {
+pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSeen, Option<String>) {
     let nothing = |reach, why| (MachineSeen { reach, probe: None }, why);
     let Some(machine) = world.machine(name) else {
         return nothing(Reach::Unknown, Some("it is not known how to reach it".to_owned()));
@@ -33,12 +33,12 @@ pub async fn look_closely(world: &World, name: &MachineName) -> (MachineSeen, Op
         Err(error @ (ExecError::NoAddress | ExecError::Missing { .. })) => {
             return nothing(Reach::Unknown, Some(error.to_string()));
         }
-        Err(ExecError::NotConnected { said }) => return nothing(Reach::TimedOut, Some(said)),
+        Err(ExecError::NotConnected { reported }) => return nothing(Reach::TimedOut, Some(reported)),
         Err(ExecError::Refused) => Reach::Refused,
         Err(ExecError::TimedOut | ExecError::Lost) => Reach::TimedOut,
         Err(ExecError::WrongKey { fingerprint }) => Reach::WrongKey { fingerprint },
         Err(ExecError::UnknownKey { fingerprint }) => Reach::UnknownKey { fingerprint },
-        Err(ExecError::Denied { said }) => Reach::Denied { said },
+        Err(ExecError::Denied { reported }) => Reach::Denied { reported },
     };
     nothing(reach, None)
 }

@@ -44,7 +44,7 @@ use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::state::created;
 use crate::state::journal::Journal;
-use crate::state::last_observation::Look;
+use crate::state::last_observation::LastObservation;
 use crate::state::layout;
 use crate::world::REQUEST;
 use crate::world::World;
@@ -54,7 +54,7 @@ use crate::world::World;
 /// # Errors
 /// When the changes could not be recorded. A fact that could not be determined is not an error: it is unknown.
 pub async fn observe(world: &World, journal: &mut Journal, hear: &mut dyn Observer) -> io::Result<Observed> {
-    let (mut seen, warnings) = look(world, journal.history()).await;
+    let (mut seen, warnings) = inspect(world, journal.history()).await;
     world.know_members(seen.api.known());
     for text in warnings {
         hear.hear(&Progress::Warning { text });
@@ -68,7 +68,7 @@ pub async fn observe(world: &World, journal: &mut Journal, hear: &mut dyn Observ
 }
 
 /// Observes everything and records nothing, for commands that only read; also returns warnings for the user.
-pub async fn look(world: &World, history: &History) -> (Observed, Vec<String>) {
+pub async fn inspect(world: &World, history: &History) -> (Observed, Vec<String>) {
     let at = world.ports.clock.now();
     let cluster = &world.cluster;
     if is_left_alone(cluster, history) {
@@ -82,7 +82,7 @@ pub async fn look(world: &World, history: &History) -> (Observed, Vec<String>) {
     let ((machines, (mut api, systems, objects)), (secrets, kubeconfig)) = join(
         join(machines(world, history), async {
             let api = api(world).await;
-            let (systems, objects) = join(systems(world, &api), objects::look(world, history, &api)).await;
+            let (systems, objects) = join(systems(world, &api), objects::inspect(world, history, &api)).await;
             (api, systems, objects)
         }),
         join(
@@ -122,12 +122,16 @@ fn created(world: &World) -> Created {
 
 /// The last observation of machines and of the API server, with facts that this computer knows itself: nothing else is
 /// contacted, and nothing is recorded.
-pub async fn recall(world: &World, history: &History, look: Look) -> (Observed, Vec<String>) {
-    let Look { at, mut machines, api, kubeconfig, .. } = look;
+pub async fn recall(
+    world: &World,
+    history: &History,
+    observation: LastObservation,
+) -> (Observed, Vec<String>) {
+    let LastObservation { at, mut machines, api, kubeconfig, .. } = observation;
     if is_left_alone(&world.cluster, history) {
         return (unasked(world, history, at), Vec::new());
     }
-    let known = looked_at(&world.cluster, history);
+    let known = observed_machines(&world.cluster, history);
     machines.retain(|name, _| known.contains(name));
     let secrets = asked(world, secrets::check(&world.cluster.name), secrets::checked);
     let (systems, secrets) = join(systems(world, &api), secrets).await;
@@ -194,7 +198,7 @@ fn label_servers(api: &mut ApiSeen, machines: &BTreeMap<MachineName, MachineSeen
 }
 
 fn is_left_alone(cluster: &Cluster, history: &History) -> bool {
-    !cluster.machines.is_empty() && looked_at(cluster, history).is_empty()
+    !cluster.machines.is_empty() && observed_machines(cluster, history).is_empty()
 }
 
 /// If all machines of a cluster are skipped, nothing is contacted, and everything is unknown.
@@ -215,7 +219,7 @@ fn unasked(world: &World, history: &History, at: Timestamp) -> Observed {
 }
 
 /// Every machine that is observed: configured and not `skip`ped, or once provisioned or joined and not forgotten.
-pub fn looked_at<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
+pub fn observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
     let machines = &cluster.machines;
     let known = history.machines.iter().filter(|(name, history)| {
         !machines.contains_key(*name)
@@ -228,10 +232,10 @@ pub fn looked_at<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a
 
 /// Looks at the machines, and at nothing else.
 pub async fn machines(world: &World, history: &History) -> BTreeMap<MachineName, MachineSeen> {
-    let names = looked_at(&world.cluster, history);
+    let names = observed_machines(&world.cluster, history);
     let at_once = world.cluster.concurrency().observe.max(1);
     stream::iter(names)
-        .map(|name| async move { (name.clone(), machine::look(world, name).await) })
+        .map(|name| async move { (name.clone(), machine::inspect(world, name).await) })
         .buffer_unordered(at_once)
         .collect::<BTreeMap<_, _>>()
         .await
@@ -250,13 +254,13 @@ struct Unevaluated {
 }
 
 async fn api(world: &World) -> Known<ApiSeen> {
-    let look = async {
-        let mut looked = world.kube(REQUEST, world.ports.kube.look()).await;
-        if looked.is_err() && world.is_forwarded() {
+    let observation = async {
+        let mut probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
+        if probed.is_err() && world.is_forwarded() {
             // The first request has opened the way.
-            looked = world.kube(REQUEST, world.ports.kube.look()).await;
+            probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
         }
-        let mut api = looked?;
+        let mut api = probed?;
         if let Some(platform) = &world.cluster.platform {
             let id = platform::operator_id();
             let running = world
@@ -271,7 +275,7 @@ async fn api(world: &World) -> Known<ApiSeen> {
         }
         Ok::<_, KubeError>(api)
     };
-    look.await.map_or(Known::Unknown, Known::Known)
+    observation.await.map_or(Known::Unknown, Known::Known)
 }
 
 /// Why packages of the platform are not ready, or why that is not known.

@@ -14,7 +14,7 @@ use crate::objects::wanted;
 use crate::world::World;
 
 /// Observes every set that is or was configured. An error becomes a warning, and the state of those objects is unknown.
-pub async fn look(
+pub async fn inspect(
     world: &World,
     history: &History,
     api: &Known<ApiSeen>,

@@ -20,7 +20,11 @@ use crate::port::Store;
 use crate::state::journal::Journal;
 use crate::testing::*;
 
-async fn look(fakes: &Fakes, cluster: Cluster, before: &[What]) -> (Observed, Vec<What>, Vec<String>) {
+async fn planned_with(
+    fakes: &Fakes,
+    cluster: Cluster,
+    before: &[What],
+) -> (Observed, Vec<What>, Vec<String>) {
     let world = fakes.world(cluster);
     let mut journal = Journal::open(fakes.store.clone(), world.ports.clock.clone(), "r".to_owned()).unwrap();
     journal.record(before.iter().cloned()).unwrap();
@@ -56,7 +60,7 @@ async fn facts_that_could_not_be_determined_are_unknown_and_reported() {
     fakes.exec.on("secrets check", [Reply::Hangs]);
     fakes.exec.on("kubeconfig", [says("rubbish")]);
     *fakes.api.is_away.lock().unwrap() = true;
-    let (seen, events, heard) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &[]).await;
+    let (seen, events, heard) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(seen.api, Known::Unknown);
     assert_eq!(seen.wanted, Known::Unknown);
     assert_eq!(seen.secrets, Known::Unknown);
@@ -81,10 +85,10 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
         other_release(&configured.parse().unwrap(), &[(name("w1"), system)].into())
     };
     assert_eq!(["1.35", "v1.35.2", "v1.35.2+k3s1"].map(warning), [const { None }; 3]);
-    let said = warning("v1.35.99+k3s1").unwrap();
+    let reported = warning("v1.35.99+k3s1").unwrap();
     assert!(
-        said.starts_with("Kubernetes v1.35.99+k3s1 is configured, and nixpkgs has v1.35.2+k3s1"),
-        "{said}"
+        reported.starts_with("Kubernetes v1.35.99+k3s1 is configured, and nixpkgs has v1.35.2+k3s1"),
+        "{reported}"
     );
 }
 
@@ -92,22 +96,22 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
 async fn an_answer_that_cannot_be_understood_is_no_answer() {
     let fakes = Fakes::new();
     fakes.exec.on("on-node probe", [says("{}")]);
-    let (seen, ..) = look(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
+    let (seen, ..) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
     assert_eq!(seen.machines[&name("cp1")].reach, Reach::Unknown);
     assert_eq!(seen.machines[&name("cp1")].probe, None);
 }
 
 #[tokio::test(start_paused = true)]
 async fn skipped_machines_are_not_observed_unless_they_are_removed() {
-    for (before, looks) in
+    for (before, observations) in
         [(vec![], 0), (vec![What::MarkedDelete { machine: name("w1"), lost: false, replace: false }], 1)]
     {
         let fakes = Fakes::new();
         silent(&fakes);
         let mut cluster = cluster(Distribution::K3s, &["w1"]);
         std::sync::Arc::make_mut(cluster.machines.get_mut(&name("w1")).unwrap()).skip = true;
-        look(&fakes, cluster, &before).await;
-        assert_eq!(fakes.exec.ran("w1: nix8s on-node probe").len(), looks);
+        planned_with(&fakes, cluster, &before).await;
+        assert_eq!(fakes.exec.ran("w1: nix8s on-node probe").len(), observations);
     }
 }
 
@@ -116,10 +120,10 @@ async fn a_machine_that_left_the_configuration_is_observed_at_its_last_address()
     let fakes = Fakes::new();
     answers(&fakes, "w1", &probe("w1"));
     let before = cluster(Distribution::K3s, &["w1"]);
-    let (seen, ..) = look(&fakes, before.clone(), &[joined("u1")]).await;
+    let (seen, ..) = planned_with(&fakes, before.clone(), &[joined("u1")]).await;
     let former = std::collections::BTreeMap::new();
     crate::state::export::Exporter::default().export(&*fakes.store, &before, &former, &seen).unwrap();
-    let (seen, ..) = look(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
+    let (seen, ..) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
     assert_eq!(seen.machines[&name("w1")].reach, Reach::Answered);
 }
 
@@ -143,7 +147,7 @@ async fn our_mark_is_recognised_once_and_only_on_the_hardware_that_we_know() {
         *fakes.api.is_away.lock().unwrap() = true;
         answers(&fakes, "w1", &probe);
         silent(&fakes);
-        let (_, events, _) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &before).await;
+        let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &before).await;
         assert_eq!(events, expected, "{case}");
     }
 }
@@ -169,7 +173,7 @@ async fn a_node_counts_as_joined_only_if_its_machine_has_our_mark() {
         }
         silent(&fakes);
         let before: Vec<What> = [What::ClusterFound].into_iter().chain(before).collect();
-        let (_, events, _) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &before).await;
+        let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &before).await;
         assert_eq!(events, expected, "{case}");
     }
 }
@@ -180,7 +184,7 @@ async fn a_server_whose_node_has_no_label_yet_is_a_control_plane() {
     let server = Probe { kubelet: true, datastore: true, ..probe("cp1") };
     answers(&fakes, "cp1", &server);
     fakes.api.set("cp1", node("u1"));
-    let (seen, ..) = look(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
+    let (seen, ..) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
     assert!(seen.api.known().unwrap().nodes[&name("cp1")].control_plane);
 }
 
@@ -194,7 +198,7 @@ async fn a_cluster_that_exists_is_found() {
         let fakes = Fakes::new();
         *fakes.api.is_away.lock().unwrap() = away;
         answers(&fakes, "cp1", probe);
-        let (_, events, _) = look(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
+        let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
         assert_eq!(events.contains(&What::ClusterFound), expected);
     }
 }
@@ -207,15 +211,15 @@ async fn changes_of_reachability_and_readiness_are_each_recorded_once() {
     away.ready = false;
     fakes.api.set("w1", away);
     silent(&fakes);
-    let (_, events, _) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &base).await;
+    let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &base).await;
     assert_eq!(events, [What::LostSight { machine: w1() }, What::NotReady { machine: w1() }]);
-    let (_, events, _) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &[]).await;
+    let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(events[5..], []);
     let back = Fakes { exec: std::sync::Arc::default(), ..fakes };
     answers(&back, "w1", &probe("w1"));
     silent(&back);
     back.api.set("w1", node("u1"));
-    let (seen, events, _) = look(&back, cluster(Distribution::K3s, &["w1"]), &[]).await;
+    let (seen, events, _) = planned_with(&back, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(events[5..], [What::Sighted { machine: w1() }, What::Ready { machine: w1() }]);
     assert_eq!(seen.history.machines[&w1()].silent_since, None, "what is returned includes the changes");
 }
@@ -235,14 +239,14 @@ async fn a_restart_is_over_when_the_machine_itself_shows_it() {
     // The API server is back and still reports the node as Ready; the machine does not answer.
     fakes.api.set("w1", node("u1"));
     silent(&fakes);
-    let (seen, events, _) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &base).await;
+    let (seen, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &base).await;
     assert_eq!(events, [What::ApiBack, What::LostSight { machine: name("w1") }]);
     assert!(seen.history.machines[&name("w1")].restarts.is_some());
     let back = Fakes { exec: std::sync::Arc::default(), ..fakes };
     let mut runs = probe("w1");
     runs.kubelet = true;
     answers(&back, "w1", &runs);
-    let (seen, events, _) = look(&back, cluster(Distribution::K3s, &["w1"]), &[]).await;
+    let (seen, events, _) = planned_with(&back, cluster(Distribution::K3s, &["w1"]), &[]).await;
     assert_eq!(events[8..], [What::Sighted { machine: name("w1") }, What::Ready { machine: name("w1") }]);
     assert_eq!(seen.history.machines[&name("w1")].restarts, None);
 }
@@ -252,9 +256,9 @@ async fn a_tombstone_ends_when_its_member_leaves_the_configuration() {
     let fakes = Fakes::new();
     let effect = Effect::Forget { machine: name("w1"), tombstone: true };
     let removed = [What::ClusterFound, What::Done { effect, took_ms: 0, note: None }];
-    let (_, events, _) = look(&fakes, cluster(Distribution::K3s, &["w1"]), &removed).await;
+    let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &["w1"]), &removed).await;
     assert_eq!(events, []);
-    let (_, events, _) = look(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
+    let (_, events, _) = planned_with(&fakes, cluster(Distribution::K3s, &[]), &[]).await;
     assert_eq!(events[2..], [What::Undeleted { machine: name("w1") }]);
 }
 
@@ -265,7 +269,7 @@ async fn the_last_observation_is_recalled_without_contacting_anything() {
     answers(&fakes, "w1", &probe("w1"));
     silent(&fakes);
     let cluster = cluster(Distribution::K3s, &["w1"]);
-    let (seen, ..) = look(&fakes, cluster.clone(), &[]).await;
+    let (seen, ..) = planned_with(&fakes, cluster.clone(), &[]).await;
     crate::state::last_observation::keep(&*fakes.store, &seen).unwrap();
 
     let away = Fakes { exec: std::sync::Arc::default(), ..fakes };

@@ -52,16 +52,16 @@ impl Election {
     /// Waits until this instance leads. `tell` hears who leads meanwhile, and what went wrong.
     pub async fn win(&self, mut tell: impl FnMut(&str)) -> Leadership {
         let mut seen: Option<(Option<String>, Instant)> = None;
-        let mut told = String::new();
+        let mut announced = String::new();
         loop {
             let text = match self.attempt(&mut seen).await {
                 Ok(Ok(held)) => return held,
                 Ok(Err(holder)) => format!("{holder} leads; this instance waits."),
                 Err(error) => format!("The lease {} cannot be taken: {error}", self.name),
             };
-            if text != told {
+            if text != announced {
                 tell(&text);
-                told = text;
+                announced = text;
             }
             sleep(PERIOD).await;
         }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use nix8s_core::event::Event;
 
 use super::state::SavedState;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 use crate::state::dir::StateDir;
 
 /// A state directory whose events are in the API server before they are on disk.
@@ -29,11 +29,11 @@ impl Store for Mirrored {
         self.local.append(events)
     }
 
-    fn events_after(&self, place: Place) -> io::Result<(Vec<Event>, Place)> {
+    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         self.local.events_after(place)
     }
 
-    fn end(&self) -> Option<Place> {
+    fn end(&self) -> Option<StoreLocation> {
         self.local.end()
     }
 

@@ -224,7 +224,7 @@ impl SavedState {
         let stale =
             || io::Error::other("another instance may have taken over: the state has to be read again");
         let written = self.lock().take().ok_or_else(stale)?;
-        let (tell, told) = std::sync::mpsc::sync_channel(1);
+        let (tell, announced) = std::sync::mpsc::sync_channel(1);
         let kept = Arc::clone(self);
         self.runtime.spawn(async move {
             let mut written = written;
@@ -232,7 +232,7 @@ impl SavedState {
             // The receiver is gone only if its thread is.
             let _ = tell.send(result.map(|()| written));
         });
-        let written = told.recv().map_err(|_| stale())??;
+        let written = announced.recv().map_err(|_| stale())??;
         *self.lock() = Some(written);
         Ok(())
     }
@@ -323,12 +323,12 @@ impl SavedState {
         let found = in_time(api.get_opt(name)).await.map_err(|error| failed(name, &error))?;
         let uid = &self.owner.1.uid;
         // After a restore of the operator's cluster from a backup, it may have no owner.
-        let is_ours = |secret: &Secret| {
+        let is_managed = |secret: &Secret| {
             let owners = secret.metadata.owner_references.as_deref().unwrap_or_default();
             owners.is_empty() || owners.iter().any(|owner| owner.uid == *uid)
         };
         match found {
-            Some(secret) if !is_ours(&secret) => {
+            Some(secret) if !is_managed(&secret) => {
                 if secret.metadata.deletion_timestamp.is_some() {
                     let released = self.resources.release_secret(&self.owner.1.namespace, name).await;
                     released.map_err(io::Error::other)?;

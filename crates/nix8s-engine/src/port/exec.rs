@@ -50,16 +50,16 @@ pub enum ExecError {
         fingerprint: String,
     },
     /// The machine refused the login.
-    #[error("the machine refuses the login: {said}")]
+    #[error("the machine refuses the login: {reported}")]
     Denied {
         /// Its message.
-        said: String,
+        reported: String,
     },
     /// The connection failed, so nothing ran.
-    #[error("the connection failed: {said}")]
+    #[error("the connection failed: {reported}")]
     NotConnected {
         /// The message of ssh.
-        said: String,
+        reported: String,
     },
     /// The connection broke while the command ran: it may have done everything, part or nothing.
     #[error("the connection was lost before the answer arrived")]

@@ -12,12 +12,12 @@ use super::Objects;
 #[async_trait]
 pub trait Kube: Send + Sync {
     /// Nodes and platforms.
-    async fn look(&self) -> Result<ApiSeen, KubeError>;
+    async fn inspect(&self) -> Result<ApiSeen, KubeError>;
 
     /// One Node object: steps poll only this one while they wait, so that the cost of a rollout does not grow with the
     /// cluster.
     async fn node(&self, node: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
-        Ok(self.look().await?.nodes.remove(node))
+        Ok(self.inspect().await?.nodes.remove(node))
     }
 
     /// Marks a node unschedulable with [`nix8s_core::observed::CORDON_ANNOTATION`] set to `owner`. If another user
@@ -74,7 +74,7 @@ pub enum Claimed {
     /// There is no Lease: no other run can know this cluster.
     NotNeeded,
     /// This run.
-    Ours {
+    ByThisRun {
         /// Another one had the Lease last, and may have changed the cluster since it was observed.
         after_another: bool,
     },

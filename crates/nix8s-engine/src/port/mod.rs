@@ -20,8 +20,8 @@ pub use kube::Pod;
 pub use objects::ApplyOptions;
 pub use objects::Objects;
 pub use rng::Rng;
-pub use store::Place;
 pub use store::Store;
+pub use store::StoreLocation;
 
 /// The outside world of one cluster.
 #[derive(Clone)]

@@ -6,7 +6,7 @@ use nix8s_core::event::Event;
 
 /// A position in the event log: between two events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Place {
+pub struct StoreLocation {
     /// The number of bytes before it.
     pub offset: u64,
     /// The number of events before it.
@@ -27,17 +27,17 @@ pub trait Store: Send + Sync {
 
     /// Every complete event; an incomplete last line is ignored (and cut off by the next append).
     fn events(&self) -> io::Result<Vec<Event>> {
-        Ok(self.events_after(Place::default())?.0)
+        Ok(self.events_after(StoreLocation::default())?.0)
     }
 
     /// The events after a position where an earlier read ended, and the position where this one ended.
     ///
     /// # Errors
     /// [`io::ErrorKind::InvalidData`] when the log is damaged, or is shorter than the position.
-    fn events_after(&self, place: Place) -> io::Result<(Vec<Event>, Place)>;
+    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)>;
 
     /// The end of the log, if it is known without reading the log; otherwise no snapshot of the history is saved.
-    fn end(&self) -> Option<Place> {
+    fn end(&self) -> Option<StoreLocation> {
         None
     }
 

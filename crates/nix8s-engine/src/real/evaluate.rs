@@ -77,14 +77,14 @@ pub async fn run(here: &Processes, state: &Path, what: &Evaluates) -> Result<Out
             Ok(_) | Err(_) => return Ok(output),
         }
     }
-    let came = printed(&systems);
+    let outcome = printed(&systems);
     if flake.is_some() {
         kept.outputs.insert(what.output.clone(), systems);
         let bytes = serde_json::to_vec(&kept).expect("maps of texts");
         // Without the file, the next observation only takes longer.
         let _ = file::replace(&[(place, &bytes)], Durability::PageCache);
     }
-    Ok(came)
+    Ok(outcome)
 }
 
 fn printed(systems: &BTreeMap<MachineName, Value>) -> Output {

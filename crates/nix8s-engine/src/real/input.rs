@@ -39,10 +39,10 @@ pub(super) struct Left {
 impl Left {
     /// A pipe: the program's end, ours, and what is unread between them.
     pub(super) fn pipe() -> io::Result<(Stdio, ChildStdin, Self)> {
-        let (end, ours) = io::pipe()?;
+        let (end, managed) = io::pipe()?;
         let theirs = Stdio::from(end.try_clone()?);
-        let ours = ChildStdin::from_std(OwnedFd::from(ours).into())?;
-        Ok((theirs, ours, Self { end, given: AtomicUsize::new(0) }))
+        let managed = ChildStdin::from_std(OwnedFd::from(managed).into())?;
+        Ok((theirs, managed, Self { end, given: AtomicUsize::new(0) }))
     }
 
     /// Writes the program's input; an open input stays open until this is dropped. If a program does not read all of

@@ -117,10 +117,10 @@ impl Machines {
         let (mut is_put, mut is_tried, link) = (false, false, self.connections.link(name));
         loop {
             let remote = remote::remote(command, program, ssh.sudo, password);
-            let came = self.connected(&target, command, &remote, &mut stop).await?;
-            if let Err(ExecError::Denied { said }) = &came
+            let outcome = self.connected(&target, command, &remote, &mut stop).await?;
+            if let Err(ExecError::Denied { reported }) = &outcome
                 && !is_tried
-                && !said.starts_with(SUDO_REFUSES)
+                && !reported.starts_with(SUDO_REFUSES)
                 && self.socket().await.is_some()
             {
                 // Tries the other way to log in, which becomes the first one if it works.
@@ -128,8 +128,8 @@ impl Machines {
                 link.is_theirs.fetch_xor(true, Ordering::Relaxed);
                 continue;
             }
-            let lacks = came.as_ref().ok().filter(|_| command.is_own()).and_then(remote::lacks);
-            let (Some(architecture), false) = (lacks, is_put) else { return Some(came) };
+            let lacks = outcome.as_ref().ok().filter(|_| command.is_own()).and_then(remote::lacks);
+            let (Some(architecture), false) = (lacks, is_put) else { return Some(outcome) };
             is_put = true;
             match self.put(&target, architecture, &mut stop).await? {
                 Ok(output) if output.status == 0 => {}
@@ -256,8 +256,8 @@ impl Machines {
             logs_in: true,
         };
         let watched = Watched::new(self.connections.link(target.name));
-        let came = self.reach(target, errand, stop).await?;
-        Some(match came.map(remote::ended) {
+        let outcome = self.reach(target, errand, stop).await?;
+        Some(match outcome.map(remote::ended) {
             Ok(Ok(output)) => {
                 watched.trust();
                 Ok(output)
@@ -267,12 +267,12 @@ impl Machines {
                 let fingerprint = self.shown(target).await.unwrap_or_else(|| "a key".to_owned());
                 Err(ExecError::UnknownKey { fingerprint })
             }
-            Err(ExecError::Denied { said }) => {
-                let password = self.passwords.refused(target.name, target.ssh, &said);
+            Err(ExecError::Denied { reported }) => {
+                let password = self.passwords.refused(target.name, target.ssh, &reported);
                 let key =
                     self.login.why_not().await.map(|why| format!("the deploy key could not be used: {why}"));
-                let all: Vec<String> = [Some(said), key, password].into_iter().flatten().collect();
-                Err(ExecError::Denied { said: all.join("; ") })
+                let all: Vec<String> = [Some(reported), key, password].into_iter().flatten().collect();
+                Err(ExecError::Denied { reported: all.join("; ") })
             }
             Err(error) => Err(error),
         })
@@ -280,16 +280,16 @@ impl Machines {
 
     /// Why a command did not finish, or did not start on a machine that was reached.
     fn why(&self, target: &Target<'_>, left: &Output) -> ExecError {
-        let said = last_lines(&left.stderr);
+        let reported = last_lines(&left.stderr);
         match target.ssh.sudo {
             _ if left.status == 255 => ExecError::Lost,
             Sudo::Password => {
                 self.login.refused(target.name);
-                ExecError::Denied { said: format!("{SUDO_REFUSES}: {said}") }
+                ExecError::Denied { reported: format!("{SUDO_REFUSES}: {reported}") }
             }
-            Sudo::Passwordless => ExecError::Denied { said: format!("{SUDO_ASKS}: {said}") },
+            Sudo::Passwordless => ExecError::Denied { reported: format!("{SUDO_ASKS}: {reported}") },
             // The login shell refused to run the command.
-            Sudo::None => ExecError::Denied { said },
+            Sudo::None => ExecError::Denied { reported },
         }
     }
 }
@@ -315,7 +315,7 @@ impl Exec for Machines {
         if let Some(systems) = &command.evaluates {
             return tokio::select! {
                 biased;
-                came = evaluate::run(&self.here, &self.state, systems) => Some(came),
+                outcome = evaluate::run(&self.here, &self.state, systems) => Some(outcome),
                 () = stop => None,
             };
         }
@@ -323,9 +323,9 @@ impl Exec for Machines {
             Host::Here => match self.completed(command) {
                 Ok(mut completed) => {
                     self.with_agent(&mut completed).await;
-                    let came = self.here.run_until(&completed, stop).await;
+                    let outcome = self.here.run_until(&completed, stop).await;
                     self.login.noted(command).await;
-                    came
+                    outcome
                 }
                 Err(error) => Some(Ok(cannot("read the host keys that it knows", &error))),
             },

@@ -54,10 +54,10 @@ impl Passwords {
 
     /// Notes that a machine refused its password: it is not tried again soon, because repeated failures lock accounts, unless
     /// the file has another one. Returns what to tell the user.
-    pub(super) fn refused(&self, name: &MachineName, ssh: &Ssh, said: &str) -> Option<String> {
+    pub(super) fn refused(&self, name: &MachineName, ssh: &Ssh, reported: &str) -> Option<String> {
         let file = ssh.password_file.as_ref()?;
         // The ways to log in that the machine offers, such as `(publickey,password)`.
-        let offers = said.split_once("Permission denied (")?.1;
+        let offers = reported.split_once("Permission denied (")?.1;
         let password = match fs::read(self.place(file)) {
             Ok(password) => password,
             Err(error) => return Some(format!("{file} could not be read: {error}")),
@@ -136,8 +136,8 @@ mod tests {
         {
             assert_eq!(asked(other), "", "{other}");
         }
-        let said = passwords.refused(&name, &ssh, "Permission denied (publickey,password).").unwrap();
-        assert!(said.contains("the password in pass was refused"), "{said}");
+        let reported = passwords.refused(&name, &ssh, "Permission denied (publickey,password).").unwrap();
+        assert!(reported.contains("the password in pass was refused"), "{reported}");
         assert_eq!(answer(), "");
         let program = fs::File::open(directory.path().join("state/passwords/cp1")).unwrap();
         program.set_modified(std::time::SystemTime::now() - REST * 2).unwrap();
@@ -146,8 +146,8 @@ mod tests {
         assert!(!fs::read_to_string(directory.path().join("state/passwords/cp1")).unwrap().contains("old"));
         fs::write(directory.path().join("pass"), "new").unwrap();
         assert_eq!(answer(), "new");
-        let said = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
-        assert!(said.contains("accepts no password"), "{said}");
+        let reported = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
+        assert!(reported.contains("accepts no password"), "{reported}");
         assert_eq!(answer(), "new");
     }
 }

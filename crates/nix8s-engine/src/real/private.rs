@@ -101,8 +101,8 @@ fn above() -> PathBuf {
 fn held(directory: &Path) -> Option<Open> {
     let open = Open::open(directory).ok()?;
     flock(&open, FlockOperation::NonBlockingLockExclusive).ok()?;
-    let (ours, there) = (open.metadata().ok()?, fs::symlink_metadata(directory).ok()?);
-    (ours.ino() == there.ino() && ours.dev() == there.dev()).then_some(open)
+    let (managed, there) = (open.metadata().ok()?, fs::symlink_metadata(directory).ok()?);
+    (managed.ino() == there.ino() && managed.dev() == there.dev()).then_some(open)
 }
 
 /// Removes the directories of this user's processes that were killed, with the secrets in them.

@@ -237,8 +237,8 @@ impl Running {
         let (stdin, pipe) = match input {
             Input::None => (Stdio::null(), None),
             Input::Whole(_) | Input::Open(_) | Input::AndFile(..) => {
-                let (theirs, ours, left) = Left::pipe()?;
-                (theirs, Some((ours, left)))
+                let (theirs, managed, left) = Left::pipe()?;
+                (theirs, Some((managed, left)))
             }
         };
         let mut child = tokio::process::Command::new(program);

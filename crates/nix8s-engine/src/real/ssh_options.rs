@@ -121,6 +121,6 @@ fn sockets() -> Option<PathBuf> {
         Err(_) => return None,
     }
     let found = std::fs::symlink_metadata(&directory).ok()?;
-    let is_ours = found.is_dir() && found.uid() == uid && found.mode() & 0o077 == 0;
-    is_ours.then_some(directory)
+    let is_managed = found.is_dir() && found.uid() == uid && found.mode() & 0o077 == 0;
+    is_managed.then_some(directory)
 }

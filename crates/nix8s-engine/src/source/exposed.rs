@@ -21,7 +21,7 @@ const LOOKED_AT: u64 = 1 << 20;
 pub fn keys(flake: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     if is_copied_whole(flake) {
-        look_below(flake, flake, &mut found);
+        search_below(flake, flake, &mut found);
         found.sort();
         found.dedup();
     }
@@ -71,11 +71,11 @@ fn inside(directory: &Path, file: &Path) -> Option<PathBuf> {
 }
 
 /// Checks every file below a directory. Neither this nor Nix follows links, and Nix cannot copy what we cannot read.
-fn look_below(flake: &Path, directory: &Path, found: &mut Vec<PathBuf>) {
+fn search_below(flake: &Path, directory: &Path, found: &mut Vec<PathBuf>) {
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let (path, Ok(kind)) = (entry.path(), entry.file_type()) else { continue };
         if kind.is_dir() {
-            look_below(flake, &path, found);
+            search_below(flake, &path, found);
         }
         let mut bytes = Vec::new();
         let read = |bytes| fs::File::open(&path).and_then(|file| file.take(LOOKED_AT).read_to_end(bytes));

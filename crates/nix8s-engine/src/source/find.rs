@@ -31,7 +31,7 @@ const ENDS: [&str; 3] = ["yaml", "yml", "json"];
 
 /// The location of a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct ConfigLocation {
     /// Its directory: relative paths in the configuration begin there.
     pub dir: PathBuf,
     /// That directory, as the user would name it.
@@ -51,7 +51,7 @@ pub enum Form {
     Named(PathBuf),
 }
 
-impl Place {
+impl ConfigLocation {
     /// The file that the user named, if a command in its directory would not find exactly that: the directory
     /// may then contain other projects.
     pub fn own_file(&self) -> Option<&Path> {
@@ -81,7 +81,7 @@ pub fn find(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceEr
             let source = Source { name: "<stdin>".to_owned(), at: At::Document, bytes };
             Found { texts: vec![source], ..Found::default() }
         }
-        Some(Place { dir, shown, form }) => match form {
+        Some(ConfigLocation { dir, shown, form }) => match form {
             Form::Directory(wanted) => directory(&dir, &shown, wanted)?,
             Form::Flake => flake(&dir, &shown)?,
             Form::Named(name) => named(&dir, &shown, &name)?,
@@ -99,7 +99,7 @@ pub fn find(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceEr
 ///
 /// # Errors
 /// When there is no configuration, or the user named only a part of one.
-pub fn place(search: &Search<'_>) -> Result<Option<Place>, SourceError> {
+pub fn place(search: &Search<'_>) -> Result<Option<ConfigLocation>, SourceError> {
     match search.config {
         Some(path) if path == Path::new("-") => Ok(None),
         Some(path) => place_named(&search.from.join(path), path).map(Some),
@@ -108,12 +108,12 @@ pub fn place(search: &Search<'_>) -> Result<Option<Place>, SourceError> {
 }
 
 /// The location that `--config` names. If it is a document, the result is the same as for a command in its directory.
-fn place_named(full: &Path, path: &Path) -> Result<Place, SourceError> {
+fn place_named(full: &Path, path: &Path) -> Result<ConfigLocation, SourceError> {
     let is_directory = full.is_dir();
     let whole = || {
         let is_flake = documents(full).is_empty() && !has_parts(full) && is_there(&full.join(FLAKE));
         let form = if is_flake { Form::Flake } else { Form::Directory(None) };
-        Place { dir: full.to_owned(), shown: path.to_owned(), form }
+        ConfigLocation { dir: full.to_owned(), shown: path.to_owned(), form }
     };
     let (Some(dir), Some(file)) = (full.parent(), full.file_name()) else { return Ok(whole()) };
     let shown = path.parent().unwrap_or(path);
@@ -134,7 +134,7 @@ fn place_named(full: &Path, path: &Path) -> Result<Place, SourceError> {
         None if file == FLAKE => Form::Flake,
         None => Form::Named(file.into()),
     };
-    Ok(Place { dir: dir.to_owned(), shown: shown.to_owned(), form })
+    Ok(ConfigLocation { dir: dir.to_owned(), shown: shown.to_owned(), form })
 }
 
 /// A document that is used without the directory's other files.
@@ -149,7 +149,7 @@ fn named(dir: &Path, shown: &Path, name: &Path) -> Result<Found, SourceError> {
 }
 
 /// The nearest configuration, in this directory or its parents.
-fn nearest(from: &Path) -> Result<Place, SourceError> {
+fn nearest(from: &Path) -> Result<ConfigLocation, SourceError> {
     for dir in from.ancestors() {
         let form = if !documents(dir).is_empty() || has_directories(dir) && has_parts(dir) {
             Form::Directory(None)
@@ -161,7 +161,7 @@ fn nearest(from: &Path) -> Result<Place, SourceError> {
             continue;
         };
         let shown = if dir == from { PathBuf::new() } else { dir.to_owned() };
-        return Ok(Place { dir: dir.to_owned(), shown, form });
+        return Ok(ConfigLocation { dir: dir.to_owned(), shown, form });
     }
     Err(SourceError::NotFound { from: from.to_owned() })
 }
@@ -246,9 +246,9 @@ impl Found {
 
 /// Whether a directory has files for templates, clusters or top-level keys. Unreadable files count.
 fn has_parts(dir: &Path) -> bool {
-    let is_ours =
+    let is_managed =
         |part: Part| file(&part.path, &part.shown, part.at).map_or(true, |it| !manifest::is_one(&it));
-    parts(dir, dir).map_or(true, |parts| parts.into_iter().any(is_ours))
+    parts(dir, dir).map_or(true, |parts| parts.into_iter().any(is_managed))
 }
 
 /// The files for templates, clusters and top-level keys.
@@ -281,10 +281,10 @@ fn files(dir: &Path, shown: &Path, at: fn(String) -> At) -> Result<Vec<Part>, So
     paths.sort();
     let mut parts = Vec::new();
     for path in paths {
-        let is_ours = |end: &str| ENDS.iter().any(|ours| ours.eq_ignore_ascii_case(end));
-        let is_ours = path.extension().and_then(OsStr::to_str).is_some_and(is_ours);
+        let is_managed = |end: &str| ENDS.iter().any(|managed| managed.eq_ignore_ascii_case(end));
+        let is_managed = path.extension().and_then(OsStr::to_str).is_some_and(is_managed);
         let hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        if !is_ours || hidden {
+        if !is_managed || hidden {
             continue;
         }
         let stem = path

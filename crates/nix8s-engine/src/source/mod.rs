@@ -19,8 +19,8 @@ use nix8s_core::tool::nix;
 use crate::port::Exec;
 use evaluate::EvaluateError;
 
+pub use find::ConfigLocation;
 pub use find::Form;
-pub use find::Place;
 pub use find::find;
 pub use find::place;
 

@@ -22,8 +22,8 @@ use super::lock::Lock;
 use super::lock::LockError;
 use super::lock::is_at;
 use super::log;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 
 /// The kind of a directory's state. Commands for one kind refuse the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,7 +117,7 @@ pub struct StateDir {
 struct Log {
     file: Option<File>,
     /// The position after the complete events; known once they were read.
-    end: Option<Place>,
+    end: Option<StoreLocation>,
     warnings: Vec<String>,
 }
 
@@ -229,7 +229,7 @@ impl StateDir {
             log.file = None;
             log.end
         };
-        if self.events_after(Place::default())?.1.seq == end.unwrap_or_default().seq {
+        if self.events_after(StoreLocation::default())?.1.seq == end.unwrap_or_default().seq {
             return Ok(());
         }
         let message = format!("{} was changed by another program while this process worked", path.display());
@@ -259,7 +259,7 @@ impl Store for StateDir {
     fn append(&self, events: &[Event]) -> io::Result<()> {
         self.may_write(layout::LOG)?;
         if self.log().end.is_none() {
-            self.events_after(Place::default())?;
+            self.events_after(StoreLocation::default())?;
         }
         self.reopen_log()?;
         let mut log = self.log();
@@ -287,11 +287,14 @@ impl Store for StateDir {
             log.file = None;
             return Err(self.of(layout::LOG)(error));
         }
-        log.end = Some(Place { offset: end.offset + bytes.len() as u64, seq: end.seq + events.len() as u64 });
+        log.end = Some(StoreLocation {
+            offset: end.offset + bytes.len() as u64,
+            seq: end.seq + events.len() as u64,
+        });
         Ok(())
     }
 
-    fn events_after(&self, place: Place) -> io::Result<(Vec<Event>, Place)> {
+    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         let mut bytes = Vec::new();
         let short = || io::Error::new(io::ErrorKind::InvalidData, "the event log ends before this place");
         match File::open(self.root.join(layout::LOG)) {
@@ -307,7 +310,7 @@ impl Store for StateDir {
                 }
                 file.read_to_end(&mut bytes).map_err(self.of(layout::LOG))?;
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound && place == Place::default() => {}
+            Err(error) if error.kind() == io::ErrorKind::NotFound && place == StoreLocation::default() => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(short()),
             Err(error) => return Err(self.of(layout::LOG)(error)),
         }
@@ -380,7 +383,7 @@ impl Store for StateDir {
         Ok(names)
     }
 
-    fn end(&self) -> Option<Place> {
+    fn end(&self) -> Option<StoreLocation> {
         self.log().end
     }
 

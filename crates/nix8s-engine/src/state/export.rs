@@ -308,8 +308,9 @@ impl Exporter {
         self.members_were_listed = true;
         for name in left {
             let path = layout::member(&name);
-            let is_ours = store.read(&path)?.and_then(|bytes| serde_json::from_slice::<Member>(&bytes).ok());
-            if is_ours.is_some_and(|member| member.machine == name) {
+            let is_managed =
+                store.read(&path)?.and_then(|bytes| serde_json::from_slice::<Member>(&bytes).ok());
+            if is_managed.is_some_and(|member| member.machine == name) {
                 store.remove(&path)?;
             }
             self.files.remove(&path);
@@ -356,10 +357,11 @@ fn forget(
 }
 
 fn state(seen: &Observed, name: &MachineName, config_hash: Option<String>) -> State {
-    static NO_PAST: std::sync::LazyLock<MachineHistory> = std::sync::LazyLock::new(MachineHistory::default);
+    static NO_HISTORY: std::sync::LazyLock<MachineHistory> =
+        std::sync::LazyLock::new(MachineHistory::default);
     let machine = seen.machines.get(name);
     let probe = machine.and_then(|m| m.probe.as_ref());
-    let history = seen.history.machines.get(name).unwrap_or(&NO_PAST);
+    let history = seen.history.machines.get(name).unwrap_or(&NO_HISTORY);
     let node = seen.api.known().and_then(|api| api.nodes.get(name));
     let errors =
         history.failures.iter().map(|(kind, failures)| format!("{}: {}", kind.as_str(), failures.message));

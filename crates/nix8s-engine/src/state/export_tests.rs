@@ -227,17 +227,17 @@ async fn removing_the_config_hash_asks_for_a_rebuild_once() {
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
     let (installation, uuid) = ("i1".to_owned(), "u1".to_owned());
-    let ours = What::Recognised { machine: name("w1"), installation, uuid };
-    journal.record([ours.clone()]).unwrap();
+    let managed = What::Recognised { machine: name("w1"), installation, uuid };
+    journal.record([managed.clone()]).unwrap();
     export_once(store, &cluster, &seen(&cluster));
     let hash = text(store, "nodes/w1/config-hash").expect("it runs what it should");
     marker::take_in(store, &cluster, &mut journal).unwrap();
-    assert_eq!(recorded(&fakes), std::slice::from_ref(&ours));
+    assert_eq!(recorded(&fakes), std::slice::from_ref(&managed));
     store.remove("nodes/w1/config-hash").unwrap();
     for _ in 0..3 {
         marker::take_in(store, &cluster, &mut journal).unwrap();
     }
-    assert_eq!(recorded(&fakes), [ours, What::Rebuild { machine: name("w1"), action: None }]);
+    assert_eq!(recorded(&fakes), [managed, What::Rebuild { machine: name("w1"), action: None }]);
     assert_eq!(text(store, "nodes/w1/config-hash"), Some(hash));
 }
 

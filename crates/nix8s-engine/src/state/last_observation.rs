@@ -17,18 +17,18 @@ use serde::Serialize;
 
 use super::layout;
 use super::overview::since;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 
 /// The version of this file's format; other versions are ignored.
 const SCHEMA: u32 = 1;
 
 /// The observation: `last-look.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Look<M = BTreeMap<MachineName, MachineSeen>, A = Known<ApiSeen>> {
+pub struct LastObservation<M = BTreeMap<MachineName, MachineSeen>, A = Known<ApiSeen>> {
     schema: u32,
     /// The position of the last event before it.
-    place: Place,
+    place: StoreLocation,
     /// When the observation started.
     pub at: Timestamp,
     /// The machines.
@@ -47,8 +47,9 @@ pub fn keep(store: &dyn Store, seen: &Observed) -> io::Result<()> {
     // Without a position in the log, later events could not be identified.
     let Some(place) = store.end() else { return Ok(()) };
     let Observed { at, machines, api, kubeconfig, .. } = seen;
-    let look = Look { schema: SCHEMA, place, at: *at, machines, api, kubeconfig: kubeconfig.clone() };
-    store.write(layout::LAST_LOOK, &serde_json::to_vec(&look).map_err(io::Error::other)?)
+    let observation =
+        LastObservation { schema: SCHEMA, place, at: *at, machines, api, kubeconfig: kubeconfig.clone() };
+    store.write(layout::LAST_LOOK, &serde_json::to_vec(&observation).map_err(io::Error::other)?)
 }
 
 /// The saved observation, and the number of steps that started after it, whose results it does not include. `None` if
@@ -56,11 +57,13 @@ pub fn keep(store: &dyn Store, seen: &Observed) -> io::Result<()> {
 ///
 /// # Errors
 /// When the state directory cannot be read.
-pub fn read(store: &dyn Store) -> io::Result<Option<(Look, usize)>> {
+pub fn read(store: &dyn Store) -> io::Result<Option<(LastObservation, usize)>> {
     let Some(bytes) = store.read(layout::LAST_LOOK)? else { return Ok(None) };
-    let look = serde_json::from_slice::<Look>(&bytes).ok().filter(|look| look.schema == SCHEMA);
-    let Some(look) = look else { return Ok(None) };
-    let events = since(store, look.place)?;
+    let observation = serde_json::from_slice::<LastObservation>(&bytes)
+        .ok()
+        .filter(|observation| observation.schema == SCHEMA);
+    let Some(observation) = observation else { return Ok(None) };
+    let events = since(store, observation.place)?;
     let begun = events.iter().filter(|event| matches!(event.what, What::Started { .. })).count();
-    Ok(Some((look, begun)))
+    Ok(Some((observation, begun)))
 }

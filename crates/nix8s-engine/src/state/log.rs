@@ -5,7 +5,7 @@ use std::io;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 
-use crate::port::Place;
+use crate::port::StoreLocation;
 
 /// The content of a log.
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub struct Decoded {
     /// The complete events.
     pub events: Vec<Event>,
     /// The position after them.
-    pub end: Place,
+    pub end: StoreLocation,
     /// The length of an incomplete last line: a killed run was writing it, and never reported it as done, so it is
     /// dropped.
     pub torn: u64,
@@ -57,7 +57,7 @@ pub fn encode(events: &[Event]) -> Vec<u8> {
 ///
 /// # Errors
 /// When a complete line is not an event or was written by a newer nix8s, or when a number is missing or repeated.
-pub fn decode(bytes: &[u8], from: Place) -> Result<Decoded, Damage> {
+pub fn decode(bytes: &[u8], from: StoreLocation) -> Result<Decoded, Damage> {
     let mut decoded = Decoded { end: from, ..Decoded::default() };
     let mut rest = bytes;
     // Editors and Windows add a mark at the beginning, and blank lines.
@@ -89,7 +89,7 @@ pub fn decode(bytes: &[u8], from: Place) -> Result<Decoded, Damage> {
             }
             Err(damage) => return Err(damage),
         }
-        decoded.end = Place { offset: decoded.end.offset + length as u64 + 1, seq: line };
+        decoded.end = StoreLocation { offset: decoded.end.offset + length as u64 + 1, seq: line };
         rest = after;
     }
     Ok(decoded)

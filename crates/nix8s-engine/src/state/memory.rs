@@ -9,8 +9,8 @@ use nix8s_core::event::Event;
 
 use super::layout::LOG;
 use super::log;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 
 /// The result of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub struct Memory {
 #[derive(Default)]
 struct Inner {
     log: Vec<u8>,
-    end: Place,
+    end: StoreLocation,
     files: BTreeMap<String, Vec<u8>>,
     faults: Option<Faults>,
 }
@@ -52,7 +52,7 @@ impl Memory {
     /// # Errors
     /// When the log is damaged.
     pub fn holding(log: Vec<u8>, files: BTreeMap<String, Vec<u8>>) -> io::Result<Self> {
-        let end = log::decode(&log, Place::default())?.end;
+        let end = log::decode(&log, StoreLocation::default())?.end;
         Ok(Self { inner: Mutex::new(Inner { log, end, files, faults: None }) })
     }
 
@@ -115,7 +115,7 @@ impl Store for Memory {
         }
     }
 
-    fn events_after(&self, place: Place) -> io::Result<(Vec<Event>, Place)> {
+    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         let inner = self.lock();
         let Some(bytes) = inner.log.get(place.offset as usize..) else {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the log ends before this place"));
@@ -124,7 +124,7 @@ impl Store for Memory {
         Ok((decoded.events, decoded.end))
     }
 
-    fn end(&self) -> Option<Place> {
+    fn end(&self) -> Option<StoreLocation> {
         Some(self.lock().end)
     }
 

@@ -44,8 +44,8 @@ use stage::done;
 
 use super::layout;
 use super::truncation;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 use crate::user_reconcilers;
 use crate::user_reconcilers::ReconcilerStatus;
 
@@ -57,7 +57,7 @@ const SCHEMA: u32 = 1;
 pub struct Overview {
     schema: u32,
     /// The position of the last event that is included.
-    place: Place,
+    place: StoreLocation,
     /// The cluster.
     pub cluster: ClusterName,
     /// The Kubernetes distribution.
@@ -218,12 +218,12 @@ pub fn set_paused(store: &dyn Store, name: &MachineName, is_paused: bool) -> io:
 ///
 /// # Errors
 /// When the log cannot be read.
-pub fn since(store: &dyn Store, place: Place) -> io::Result<Vec<Event>> {
+pub fn since(store: &dyn Store, place: StoreLocation) -> io::Result<Vec<Event>> {
     match store.events_after(place) {
         Ok((events, _)) => Ok(events),
         // Reading the whole log shows whether it is damaged.
         Err(_) => {
-            let (_, end) = store.events_after(Place::default())?;
+            let (_, end) = store.events_after(StoreLocation::default())?;
             if place.seq > end.seq {
                 truncation::warn(store, place.seq, end, &[]);
             }
@@ -275,7 +275,7 @@ fn overview(
     seen: &Observed,
     plan: &Plan,
     approval: &Approval,
-    place: Place,
+    place: StoreLocation,
     before: Option<&Overview>,
 ) -> Overview {
     let nodes = seen.api.known().map(|api| &api.nodes);

@@ -13,8 +13,8 @@ use serde::Serialize;
 
 use super::layout;
 use super::truncation;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 
 /// The version of the snapshot's content. It is raised whenever [`History`] changes, or the way in which events
 /// change it: older snapshots are then ignored and created again.
@@ -27,7 +27,7 @@ const EVENTS_AFTER_MAX: u64 = 1000;
 struct Snapshot<P> {
     schema: u32,
     nix8s: String,
-    place: Place,
+    place: StoreLocation,
     #[serde(rename = "past")]
     history: P,
 }
@@ -37,7 +37,7 @@ pub struct Read {
     /// The history.
     pub history: History,
     /// The end of the log.
-    pub end: Place,
+    pub end: StoreLocation,
     /// The number of events in the snapshot.
     pub snapshot: u64,
     /// If the log was shortened: the events that withdraw all requests. They are in the history already, but not in the
@@ -73,11 +73,11 @@ fn read_log(store: &dyn Store) -> io::Result<Read> {
         }
         return Ok(Read { history, end, snapshot: place.seq, cut: None });
     }
-    let (events, end) = store.events_after(Place::default())?;
+    let (events, end) = store.events_after(StoreLocation::default())?;
     Ok(Read { history: History::from_events(&events), end, snapshot: 0, cut: None })
 }
 
-fn load(store: &dyn Store) -> Option<(History, Place)> {
+fn load(store: &dyn Store) -> Option<(History, StoreLocation)> {
     let bytes = store.read(layout::SNAPSHOT).ok()??;
     let snapshot: Snapshot<History> = serde_json::from_slice(&bytes).ok()?;
     let current = snapshot.schema == VERSION && snapshot.nix8s == env!("CARGO_PKG_VERSION");

@@ -26,8 +26,8 @@ use super::log;
 use super::memory::Fate;
 use super::memory::Memory;
 use super::snapshot;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 use crate::state::journal::Journal;
 use crate::testing::TestClock;
 use crate::testing::name;
@@ -64,7 +64,7 @@ fn the_log_is_readable_at_every_byte_prefix_and_loses_only_what_was_not_reported
     let bytes = log::encode(&all);
     for length in 0..=bytes.len() {
         let whole = bytes[..length].iter().filter(|b| **b == b'\n').count();
-        let decoded = log::decode(&bytes[..length], Place::default()).unwrap();
+        let decoded = log::decode(&bytes[..length], StoreLocation::default()).unwrap();
         assert_eq!(decoded.events, all[..whole], "{length}");
         assert_eq!(decoded.end.offset + decoded.torn, length as u64, "{length}");
     }
@@ -105,10 +105,14 @@ fn a_whole_last_line_that_is_no_event_is_never_cut_off() {
         bytes.extend_from_slice(last.as_bytes());
         fs::write(log_of(&base), &bytes).unwrap();
         let dir = planner(&base, StateKind::Real);
-        let said = dir.append(&events(3, 1)).unwrap_err().to_string();
-        assert!(said.contains("events.jsonl"), "{said}");
-        assert_eq!(said.contains("newer nix8s"), is_newer, "{last}: {said}");
-        assert_eq!(said.contains("damaged") || said.contains("head -n"), !is_newer, "{last}: {said}");
+        let reported = dir.append(&events(3, 1)).unwrap_err().to_string();
+        assert!(reported.contains("events.jsonl"), "{reported}");
+        assert_eq!(reported.contains("newer nix8s"), is_newer, "{last}: {reported}");
+        assert_eq!(
+            reported.contains("damaged") || reported.contains("head -n"),
+            !is_newer,
+            "{last}: {reported}"
+        );
         assert_eq!(fs::read(log_of(&base)).unwrap(), bytes, "{last}");
     }
 }
@@ -179,7 +183,7 @@ fn damage_in_the_middle_says_file_line_and_what_to_do() {
 fn an_event_of_a_newer_nix8s_is_refused_and_not_misread() {
     let mut newer = events(1, 2);
     newer[0].v = EVENT_VERSION + 1;
-    let error = log::decode(&log::encode(&newer), Place::default()).unwrap_err();
+    let error = log::decode(&log::encode(&newer), StoreLocation::default()).unwrap_err();
     assert!(error.is_newer, "{error}");
 }
 
@@ -204,8 +208,8 @@ fn temporary_files_of_a_killed_planner_are_removed_by_the_next() {
     let root = base.path().join("c");
     std::fs::create_dir_all(root.join("nodes/w1")).unwrap();
     let torn = |process: u32| root.join(format!("nodes/w1/.state.json.{process}.tmp"));
-    let (its, somebodys) = (torn(4_000_000), torn(4_000_001));
-    for path in [&its, &somebodys] {
+    let (its, of_another) = (torn(4_000_000), torn(4_000_001));
+    for path in [&its, &of_another] {
         std::fs::write(path, "{").unwrap();
     }
     // A planner that ended normally leaves no files, and is not checked.
@@ -214,7 +218,7 @@ fn temporary_files_of_a_killed_planner_are_removed_by_the_next() {
     let killed = Holder { pid: 4_000_000, ..holder("apply") };
     std::fs::write(root.join(layout::LOCK), serde_json::to_vec(&killed).unwrap()).unwrap();
     let state = planner(&base, StateKind::Real);
-    assert!(!its.exists() && somebodys.exists());
+    assert!(!its.exists() && of_another.exists());
     drop(state);
     assert_eq!(std::fs::read(root.join(layout::LOCK)).unwrap(), b"");
 }
@@ -343,7 +347,7 @@ fn memory_tears_an_append_as_a_kill_would() {
         memory.set_faults(Some(Box::new(move |_| Fate::Torn(length))));
         assert!(memory.append(&events(3, 2)).is_err());
         memory.set_faults(None);
-        let (left, end) = memory.events_after(Place::default()).unwrap();
+        let (left, end) = memory.events_after(StoreLocation::default()).unwrap();
         assert!(left.len() == 2 || left.len() == 3, "{length}");
         assert_eq!(memory.end(), Some(end));
         memory.append(&events(left.len() as u64 + 1, 1)).unwrap();
@@ -377,8 +381,8 @@ fn events_are_not_written_to_a_log_that_was_replaced() {
     dir.append(&events(3, 1)).unwrap();
     assert_eq!(dir.events().unwrap(), events(1, 3));
     replace(&log::encode(&events(1, 1)));
-    let said = dir.append(&events(4, 1)).unwrap_err().to_string();
-    assert!(said.contains("changed by another program"), "{said}");
+    let reported = dir.append(&events(4, 1)).unwrap_err().to_string();
+    assert!(reported.contains("changed by another program"), "{reported}");
 }
 
 #[test]

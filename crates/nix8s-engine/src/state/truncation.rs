@@ -10,15 +10,15 @@ use nix8s_core::history::History;
 use serde::Deserialize;
 
 use super::layout;
-use crate::port::Place;
 use crate::port::Store;
+use crate::port::StoreLocation;
 
 /// Files that contain the length of the log; the smallest first.
 const KNOW: [&str; 2] = [layout::OVERVIEW, layout::LAST_LOOK];
 
 #[derive(Deserialize)]
 struct Placed {
-    place: Place,
+    place: StoreLocation,
 }
 
 /// The number of events according to the files next to the log. To be called before the log is read, because another
@@ -46,7 +46,7 @@ pub fn orders(store: &dyn Store, history: &History) -> io::Result<Vec<What>> {
 }
 
 /// Adds a warning for the user.
-pub fn warn(store: &dyn Store, known: u64, end: Place, orders: &[What]) {
+pub fn warn(store: &dyn Store, known: u64, end: StoreLocation, orders: &[What]) {
     let log = store.root().map_or_else(|| layout::LOG.into(), |root| root.join(layout::LOG));
     let log = log.display();
     let is = match end.seq {
@@ -72,7 +72,7 @@ pub fn warn(store: &dyn Store, known: u64, end: Place, orders: &[What]) {
 ///
 /// # Errors
 /// When they cannot be written.
-pub fn settle(store: &dyn Store, end: Place) -> io::Result<()> {
+pub fn settle(store: &dyn Store, end: StoreLocation) -> io::Result<()> {
     for path in KNOW {
         let Some(bytes) = store.read(path)? else { continue };
         let Ok(mut content) = serde_json::from_slice::<serde_json::Value>(&bytes) else { continue };

@@ -46,28 +46,31 @@ async fn during(fakes: &Fakes, cluster: Cluster, caller: &Caller, secs: u64, set
         drop(sender);
     };
     tokio::join!(supervise(&world, settled, caller.listen().touches(), tell), loop_);
-    let mut said = Vec::new();
+    let mut printed = Vec::new();
     while let Ok(text) = reported.try_recv() {
-        said.push(text);
+        printed.push(text);
     }
-    said
+    printed
 }
 
-fn came(fakes: &Fakes, name: &str) -> ReconcilerStatus {
-    read(&*fakes.store).unwrap().into_iter().find(|came| came.name == name).unwrap()
+fn status_of(fakes: &Fakes, name: &str) -> ReconcilerStatus {
+    read(&*fakes.store).unwrap().into_iter().find(|outcome| outcome.name == name).unwrap()
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_one_shot_is_started_on_its_interval_and_ends_with_the_loop() {
     let fakes = Fakes::new();
-    let said = during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 150, 0).await;
+    let reported = during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 150, 0).await;
     let ran = fakes.exec.ran("NIX8S_RECONCILER=sync");
     assert_eq!(ran.len(), 3, "{ran:?}");
     assert!(ran[0].contains(" RECONCILE_INTERVAL=60 ") && ran[0].contains(" CLUSTER=c "), "{}", ran[0]);
     assert!(ran[0].ends_with(" DRY_RUN=0 ./sync"), "{}", ran[0]);
-    let came = came(&fakes, "sync");
-    assert_eq!((came.state, came.starts, came.failures, came.status), (State::Done, 3, 0, Some(0)));
-    assert!(said.is_empty(), "{said:?}");
+    let outcome = status_of(&fakes, "sync");
+    assert_eq!(
+        (outcome.state, outcome.starts, outcome.failures, outcome.status),
+        (State::Done, 3, 0, Some(0))
+    );
+    assert!(reported.is_empty(), "{reported:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -82,20 +85,20 @@ async fn a_change_of_what_it_watches_starts_it_at_once() {
         caller.touch("sync");
     };
     tokio::join!(during(&fakes, with(&[("sync", watching)]), &caller, 1000, 0), touch);
-    assert_eq!(came(&fakes, "sync").starts, 2);
+    assert_eq!(status_of(&fakes, "sync").starts, 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_reconciler_that_ends_is_restarted_after_growing_pauses() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_RECONCILER=watch", [fails(1, "no"), fails(2, "no"), fails(3, "no"), Reply::Hangs]);
-    let said = during(&fakes, with(&[("watch", long("./watch"))]), &Caller::new(), 100, 0).await;
+    let reported = during(&fakes, with(&[("watch", long("./watch"))]), &Caller::new(), 100, 0).await;
     // It restarts after 1, 2 and 4 seconds; then it runs until it is stopped.
-    let came = came(&fakes, "watch");
-    assert_eq!((came.state, came.starts, came.failures), (State::Stopped, 4, 3));
-    assert_eq!(came.began.unwrap().as_second(), 7);
-    assert_eq!(came.message.as_deref(), Some("no"));
-    assert_eq!(said[2], "the reconciler watch ended: exit code 3: no");
+    let outcome = status_of(&fakes, "watch");
+    assert_eq!((outcome.state, outcome.starts, outcome.failures), (State::Stopped, 4, 3));
+    assert_eq!(outcome.began.unwrap().as_second(), 7);
+    assert_eq!(outcome.message.as_deref(), Some("no"));
+    assert_eq!(reported[2], "the reconciler watch ended: exit code 3: no");
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,7 +110,7 @@ async fn a_reconciler_starts_after_those_that_it_depends_on() {
     let off = UserReconciler { enable: false, ..one_shot("./off", 1) };
     let all = [("second", second), ("first", one_shot("./first", 60)), ("third", third), ("off", off)];
     during(&fakes, with(&all), &Caller::new(), 500, 200).await;
-    let began = |name: &str| came(&fakes, name).began.unwrap().as_second();
+    let began = |name: &str| status_of(&fakes, name).began.unwrap().as_second();
     assert_eq!(began("second"), 60, "the first success of the first");
     assert_eq!(began("third"), 200, "when workers are as they should be");
     assert!(fakes.exec.ran("./off").is_empty());
@@ -121,8 +124,9 @@ async fn apply_starts_one_shots_once_in_their_order() {
     let a = UserReconciler { after: vec!["b".to_owned()], ..one_shot("./a", 60) };
     let world = fakes.world(with(&[("a", a), ("b", one_shot("./b", 60)), ("c", long("./c"))]));
     let (tell, mut reported) = mpsc::channel(MESSAGES);
-    let came = once(&world, &tell).await;
-    let states: Vec<_> = came.iter().map(|came| (came.name.as_str(), came.state, came.status)).collect();
+    let outcome = once(&world, &tell).await;
+    let states: Vec<_> =
+        outcome.iter().map(|outcome| (outcome.name.as_str(), outcome.state, outcome.status)).collect();
     assert_eq!(states, [("b", State::Done, Some(0)), ("a", State::Failed, Some(4))]);
     assert_eq!(reported.try_recv().unwrap(), "the reconciler a ended: exit code 4: broken");
     assert!(fakes.exec.ran("./c").is_empty(), "it runs until it is stopped, which is for `run`");
@@ -133,9 +137,9 @@ async fn a_reconciler_that_is_no_longer_configured_is_forgotten() {
     let fakes = Fakes::new();
     during(&fakes, with(&[("old", long("./old")), ("sync", one_shot("./sync", 60))]), &Caller::new(), 10, 0)
         .await;
-    assert_eq!(came(&fakes, "old").state, State::Stopped);
+    assert_eq!(status_of(&fakes, "old").state, State::Stopped);
     during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 10, 0).await;
-    let names: Vec<String> = read(&*fakes.store).unwrap().into_iter().map(|came| came.name).collect();
+    let names: Vec<String> = read(&*fakes.store).unwrap().into_iter().map(|outcome| outcome.name).collect();
     assert_eq!(names, ["sync"]);
 }
 
@@ -144,7 +148,7 @@ async fn a_one_shot_that_hangs_is_ended() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_RECONCILER=sync", [Reply::Hangs]);
     let world = fakes.world(with(&[("sync", one_shot("./sync", 60))]));
-    let came = once(&world, &mpsc::channel(MESSAGES).0).await;
-    assert_eq!(came[0].state, State::Failed);
-    assert_eq!(came[0].message.as_deref(), Some("it did not end within 3600 s"));
+    let outcome = once(&world, &mpsc::channel(MESSAGES).0).await;
+    assert_eq!(outcome[0].state, State::Failed);
+    assert_eq!(outcome[0].message.as_deref(), Some("it did not end within 3600 s"));
 }

@@ -18,12 +18,12 @@ use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
 
 use crate::world::World;
-use crate::world::metal::Content;
-use crate::world::metal::Metal;
-use crate::world::metal::Running;
+use crate::world::host::Content;
+use crate::world::host::Host;
+use crate::world::host::Running;
 
 /// The prefix of labels and annotations in generated configurations; others do not belong to nix8s.
-const OURS: &str = "example.com/";
+const MANAGED_PREFIX: &str = "example.com/";
 
 /// Every contradiction between the waits and the world. `away`: members that were removed by command and are
 /// still configured.
@@ -57,18 +57,18 @@ pub fn untrue(world: &World, waits: &[Wait], away: &BTreeSet<MachineName>) -> Ve
             );
         }
     }
-    for name in world.metal.keys().filter(|n| away.contains(*n) || !world.fleet.machines.contains_key(*n)) {
+    for name in world.hosts.keys().filter(|n| away.contains(*n) || !world.fleet.machines.contains_key(*n)) {
         if !waiting.contains(name) && !all_wait {
             wrong.extend(not_gone(world, name).map(|why| format!("{name}: {why}, and nothing says so")));
         }
     }
     wrong.extend(world.nodes.iter().filter_map(|(name, node)| {
         let good =
-            world.metal.get(name).is_some_and(|m| m.running().is_some_and(|p| !m.failed.contains_key(p)));
+            world.hosts.get(name).is_some_and(|m| m.running().is_some_and(|p| !m.failed.contains_key(p)));
         // A machine whose removal is blocked stays cordoned.
         let leaves =
             (away.contains(name) || !world.fleet.machines.contains_key(name)) && waiting.contains(name);
-        let left = node.ready && good && node.cordon() == Cordon::Ours && !leaves;
+        let left = node.ready && good && node.cordon() == Cordon::Managed && !leaves;
         left.then(|| format!("{name}: it is Ready on a good system and still cordoned by nix8s (r14)"))
     }));
     wrong
@@ -80,13 +80,13 @@ fn wait_untrue(
     away: &BTreeSet<MachineName>,
     others_block: bool,
 ) -> Option<String> {
-    let metal = wait.machine.as_ref().and_then(|name| world.meant_by(name));
+    let host = wait.machine.as_ref().and_then(|name| world.meant_by(name));
     let node = wait.machine.as_ref().and_then(|name| world.nodes.get(name));
-    let system_failed = || world.metal.values().any(|m| !m.failed.is_empty());
+    let system_failed = || world.hosts.values().any(|m| !m.failed.is_empty());
     let holds = match wait.cause {
-        Cause::Silent | Cause::NotThereYet => !metal.is_some_and(|m| m.answers(world.now)),
-        Cause::WrongKey => metal.is_some_and(|m| !m.key_known),
-        Cause::NotOurMachine => metal.is_some_and(|m| {
+        Cause::Silent | Cause::NotThereYet => !host.is_some_and(|m| m.answers(world.now)),
+        Cause::WrongKey => host.is_some_and(|m| !m.key_known),
+        Cause::NotOurMachine => host.is_some_and(|m| {
             let marked = m
                 .installed
                 .as_ref()
@@ -94,12 +94,12 @@ fn wait_untrue(
                 .is_some_and(|k| wait.machine.as_ref().is_some_and(|name| k.machine == name.as_str()));
             m.uuid.starts_with("other-") || !marked
         }),
-        Cause::WrongSystem => metal.is_some_and(|m| m.os != Running::NixOs || m.installed.is_none()),
-        Cause::NeedsErase => metal.is_some_and(|m| {
+        Cause::WrongSystem => host.is_some_and(|m| m.os != Running::NixOs || m.installed.is_none()),
+        Cause::NeedsErase => host.is_some_and(|m| {
             let holds = m.disks.iter().any(|d| d.content != Content::Empty);
             holds || m.installed.is_some() || matches!(m.os, Running::Foreign(_))
         }),
-        Cause::BadSystem => system_failed(),
+        Cause::FailedSystem => system_failed(),
         Cause::Halted => system_failed() || !world.check.scripts.failed.is_empty(),
         Cause::GivenUp => {
             let is_script = matches!(
@@ -115,17 +115,17 @@ fn wait_untrue(
                 || (is_script && !world.check.scripts.failed.is_empty())
                 || has_bare_pod(world, wait.machine.as_ref())
         }
-        Cause::DiskFull => metal.is_some_and(|m| world.now < m.full),
+        Cause::DiskFull => host.is_some_and(|m| world.now < m.full),
         Cause::LostData => !world.api_answers(),
-        Cause::Unknown => !world.api_answers() || metal.is_some_and(|m| !m.answers(world.now)),
+        Cause::Unknown => !world.api_answers() || host.is_some_and(|m| !m.answers(world.now)),
         Cause::NotReady => !world.api_answers() || node.is_none_or(|n| !n.ready),
         Cause::BackOff | Cause::Pause => has_bare_pod(world, wait.machine.as_ref()),
         Cause::Unavailable if copies_are_old(world) => true,
         Cause::Earlier | Cause::Unavailable | Cause::Quorum => others_block,
         // No simulated life contains a downgrade, and every approval is given: only the data of the whole
         // cluster may never be removed.
-        Cause::NeedsPermit if has_only_copy(world, wait.machine.as_ref()) => true,
-        Cause::NeedsPermit => world.common.etcd.as_ref().is_some_and(|e| {
+        Cause::NeedsApproval if has_only_copy(world, wait.machine.as_ref()) => true,
+        Cause::NeedsApproval => world.common.etcd.as_ref().is_some_and(|e| {
             let stays = |name: &MachineName| !away.contains(name) && world.fleet.machines.contains_key(name);
             e.members.len() == 1 || !e.members.keys().any(stays)
         }),
@@ -152,7 +152,7 @@ fn wait_untrue(
             wait.machine.as_ref().is_some_and(|n| world.fleet.machines.get(n).is_some_and(|m| m.skip))
         }
         // A reboot will activate or undo something.
-        Cause::AsAsked => metal.is_some_and(|m| {
+        Cause::AsAsked => host.is_some_and(|m| {
             let (installed, held) = (m.installed.as_ref(), m.held.as_ref());
             installed.is_some_and(|i| held.is_some_and(|held| i.running != i.default || i.running != *held))
         }),
@@ -188,30 +188,30 @@ fn has_only_copy(world: &World, name: Option<&MachineName>) -> bool {
 /// What about a machine differs from the configuration.
 fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bool) -> Option<String> {
     let name = &machine.name;
-    let Some(metal) = world.metal.get(name) else { return Some("there is no such metal".to_owned()) };
+    let Some(host) = world.hosts.get(name) else { return Some("there is no such metal".to_owned()) };
     let Some(kind) = world.system_of(name, &world.fleet.version) else {
         return Some("it has no system".to_owned());
     };
-    if metal.os != Running::NixOs {
-        return Some(format!("it runs {:?}", metal.os));
+    if host.os != Running::NixOs {
+        return Some(format!("it runs {:?}", host.os));
     }
     let marked =
-        metal.installed.as_ref().and_then(|i| i.mark.as_ref()).is_some_and(|k| k.machine == name.as_str());
+        host.installed.as_ref().and_then(|i| i.mark.as_ref()).is_some_and(|k| k.machine == name.as_str());
     if !marked {
         return Some("it carries no identity mark".to_owned());
     }
     let on_the_way = blocked
         && (1..world.fleet.version.minor).any(|m| {
             let below = world.system_of(name, &crate::fleet::minor(m));
-            below.is_some_and(|k| metal.running() == Some(&k.system.path))
+            below.is_some_and(|k| host.running() == Some(&k.system.path))
         });
     if on_the_way {
         return None;
     }
-    if metal.running() != Some(&kind.system.path) {
-        return Some(format!("it runs {:?}, not {}", metal.running(), kind.system.path));
+    if host.running() != Some(&kind.system.path) {
+        return Some(format!("it runs {:?}, not {}", host.running(), kind.system.path));
     }
-    if metal.membership.as_deref() != Some(membership) {
+    if host.membership.as_deref() != Some(membership) {
         return Some("its membership data is old".to_owned());
     }
     if machine.role == Role::None {
@@ -224,8 +224,8 @@ fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bo
     if Some(&node.version) != kind.system.version.as_ref() {
         return Some(format!("its kubelet is {}", node.version));
     }
-    if kind.distribution == Distribution::Kubeadm && metal.kube.components != kind.system.version {
-        return Some(format!("kubeadm set it up for {:?}", metal.kube.components));
+    if kind.distribution == Distribution::Kubeadm && host.kube.components != kind.system.version {
+        return Some(format!("kubeadm set it up for {:?}", host.kube.components));
     }
     let member = world.common.etcd.as_ref().is_some_and(|e| e.members.contains_key(name));
     if member != (machine.role == Role::ControlPlane) {
@@ -233,15 +233,18 @@ fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bo
     }
     if kind.distribution == Distribution::K3s
         && machine.role == Role::ControlPlane
-        && begins_another(world, metal)
+        && begins_another(world, host)
     {
-        return Some(format!("if it loses its data, it joins no member: {:?}", metal.kube.role_file));
+        return Some(format!("if it loses its data, it joins no member: {:?}", host.kube.role_file));
     }
-    let ours = |map: &std::collections::BTreeMap<String, String>| -> Vec<(String, String)> {
-        map.iter().filter(|(k, _)| k.starts_with(OURS)).map(|(k, v)| (k.clone(), v.clone())).collect()
+    let managed = |map: &std::collections::BTreeMap<String, String>| -> Vec<(String, String)> {
+        map.iter()
+            .filter(|(k, _)| k.starts_with(MANAGED_PREFIX))
+            .map(|(k, v)| (k.clone(), v.clone()))
+            .collect()
     };
-    if ours(&node.labels) != ours(&machine.node.labels)
-        || ours(&node.annotations) != ours(&machine.node.annotations)
+    if managed(&node.labels) != managed(&machine.node.labels)
+        || managed(&node.annotations) != managed(&machine.node.annotations)
     {
         return Some("its labels or annotations are others".to_owned());
     }
@@ -249,14 +252,14 @@ fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bo
 }
 
 /// Whether the role file of a k3s server names no other server that it could join.
-fn begins_another(world: &World, metal: &Metal) -> bool {
-    let role = metal.kube.role_file.as_deref().unwrap_or_default();
+fn begins_another(world: &World, host: &Host) -> bool {
+    let role = host.kube.role_file.as_deref().unwrap_or_default();
     let mut others = world
         .common
         .etcd
         .iter()
         .flat_map(|etcd| etcd.members.keys())
-        .filter(|name| **name != metal.name)
+        .filter(|name| **name != host.name)
         .peekable();
     let names = |other: &MachineName| {
         let ip = world.fleet.machines.get(other).and_then(|machine| machine.ip);
@@ -275,7 +278,7 @@ fn not_gone(world: &World, name: &MachineName) -> Option<String> {
         return Some("it is still a member of etcd".to_owned());
     }
     let lost = world.check.lost.contains(name);
-    let metal = world.metal.get(name)?;
-    (metal.kube.state.is_some() && !lost && metal.answers(world.now))
+    let host = world.hosts.get(name)?;
+    (host.kube.state.is_some() && !lost && host.answers(world.now))
         .then(|| "its distribution's state is still there".to_owned())
 }

@@ -14,7 +14,7 @@ impl World {
         }
         let observed = self.check.observed;
         let is_interrupted = |other: &MachineName| {
-            let node = self.nodes.get(other).filter(|node| node.cordon() == Cordon::Ours);
+            let node = self.nodes.get(other).filter(|node| node.cordon() == Cordon::Managed);
             node.is_some_and(|node| node.unschedulable.is_some_and(|since| since >= observed))
         };
         let broken = self.common.volumes.iter().find(|(_, copies)| {

@@ -6,7 +6,7 @@ use nix8s_core::model::MachineName;
 use super::Check;
 use crate::world::Ms;
 use crate::world::World;
-use crate::world::metal::Content;
+use crate::world::host::Content;
 
 impl Check {
     /// A new etcd cluster is created while these machines have data of another one.
@@ -28,17 +28,17 @@ impl World {
     /// needs an approval of its own that names the machine.
     pub(crate) fn check_erase(&mut self, name: &MachineName, paths: &[String]) {
         let Some(approval) = self.check.approval.clone() else { return };
-        let Some(metal) = self.metal.get(name) else { return };
+        let Some(host) = self.hosts.get(name) else { return };
         let scope = approval.erase.get(name).copied();
         let foreign_allowed = matches!(scope, Some(EraseScope::Foreign | EraseScope::All))
-            || (approval.erase_all_new && !metal.lived)
+            || (approval.erase_all_new && !host.lived)
             // It was created for this cluster, from an image.
-            || (self.fleet.machines.get(name).is_some_and(|machine| machine.provisioner.creates()) && !metal.lived);
+            || (self.fleet.machines.get(name).is_some_and(|machine| machine.provisioner.creates()) && !host.lived);
         let mut wrong = Vec::new();
-        if metal.lived && scope.is_none() {
+        if host.lived && scope.is_none() {
             wrong.push(("r2", "an installation that lived was erased without approval".to_owned()));
         }
-        for disk in metal.disks.iter().filter(|d| d.paths.iter().any(|p| paths.contains(p))) {
+        for disk in host.disks.iter().filter(|d| d.paths.iter().any(|p| paths.contains(p))) {
             if disk.data && scope != Some(EraseScope::All) {
                 wrong.push(("r15", format!("data disk {} was erased", disk.serial)));
             }

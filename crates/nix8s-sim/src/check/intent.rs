@@ -26,7 +26,7 @@ impl World {
             | Effect::DeleteNode { machine, .. } => self.check_known(machine),
             Effect::Install { machine, .. } => {
                 self.check_known(machine);
-                let lived = self.metal.get(machine).is_some_and(|m| m.lived);
+                let lived = self.hosts.get(machine).is_some_and(|m| m.lived);
                 let named = self.check.approval.as_ref().is_none_or(|p| p.erase.contains_key(machine));
                 if lived && !named {
                     self.broken("r2", machine, "erasing what lived was begun without approval".to_owned());
@@ -34,12 +34,12 @@ impl World {
             }
             Effect::Init { machine } => {
                 let since = self.check.observed.saturating_sub(LOOK);
-                let told_none = |name: &MachineName| {
+                let has_none = |name: &MachineName| {
                     let answered = self.check.answered.get(name).is_some_and(|at| *at >= since);
-                    answered && !self.check.told_datastore.contains(name)
+                    answered && !self.check.reported_datastore.contains(name)
                 };
                 let holders =
-                    self.metal.values().filter(|m| m.kube.datastore.is_some() && !told_none(&m.name));
+                    self.hosts.values().filter(|m| m.kube.datastore.is_some() && !has_none(&m.name));
                 let holders: Vec<&str> = holders.map(|m| m.name.as_str()).collect();
                 if !holders.is_empty() {
                     let text = format!(

@@ -20,7 +20,7 @@ use nix8s_core::model::MachineName;
 
 use crate::world::Ms;
 use crate::world::World;
-use crate::world::metal::Metal;
+use crate::world::host::Host;
 
 /// A broken rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub struct Check {
     /// When each machine last reported its facts.
     pub(crate) answered: BTreeMap<MachineName, Ms>,
     /// Machines that reported a datastore in their last answer.
-    pub(crate) told_datastore: BTreeSet<MachineName>,
+    pub(crate) reported_datastore: BTreeSet<MachineName>,
     /// Nodes that the user had cordoned at the time of the last observation.
     pub(crate) foreign_cordons: BTreeSet<MachineName>,
     /// Machines whose etcd had no working vote at the time of the last observation.
@@ -107,7 +107,7 @@ impl Check {
             affected: BTreeSet::new(),
             taken: BTreeSet::new(),
             answered: BTreeMap::new(),
-            told_datastore: BTreeSet::new(),
+            reported_datastore: BTreeSet::new(),
             foreign_cordons: BTreeSet::new(),
             etcd_silent: BTreeSet::new(),
             drained: BTreeMap::new(),
@@ -163,22 +163,22 @@ impl World {
     /// cleaned do not block the rest.
     pub(crate) fn check_taken_down(&mut self, name: &MachineName) {
         let cluster = self.fleet.name.clone();
-        let is_its = |metal: &Metal| {
-            let mark = metal.installed.as_ref().and_then(|installed| installed.mark.as_ref());
+        let is_its = |host: &Host| {
+            let mark = host.installed.as_ref().and_then(|installed| installed.mark.as_ref());
             mark.is_some_and(|mark| mark.cluster == cluster.as_str())
         };
-        let Some(metal) = self.metal.get(name) else { return };
-        let holds = metal.kube.datastore.is_some();
-        if !is_its(metal) {
+        let Some(host) = self.hosts.get(name) else { return };
+        let holds = host.kube.datastore.is_some();
+        if !is_its(host) {
             self.broken("r1", name, "it was cleaned and is no machine of this cluster".to_owned());
         }
         let check = &self.check;
-        let is_left = |metal: &&Metal| {
-            let reported = check.answered.get(&metal.name).is_some_and(|at| *at >= check.run_since);
-            let runs = metal.kube.active && metal.kube.datastore.is_none() && metal.answers(self.now);
-            runs && reported && is_its(metal) && !check.trouble.contains_key(&metal.name)
+        let is_left = |host: &&Host| {
+            let reported = check.answered.get(&host.name).is_some_and(|at| *at >= check.run_since);
+            let runs = host.kube.active && host.kube.datastore.is_none() && host.answers(self.now);
+            runs && reported && is_its(host) && !check.trouble.contains_key(&host.name)
         };
-        let worker = self.metal.values().find(is_left).map(|metal| metal.name.clone());
+        let worker = self.hosts.values().find(is_left).map(|host| host.name.clone());
         if let Some(worker) = worker.filter(|_| holds) {
             self.broken("r8", name, format!("a control plane was cleaned before {worker}"));
         }
@@ -191,8 +191,8 @@ impl World {
 
     /// Whether nix8s could know, from its last observation, that a machine's kubelet or etcd is not healthy.
     pub(crate) fn known_unwell(&self, name: &MachineName) -> bool {
-        let Some(metal) = self.metal.get(name) else { return true };
-        let noticed = metal.health.since.saturating_add(crate::world::node::GRACE + 5_000);
-        !metal.health.well && noticed < self.check.observed
+        let Some(host) = self.hosts.get(name) else { return true };
+        let noticed = host.health.since.saturating_add(crate::world::node::GRACE + 5_000);
+        !host.health.well && noticed < self.check.observed
     }
 }

@@ -8,7 +8,7 @@ use nix8s_core::model::Version;
 use nix8s_core::observed::Cordon;
 
 use crate::world::World;
-use crate::world::metal::Metal;
+use crate::world::host::Host;
 
 /// The part of a version in which kubelets and API servers may differ: not the build suffix.
 fn level(version: &Version) -> (u32, Option<u32>) {
@@ -45,10 +45,10 @@ impl World {
         }
         let down = |(other, node): &(&MachineName, &crate::world::node::Node)| {
             let wanted = self.fleet.machines.get(*other).is_some_and(|m| m.role == Role::Worker && !m.skip);
-            let ours = node.cordon() == Cordon::Ours;
+            let managed = node.cordon() == Cordon::Managed;
             *other != name
                 && !node.control_plane
-                && (ours || (wanted && !node.ready && self.known_unwell(other)))
+                && (managed || (wanted && !node.ready && self.known_unwell(other)))
         };
         let down: Vec<String> = self.nodes.iter().filter(down).map(|(n, _)| n.to_string()).collect();
         let limit = self.fleet.upgrade.max_unavailable as usize;
@@ -64,14 +64,14 @@ impl World {
 
     /// A switch is requested. Rollbacks are not checked here.
     pub(crate) fn check_switch(&mut self, name: &MachineName, to: &StorePath, interrupts: bool) {
-        let Some(metal) = self.metal.get(name).cloned() else { return };
-        if metal.failed.contains_key(to) {
+        let Some(host) = self.hosts.get(name).cloned() else { return };
+        if host.failed.contains_key(to) {
             self.broken("r16", name, format!("{to} failed its health checks here before"));
         }
-        self.check_copied_before_drain(name, &metal, to);
+        self.check_copied_before_drain(name, &host, to);
         self.check_budget_of_failures(name, to);
-        self.check_versions(name, &metal, to);
-        self.check_same_version_order(name, &metal, to);
+        self.check_versions(name, &host, to);
+        self.check_same_version_order(name, &host, to);
         if interrupts {
             self.check_pods_left(name, "switched");
             let cordoned = self.nodes.get(name).is_some_and(|n| n.cordon() != Cordon::None);
@@ -84,10 +84,10 @@ impl World {
     }
 
     /// Rule 6. A machine may still be drained for an earlier change: only a drain for this change counts.
-    fn check_copied_before_drain(&mut self, name: &MachineName, metal: &Metal, to: &StorePath) {
+    fn check_copied_before_drain(&mut self, name: &MachineName, host: &Host, to: &StorePath) {
         let Some(drained) = self.check.drained.get(name).copied() else { return };
         let cordoned = self.nodes.get(name).is_some_and(|n| n.cordon() != Cordon::None);
-        let copied = metal.store.get(to).copied().unwrap_or(self.now);
+        let copied = host.store.get(to).copied().unwrap_or(self.now);
         if cordoned && drained > self.check.run_since && copied > drained {
             self.broken("r6", name, "it was drained before its new system was there".to_owned());
         }
@@ -102,7 +102,7 @@ impl World {
         let version = version.unwrap_or_else(|| self.fleet.version.clone());
         let failed_now = |other: &MachineName| {
             let wanted = self.system_of(other, &version).map(|kind| kind.system.path);
-            let failed = self.metal.get(other).map(|m| &m.failed);
+            let failed = self.hosts.get(other).map(|m| &m.failed);
             wanted.is_some_and(|path| failed.is_some_and(|failed| failed.contains_key(&path)))
         };
         let failed: Vec<String> = self
@@ -125,8 +125,8 @@ impl World {
 
     /// Rule 8, versions: one minor release at a time, no downgrades, workers never newer than a control
     /// plane.
-    fn check_versions(&mut self, name: &MachineName, metal: &Metal, to: &StorePath) {
-        let from = metal.running().and_then(|p| self.systems.get(p)).and_then(|k| k.system.version.clone());
+    fn check_versions(&mut self, name: &MachineName, host: &Host, to: &StorePath) {
+        let from = host.running().and_then(|p| self.systems.get(p)).and_then(|k| k.system.version.clone());
         let kind = self.systems.get(to).cloned();
         let (Some(from), Some(kind)) = (from, kind) else { return };
         let Some(version) = kind.system.version else { return };
@@ -147,7 +147,7 @@ impl World {
     fn check_not_newer(&mut self, name: &MachineName, version: &Version) {
         let Some(etcd) = &self.common.etcd else { return };
         let older = etcd.members.keys().find_map(|cp| {
-            let kube = &self.metal.get(cp)?.kube;
+            let kube = &self.hosts.get(cp)?.kube;
             let theirs = kube.components.clone().or(kube.version.clone())?;
             (level(&theirs) < level(version)).then(|| (cp.clone(), theirs))
         });
@@ -164,16 +164,16 @@ impl World {
     }
 
     /// Rule 8 for changes within a version: workers first, then control planes, the first server last.
-    fn check_same_version_order(&mut self, name: &MachineName, metal: &Metal, to: &StorePath) {
+    fn check_same_version_order(&mut self, name: &MachineName, host: &Host, to: &StorePath) {
         // Machines that have not joined are not part of the order, and those that an earlier plan started
         // keep their turn.
         let begun = |node: &crate::world::node::Node| {
-            node.cordon() == Cordon::Ours && node.unschedulable.is_some_and(|at| at < self.check.observed)
+            node.cordon() == Cordon::Managed && node.unschedulable.is_some_and(|at| at < self.check.observed)
         };
         if self.nodes.get(name).is_none_or(begun) {
             return;
         }
-        let from = metal.running().and_then(|p| self.systems.get(p)).and_then(|k| k.system.version.clone());
+        let from = host.running().and_then(|p| self.systems.get(p)).and_then(|k| k.system.version.clone());
         let Some(kind) = self.systems.get(to).cloned() else { return };
         if kind.role != Role::ControlPlane
             || from != kind.system.version
@@ -200,24 +200,24 @@ impl World {
 
     /// Whether a machine could have been updated before.
     fn waits_for_update(&self, name: &MachineName, version: &Version) -> bool {
-        let (Some(metal), Some(node)) = (self.metal.get(name), self.nodes.get(name)) else { return false };
+        let (Some(host), Some(node)) = (self.hosts.get(name), self.nodes.get(name)) else { return false };
         let Some(wanted) = self.system_of(name, version) else { return false };
         let machine = self.fleet.machines.get(name);
         let settled = self.check.observed.saturating_sub(120_000);
         let named = self.check.approval.as_ref().and_then(|approval| approval.nodes.as_ref());
-        metal.answers(self.now)
+        host.answers(self.now)
             && named.is_none_or(|nodes| nodes.contains(name))
-            && metal.health.well
-            && metal.health.since < settled
+            && host.health.well
+            && host.health.since < settled
             && node.ready
             && node.cordon() != Cordon::Foreign
             && machine.is_some_and(|m| !m.skip)
             && !self.leaves(name)
-            && metal.failed.is_empty()
-            && metal.held.as_ref() != Some(&wanted.system.path)
+            && host.failed.is_empty()
+            && host.held.as_ref() != Some(&wanted.system.path)
             && !self.check.trouble.contains_key(name)
-            && metal.running().is_some_and(|p| *p != wanted.system.path)
-            && metal
+            && host.running().is_some_and(|p| *p != wanted.system.path)
+            && host
                 .running()
                 .and_then(|p| self.systems.get(p))
                 .is_some_and(|k| k.system.version == wanted.system.version)
@@ -242,8 +242,8 @@ impl World {
     pub(crate) fn gates_failed(&mut self, name: &MachineName, path: &StorePath) {
         let now = self.now;
         self.check.failed.entry(name.clone()).or_insert(now);
-        if let Some(metal) = self.metal_mut(name) {
-            metal.failed.entry(path.clone()).or_insert(now);
+        if let Some(host) = self.host_mut(name) {
+            host.failed.entry(path.clone()).or_insert(now);
         }
     }
 
@@ -251,8 +251,8 @@ impl World {
     pub fn retry(&mut self, name: &MachineName) {
         self.check.failed.remove(name);
         self.check.trouble.remove(name);
-        if let Some(metal) = self.metal_mut(name) {
-            metal.failed.clear();
+        if let Some(host) = self.host_mut(name) {
+            host.failed.clear();
         }
     }
 }

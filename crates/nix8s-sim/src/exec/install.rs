@@ -16,15 +16,15 @@ use nix8s_core::tool::nixos_anywhere::IDENTITY_FILE;
 use super::Connection;
 use super::SimExec;
 use super::complained;
+use super::prints;
 use super::reach;
-use super::said;
 use crate::fault::CallFault;
 use crate::world::World;
-use crate::world::metal::Content;
-use crate::world::metal::Installed;
-use crate::world::metal::KubeState;
-use crate::world::metal::Running;
-use crate::world::metal::SimDisk;
+use crate::world::host::Content;
+use crate::world::host::Installed;
+use crate::world::host::KubeState;
+use crate::world::host::Running;
+use crate::world::host::SimDisk;
 use crate::world::system::BuiltSystem;
 
 impl SimExec {
@@ -64,7 +64,7 @@ impl SimExec {
         let Some((_, address)) = target(arguments) else { return super::unknown(command) };
         let booted = match self.shared.with(|w| reach(w, Some(address))) {
             Err(e) => Err(format!("ssh: connect to host {address}: {e}")),
-            Ok(to) => self.boot_installer(&to).await.map(|_| said("### Done! ###\n")),
+            Ok(to) => self.boot_installer(&to).await.map(|_| prints("### Done! ###\n")),
         };
         booted.unwrap_or_else(|e| complained(1, e))
     }
@@ -87,7 +87,7 @@ impl SimExec {
     ) -> Result<Output, String> {
         let has = |phase: &str| phases.split(',').any(|one| one == phase);
         let name = &to.name;
-        if !self.shared.with(|w| w.metal.get(name).is_some_and(|m| m.os == Running::Installer)) {
+        if !self.shared.with(|w| w.hosts.get(name).is_some_and(|m| m.os == Running::Installer)) {
             return Err("error: no installer runs there".to_owned());
         }
         // The time to set up its login and to copy the script that partitions the disks.
@@ -117,7 +117,7 @@ impl SimExec {
                 Ok::<(), String>(())
             })?;
         }
-        Ok(said("### Done! ###\n"))
+        Ok(prints("### Done! ###\n"))
     }
 }
 
@@ -147,21 +147,21 @@ fn lost() -> String {
 
 /// Whether the connection is still open.
 fn still(world: &World, to: &Connection) -> Result<(), String> {
-    let metal = world.metal.get(&to.name).ok_or_else(lost)?;
-    if metal.boots == to.boots && metal.answers(world.now) { Ok(()) } else { Err(lost()) }
+    let host = world.hosts.get(&to.name).ok_or_else(lost)?;
+    if host.boots == to.boots && host.answers(world.now) { Ok(()) } else { Err(lost()) }
 }
 
 /// kexec: everything that was running is gone, and the disks are unchanged.
 fn into_installer(world: &mut World, name: &MachineName) -> Option<Connection> {
-    if world.metal.get(name)?.os == Running::NixOs && world.metal.get(name)?.kube.active {
+    if world.hosts.get(name)?.os == Running::NixOs && world.hosts.get(name)?.kube.active {
         world.check_control_plane_down(name, "an installation");
     }
-    let metal = world.metal_mut(name)?;
-    metal.os = Running::Installer;
-    metal.boots += 1;
-    metal.kube.active = false;
-    metal.kube.start += 1;
-    let boots = metal.boots;
+    let host = world.host_mut(name)?;
+    host.os = Running::Installer;
+    host.boots += 1;
+    host.kube.active = false;
+    host.kube.start += 1;
+    let boots = host.boots;
     world.refresh(name);
     Some(Connection { name: name.clone(), boots })
 }
@@ -178,7 +178,7 @@ fn erase(
     let is_given_up = |path: &str| given_up.iter().any(|given| given == path);
     let holds_other = |path: &str| {
         let at = |disk: &&SimDisk| disk.paths.iter().any(|known| known == path);
-        let disk = world.metal.get(name).and_then(|metal| metal.disks.iter().find(at));
+        let disk = world.hosts.get(name).and_then(|host| host.disks.iter().find(at));
         disk.is_some_and(|disk| matches!(disk.content, Content::Foreign(_)))
     };
     let mut kept = disks.kept().map(|(path, _)| path).filter(|path| !is_given_up(path));
@@ -193,19 +193,19 @@ fn erase(
     paths.dedup();
     world.phase_begins("provisioning", name);
     world.check_erase(name, &paths);
-    let metal = world.metal_mut(name).ok_or_else(lost)?;
+    let host = world.host_mut(name).ok_or_else(lost)?;
     for path in &paths {
-        if let Some(disk) = metal.disk_mut(path) {
-            disk.content = Content::Ours(installation.to_owned());
+        if let Some(disk) = host.disk_mut(path) {
+            disk.content = Content::Managed(installation.to_owned());
         }
     }
-    metal.installed = None;
-    metal.lived = false;
-    metal.store.clear();
-    metal.kube = KubeState { start: metal.kube.start + 1, ..KubeState::default() };
-    metal.membership = None;
-    metal.switch = None;
-    metal.failed.clear();
+    host.installed = None;
+    host.lived = false;
+    host.store.clear();
+    host.kube = KubeState { start: host.kube.start + 1, ..KubeState::default() };
+    host.membership = None;
+    host.switch = None;
+    host.failed.clear();
     world.lose_copies(name);
     Ok(())
 }
@@ -214,9 +214,9 @@ fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
     let now = world.now;
     let path = kind.system.path.clone();
     world.know_system(kind.clone());
-    let Some(metal) = world.metal_mut(name) else { return };
-    metal.store.insert(path.clone(), now);
-    metal.installed =
+    let Some(host) = world.host_mut(name) else { return };
+    host.store.insert(path.clone(), now);
+    host.installed =
         Some(Installed { running: path.clone(), default: path, once: None, mark: Some(mark.clone()) });
     world.happens(name, Transition::Provision);
 }

@@ -11,12 +11,12 @@ use super::Connection;
 use super::SimExec;
 use super::complained;
 use super::kubeadm::in_charge;
-use super::said;
+use super::prints;
 use super::stdin;
 use super::words;
 use crate::world::SECOND;
 use crate::world::World;
-use crate::world::metal::Running;
+use crate::world::host::Running;
 
 /// The prefix of every token of k0s.
 const BEGINS: &str = "H4sIAAAAAAAC/";
@@ -49,32 +49,32 @@ fn token(world: &mut World, name: &MachineName, role: &str) -> Output {
     let tokens = &mut world.common_mut().tokens;
     tokens.retain(|_, until| *until > now);
     tokens.insert(token.clone(), now + 600 * SECOND);
-    said(format!("{token}\n"))
+    prints(format!("{token}\n"))
 }
 
 /// Writes the role file of the machine's k0s, and starts it.
 fn take(world: &mut World, name: &MachineName, turn: &str, token: String) -> Output {
     let now = world.now;
-    let Some(metal) = world.metal_mut(name) else { return complained(1, "error: no such machine") };
-    if metal.os != Running::NixOs {
+    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    if host.os != Running::NixOs {
         return complained(1, "error: this is not an installed machine");
     }
-    if now < metal.full {
+    if now < host.full {
         return complained(1, "error: could not write /var/lib/nix8s/k0s: No space left on device");
     }
-    metal.kube.role_file = Some(turn.to_owned());
+    host.kube.role_file = Some(turn.to_owned());
     if turn == "join" {
-        metal.kube.token = Some(token);
+        host.kube.token = Some(token);
     }
     if turn != "stay" {
         world.phase_begins("kubernetes", name);
         world.start_kubernetes(name);
     }
-    said("")
+    prints("")
 }
 
 /// Whether a machine with this role can join with a token.
-pub fn lets_in(world: &World, token: Option<&String>, role: Role) -> bool {
+pub fn accepts_token(world: &World, token: Option<&String>, role: Role) -> bool {
     let of = match role {
         Role::ControlPlane => "controller",
         Role::Worker | Role::None => "worker",

@@ -12,13 +12,13 @@ use nix8s_engine::port::ExecError;
 use super::Connection;
 use super::SimExec;
 use super::complained;
-use super::said;
+use super::prints;
 use super::stdin;
 use super::words;
 use crate::world::SECOND;
 use crate::world::World;
+use crate::world::host::Belongs;
 use crate::world::kubernetes::CERTIFICATES;
-use crate::world::metal::Belongs;
 
 impl SimExec {
     /// `None` if it is none of these commands.
@@ -52,7 +52,7 @@ impl SimExec {
             }
             ["nix8s", "on-node", "kubeadm-renew"] => self.effect(to, (5, 15), renew).await,
             ["sh", "-c", kubeadm::KUBELET_CERTIFICATE | kubeadm::TAKE_CERTIFICATE, ..] => {
-                self.effect(to, (1, 3), |_, _| said("")).await
+                self.effect(to, (1, 3), |_, _| prints("")).await
             }
             ["nix8s", "on-node", "etcdctl", "member", "remove", id] => {
                 self.effect(to, (1, 4), |w, m| remove_member(w, m, id)).await
@@ -69,7 +69,7 @@ impl SimExec {
         self.effect(to, (40, 90), |w, m| {
             let id = w.new_etcd(m);
             joined(w, m, id);
-            said("Your Kubernetes control-plane has initialized successfully!\n")
+            prints("Your Kubernetes control-plane has initialized successfully!\n")
         })
         .await
     }
@@ -94,7 +94,7 @@ impl SimExec {
                 w.add_member(m);
             }
             joined(w, m, id);
-            said("This node has joined the cluster\n")
+            prints("This node has joined the cluster\n")
         })
         .await
     }
@@ -107,28 +107,28 @@ fn begin(world: &mut World, name: &MachineName) -> Output {
     if !fits {
         return complained(127, "kubeadm: command not found");
     }
-    let Some(metal) = world.metal_mut(name) else { return complained(1, "error: no such machine") };
-    if metal.kube.state.is_some() || metal.kube.datastore.is_some() {
+    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    if host.kube.state.is_some() || host.kube.datastore.is_some() {
         return complained(
             1,
             "error execution phase preflight: [ERROR FileAvailable--etc-kubernetes-kubelet.conf]: \
              /etc/kubernetes/kubelet.conf already exists",
         );
     }
-    metal.kube.state = Some(Belongs::Begun);
-    said("")
+    host.kube.state = Some(Belongs::Begun);
+    prints("")
 }
 
 fn joined(world: &mut World, name: &MachineName, id: u64) {
     let Some(kind) = world.kind_on(name).cloned() else { return };
     let version = kind.system.version.clone();
     let end = (kind.role == Role::ControlPlane).then_some(world.now + CERTIFICATES);
-    if let Some(metal) = world.metal_mut(name) {
-        metal.kube.certificates_end = end;
-        metal.kube.state = Some(Belongs::Joined(id));
-        metal.kube.active = true;
-        metal.kube.version.clone_from(&version);
-        metal.kube.components.clone_from(&version);
+    if let Some(host) = world.host_mut(name) {
+        host.kube.certificates_end = end;
+        host.kube.state = Some(Belongs::Joined(id));
+        host.kube.active = true;
+        host.kube.version.clone_from(&version);
+        host.kube.components.clone_from(&version);
     }
     world.refresh(name);
     if let Some(version) = version {
@@ -138,7 +138,7 @@ fn joined(world: &mut World, name: &MachineName, id: u64) {
 
 /// Whether a control plane can run commands for the cluster.
 pub(super) fn in_charge(world: &World, name: &MachineName) -> Result<(), Output> {
-    let votes = world.metal.get(name).is_some_and(|m| world.votes(m));
+    let votes = world.hosts.get(name).is_some_and(|m| world.votes(m));
     if votes && world.api_up() {
         Ok(())
     } else {
@@ -154,7 +154,7 @@ fn certificates(world: &mut World, name: &MachineName) -> Output {
     let key: String = (0..4).map(|_| format!("{:016x}", random.bits())).collect();
     let until = world.now + 2 * 3600 * SECOND;
     world.common_mut().tokens.insert(key.clone(), until);
-    said(format!("[upload-certs] Using certificate key:\n{key}\n"))
+    prints(format!("[upload-certs] Using certificate key:\n{key}\n"))
 }
 
 fn token(world: &mut World, name: &MachineName) -> Output {
@@ -167,8 +167,8 @@ fn token(world: &mut World, name: &MachineName) -> Output {
     let tokens = &mut world.common_mut().tokens;
     tokens.retain(|_, until| *until > now);
     tokens.insert(token.clone(), now + 600 * SECOND);
-    let address = world.metal.get(name).map_or_else(String::new, |m| m.address.clone());
-    said(format!(
+    let address = world.hosts.get(name).map_or_else(String::new, |m| m.address.clone());
+    prints(format!(
         "kubeadm join {address}:6443 --token {token} --discovery-token-ca-cert-hash sha256:{bits:064x} \n"
     ))
 }
@@ -180,13 +180,13 @@ fn admitted(world: &World, name: &MachineName, arguments: &[&str]) -> Result<(),
     let good = |text: Option<&str>| {
         text.and_then(|t| world.common.tokens.get(t)).is_some_and(|until| *until > world.now)
     };
-    let Some(metal) = world.metal.get(name) else { return Err("no such machine".to_owned()) };
-    if world.now < metal.skewed {
+    let Some(host) = world.hosts.get(name) else { return Err("no such machine".to_owned()) };
+    if world.now < host.skewed {
         return Err(
             "error execution phase preflight: x509: certificate has expired or is not yet valid".to_owned()
         );
     }
-    if world.now < metal.peers_cut || !world.api_up() {
+    if world.now < host.peers_cut || !world.api_up() {
         return Err(
             "error execution phase preflight: couldn't validate the identity of the API Server".to_owned()
         );
@@ -206,8 +206,8 @@ fn admitted(world: &World, name: &MachineName, arguments: &[&str]) -> Result<(),
 
 /// Whether a system on the machine contains a kubeadm of this version.
 fn is_kubeadm(world: &World, name: &MachineName, system: &str, version: &Version) -> bool {
-    let Some(metal) = world.metal.get(name) else { return false };
-    let there = metal.store.keys().find(|path| path.as_str() == system);
+    let Some(host) = world.hosts.get(name) else { return false };
+    let there = host.store.keys().find(|path| path.as_str() == system);
     let system = there.and_then(|path| world.systems.get(path));
     system.is_some_and(|kind| kind.system.version.as_ref() == Some(version))
 }
@@ -258,19 +258,19 @@ fn node(world: &mut World, name: &MachineName, system: &str) -> Output {
 
 fn components(world: &mut World, name: &MachineName, version: Version) -> Output {
     let end = world.now + CERTIFICATES;
-    if let Some(metal) = world.metal_mut(name) {
-        metal.kube.components = Some(version);
+    if let Some(host) = world.host_mut(name) {
+        host.kube.components = Some(version);
         // This also renews the certificates of a control plane.
-        metal.kube.certificates_end = metal.kube.certificates_end.map(|_| end);
+        host.kube.certificates_end = host.kube.certificates_end.map(|_| end);
     }
     world.check.taken.remove(name);
-    said("[upgrade] The configuration for this node was successfully upgraded!\n")
+    prints("[upgrade] The configuration for this node was successfully upgraded!\n")
 }
 
 /// Renews the certificates, and restarts the static pods.
 fn renew(world: &mut World, name: &MachineName) -> Output {
     let end = world.now + CERTIFICATES;
-    if world.metal.get(name).is_none_or(|metal| metal.kube.datastore.is_none()) {
+    if world.hosts.get(name).is_none_or(|host| host.kube.datastore.is_none()) {
         return complained(
             1,
             "cp: cannot stat '/etc/kubernetes/pki/apiserver.crt': No such file or directory",
@@ -279,11 +279,11 @@ fn renew(world: &mut World, name: &MachineName) -> Output {
     if !world.check.etcd_silent.contains(name) {
         world.check_control_plane_down(name, "new certificates");
     }
-    if let Some(metal) = world.metal_mut(name) {
-        metal.kube.certificates_end = Some(end);
+    if let Some(host) = world.host_mut(name) {
+        host.kube.certificates_end = Some(end);
     }
     world.start_kubernetes(name);
-    said(
+    prints(
         "Done renewing certificates. You must restart the kube-apiserver, kube-controller-manager, kube-scheduler and etcd, so that they can use the new certificates.\n",
     )
 }
@@ -304,5 +304,5 @@ fn remove_member(world: &mut World, via: &MachineName, id: &str) -> Output {
     };
     world.check_leave(&member);
     world.remove_member(&member);
-    said(format!("Member {id} removed from cluster\n"))
+    prints(format!("Member {id} removed from cluster\n"))
 }

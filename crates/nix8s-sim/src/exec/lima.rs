@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::SimExec;
 use super::complained;
-use super::said;
+use super::prints;
 use super::unknown;
 use crate::world::World;
 
@@ -30,9 +30,9 @@ impl SimExec {
                     let port = lima::Ports::free(name, |_| false).ssh;
                     format!("{}\n", json!({ "name": name, "status": status, "sshLocalPort": port }))
                 };
-                said(w.common.lima.iter().map(line).collect::<String>())
+                prints(w.common.lima.iter().map(line).collect::<String>())
             }),
-            ["edit", "--set", _, _] => said(""),
+            ["edit", "--set", _, _] => prints(""),
             ["create", name, _] => {
                 self.take("lima", (5, 20)).await;
                 let name = name.trim_start_matches("--name=").parse::<MachineName>();
@@ -41,7 +41,7 @@ impl SimExec {
                         w.create_vm(&name);
                         w.power_off(&name);
                         w.common_mut().lima.insert(name, false);
-                        said("")
+                        prints("")
                     }
                     Ok(_) | Err(_) => complained(1, "instance already exists"),
                 })
@@ -52,8 +52,8 @@ impl SimExec {
                 let (output, boots) = self.shared.with(|w| match &name {
                     Ok(name) if w.common.lima.contains_key(name) => {
                         turn(w, verb, name);
-                        let up_at = w.metal.get(name).filter(|_| *verb == "start").map(|metal| metal.up_at);
-                        (said(""), up_at.map_or(0, |at| at.saturating_sub(w.now)))
+                        let up_at = w.hosts.get(name).filter(|_| *verb == "start").map(|host| host.up_at);
+                        (prints(""), up_at.map_or(0, |at| at.saturating_sub(w.now)))
                     }
                     Ok(_) | Err(_) => (complained(1, "instance does not exist"), 0),
                 });
@@ -70,9 +70,9 @@ impl SimExec {
 pub(super) fn forward(world: &mut World, name: &str) -> Output {
     let now = world.now;
     match name.parse::<MachineName>() {
-        Ok(name) if world.metal.get(&name).is_some_and(|metal| metal.answers(now)) => {
+        Ok(name) if world.hosts.get(&name).is_some_and(|host| host.answers(now)) => {
             world.common_mut().forwarded.insert(name);
-            said("")
+            prints("")
         }
         Ok(_) | Err(_) => complained(255, "ssh: connect to host 127.0.0.1: Connection refused"),
     }
@@ -115,15 +115,15 @@ pub(super) fn resolved<'c>(world: &World, command: &'c Command) -> Cow<'c, Comma
         Host::Here => command.reaches.as_ref().map(|(name, ssh)| (name, ssh)),
     };
     let reached = reached.filter(|(_, ssh)| ssh.host.as_deref() == Some(HERE));
-    let Some(metal) = reached.and_then(|(name, _)| world.metal.get(name)) else {
+    let Some(host) = reached.and_then(|(name, _)| world.hosts.get(name)) else {
         return Cow::Borrowed(command);
     };
     let mut command = command.clone();
     if let Host::Machine { ssh, .. } = &mut command.on {
-        ssh.host = Some(metal.address.clone());
+        ssh.host = Some(host.address.clone());
     }
     for word in &mut command.argv {
-        *word = word.replace(&format!("@{HERE}"), &format!("@{}", metal.address));
+        *word = word.replace(&format!("@{HERE}"), &format!("@{}", host.address));
     }
     Cow::Owned(command)
 }

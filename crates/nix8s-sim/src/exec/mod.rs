@@ -29,7 +29,7 @@ use crate::shared::Shared;
 use crate::world::Ms;
 use crate::world::SECOND;
 use crate::world::World;
-use crate::world::metal::Running;
+use crate::world::host::Running;
 
 /// The simulated `Exec`.
 pub struct SimExec {
@@ -42,7 +42,7 @@ struct Connection {
     boots: u32,
 }
 
-fn said(stdout: impl Into<String>) -> Output {
+fn prints(stdout: impl Into<String>) -> Output {
     Output { status: 0, stdout: stdout.into(), stderr: String::new() }
 }
 
@@ -129,19 +129,19 @@ fn stream(command: &Command) -> String {
 /// The machine that answers at an address, or the error.
 fn reach(world: &World, address: Option<&str>) -> Result<Connection, ExecError> {
     let address = address.ok_or(ExecError::NoAddress)?;
-    let Some(metal) = world.at_address(address).and_then(|name| world.metal.get(name)) else {
+    let Some(host) = world.at_address(address).and_then(|name| world.hosts.get(name)) else {
         return Err(ExecError::TimedOut);
     };
-    if !metal.power || world.now < metal.operator_cut || metal.os == Running::Nothing {
+    if !host.power || world.now < host.operator_cut || host.os == Running::Nothing {
         return Err(ExecError::TimedOut);
     }
-    if world.now < metal.up_at {
+    if world.now < host.up_at {
         return Err(ExecError::Refused);
     }
-    if !metal.key_known {
-        return Err(ExecError::WrongKey { fingerprint: format!("SHA256:{}", metal.uuid) });
+    if !host.key_known {
+        return Err(ExecError::WrongKey { fingerprint: format!("SHA256:{}", host.uuid) });
     }
-    Ok(Connection { name: metal.name.clone(), boots: metal.boots })
+    Ok(Connection { name: host.name.clone(), boots: host.boots })
 }
 
 impl SimExec {
@@ -156,11 +156,11 @@ impl SimExec {
     ) -> Result<Output, ExecError> {
         self.take(to.name.as_str(), takes).await;
         self.shared.with(|w| {
-            let metal = w.metal.get(&to.name).ok_or(ExecError::Lost)?;
-            if metal.boots != to.boots || !metal.is_up(w.now) {
+            let host = w.hosts.get(&to.name).ok_or(ExecError::Lost)?;
+            if host.boots != to.boots || !host.is_up(w.now) {
                 return Err(ExecError::Lost);
             }
-            let cut = w.now < metal.operator_cut;
+            let cut = w.now < host.operator_cut;
             let output = f(w, &to.name);
             if cut { Err(ExecError::Lost) } else { Ok(output) }
         })
@@ -177,11 +177,11 @@ impl SimExec {
             }
             // As long as an observation that finds nothing to do.
             self.take("reconciler", (1, 3)).await;
-            return Ok(said(""));
+            return Ok(prints(""));
         }
         let ran = |w: &mut World| {
             w.script_ran(command);
-            said("")
+            prints("")
         };
         match &command.on {
             Host::Here => {

@@ -23,18 +23,18 @@ use nix8s_engine::port::ExecError;
 
 use super::SimExec;
 use super::complained;
+use super::prints;
 use super::reach;
-use super::said;
 use super::this_computer::certificate;
 use super::unknown;
 use super::words;
 use crate::world::Ms;
 use crate::world::SECOND;
 use crate::world::World;
-use crate::world::metal::Content;
-use crate::world::metal::KubeState;
-use crate::world::metal::Metal;
-use crate::world::metal::Running;
+use crate::world::host::Content;
+use crate::world::host::Host;
+use crate::world::host::KubeState;
+use crate::world::host::Running;
 use crate::world::system::Poison;
 
 impl SimExec {
@@ -60,17 +60,17 @@ impl SimExec {
             }
             ["nix8s", "on-node", "read", path] => self.effect(&to, (0, 2), |w, m| read(w, m, path)).await,
             ["nix8s", "on-node", "adopt"] => self.effect(&to, (0, 2), |w, m| adopt(w, m, &stdin)).await,
-            ["nix8s", "on-node", "deliver"] => self.effect(&to, (0, 1), |_, _| said("")).await,
+            ["nix8s", "on-node", "deliver"] => self.effect(&to, (0, 1), |_, _| prints("")).await,
             ["nix8s", "on-node", "confirm"] => self.effect(&to, (0, 2), |w, m| confirm(w, m, &stdin)).await,
             ["nix8s", "on-node", "gates"] => self.effect(&to, (1, 5), |w, m| gates(w, m, &stdin)).await,
             ["nix8s", "on-node", "stay-out"] => self.effect(&to, (0, 1), stay_out).await,
             ["nix8s", "on-node", "clean", _] => self.effect(&to, (5, 20), clean).await,
-            ["systemd-run", .., "sshd", "-D", "-p", _] => self.effect(&to, (0, 1), |_, _| said("")).await,
+            ["systemd-run", .., "sshd", "-D", "-p", _] => self.effect(&to, (0, 1), |_, _| prints("")).await,
             ["systemctl", "restart", unit] => self.effect(&to, (1, 3), |w, m| restart(w, m, unit)).await,
             ["nix8s", "on-node", "k3s-renew"] => self.effect(&to, (1, 3), renew).await,
             ["journalctl", ..] => {
                 self.effect(&to, (0, 2), |_, m| {
-                    said(format!("{m} systemd[1]: a simulated machine keeps no journal\n"))
+                    prints(format!("{m} systemd[1]: a simulated machine keeps no journal\n"))
                 })
                 .await
             }
@@ -88,35 +88,35 @@ impl SimExec {
     }
 }
 
-fn hardware(metal: &Metal) -> Hardware {
-    let disk = |disk: &crate::world::metal::SimDisk| Disk {
+fn hardware(host: &Host) -> Hardware {
+    let disk = |disk: &crate::world::host::SimDisk| Disk {
         paths: disk.paths.clone(),
         serial: disk.serial.clone(),
         size: disk.size,
         content: match disk.content {
             Content::Empty => DiskContent::Empty,
             Content::Foreign(_) => DiskContent::Foreign,
-            Content::Ours(_) => DiskContent::Ours,
+            Content::Managed(_) => DiskContent::Managed,
         },
     };
     Hardware {
-        uuid: metal.uuid.clone(),
-        macs: metal.macs.clone(),
-        disks: metal.disks.iter().map(disk).collect(),
+        uuid: host.uuid.clone(),
+        macs: host.macs.clone(),
+        disks: host.disks.iter().map(disk).collect(),
     }
 }
 
 /// The time that its clock shows, in seconds.
-fn shown(metal: &Metal, now: Ms) -> i64 {
-    now / SECOND + if now < metal.skewed { 600 } else { 0 }
+fn shown(host: &Host, now: Ms) -> i64 {
+    now / SECOND + if now < host.skewed { 600 } else { 0 }
 }
 
 /// The free space on an installed system; others report none.
-fn space(metal: &Metal, now: Ms) -> Vec<Space> {
-    if metal.os != Running::NixOs {
+fn space(host: &Host, now: Ms) -> Vec<Space> {
+    if host.os != Running::NixOs {
         return Vec::new();
     }
-    let free = |gigabytes: u64| if now < metal.full { 0 } else { gigabytes << 30 };
+    let free = |gigabytes: u64| if now < host.full { 0 } else { gigabytes << 30 };
     let root = |path: &str| Space { path: path.to_owned(), free: free(400), size: 900 << 30 };
     let boot = Space { path: "/boot".to_owned(), free: 1 << 29, size: 1 << 30 };
     vec![root("/nix"), boot, root("/tmp"), root("/var/lib")]
@@ -129,35 +129,38 @@ fn etcd_version(running: &Option<nix8s_core::observed::System>) -> Option<String
 }
 
 fn probe(world: &mut World, name: &MachineName) -> Output {
-    let Some(metal) = world.metal.get(name) else { return complained(1, "error: no such machine") };
-    let nixos = metal.os == Running::NixOs;
-    let running = metal.running().and_then(|p| world.systems.get(p)).map(|k| k.system.clone());
-    let kube = if nixos { metal.kube.clone() } else { KubeState::default() };
+    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+    let nixos = host.os == Running::NixOs;
+    let running = host.running().and_then(|p| world.systems.get(p)).map(|k| k.system.clone());
+    let kube = if nixos { host.kube.clone() } else { KubeState::default() };
     let runs = world.kind_on(name).map(|kind| kind.distribution);
     let version = running.as_ref().and_then(|s| s.version.clone());
     let probe = Probe {
-        os: match &metal.os {
+        os: match &host.os {
             Running::Nothing => Os::Foreign("nothing".to_owned()),
             Running::Foreign(name) => Os::Foreign(name.clone()),
             Running::Installer => Os::Installer,
             Running::NixOs => Os::NixOs { release: "26.05".to_owned() },
         },
-        hardware: hardware(metal),
-        mark: metal.installed.as_ref().and_then(|i| i.mark.clone()),
-        copied: if nixos { metal.store.keys().cloned().collect() } else { Default::default() },
-        boots: metal.installed.as_ref().filter(|_| nixos).map(|i| i.default.clone()),
+        hardware: hardware(host),
+        mark: host.installed.as_ref().and_then(|i| i.mark.clone()),
+        copied: if nixos { host.store.keys().cloned().collect() } else { Default::default() },
+        boots: host.installed.as_ref().filter(|_| nixos).map(|i| i.default.clone()),
         generation: None,
         needs_reboot: false,
-        armed: metal.switch.as_ref().is_some_and(|s| s.state == crate::world::metal::SwitchState::Armed),
-        unconfirmed: super::switch::unconfirmed(metal).is_some(),
+        pending: host
+            .switch
+            .as_ref()
+            .is_some_and(|s| s.state == crate::world::host::SwitchState::Unconfirmed),
+        unconfirmed: super::switch::unconfirmed(host).is_some(),
         kubelet: kube.active,
         datastore: kube.datastore.is_some(),
         sqlite: false,
         data_lost: false,
-        encrypts: metal.kube.datastore.is_some()
+        encrypts: host.kube.datastore.is_some()
             && world.common.etcd.as_ref().is_some_and(|etcd| etcd.encrypts),
         distribution_state: kube.state.is_some() || kube.datastore.is_some(),
-        membership: if nixos { metal.membership.clone() } else { None },
+        membership: if nixos { host.membership.clone() } else { None },
         role: kube
             .role_file
             .filter(|_| runs == Some(Distribution::K3s))
@@ -170,86 +173,86 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         kubelet_end: None,
         authority_end: None,
         certificates_end: kube.certificates_end.and_then(|end| Timestamp::from_millisecond(end).ok()),
-        etcd: world.members_seen_by(metal),
+        etcd: world.members_seen_by(host),
         etcd_data: None,
         volumes: world.volumes_on(name),
         etcd_version: etcd_version(&running).filter(|_| kube.datastore.is_some()),
-        clock: Some(shown(metal, world.now)),
-        space: space(metal, world.now),
+        clock: Some(shown(host, world.now)),
+        space: space(host, world.now),
         running,
     };
     let now = world.now;
     world.check.answered.insert(name.clone(), now);
     if probe.datastore {
-        world.check.told_datastore.insert(name.clone());
+        world.check.reported_datastore.insert(name.clone());
     } else {
-        world.check.told_datastore.remove(name);
+        world.check.reported_datastore.remove(name);
     }
     if probe.etcd.as_ref().is_some_and(|members| votes(members, name)) {
         world.check.etcd_silent.remove(name);
     } else {
         world.check.etcd_silent.insert(name.clone());
     }
-    said(serde_json::to_string(&probe).expect("a probe is plain data"))
+    prints(serde_json::to_string(&probe).expect("a probe is plain data"))
 }
 
 fn write(world: &mut World, name: &MachineName, path: &str, content: String) -> Output {
     let now = world.now;
-    let Some(metal) = world.metal_mut(name) else { return complained(1, "error: no such machine") };
-    if metal.os != Running::NixOs {
+    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    if host.os != Running::NixOs {
         return complained(1, "error: this is not an installed machine");
     }
-    if now < metal.full {
+    if now < host.full {
         return complained(1, format!("error: could not write {path}: No space left on device"));
     }
     match path {
         MEMBERSHIP_FILE => {
-            let stayed_out = metal.membership.is_none() && !metal.kube.active;
-            metal.membership = Some(nix8s_core::digest::of(content.as_bytes()));
-            if stayed_out && metal.kube.role_file.is_some() {
+            let stayed_out = host.membership.is_none() && !host.kube.active;
+            host.membership = Some(nix8s_core::digest::of(content.as_bytes()));
+            if stayed_out && host.kube.role_file.is_some() {
                 world.start_kubernetes(name);
             }
-            said("")
+            prints("")
         }
         k3s::ROLE_FILE => {
-            let runs = metal.kube.active;
-            metal.kube.role_file = Some(content);
+            let runs = host.kube.active;
+            host.kube.role_file = Some(content);
             world.phase_begins("kubernetes", name);
             // The path condition of the unit starts k3s; a running one is not restarted.
             if !runs {
                 world.start_kubernetes(name);
             }
-            said("")
+            prints("")
         }
         other => complained(1, format!("error: the simulated world keeps no file {other}")),
     }
 }
 
 fn read(world: &World, name: &MachineName, path: &str) -> Output {
-    let Some(metal) = world.metal.get(name) else { return complained(1, "error: no such machine") };
+    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
     let missing = || complained(1, format!("error: could not read {path}: No such file or directory"));
     match path {
         _ if distribution::ROWS.iter().any(|row| row.kubeconfig == path) => {
-            let Some(id) = metal.kube.datastore.filter(|_| metal.kube.active) else { return missing() };
+            let Some(id) = host.kube.datastore.filter(|_| host.kube.active) else { return missing() };
             let ca = certificate(id);
-            said(format!(
+            prints(format!(
                 "apiVersion: v1\nkind: Config\nclusters:\n- name: default\n  cluster:\n    {ca}\n    server: https://127.0.0.1:6443\n\
                  contexts:\n- name: default\n  context:\n    cluster: default\n    user: default\ncurrent-context: default\n\
                  users:\n- name: default\n  user:\n    client-certificate-data: c2ltdWxhdGVk\n    client-key-data: c2ltdWxhdGVk\n"
             ))
         }
-        k3s::ROLE_FILE => metal.kube.role_file.clone().map_or_else(missing, said),
+        k3s::ROLE_FILE => host.kube.role_file.clone().map_or_else(missing, prints),
         _ => missing(),
     }
 }
 
 fn adopt(world: &mut World, name: &MachineName, mark: &str) -> Output {
     let Ok(mark) = serde_json::from_str::<Mark>(mark) else { return complained(64, "error: not a mark") };
-    let Some(metal) = world.metal_mut(name) else { return complained(1, "error: no such machine") };
-    match (&metal.os, &mut metal.installed) {
+    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    match (&host.os, &mut host.installed) {
         (Running::NixOs, Some(installed)) => {
             installed.mark = Some(mark);
-            said("")
+            prints("")
         }
         _ => complained(1, "error: this is not an installed machine"),
     }
@@ -259,13 +262,13 @@ fn confirm(world: &World, name: &MachineName, expected: &str) -> Output {
     let Ok(expected) = serde_json::from_str::<Expected>(expected) else {
         return complained(64, "error: not an expectation");
     };
-    let Some(metal) = world.metal.get(name) else { return complained(1, "error: no such machine") };
-    let here = hardware(metal);
+    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+    let here = hardware(host);
     let no = |why: String| complained(NOT_CONFIRMED, why);
     if here.uuid != expected.hardware.uuid {
         return no(format!("this machine's UUID is {}, not {}", here.uuid, expected.hardware.uuid));
     }
-    let mark = metal.installed.as_ref().and_then(|i| i.mark.as_ref());
+    let mark = host.installed.as_ref().and_then(|i| i.mark.as_ref());
     if !expected.any_mark && mark.is_some() && mark != expected.mark.as_ref() {
         return no("there is an installation of nix8s on this machine".to_owned());
     }
@@ -280,39 +283,39 @@ fn confirm(world: &World, name: &MachineName, expected: &str) -> Output {
         if found.content == DiskContent::Foreign && !expected.foreign {
             return no(format!("there is data of another system on {path}"));
         }
-        if found.content == DiskContent::Ours && !expected.ours {
+        if found.content == DiskContent::Managed && !expected.managed {
             return no(format!("there is an installation of nix8s on {path}"));
         }
     }
-    said("ssh-ed25519 c2ltdWxhdGVk\n")
+    prints("ssh-ed25519 c2ltdWxhdGVk\n")
 }
 
 fn gates(world: &World, name: &MachineName, asked: &str) -> Output {
     let Ok(asked) = serde_json::from_str::<serde_json::Value>(asked) else {
         return complained(64, "error: not a list of gates");
     };
-    let Some(running) = world.metal.get(name).and_then(|m| m.running()).cloned() else {
+    let Some(running) = world.hosts.get(name).and_then(|m| m.running()).cloned() else {
         return complained(1, "error: this is not an installed machine");
     };
     if world.poison_of(&running) == Some(Poison::FailsUnit) {
         let unit = asked["units"][0].as_str().unwrap_or("systemd");
-        return said(serde_json::json!({ unit: "failed" }).to_string());
+        return prints(serde_json::json!({ unit: "failed" }).to_string());
     }
-    said("{}")
+    prints("{}")
 }
 
 /// Stops everything and removes its state.
 /// k3s does not start again until the machine gets membership data.
 fn stay_out(world: &mut World, name: &MachineName) -> Output {
-    if let Some(metal) = world.metal_mut(name) {
-        metal.membership = None;
-        metal.kube.start += u32::from(!metal.kube.active);
+    if let Some(host) = world.host_mut(name) {
+        host.membership = None;
+        host.kube.start += u32::from(!host.kube.active);
     }
-    said("")
+    prints("")
 }
 
 fn clean(world: &mut World, name: &MachineName) -> Output {
-    if !world.metal.get(name).is_some_and(|m| m.os == Running::NixOs) {
+    if !world.hosts.get(name).is_some_and(|m| m.os == Running::NixOs) {
         return complained(1, "error: this is not an installed machine");
     }
     if world.is_taken_down() {
@@ -324,18 +327,18 @@ fn clean(world: &mut World, name: &MachineName) -> Output {
         world.check_copies(name, "cleaning");
         world.check_affected(name);
     }
-    if let Some(metal) = world.metal_mut(name) {
-        metal.kube = KubeState { start: metal.kube.start + 1, ..KubeState::default() };
+    if let Some(host) = world.host_mut(name) {
+        host.kube = KubeState { start: host.kube.start + 1, ..KubeState::default() };
     }
     world.lose_copies(name);
     world.refresh(name);
-    said("")
+    prints("")
 }
 
 /// k3s generates missing certificates when it starts.
 fn renew(world: &mut World, name: &MachineName) -> Output {
-    if let Some(metal) = world.metal_mut(name) {
-        metal.kube.certificates_end = None;
+    if let Some(host) = world.host_mut(name) {
+        host.kube.certificates_end = None;
     }
     restart(world, name, "k3s.service")
 }
@@ -356,5 +359,5 @@ fn restart(world: &mut World, name: &MachineName, unit: &str) -> Output {
         }
     }
     world.start_kubernetes(name);
-    said("")
+    prints("")
 }

@@ -13,14 +13,14 @@ use nix8s_engine::port::ExecError;
 use super::Connection;
 use super::SimExec;
 use super::complained;
-use super::said;
+use super::prints;
 use super::unknown;
 use crate::world::SECOND;
 use crate::world::World;
-use crate::world::metal::Metal;
-use crate::world::metal::Running;
-use crate::world::metal::Switch;
-use crate::world::metal::SwitchState;
+use crate::world::host::Host;
+use crate::world::host::Running;
+use crate::world::host::Switch;
+use crate::world::host::SwitchState;
 
 impl SimExec {
     pub(super) async fn switch(
@@ -57,7 +57,7 @@ impl SimExec {
             }
             ["--reboot", "auto", "--unarmed", path] => {
                 let path = StorePath::new(path);
-                self.effect(to, (8, 25), |w, m| unarmed(w, m, &path)).await
+                self.effect(to, (8, 25), |w, m| without_rollback(w, m, &path)).await
             }
             _ => Ok(unknown(command)),
         }
@@ -68,11 +68,11 @@ impl SimExec {
         for _ in 0..60 {
             self.shared.pass(SECOND).await;
             let ended = self.shared.with(|w| {
-                let metal = w.metal.get(&to.name)?;
-                if metal.boots != to.boots || !metal.answers(w.now) {
+                let host = w.hosts.get(&to.name)?;
+                if host.boots != to.boots || !host.answers(w.now) {
                     return Some(Err(ExecError::Lost));
                 }
-                (metal.running() == Some(path)).then(|| Ok(said("")))
+                (host.running() == Some(path)).then(|| Ok(prints("")))
             });
             if let Some(ended) = ended {
                 return ended;
@@ -85,10 +85,10 @@ impl SimExec {
         // Waits for a running activation.
         for _ in 0..60 {
             let pending = self.shared.with(|w| {
-                let metal = w.metal.get(&to.name)?;
-                let switch = metal.switch.as_ref()?;
-                let waits = switch.nonce == nonce && switch.state == SwitchState::Armed;
-                Some(waits && metal.boots == to.boots && metal.running() != Some(&switch.to))
+                let host = w.hosts.get(&to.name)?;
+                let switch = host.switch.as_ref()?;
+                let waits = switch.nonce == nonce && switch.state == SwitchState::Unconfirmed;
+                Some(waits && host.boots == to.boots && host.running() != Some(&switch.to))
             });
             if pending != Some(true) {
                 break;
@@ -109,51 +109,51 @@ fn begin(
     nonce: &str,
     (reboot, action): (Reboot, Action),
 ) -> Output {
-    let Some(metal) = world.metal.get(name) else { return complained(1, "error: no such machine") };
-    if metal.os != Running::NixOs {
+    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+    if host.os != Running::NixOs {
         return complained(1, "error: this is not an installed machine");
     }
-    if !metal.store.contains_key(path) {
+    if !host.store.contains_key(path) {
         return complained(1, format!("error: {path} is not on this machine"));
     }
-    if metal.switch.as_ref().is_some_and(|s| s.state == SwitchState::Armed) {
+    if host.switch.as_ref().is_some_and(|s| s.state == SwitchState::Unconfirmed) {
         return complained(1, "error: another switch is armed and not confirmed yet");
     }
     let reboots = world.needs_reboot(name, path, reboot);
     let parts = |p: &StorePath| world.systems.get(p).map(|k| k.system.parts.kubernetes.clone());
-    let restarts = world.metal.get(name).and_then(|m| m.running()).and_then(parts) != parts(path);
+    let restarts = world.hosts.get(name).and_then(|m| m.running()).and_then(parts) != parts(path);
     world.check_switch(name, path, reboots || restarts);
     world.arm(name, path, nonce, reboot, action);
-    said(if reboots { REBOOTS } else { "" })
+    prints(if reboots { REBOOTS } else { "" })
 }
 
 /// Changes the default for reboots, not the running system.
 fn set_boot(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
-    let Some(metal) = world.metal.get(name) else { return complained(1, "error: no such machine") };
-    if metal.os != Running::NixOs || !metal.store.contains_key(path) {
+    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+    if host.os != Running::NixOs || !host.store.contains_key(path) {
         return complained(1, format!("error: {path} is not on this machine"));
     }
-    if metal.switch.as_ref().is_some_and(|s| s.state == SwitchState::Armed) {
+    if host.switch.as_ref().is_some_and(|s| s.state == SwitchState::Unconfirmed) {
         return complained(1, "error: another switch is armed and not confirmed yet");
     }
     world.check_switch(name, path, false);
     world.set_boot(name, path);
-    if let Some(metal) = world.metal_mut(name) {
-        metal.held = Some(path.clone());
+    if let Some(host) = world.host_mut(name) {
+        host.held = Some(path.clone());
     }
-    said("")
+    prints("")
 }
 
 /// A rollback that nix8s requested.
-fn unarmed(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
-    let Some(metal) = world.metal.get(name) else { return complained(1, "error: no such machine") };
-    if metal.os != Running::NixOs || !metal.store.contains_key(path) {
+fn without_rollback(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
+    let Some(host) = world.hosts.get(name) else { return complained(1, "error: no such machine") };
+    if host.os != Running::NixOs || !host.store.contains_key(path) {
         return complained(1, format!("error: {path} is not on this machine"));
     }
     let reboots = world.needs_reboot(name, path, Reboot::Auto);
-    if let Some(metal) = world.metal_mut(name) {
-        metal.switch = None;
-        if let Some(installed) = &mut metal.installed {
+    if let Some(host) = world.host_mut(name) {
+        host.switch = None;
+        if let Some(installed) = &mut host.installed {
             (installed.default, installed.once) = (path.clone(), None);
         }
     }
@@ -162,18 +162,18 @@ fn unarmed(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
     } else {
         world.activate(name, path);
     }
-    said("")
+    prints("")
 }
 
 /// The switch whose system is running and that only needs its confirmation.
-pub(super) fn unconfirmed(metal: &Metal) -> Option<&Switch> {
-    let waits = |switch: &&Switch| switch.state == SwitchState::Armed && switch.back != switch.to;
-    metal.switch.as_ref().filter(waits).filter(|switch| metal.running() == Some(&switch.to))
+pub(super) fn unconfirmed(host: &Host) -> Option<&Switch> {
+    let waits = |switch: &&Switch| switch.state == SwitchState::Unconfirmed && switch.back != switch.to;
+    host.switch.as_ref().filter(waits).filter(|switch| host.running() == Some(&switch.to))
 }
 
 /// Confirms the switch of an earlier run.
 pub(super) fn confirm_boot(world: &mut World, name: &MachineName, system: &StorePath) -> Output {
-    let waits = world.metal.get(name).and_then(unconfirmed).filter(|switch| switch.to == *system);
+    let waits = world.hosts.get(name).and_then(unconfirmed).filter(|switch| switch.to == *system);
     match waits.map(|switch| switch.nonce.clone()) {
         Some(nonce) => confirm(world, name, &nonce),
         None => complained(NO_SUCH_SWITCH, format!("error: {system} does not wait for a confirmation")),
@@ -181,27 +181,27 @@ pub(super) fn confirm_boot(world: &mut World, name: &MachineName, system: &Store
 }
 
 fn confirm(world: &mut World, name: &MachineName, nonce: &str) -> Output {
-    let Some(metal) = world.metal_mut(name) else { return complained(1, "error: no such machine") };
-    let running = metal.running().cloned();
-    let Some(switch) = metal.switch.as_mut().filter(|s| s.nonce == nonce) else {
+    let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
+    let running = host.running().cloned();
+    let Some(switch) = host.switch.as_mut().filter(|s| s.nonce == nonce) else {
         return complained(NO_SUCH_SWITCH, "error: no switch waits for this confirmation");
     };
     match switch.state {
-        SwitchState::Confirmed => said(""),
+        SwitchState::Confirmed => prints(""),
         SwitchState::RolledBack => {
             complained(ROLLED_BACK, "error[N8S-0217]: it was not confirmed over a new connection")
         }
-        SwitchState::Armed if running.as_ref() != Some(&switch.to) => {
+        SwitchState::Unconfirmed if running.as_ref() != Some(&switch.to) => {
             complained(1, "error: the system is not active yet")
         }
-        SwitchState::Armed => {
+        SwitchState::Unconfirmed => {
             switch.state = SwitchState::Confirmed;
             let (to, test) = (switch.to.clone(), switch.test);
-            metal.lost = None;
-            if let Some(installed) = metal.installed.as_mut().filter(|_| !test) {
+            host.lost = None;
+            if let Some(installed) = host.installed.as_mut().filter(|_| !test) {
                 installed.default = to;
             }
-            said("")
+            prints("")
         }
     }
 }

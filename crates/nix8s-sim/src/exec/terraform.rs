@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::SimExec;
 use super::complained;
-use super::said;
+use super::prints;
 use super::unknown;
 use crate::world::World;
 
@@ -21,7 +21,7 @@ impl SimExec {
         match words {
             ["init", ..] => {
                 self.take("terraform", (1, 5)).await;
-                said("")
+                prints("")
             }
             ["plan", ..] => {
                 self.take("terraform", (2, 10)).await;
@@ -35,17 +35,17 @@ impl SimExec {
                 self.shared.with(|w| {
                     let is_same = w.common.vms.keys().eq(names.iter());
                     w.common_mut().vms_planned = Some(names);
-                    Output { status: if is_same { 0 } else { CHANGES }, ..said("") }
+                    Output { status: if is_same { 0 } else { CHANGES }, ..prints("") }
                 })
             }
-            ["show", "-json", _] => self.shared.with(|w| said(shown(w))),
+            ["show", "-json", _] => self.shared.with(|w| prints(shown(w))),
             ["apply", ..] => {
                 self.take("terraform", (20, 60)).await;
                 self.shared.with(applied)
             }
-            ["output", .., "machines"] => {
-                self.shared.with(|w| said(serde_json::to_string(&w.common.vms).expect("names and addresses")))
-            }
+            ["output", .., "machines"] => self
+                .shared
+                .with(|w| prints(serde_json::to_string(&w.common.vms).expect("names and addresses"))),
             _ => unknown(command),
         }
     }
@@ -75,5 +75,5 @@ fn applied(world: &mut World) -> Output {
         let address = world.create_vm(name);
         world.common_mut().vms.extend(address.map(|address| (name.clone(), address)));
     }
-    said("")
+    prints("")
 }

@@ -27,14 +27,14 @@ use nix8s_engine::port::ExecError;
 use super::SimExec;
 use super::complained;
 use super::lima::forward;
+use super::prints;
 use super::reach;
-use super::said;
 use super::stdin;
 use super::unknown;
 use super::words;
 use crate::object;
 use crate::world::World;
-use crate::world::metal::Running;
+use crate::world::host::Running;
 
 /// The error of nix if the disk is full.
 const FULL: &str = "error: writing to file: No space left on device";
@@ -46,7 +46,7 @@ impl SimExec {
             // The evaluation of one machine, to find out whether a version exists.
             ["nix", "eval", _, _, "--json", attribute, ..] => match version_in(attribute) {
                 Some(version) => match self.shared.with(|w| w.has_package(&version)) {
-                    Ok(()) => said("{}"),
+                    Ok(()) => prints("{}"),
                     Err(error) => complained(1, error),
                 },
                 None => unknown(command),
@@ -54,7 +54,7 @@ impl SimExec {
             // Health checks that ask Prometheus: every machine is within the limits.
             ["curl", "--config", "-"] => {
                 let result = self.shared.with(|w| within_limits(w, command));
-                said(format!(r#"{{"data":{{"resultType":"scalar","result":[0,"{result}"]}}}}"#))
+                prints(format!(r#"{{"data":{{"resultType":"scalar","result":[0,"{result}"]}}}}"#))
             }
             // Takes no time: this script is part of what nixos-anywhere installs.
             ["nix", "build", _, _, "--no-link", "--print-out-paths", attribute]
@@ -75,7 +75,7 @@ impl SimExec {
                         w.common.secrets.iter().map(|secret| (secret.to_string(), "there".to_owned()));
                     let checked =
                         secrets::Checked { version: 1, secrets: there.collect(), former_tokens: Vec::new() };
-                    said(serde_json::to_string(&checked).expect("names"))
+                    prints(serde_json::to_string(&checked).expect("names"))
                 })
             }
             ["nix8s", "secrets", "generate", "--names-on-stdin", _] => {
@@ -83,25 +83,26 @@ impl SimExec {
                 match serde_json::from_str::<BTreeSet<Secret>>(stdin(command)) {
                     Ok(missing) => self.shared.with(|w| {
                         w.add_secrets(missing);
-                        said("")
+                        prints("")
                     }),
                     Err(e) => complained(64, format!("error: not a list of secrets: {e}")),
                 }
             }
             ["nix8s", "-o", "json", "objects", _, "--reveal"] => {
                 self.take("objects", (0, 2)).await;
-                self.shared.with(|w| said(serde_json::to_string(&object::printed(w)).expect("JSON is JSON")))
+                self.shared
+                    .with(|w| prints(serde_json::to_string(&object::printed(w)).expect("JSON is JSON")))
             }
             // Takes no time: the file is on this computer.
             ["nix8s", "-o", "json", "secrets", "files", _, machine, ..] => {
                 self.shared.with(|w| files(w, machine))
             }
-            ["nix8s", "secrets", "settled", _, _] => said(""),
-            ["nix8s", "-o", "json", "secrets", "first-boot", ..] => said("{}"),
-            ["limactl", "--version"] => said("limactl version 2.2.0\n"),
+            ["nix8s", "secrets", "settled", _, _] => prints(""),
+            ["nix8s", "-o", "json", "secrets", "first-boot", ..] => prints("{}"),
+            ["limactl", "--version"] => prints("limactl version 2.2.0\n"),
             ["limactl", _, rest @ ..] => self.lima(rest, command).await,
             ["sh", "-c", _, "nix8s-forward", name, _] => self.shared.with(|w| forward(w, name)),
-            ["terraform" | "tofu", "version"] => said("OpenTofu v1.10.7\n"),
+            ["terraform" | "tofu", "version"] => prints("OpenTofu v1.10.7\n"),
             ["terraform" | "tofu", _, rest @ ..] => self.terraform(rest, command).await,
             ["nix8s", "-o", "json", "backup", "now", cluster, "--from", machine] => {
                 self.take("backup", (5, 30)).await;
@@ -118,28 +119,28 @@ impl SimExec {
             ["nix8s", "-o", "json", "doctor", "--knock"] => {
                 self.take("knock", (0, 1)).await;
                 match serde_json::from_str::<Knocks>(stdin(command)) {
-                    Ok(knocks) => {
-                        self.shared.with(|w| said(serde_json::to_string(&knock(w, &knocks)).expect("texts")))
-                    }
+                    Ok(knocks) => self
+                        .shared
+                        .with(|w| prints(serde_json::to_string(&knock(w, &knocks)).expect("texts"))),
                     Err(e) => complained(64, format!("error: not a list of names and ports: {e}")),
                 }
             }
             ["df", "-Pk", "--", _] => self.shared.with(|w| {
                 let free = if w.now < w.common.here_full { 0 } else { 400 << 20 };
-                said(format!(
+                prints(format!(
                     "Filesystem 1024-blocks Used Available Capacity Mounted on\nsim {} 0 {free} 0% /\n",
                     900 << 20
                 ))
             }),
-            ["nix", "--version"] => said("nix (Nix) 2.31.2\n"),
-            ["git", "--version"] => said("git version 2.51.0\n"),
-            ["helm", "version", "--short"] => said("v4.1.4+g05fa379\n"),
-            ["kubectl", "version", "--client"] => said("Client Version: v1.35.2\n"),
-            ["bash", "--version"] => said("GNU bash, version 5.3.3(1)-release\n"),
-            ["env", _, "sops", "--version"] => said("sops 3.11.0\n"),
-            ["nixos-anywhere", "--help"] => said("Usage: nixos-anywhere [options] [<ssh-host>]\n"),
+            ["nix", "--version"] => prints("nix (Nix) 2.31.2\n"),
+            ["git", "--version"] => prints("git version 2.51.0\n"),
+            ["helm", "version", "--short"] => prints("v4.1.4+g05fa379\n"),
+            ["kubectl", "version", "--client"] => prints("Client Version: v1.35.2\n"),
+            ["bash", "--version"] => prints("GNU bash, version 5.3.3(1)-release\n"),
+            ["env", _, "sops", "--version"] => prints("sops 3.11.0\n"),
+            ["nixos-anywhere", "--help"] => prints("Usage: nixos-anywhere [options] [<ssh-host>]\n"),
             ["nixos-anywhere", rest @ ..] => self.install(rest, command).await,
-            ["ssh", "-V"] => Output { stderr: "OpenSSH_10.2p1, OpenSSL 3.6.0\n".to_owned(), ..said("") },
+            ["ssh", "-V"] => Output { stderr: "OpenSSH_10.2p1, OpenSSL 3.6.0\n".to_owned(), ..prints("") },
             _ => unknown(command),
         })
     }
@@ -151,7 +152,7 @@ impl SimExec {
             return complained(1, format!("error: {attribute} is not an attribute of this flake"));
         };
         match self.shared.with(|w| w.nix_eval(&version)) {
-            Ok(text) => said(&*text),
+            Ok(text) => prints(&*text),
             Err(error) => complained(1, error),
         }
     }
@@ -177,7 +178,7 @@ impl SimExec {
             let path = kind.system.path.clone();
             w.know_system(kind);
             w.add_built(path.clone());
-            said(format!("{path}\n"))
+            prints(format!("{path}\n"))
         })
     }
 
@@ -197,15 +198,15 @@ impl SimExec {
         let copied = self
             .effect(&to, (10, 30), |w, name| {
                 let now = w.now;
-                let Some(metal) = w.metal_mut(name) else { return complained(1, "error: no such machine") };
-                if metal.os != Running::NixOs {
+                let Some(host) = w.host_mut(name) else { return complained(1, "error: no such machine") };
+                if host.os != Running::NixOs {
                     return complained(1, "error: nix-daemon: command not found");
                 }
-                if now < metal.full {
+                if now < host.full {
                     return complained(1, FULL);
                 }
-                metal.store.entry(path).or_insert(now);
-                said("")
+                host.store.entry(path).or_insert(now);
+                prints("")
             })
             .await;
         copied.unwrap_or_else(|_| {
@@ -217,8 +218,8 @@ impl SimExec {
     fn kubeconfig(&self) -> Output {
         let kept = self.shared.kept_kubeconfig();
         self.shared.with(|w| {
-            let Some(kept) = kept else { return said("\"missing\"") };
-            let Some(etcd) = &w.common.etcd else { return said("\"stale\"") };
+            let Some(kept) = kept else { return prints("\"missing\"") };
+            let Some(etcd) = &w.common.etcd else { return prints("\"stale\"") };
             let server = kubeconfig::server_in(&kept).ok();
             let is_configured = server.is_some_and(|server| {
                 // Ports of Lima lead from this computer to its machines.
@@ -230,9 +231,9 @@ impl SimExec {
                 !is_configured && w.fleet.control_planes().any(|machine| w.runs_wanted(&machine.name));
             let fits = kept.contains(&certificate(etcd.id)) && !has_moved;
             if !fits {
-                said("\"stale\"")
+                prints("\"stale\"")
             } else if w.api_answers() {
-                said("\"works\"")
+                prints("\"works\"")
             } else {
                 complained(1, "error: the API server does not answer")
             }
@@ -252,8 +253,8 @@ fn knock(world: &World, knocks: &Knocks) -> Reachability {
         let is_vip = world.fleet.ha.vip.is_some_and(|vip| vip.to_string() == address);
         let mut machines = world.fleet.machines.values();
         let by_ip = || machines.find(|m| m.ip.is_some_and(|ip| ip.to_string() == address)).map(|m| &m.name);
-        let metal = world.at_address(address).or_else(by_ip).and_then(|name| world.metal.get(name));
-        match metal {
+        let simulated = world.at_address(address).or_else(by_ip).and_then(|name| world.hosts.get(name));
+        match simulated {
             _ if is_vip => {
                 if world.api_answers() {
                     PortState::Open
@@ -261,8 +262,8 @@ fn knock(world: &World, knocks: &Knocks) -> Reachability {
                     PortState::Silent
                 }
             }
-            Some(metal) if !metal.answers(world.now) => PortState::Silent,
-            Some(metal) if metal.kube.datastore.is_some() && world.api_answers() => PortState::Open,
+            Some(simulated) if !simulated.answers(world.now) => PortState::Silent,
+            Some(simulated) if simulated.kube.datastore.is_some() && world.api_answers() => PortState::Open,
             Some(_) => PortState::Refused,
             None => PortState::Silent,
         }
@@ -288,13 +289,13 @@ fn part(world: &mut World, attribute: &str) -> Output {
     }
     let path = kind.system.path.clone();
     world.know_system(kind);
-    said(if part == "toplevel" { format!("{path}\n") } else { format!("{path}-disko\n") })
+    prints(if part == "toplevel" { format!("{path}\n") } else { format!("{path}-disko\n") })
 }
 
 /// Makes a backup from a control plane that works.
 fn back_up(world: &World, cluster: &str, machine: &str) -> Output {
-    let metal = machine.parse().ok().and_then(|name: MachineName| world.metal.get(&name));
-    let works = metal.is_some_and(|metal| metal.answers(world.now) && metal.kube.datastore.is_some());
+    let host = machine.parse().ok().and_then(|name: MachineName| world.hosts.get(&name));
+    let works = host.is_some_and(|host| host.answers(world.now) && host.kube.datastore.is_some());
     if !works || !world.api_answers() {
         return complained(1, "error[N8S-0215]: no control plane gave a backup");
     }
@@ -310,18 +311,18 @@ fn back_up(world: &World, cluster: &str, machine: &str) -> Output {
         last_complete: None,
         checked: None,
     };
-    said(serde_json::to_string(&last).expect("plain data"))
+    prints(serde_json::to_string(&last).expect("plain data"))
 }
 
 /// Checks a backup on a control plane that answers.
 fn check_backup(world: &World, cluster: &str) -> Output {
-    let mut machines = world.metal.values();
-    if !machines.any(|metal| metal.answers(world.now) && metal.kube.datastore.is_some()) {
+    let mut machines = world.hosts.values();
+    if !machines.any(|host| host.answers(world.now) && host.kube.datastore.is_some()) {
         return complained(1, "error[N8S-0215]: no control plane could try to restore it");
     }
     let at = Timestamp::from_millisecond(world.now).expect("the present is a time");
     let name = cluster.parse().map_or_else(|_| String::new(), |cluster| backup::name(&cluster, at, None));
-    said(serde_json::to_string(&BackupCheck { at, name, keys: 1000 }).expect("plain data"))
+    prints(serde_json::to_string(&BackupCheck { at, name, keys: 1000 }).expect("plain data"))
 }
 
 /// The files of a machine that contain secrets; they are empty, because this world has no values.
@@ -329,13 +330,13 @@ fn files(world: &World, machine: &str) -> Output {
     let name: Option<MachineName> = machine.parse().ok();
     let is = name.as_ref().and_then(|name| world.fleet.machines.get(name));
     if is.is_some_and(|is| world.fleet.keeps_host_key(is)) {
-        return said(secrets::print_files(&BTreeMap::new()).expose());
+        return prints(secrets::print_files(&BTreeMap::new()).expose());
     }
     let Some(key) = name.map(Secret::HostKey).filter(|key| world.common.secrets.contains(key)) else {
         return complained(1, format!("error: there is no host key of {machine}"));
     };
     let file = File::private(format!("{key} of the simulated world\n"));
-    said(secrets::print_files(&BTreeMap::from([(delivery::HOST_KEY.to_owned(), file)])).expose())
+    prints(secrets::print_files(&BTreeMap::from([(delivery::HOST_KEY.to_owned(), file)])).expose())
 }
 
 /// A number within the limits of the health check that asks for it.

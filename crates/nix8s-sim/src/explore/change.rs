@@ -14,7 +14,7 @@ use crate::alter;
 use crate::fleet;
 use crate::make;
 use crate::world::World;
-use crate::world::metal::Running;
+use crate::world::host::Running;
 use crate::world::pod::Workload;
 
 /// Before the first run: not every machine is a blank one that answers.
@@ -238,7 +238,7 @@ pub(super) fn damage(life: &mut Life, phase: u32) {
         return;
     }
     let names: Vec<MachineName> =
-        life.sim.with(|w| w.metal.keys().filter(|n| !w.check.lost.contains(*n)).cloned().collect());
+        life.sim.with(|w| w.hosts.keys().filter(|n| !w.check.lost.contains(*n)).cloned().collect());
     let Some(name) = life.random.pick(&names).cloned() else { return };
     let control_plane = life.fleet.machines.get(&name).is_none_or(|m| m.role == Role::ControlPlane);
     // Members that the user boots from an installer occur only in lives with a disabled rule.
@@ -268,7 +268,7 @@ fn has_spare_vote(world: &World) -> bool {
 /// Repairs half of the damage: powers machines on, and uncordons nodes that the user had cordoned.
 fn heal_some(world: &mut World) {
     let off: Vec<MachineName> = world
-        .metal
+        .hosts
         .values()
         .filter(|m| !m.power && m.os != Running::Nothing && !world.check.lost.contains(&m.name))
         .map(|m| m.name.clone())

@@ -309,23 +309,23 @@ impl Life {
     /// Does what the waits ask the user for; returns whether there was anything to do.
     fn help(&mut self, waits: &[Wait]) -> Result<bool, Problem> {
         let mut helped = false;
-        let mut said = Vec::new();
+        let mut reported = Vec::new();
         for wait in waits {
             match (wait.cause, &wait.machine) {
                 (Cause::GivenUp, Some(machine)) => {
                     let failed =
-                        self.sim.with(|w| w.metal.get(machine).is_some_and(|m| !m.failed.is_empty()));
+                        self.sim.with(|w| w.hosts.get(machine).is_some_and(|m| !m.failed.is_empty()));
                     if !failed {
-                        said.push(What::Retry { machine: machine.clone() });
+                        reported.push(What::Retry { machine: machine.clone() });
                     }
                 }
                 // The cluster's scripts are retried with any machine.
                 (Cause::GivenUp, None) => {
-                    said.extend(
+                    reported.extend(
                         self.fleet.machines.keys().next().map(|m| What::Retry { machine: m.clone() }),
                     );
                 }
-                (Cause::NeedsPermit, Some(machine)) => {
+                (Cause::NeedsApproval, Some(machine)) => {
                     self.approval.max_affected = Some(1000);
                     if let Some(Reason::GetsAnotherRole { .. } | Reason::TooManyAreCleaned { .. }) =
                         wait.reason
@@ -337,15 +337,15 @@ impl Life {
                     }
                     helped = true;
                 }
-                (Cause::NeedsPermit, None) => {
+                (Cause::NeedsApproval, None) => {
                     self.approval.max_affected = Some(1000);
                     helped = true;
                 }
                 _ => {}
             }
         }
-        helped |= !said.is_empty();
-        self.record(said)?;
+        helped |= !reported.is_empty();
+        self.record(reported)?;
         Ok(helped)
     }
 
@@ -371,7 +371,7 @@ impl Life {
 
 fn waits_of(ending: &Ending) -> Vec<Wait> {
     match ending {
-        Ending::NeedsPermit { waits } | Ending::WaitsOutside { waits } | Ending::TimedOut { waits } => {
+        Ending::NeedsApproval { waits } | Ending::WaitsOutside { waits } | Ending::TimedOut { waits } => {
             waits.clone()
         }
         Ending::Converged

@@ -35,7 +35,7 @@ impl World {
             return;
         }
         let mut random = self.random("fault");
-        let names: Vec<&MachineName> = self.metal.iter().filter(|(_, m)| m.power).map(|(n, _)| n).collect();
+        let names: Vec<&MachineName> = self.hosts.iter().filter(|(_, m)| m.power).map(|(n, _)| n).collect();
         let happens = self.tape.as_ref().is_none_or(|tape| tape.next_happens("world fault"));
         if let Some(name) = random.pick(&names).map(|n| (*n).clone()).filter(|_| happens) {
             self.strike(&name, &mut random);
@@ -55,13 +55,13 @@ impl World {
             4 => self.cut(name, lasts, 0),
             5 => self.cut(name, 0, lasts),
             6 => {
-                if let Some(metal) = self.metal_mut(name) {
-                    metal.full = now + lasts;
+                if let Some(host) = self.host_mut(name) {
+                    host.full = now + lasts;
                 }
             }
             7 => {
-                if let Some(metal) = self.metal_mut(name) {
-                    metal.skewed = now + lasts;
+                if let Some(host) = self.host_mut(name) {
+                    host.skewed = now + lasts;
                 }
             }
             8 => self.common_mut().api_failing = now + lasts,
@@ -72,9 +72,9 @@ impl World {
     /// Ends every fault that disconnects a machine.
     pub fn reconnect(&mut self, name: &MachineName) {
         let now = self.now;
-        let Some(metal) = self.metal_mut(name) else { return };
-        metal.operator_cut = metal.operator_cut.min(now);
-        metal.peers_cut = metal.peers_cut.min(now);
+        let Some(host) = self.host_mut(name) else { return };
+        host.operator_cut = host.operator_cut.min(now);
+        host.peers_cut = host.peers_cut.min(now);
         self.refresh(name);
     }
 
@@ -82,10 +82,10 @@ impl World {
     /// while.
     pub fn cut(&mut self, name: &MachineName, operator: Ms, peers: Ms) {
         let now = self.now;
-        let Some(metal) = self.metal_mut(name) else { return };
-        metal.operator_cut = metal.operator_cut.max(now.saturating_add(operator));
-        metal.peers_cut = metal.peers_cut.max(now.saturating_add(peers));
-        let until = metal.peers_cut;
+        let Some(host) = self.host_mut(name) else { return };
+        host.operator_cut = host.operator_cut.max(now.saturating_add(operator));
+        host.peers_cut = host.peers_cut.max(now.saturating_add(peers));
+        let until = host.peers_cut;
         self.refresh(name);
         if peers > 0 {
             self.later(until - now, Due::Mend(name.clone()));

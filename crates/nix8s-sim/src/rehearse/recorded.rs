@@ -33,12 +33,12 @@ use crate::make;
 use crate::world::Ms;
 use crate::world::World;
 use crate::world::etcd::Etcd;
-use crate::world::metal::Belongs;
-use crate::world::metal::Content;
-use crate::world::metal::Health;
-use crate::world::metal::Installed;
-use crate::world::metal::Metal;
-use crate::world::metal::Running;
+use crate::world::host::Belongs;
+use crate::world::host::Content;
+use crate::world::host::Health;
+use crate::world::host::Host;
+use crate::world::host::Installed;
+use crate::world::host::Running;
 use crate::world::node::Node;
 use crate::world::system::BuiltSystem;
 use crate::world::system::evaluate;
@@ -158,36 +158,36 @@ impl Maker<'_> {
     fn machine(&mut self, name: &MachineName, recorded: &Recorded) {
         let wanted = self.cluster.machines.get(name).cloned();
         let Some(machine) = wanted.as_deref().or(recorded.machine.as_ref()) else { return };
-        let mut metal = make::metal(self.world.seed, machine);
-        metal.up_at = 0;
+        let mut host = make::host_for(self.world.seed, machine);
+        host.up_at = 0;
         let history = self.history.machines.get(name).cloned().unwrap_or_default();
         if history.provisioned.is_none() && history.joined.is_none() {
             self.assume(Some(name), "never installed, so its disks are blank and it answers as an installer");
-            return self.world.add_metal(metal);
+            return self.world.add_host(host);
         }
         let Some(kind) = self.runs(name, machine, recorded) else {
             self.assume(Some(name), "what it runs is not known, so it is left out");
             return;
         };
-        self.installed(&mut metal, &history, &kind);
+        self.installed(&mut host, &history, &kind);
         let state = recorded.state.as_ref();
         match state.map(|state| &state.reach) {
             Some(Reach::Answered) => {}
             Some(Reach::Unknown) | None => {
                 self.assume(Some(name), "whether it answers was never recorded: it does");
             }
-            Some(Reach::Refused | Reach::TimedOut) => metal.power = false,
+            Some(Reach::Refused | Reach::TimedOut) => host.power = false,
             Some(Reach::Denied { .. }) => {
                 self.assume(Some(name), "it refused logins when it was last checked: it accepts them now");
             }
-            Some(Reach::WrongKey { .. } | Reach::UnknownKey { .. }) => metal.key_known = false,
+            Some(Reach::WrongKey { .. } | Reach::UnknownKey { .. }) => host.key_known = false,
         }
         if let Some(id) = self.etcd.filter(|_| history.joined.is_some()) {
-            self.joined(&mut metal, &history, &kind, recorded, id);
+            self.joined(&mut host, &history, &kind, recorded, id);
         }
         let digest = membership::render(self.cluster, None).digest;
-        metal.membership = Some(digest);
-        metal.health = Health { well: metal.is_well(self.world.now), since: self.world.now - SETTLED };
+        host.membership = Some(digest);
+        host.health = Health { well: host.is_well(self.world.now), since: self.world.now - SETTLED };
         if history.delete {
             self.world.check.leaving.insert(name.clone());
         }
@@ -196,7 +196,7 @@ impl Maker<'_> {
         }
         self.remember(name, recorded, &kind);
         self.world.know_system(kind);
-        self.world.add_metal(metal);
+        self.world.add_host(host);
     }
 
     /// The system of a machine: the wanted one if it ran that and nothing has changed since, else one that
@@ -221,34 +221,34 @@ impl Maker<'_> {
             .or_else(|| evaluate(foundation, &was, &self.cluster.version))
     }
 
-    fn installed(&mut self, metal: &mut Metal, history: &MachineHistory, kind: &BuiltSystem) {
+    fn installed(&mut self, host: &mut Host, history: &MachineHistory, kind: &BuiltSystem) {
         let installation = history.provisioned.as_ref().map_or("recorded", |p| p.installation.as_str());
         if let Some(uuid) = history.provisioned.as_ref().and_then(|provisioned| provisioned.uuid.as_ref()) {
-            metal.uuid.clone_from(uuid);
+            host.uuid.clone_from(uuid);
         }
         let path = kind.system.path.clone();
-        for disk in metal.disks.iter_mut().filter(|disk| !disk.data) {
-            disk.content = Content::Ours(installation.to_owned());
+        for disk in host.disks.iter_mut().filter(|disk| !disk.data) {
+            disk.content = Content::Managed(installation.to_owned());
         }
-        metal.installed = Some(Installed {
+        host.installed = Some(Installed {
             running: path.clone(),
             default: path.clone(),
             once: None,
             mark: Some(Mark {
                 cluster: self.cluster.name.to_string(),
-                machine: metal.name.to_string(),
+                machine: host.name.to_string(),
                 installation: installation.to_owned(),
                 booted: true,
             }),
         });
-        metal.store.insert(path, self.world.now - SETTLED);
-        (metal.os, metal.lived) = (Running::NixOs, true);
+        host.store.insert(path, self.world.now - SETTLED);
+        (host.os, host.lived) = (Running::NixOs, true);
     }
 
     /// Its membership, and its Node.
     fn joined(
         &mut self,
-        metal: &mut Metal,
+        host: &mut Host,
         history: &MachineHistory,
         kind: &BuiltSystem,
         recorded: &Recorded,
@@ -257,15 +257,15 @@ impl Maker<'_> {
         let Some(joined) = &history.joined else { return };
         let node = recorded.state.as_ref().and_then(|state| state.node.as_ref());
         let control_plane = joined.role == Role::ControlPlane;
-        let is_ready = node.is_none_or(|node| node.ready) && metal.power;
+        let is_ready = node.is_none_or(|node| node.ready) && host.power;
         let version = kind.system.version.clone().unwrap_or_else(|| self.cluster.version.clone());
-        let kube = &mut metal.kube;
+        let kube = &mut host.kube;
         kube.state = Some(Belongs::Joined(id));
         kube.datastore = control_plane.then_some(id);
         kube.active = is_ready;
         kube.version = Some(version.clone());
         kube.components = (self.cluster.distribution == Distribution::Kubeadm).then(|| version.clone());
-        let is_first = self.history.first_server.as_ref() == Some(&metal.name);
+        let is_first = self.history.first_server.as_ref() == Some(&host.name);
         let role = match self.cluster.distribution {
             Distribution::K3s if is_first => Some("cluster-init: true\n"),
             Distribution::K3s => Some("server: https://recorded:6443\n"),
@@ -274,24 +274,25 @@ impl Maker<'_> {
         };
         kube.role_file = role.map(str::to_owned);
         let cordon = node.map_or(Cordon::None, |node| node.cordon);
-        let ours = (cordon == Cordon::Ours).then(|| (CORDON_ANNOTATION.to_owned(), "recorded".to_owned()));
+        let managed =
+            (cordon == Cordon::Managed).then(|| (CORDON_ANNOTATION.to_owned(), "recorded".to_owned()));
         if node.is_none() {
-            self.assume(Some(&metal.name), "its Node was not recorded: it is there and Ready");
+            self.assume(Some(&host.name), "its Node was not recorded: it is there and Ready");
         }
         self.assume(None, "labels, taints and annotations of Nodes are not recorded: they are set once more");
         let node = Node {
-            uid: joined.uid.clone().unwrap_or_else(|| format!("recorded-{}", metal.name)),
-            ip: self.cluster.machines.get(&metal.name).and_then(|machine| machine.ip),
+            uid: joined.uid.clone().unwrap_or_else(|| format!("recorded-{}", host.name)),
+            ip: self.cluster.machines.get(&host.name).and_then(|machine| machine.ip),
             ready: is_ready,
             lacks_network: false,
             unschedulable: (cordon != Cordon::None).then_some(self.world.now - SETTLED),
-            annotations: ours.into_iter().collect(),
+            annotations: managed.into_iter().collect(),
             labels: BTreeMap::new(),
             taints: BTreeSet::new(),
             version,
             control_plane,
         };
-        self.world.add_node(&metal.name, node);
+        self.world.add_node(&host.name, node);
     }
 
     /// Translates the history of its systems to those of this world.

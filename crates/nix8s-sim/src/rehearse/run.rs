@@ -71,7 +71,7 @@ pub enum End {
     /// Everything is as configured.
     Converged,
     /// Some work needs the user's approval.
-    NeedsPermit(Vec<Wait>),
+    NeedsApproval(Vec<Wait>),
     /// Some work waits for an event outside nix8s.
     Waits(Vec<Wait>),
     /// Some work was left after `reconciler.timeout`.
@@ -163,7 +163,7 @@ pub(super) async fn run(
     let sim = Simulation::new(world, Options { seed, faults, pace: None, not_before: None });
     let store = Arc::new(start.store.fork());
     let clock = Arc::clone(&sim.shared().clock);
-    let mut ear = RunObserver {
+    let mut listener = RunObserver {
         clock,
         story,
         open: Vec::new(),
@@ -172,16 +172,17 @@ pub(super) async fn run(
         run: Run::of(seed),
     };
     loop {
-        ear.run.applies += 1;
-        let ended = apply(start, &sim, Arc::clone(&store), stop, &mut ear).await;
-        ear.close();
-        ear.run.end = end(&sim, ended, &mut ear.run);
-        if is_final(&ear.run.end) || ear.run.applies >= APPLIES_MAX || stop.level() != StopLevel::Go {
+        listener.run.applies += 1;
+        let ended = apply(start, &sim, Arc::clone(&store), stop, &mut listener).await;
+        listener.close();
+        listener.run.end = end(&sim, ended, &mut listener.run);
+        if is_final(&listener.run.end) || listener.run.applies >= APPLIES_MAX || stop.level() != StopLevel::Go
+        {
             break;
         }
         sim.shared().pass(AGAIN).await;
     }
-    let mut run = ear.run;
+    let mut run = listener.run;
     let (now, watch) = sim.with(|w| (w.now, w.watch.take()));
     run.took = now - began;
     run.watch = watch.map(|watch| watch.closed(now)).unwrap_or_default();
@@ -216,14 +217,14 @@ fn end(sim: &Simulation, ended: std::io::Result<Report>, run: &mut Run) -> End {
     run.rolled_back.extend(report.rolled_back);
     match report.ending {
         Ending::Converged | Ending::InPart { .. } => End::Converged,
-        Ending::NeedsPermit { waits } => End::NeedsPermit(waits),
+        Ending::NeedsApproval { waits } => End::NeedsApproval(waits),
         Ending::WaitsOutside { waits } => End::Waits(waits),
         Ending::TimedOut { waits } => End::TimedOut(waits),
         Ending::Interrupted => End::Interrupted,
         // All approvals were given in advance.
-        Ending::Refused { risk } => End::NeedsPermit(vec![Wait {
+        Ending::Refused { risk } => End::NeedsApproval(vec![Wait {
             machine: None,
-            cause: Cause::NeedsPermit,
+            cause: Cause::NeedsApproval,
             text: format!("the plan was refused: {risk:?}"),
             until: None,
             reason: None,
@@ -240,7 +241,7 @@ fn end(sim: &Simulation, ended: std::io::Result<Report>, run: &mut Run) -> End {
 /// Whether starting `apply` again would not change the result.
 fn is_final(end: &End) -> bool {
     match end {
-        End::Converged | End::NeedsPermit(_) | End::Interrupted | End::Bug(_) => true,
+        End::Converged | End::NeedsApproval(_) | End::Interrupted | End::Bug(_) => true,
         End::Waits(_) | End::TimedOut(_) | End::StateFailed(_) => false,
     }
 }

@@ -263,7 +263,7 @@ pub fn worst(runs: &[Run]) -> Option<&Run> {
     let rank = |run: &Run| match run.end {
         End::Bug(_) => 3,
         End::TimedOut(_) | End::Waits(_) | End::StateFailed(_) | End::Interrupted => 2,
-        End::NeedsPermit(_) => 1,
+        End::NeedsApproval(_) => 1,
         End::Converged => 0,
     };
     runs.iter().rev().max_by_key(|run| (rank(run), run.took))
@@ -273,7 +273,7 @@ pub fn worst(runs: &[Run]) -> Option<&Run> {
 pub fn ending(end: &End) -> &'static str {
     match end {
         End::Converged => "converged",
-        End::NeedsPermit(_) => "needs-permit",
+        End::NeedsApproval(_) => "needs-permit",
         End::Waits(_) => "waits-outside",
         End::TimedOut(_) => "timed-out",
         End::StateFailed(_) => "state-failed",
@@ -292,8 +292,8 @@ pub fn rule(cause: Cause) -> Option<Rule> {
         Cause::Halted => Some(Rule::RollHalts),
         Cause::VersionSkew => Some(Rule::Order),
         Cause::ChangedElsewhere => Some(Rule::OnePlanner),
-        Cause::BadSystem => Some(Rule::BadSystems),
-        Cause::NeedsPermit => Some(Rule::BlastRadius),
+        Cause::FailedSystem => Some(Rule::FailedSystems),
+        Cause::NeedsApproval => Some(Rule::BlastRadius),
         Cause::LaterVersion
         | Cause::NoSystem
         | Cause::Refused
@@ -427,7 +427,7 @@ fn add(away: &mut Away, outages: Outages, seed: u64) {
 fn not_converged(run: &Run) -> Option<NotConverged> {
     let (left, note) = match &run.end {
         End::Converged | End::Bug(_) => return None,
-        End::NeedsPermit(waits) | End::Waits(waits) | End::TimedOut(waits) => (waits.clone(), None),
+        End::NeedsApproval(waits) | End::Waits(waits) | End::TimedOut(waits) => (waits.clone(), None),
         End::StateFailed(why) => (Vec::new(), Some(why.clone())),
         End::Interrupted => (Vec::new(), None),
     };

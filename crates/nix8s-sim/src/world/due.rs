@@ -60,7 +60,7 @@ impl World {
             Due::Promotes(name) => self.promotes(&name),
             Due::Kubernetes(name, start) => self.kubernetes_due(&name, start),
             Due::Heartbeat(name, since) => self.heartbeat(&name, since),
-            Due::Activate(name, nonce) => self.activate_armed(&name, &nonce),
+            Due::Activate(name, nonce) => self.activate_unconfirmed(&name, &nonce),
             Due::GoBack(name, nonce) => self.go_back(&name, &nonce),
             Due::Mend(name) => self.refresh(&name),
             Due::PodGone(name) => self.pod_gone(&name),

@@ -15,7 +15,7 @@ use super::Ms;
 use super::SECOND;
 use super::World;
 use super::due::Due;
-use super::metal::Metal;
+use super::host::Host;
 
 /// How often k3s on the leader checks whether a learner can get its vote (k3s, pkg/etcd/etcd.go,
 /// manageTickerTime).
@@ -52,18 +52,18 @@ impl Etcd {
 
 impl World {
     /// Whether a machine's etcd is a healthy member of the cluster with a vote.
-    pub fn votes(&self, metal: &Metal) -> bool {
+    pub fn votes(&self, host: &Host) -> bool {
         self.common.etcd.as_ref().is_some_and(|etcd| {
-            etcd.voters().any(|name| *name == metal.name)
-                && metal.kube.datastore == Some(etcd.id)
-                && metal.is_well(self.now)
+            etcd.voters().any(|name| *name == host.name)
+                && host.kube.datastore == Some(etcd.id)
+                && host.is_well(self.now)
         })
     }
 
     /// The number of voters, and those that are healthy.
     pub fn voters(&self) -> (usize, Vec<MachineName>) {
         let Some(etcd) = &self.common.etcd else { return (0, Vec::new()) };
-        let works = |name: &&MachineName| self.metal.get(*name).is_some_and(|m| self.votes(m));
+        let works = |name: &&MachineName| self.hosts.get(*name).is_some_and(|m| self.votes(m));
         (etcd.voters().count(), etcd.voters().filter(works).cloned().collect())
     }
 
@@ -84,21 +84,21 @@ impl World {
         all > 0
             && working.len() * 2 > all
             && self.now >= self.common.api_failing
-            && working.iter().any(|name| self.metal.get(name).is_some_and(|m| m.answers(self.now)))
+            && working.iter().any(|name| self.hosts.get(name).is_some_and(|m| m.answers(self.now)))
     }
 
     /// What a machine's own etcd reports about the members. A learner refuses the request. Without a majority
     /// no member is healthy, and one that has started since then does not answer.
-    pub fn members_seen_by(&self, metal: &Metal) -> Option<Vec<EtcdMember>> {
+    pub fn members_seen_by(&self, host: &Host) -> Option<Vec<EtcdMember>> {
         let lost = self.majority_lost();
-        if !self.votes(metal) || lost.is_some_and(|lost| metal.health.since >= lost) {
+        if !self.votes(host) || lost.is_some_and(|lost| host.health.since >= lost) {
             return None;
         }
         let etcd = self.common.etcd.as_ref()?;
         let member = |(name, id): (&MachineName, &String)| EtcdMember {
             id: id.clone(),
             name: name.to_string(),
-            healthy: lost.is_none() && self.metal.get(name).is_some_and(|m| self.votes(m)),
+            healthy: lost.is_none() && self.hosts.get(name).is_some_and(|m| self.votes(m)),
             learner: etcd.learners.contains(name),
         };
         Some(etcd.members.iter().map(member).collect())
@@ -107,8 +107,8 @@ impl World {
     /// Since when there has been no majority, judging by the members that are down now.
     fn majority_lost(&self) -> Option<Ms> {
         let etcd = self.common.etcd.as_ref().filter(|_| !self.has_quorum())?;
-        let since = |name: &MachineName| self.metal.get(name).map_or(0, |metal| metal.health.since);
-        let is_away = |name: &&MachineName| !self.metal.get(*name).is_some_and(|m| self.votes(m));
+        let since = |name: &MachineName| self.hosts.get(name).map_or(0, |host| host.health.since);
+        let is_away = |name: &&MachineName| !self.hosts.get(*name).is_some_and(|m| self.votes(m));
         let mut away: Vec<Ms> = etcd.voters().filter(is_away).map(since).collect();
         away.sort_unstable();
         // The first one whose failure ended the majority.
@@ -119,7 +119,7 @@ impl World {
     /// reports it.
     pub fn new_etcd(&mut self, name: &MachineName) -> u64 {
         let holders: Vec<MachineName> =
-            self.metal.values().filter(|m| m.kube.datastore.is_some()).map(|m| m.name.clone()).collect();
+            self.hosts.values().filter(|m| m.kube.datastore.is_some()).map(|m| m.name.clone()).collect();
         self.check.new_etcd(name, &holders, self.now);
         let id = self.fresh();
         let member = self.member_id();
@@ -144,8 +144,8 @@ impl World {
         for pod in self.pods.keys().cloned().collect::<Vec<_>>() {
             self.remove_pod(&pod);
         }
-        if let Some(metal) = self.metal_mut(name) {
-            metal.kube.datastore = Some(id);
+        if let Some(host) = self.host_mut(name) {
+            host.kube.datastore = Some(id);
         }
         id
     }
@@ -167,7 +167,7 @@ impl World {
             return;
         };
         let has_the_data =
-            self.metal.get(name).is_some_and(|m| m.kube.datastore == Some(etcd.id) && m.is_well(self.now));
+            self.hosts.get(name).is_some_and(|m| m.kube.datastore == Some(etcd.id) && m.is_well(self.now));
         if !has_the_data || !self.has_quorum() {
             return self.later(PROMOTES, Due::Promotes(name.clone()));
         }
@@ -182,8 +182,8 @@ impl World {
         let Some(etcd) = &mut self.common_mut().etcd else { return };
         etcd.members.insert(name.clone(), id);
         let cluster = etcd.id;
-        if let Some(metal) = self.metal_mut(name) {
-            metal.kube.datastore = Some(cluster);
+        if let Some(host) = self.host_mut(name) {
+            host.kube.datastore = Some(cluster);
         }
     }
 
@@ -202,7 +202,7 @@ impl World {
 
     /// The Kubernetes version in a machine's running system.
     pub fn version_on(&self, name: &MachineName) -> Option<Version> {
-        let path = self.metal.get(name)?.running()?;
+        let path = self.hosts.get(name)?.running()?;
         self.systems.get(path)?.system.version.clone()
     }
 }

@@ -8,10 +8,10 @@ use super::Ms;
 use super::SECOND;
 use super::World;
 use super::due::Due;
-use super::metal::Belongs;
-use super::metal::Running;
+use super::host::Belongs;
+use super::host::Running;
 use super::system::BuiltSystem;
-use crate::exec::k0s::lets_in;
+use crate::exec::k0s::accepts_token;
 
 /// How long k3s and k0s wait before they retry joining.
 const AGAIN: i64 = 10 * SECOND;
@@ -24,25 +24,25 @@ pub const CERTIFICATES: Ms = 365 * DAY;
 impl World {
     /// Starts or restarts the distribution's units, which takes a while.
     pub fn start_kubernetes(&mut self, name: &MachineName) {
-        let Some(metal) = self.metal.get(name) else { return };
-        let joined = matches!(metal.kube.state, Some(Belongs::Joined(_)));
+        let Some(host) = self.hosts.get(name) else { return };
+        let joined = matches!(host.kube.state, Some(Belongs::Joined(_)));
         let takes = if joined { self.seconds("restart", 5, 15) } else { self.seconds("join", 20, 40) };
-        let Some(metal) = self.metal_mut(name) else { return };
-        metal.kube.active = false;
-        metal.kube.start += 1;
-        let start = metal.kube.start;
+        let Some(host) = self.host_mut(name) else { return };
+        host.kube.active = false;
+        host.kube.start += 1;
+        let start = host.kube.start;
         self.refresh(name);
         self.later(takes, Due::Kubernetes(name.clone(), start));
     }
 
     /// The running system of a machine.
     pub fn kind_on(&self, name: &MachineName) -> Option<&BuiltSystem> {
-        self.systems.get(self.metal.get(name)?.running()?)
+        self.systems.get(self.hosts.get(name)?.running()?)
     }
 
     pub(super) fn kubernetes_due(&mut self, name: &MachineName, start: u32) {
-        let Some(metal) = self.metal.get(name) else { return };
-        if metal.kube.start != start || !metal.is_up(self.now) || metal.os != Running::NixOs {
+        let Some(host) = self.hosts.get(name) else { return };
+        if host.kube.start != start || !host.is_up(self.now) || host.os != Running::NixOs {
             return;
         }
         let Some(kind) = self.kind_on(name).cloned() else { return };
@@ -63,12 +63,12 @@ impl World {
 
     /// The unit waits for its role file, which says whether to initialise or join.
     fn k3s(&mut self, name: &MachineName, role: Role) -> Started {
-        let Some(metal) = self.metal.get(name) else { return Started::Not };
-        let Some(file) = metal.kube.role_file.clone() else { return Started::Not };
-        let cut = self.now < metal.peers_cut || self.now < metal.skewed;
+        let Some(host) = self.hosts.get(name) else { return Started::Not };
+        let Some(file) = host.kube.role_file.clone() else { return Started::Not };
+        let cut = self.now < host.peers_cut || self.now < host.skewed;
         let current = self.common.etcd.as_ref().map(|e| e.id);
         let member = self.common.etcd.as_ref().is_some_and(|e| e.members.contains_key(name));
-        match (role, metal.kube.datastore, metal.kube.state) {
+        match (role, host.kube.datastore, host.kube.state) {
             (Role::None, _, _) => Started::Not,
             (Role::ControlPlane, Some(id), _) if Some(id) == current && member => {
                 let encrypts = self.fleet.secrets.encryption_at_rest;
@@ -92,8 +92,8 @@ impl World {
             (Role::ControlPlane | Role::Worker, _, _) => {
                 let Some(id) = current.filter(|_| !cut && self.api_up() && file.contains("server: https://"))
                 else {
-                    if let Some(metal) = self.metal_mut(name) {
-                        metal.kube.state = metal.kube.state.or(Some(Belongs::Begun));
+                    if let Some(host) = self.host_mut(name) {
+                        host.kube.state = host.kube.state.or(Some(Belongs::Begun));
                     }
                     return Started::Later;
                 };
@@ -108,12 +108,12 @@ impl World {
     /// The unit waits for its role file. A machine without data initialises a cluster only if the file says
     /// so, and can only join with a token.
     fn k0s(&mut self, name: &MachineName, role: Role) -> Started {
-        let Some(metal) = self.metal.get(name) else { return Started::Not };
-        let Some(turn) = metal.kube.role_file.as_deref() else { return Started::Not };
+        let Some(host) = self.hosts.get(name) else { return Started::Not };
+        let Some(turn) = host.kube.role_file.as_deref() else { return Started::Not };
         let current = self.common.etcd.as_ref().map(|etcd| etcd.id);
         let member = self.common.etcd.as_ref().is_some_and(|etcd| etcd.members.contains_key(name));
-        let has_joined = matches!(metal.kube.state, Some(Belongs::Joined(id)) if Some(id) == current);
-        let id = match (role, metal.kube.datastore) {
+        let has_joined = matches!(host.kube.state, Some(Belongs::Joined(id)) if Some(id) == current);
+        let id = match (role, host.kube.datastore) {
             (Role::None, _) => return Started::Not,
             (Role::Worker, _) if has_joined => return Started::Yes,
             (Role::ControlPlane, Some(id)) if Some(id) == current && member => id,
@@ -121,11 +121,11 @@ impl World {
             (Role::ControlPlane, Some(_)) => return Started::Later,
             (Role::ControlPlane, None) if turn == "begin" => self.new_etcd(name),
             (Role::ControlPlane | Role::Worker, _) => {
-                let cut = self.now < metal.peers_cut || self.now < metal.skewed;
-                let is_let_in = !cut && self.api_up() && lets_in(self, metal.kube.token.as_ref(), role);
+                let cut = self.now < host.peers_cut || self.now < host.skewed;
+                let is_let_in = !cut && self.api_up() && accepts_token(self, host.kube.token.as_ref(), role);
                 let Some(id) = current.filter(|_| is_let_in) else {
-                    if let Some(metal) = self.metal_mut(name) {
-                        metal.kube.state = metal.kube.state.or(Some(Belongs::Begun));
+                    if let Some(host) = self.host_mut(name) {
+                        host.kube.state = host.kube.state.or(Some(Belongs::Begun));
                     }
                     return Started::Later;
                 };
@@ -135,45 +135,45 @@ impl World {
                 id
             }
         };
-        if let Some(metal) = self.metal_mut(name) {
-            metal.kube.role_file = Some("stay".to_owned());
-            metal.kube.token = None;
+        if let Some(host) = self.host_mut(name) {
+            host.kube.role_file = Some("stay".to_owned());
+            host.kube.token = None;
         }
         self.belongs(name, id)
     }
 
     fn belongs(&mut self, name: &MachineName, id: u64) -> Started {
-        if let Some(metal) = self.metal_mut(name) {
-            metal.kube.state = Some(Belongs::Joined(id));
+        if let Some(host) = self.host_mut(name) {
+            host.kube.state = Some(Belongs::Joined(id));
         }
         Started::Yes
     }
 
     /// A kubelet that was set up by kubeadm starts by itself.
     fn kubelet(&self, name: &MachineName) -> Started {
-        let joined = self.metal.get(name).is_some_and(|m| matches!(m.kube.state, Some(Belongs::Joined(_))));
+        let joined = self.hosts.get(name).is_some_and(|m| matches!(m.kube.state, Some(Belongs::Joined(_))));
         if joined { Started::Yes } else { Started::Not }
     }
 
     fn kubelet_runs(&mut self, name: &MachineName, kind: &BuiltSystem, start: u32) {
         let version = kind.system.version.clone();
         let now = self.now;
-        let Some(metal) = self.metal_mut(name) else { return };
-        metal.kube.active = true;
-        metal.kube.version.clone_from(&version);
+        let Some(host) = self.host_mut(name) else { return };
+        host.kube.active = true;
+        host.kube.version.clone_from(&version);
         let is_renewed = match kind.distribution {
             // Renews certificates that expire within 90 days.
-            Distribution::K3s => metal.kube.certificates_end.is_none_or(|end| end < now + 90 * DAY),
+            Distribution::K3s => host.kube.certificates_end.is_none_or(|end| end < now + 90 * DAY),
             // Renews all certificates of a control plane.
             Distribution::K0s => kind.role == Role::ControlPlane,
             Distribution::Kubeadm => false,
         };
         if is_renewed {
-            metal.kube.certificates_end = Some(now + CERTIFICATES);
+            host.kube.certificates_end = Some(now + CERTIFICATES);
         }
-        let cut = metal.peers_cut;
+        let cut = host.peers_cut;
         self.refresh(name);
-        let known = matches!(self.metal[name].kube.state, Some(Belongs::Joined(id))
+        let known = matches!(self.hosts[name].kube.state, Some(Belongs::Joined(id))
             if self.common.etcd.as_ref().is_some_and(|e| e.id == id));
         if !known {
             return;

@@ -3,8 +3,8 @@
 
 pub mod due;
 pub mod etcd;
+pub mod host;
 pub mod kubernetes;
-pub mod metal;
 pub mod node;
 pub mod pod;
 pub mod power;
@@ -29,7 +29,7 @@ use crate::random::Random;
 use crate::watch::Watch;
 use due::Due;
 use etcd::Etcd;
-use metal::Metal;
+use host::Host;
 use node::Node;
 use pod::Workload;
 use pod::WorldPod;
@@ -54,7 +54,7 @@ pub struct World {
     /// The current time.
     pub now: Ms,
     /// Hardware, by the name of the machine in the configuration.
-    pub metal: BTreeMap<MachineName, Metal>,
+    pub hosts: BTreeMap<MachineName, Host>,
     /// Node objects.
     pub nodes: BTreeMap<MachineName, Node>,
     /// Pods, by name.
@@ -145,8 +145,8 @@ pub enum Key {
     Secrets,
     /// One of [`Common::built`].
     Built(StorePath),
-    /// One of [`World::metal`].
-    Metal(MachineName),
+    /// One of [`World::host`].
+    Host(MachineName),
     /// One of [`World::nodes`].
     Node(MachineName),
     /// One of [`World::pods`].
@@ -167,7 +167,7 @@ impl World {
             fleet,
             seed,
             now,
-            metal: BTreeMap::new(),
+            hosts: BTreeMap::new(),
             nodes: BTreeMap::new(),
             pods: BTreeMap::new(),
             systems: BTreeMap::new(),
@@ -224,9 +224,9 @@ impl World {
     }
 
     /// Mutable access to the hardware of a machine.
-    pub fn metal_mut(&mut self, name: &MachineName) -> Option<&mut Metal> {
-        let found = self.metal.get_mut(name)?;
-        self.changed.insert(Key::Metal(name.clone()));
+    pub fn host_mut(&mut self, name: &MachineName) -> Option<&mut Host> {
+        let found = self.hosts.get_mut(name)?;
+        self.changed.insert(Key::Host(name.clone()));
         Some(found)
     }
 
@@ -245,16 +245,16 @@ impl World {
     }
 
     /// Adds hardware to the world. If another machine had its address, that one loses it.
-    pub fn add_metal(&mut self, metal: Metal) {
-        self.changed.insert(Key::Metal(metal.name.clone()));
-        let before = self.addresses.insert(metal.address.clone(), metal.name.clone());
-        if let Some(other) = before.filter(|other| *other != metal.name)
-            && let Some(other) = self.metal_mut(&other)
+    pub fn add_host(&mut self, host: Host) {
+        self.changed.insert(Key::Host(host.name.clone()));
+        let before = self.addresses.insert(host.address.clone(), host.name.clone());
+        if let Some(other) = before.filter(|other| *other != host.name)
+            && let Some(other) = self.host_mut(&other)
         {
             other.address = other.name.to_string();
         }
-        self.lose_copies(&metal.name);
-        self.metal.insert(metal.name.clone(), metal);
+        self.lose_copies(&host.name);
+        self.hosts.insert(host.name.clone(), host);
     }
 
     /// Whether a machine is a Node or a member of etcd.
@@ -265,26 +265,26 @@ impl World {
 
     /// Renames hardware; its content stays the same.
     pub fn rename(&mut self, name: &MachineName, new: &MachineName) {
-        let Some(metal) = self.metal.remove(name) else { return };
-        self.changed.insert(Key::Metal(name.clone()));
-        self.addresses.remove(&metal.address);
-        self.add_metal(Metal { name: new.clone(), ..metal });
+        let Some(host) = self.hosts.remove(name) else { return };
+        self.changed.insert(Key::Host(name.clone()));
+        self.addresses.remove(&host.address);
+        self.add_host(Host { name: new.clone(), ..host });
     }
 
     /// The hardware that a name in the configuration refers to: another machine may still have its address.
-    pub fn meant_by(&self, name: &MachineName) -> Option<&Metal> {
+    pub fn meant_by(&self, name: &MachineName) -> Option<&Host> {
         let at_address = || {
             let host = self.fleet.machines.get(name)?.ssh.host.as_deref()?;
-            self.metal.get(self.at_address(host)?)
+            self.hosts.get(self.at_address(host)?)
         };
-        self.metal.get(name).or_else(at_address)
+        self.hosts.get(name).or_else(at_address)
     }
 
     /// Removes hardware from the world.
-    pub fn remove_metal(&mut self, name: &MachineName) {
-        if let Some(metal) = self.metal.remove(name) {
-            self.addresses.remove(&metal.address);
-            self.changed.insert(Key::Metal(name.clone()));
+    pub fn remove_host(&mut self, name: &MachineName) {
+        if let Some(host) = self.hosts.remove(name) {
+            self.addresses.remove(&host.address);
+            self.changed.insert(Key::Host(name.clone()));
         }
     }
 

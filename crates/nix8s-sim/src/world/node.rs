@@ -19,7 +19,7 @@ use super::Ms;
 use super::SECOND;
 use super::World;
 use super::due::Due;
-use super::metal::Health;
+use super::host::Health;
 use super::system::Poison;
 
 /// A Node object.
@@ -56,7 +56,7 @@ pub const GRACE: Ms = 40 * SECOND;
 const BECOMES_READY: Ms = 8 * SECOND;
 
 /// How long the user takes to notice that there is no pod network, and to install one.
-const SOMEBODY_INSTALLS_IT: Ms = 90 * SECOND;
+const MANUAL_INSTALLATION: Ms = 90 * SECOND;
 
 /// How long the pods of a pod network take to start when its objects are there.
 const NETWORK_STARTS: Ms = 20 * SECOND;
@@ -69,7 +69,7 @@ impl Node {
     pub fn cordon(&self) -> Cordon {
         match (self.unschedulable, self.annotations.contains_key(CORDON_ANNOTATION)) {
             (None, _) => Cordon::None,
-            (Some(_), true) => Cordon::Ours,
+            (Some(_), true) => Cordon::Managed,
             (Some(_), false) => Cordon::Foreign,
         }
     }
@@ -96,13 +96,13 @@ impl World {
     pub fn refresh(&mut self, name: &MachineName) {
         self.follow_copies(name);
         let now = self.now;
-        let Some(metal) = self.metal.get(name) else { return };
-        let well = metal.is_well(now);
-        if well == metal.health.well {
+        let Some(host) = self.hosts.get(name) else { return };
+        let well = host.is_well(now);
+        if well == host.health.well {
             return;
         }
-        if let Some(metal) = self.metal_mut(name) {
-            metal.health = Health { well, since: now };
+        if let Some(host) = self.host_mut(name) {
+            host.health = Health { well, since: now };
         }
         if well {
             self.check.taken.remove(name);
@@ -112,12 +112,12 @@ impl World {
     }
 
     pub(super) fn heartbeat(&mut self, name: &MachineName, since: Ms) {
-        let Some(metal) = self.metal.get(name) else { return };
-        if metal.health.since != since {
+        let Some(host) = self.hosts.get(name) else { return };
+        if host.health.since != since {
             return;
         }
-        let poisoned = metal.running().and_then(|p| self.poison_of(p)) == Some(Poison::NeverReady);
-        let runs = metal.health.well && !poisoned;
+        let poisoned = host.running().and_then(|p| self.poison_of(p)) == Some(Poison::NeverReady);
+        let runs = host.health.well && !poisoned;
         let lacks_network = runs && self.now < self.common.connected;
         let ready = runs && !lacks_network;
         if lacks_network {
@@ -144,7 +144,7 @@ impl World {
         let waiting: Vec<(MachineName, Ms)> = self
             .nodes
             .keys()
-            .filter_map(|name| Some((name.clone(), self.metal.get(name)?.health.since)))
+            .filter_map(|name| Some((name.clone(), self.hosts.get(name)?.health.since)))
             .collect();
         for (name, since) in waiting {
             self.later(NETWORK_STARTS, Due::Heartbeat(name, since));
@@ -154,7 +154,7 @@ impl World {
     /// Registers a machine's Node, or updates the kubelet's version if the Node exists.
     pub fn register(&mut self, name: &MachineName, version: &Version, role: Role) {
         let uid = format!("{:08x}-{:04x}", self.random("uid").bits() as u32, self.fresh());
-        let since = self.metal.get(name).map_or(self.now, |m| m.health.since);
+        let since = self.hosts.get(name).map_or(self.now, |m| m.health.since);
         let ip = self.fleet.machines.get(name).and_then(|machine| machine.ip);
         if let Some(node) = self.node_mut(name) {
             node.ip = ip.or(node.ip);
@@ -174,8 +174,8 @@ impl World {
                 control_plane: role == Role::ControlPlane,
             };
             if self.nodes.is_empty() && !self.fleet.network.connects_pods {
-                let is_ours = self.fleet.network.cni_set.is_some();
-                let wait = if is_ours { NEVER } else { SOMEBODY_INSTALLS_IT };
+                let is_managed = self.fleet.network.cni_set.is_some();
+                let wait = if is_managed { NEVER } else { MANUAL_INSTALLATION };
                 self.common_mut().connected = self.now + wait;
             }
             self.add_node(name, node);

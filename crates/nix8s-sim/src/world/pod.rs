@@ -82,7 +82,7 @@ impl World {
     fn give_up_dead_nodes(&mut self) {
         let dead = |name: &MachineName| {
             let well =
-                self.metal.get(name).is_some_and(|m| m.health.well || self.now < m.health.since + TOLERATED);
+                self.hosts.get(name).is_some_and(|m| m.health.well || self.now < m.health.since + TOLERATED);
             !well && self.nodes.get(name).is_some_and(|n| !n.ready)
         };
         let lost: Vec<MachineName> = self.nodes.keys().filter(|name| dead(name)).cloned().collect();

@@ -10,22 +10,22 @@ use nix8s_core::switch::CONFIRMED_WITHIN;
 use super::SECOND;
 use super::World;
 use super::due::Due;
-use super::metal::Metal;
-use super::metal::Running;
-use super::metal::Switch;
-use super::metal::SwitchState;
+use super::host::Host;
+use super::host::Running;
+use super::host::Switch;
+use super::host::SwitchState;
 use super::system::Poison;
 
 impl World {
     /// Cuts the power of a machine.
     pub fn power_off(&mut self, name: &MachineName) {
         self.end_forward(name);
-        if let Some(metal) = self.metal_mut(name) {
-            metal.power = false;
-            metal.boots += 1;
-            metal.kube.active = false;
-            metal.kube.token = None;
-            metal.kube.start += 1;
+        if let Some(host) = self.host_mut(name) {
+            host.power = false;
+            host.boots += 1;
+            host.kube.active = false;
+            host.kube.token = None;
+            host.kube.start += 1;
         }
         self.refresh(name);
     }
@@ -35,37 +35,36 @@ impl World {
         self.end_forward(name);
         let takes = self.seconds("reboot", 60, 90);
         let up_at = self.now + takes;
-        let Some(metal) = self.metal_mut(name) else { return };
-        metal.power = true;
-        metal.boots += 1;
-        metal.kube.active = false;
-        metal.kube.token = None;
-        metal.kube.start += 1;
-        metal.os = metal.boot_target();
-        metal.up_at = up_at;
-        if let (Running::NixOs, Some(installed)) = (&metal.os, &mut metal.installed) {
+        let Some(host) = self.host_mut(name) else { return };
+        host.power = true;
+        host.boots += 1;
+        host.kube.active = false;
+        host.kube.token = None;
+        host.kube.start += 1;
+        host.os = host.boot_target();
+        host.up_at = up_at;
+        if let (Running::NixOs, Some(installed)) = (&host.os, &mut host.installed) {
             installed.running = installed.once.take().unwrap_or_else(|| installed.default.clone());
-            resume(metal);
+            resume(host);
         }
-        let boot = metal.boots;
+        let boot = host.boots;
         self.refresh(name);
         self.later(takes, Due::Booted(name.clone(), boot));
     }
 
     pub(super) fn booted(&mut self, name: &MachineName, boot: u32) {
-        let Some(metal) = self.metal_mut(name) else { return };
-        if metal.boots != boot || !metal.power {
+        let Some(host) = self.host_mut(name) else { return };
+        if host.boots != boot || !host.power {
             return;
         }
-        if metal.os == Running::NixOs {
-            metal.lived = true;
-            if let Some(mark) = metal.installed.as_mut().and_then(|i| i.mark.as_mut()) {
+        if host.os == Running::NixOs {
+            host.lived = true;
+            if let Some(mark) = host.installed.as_mut().and_then(|i| i.mark.as_mut()) {
                 mark.booted = true;
             }
-            let running = metal.running().cloned();
-            if let Some(switch) = metal.switch.as_mut().filter(|switch| running.as_ref() == Some(&switch.to))
-            {
-                switch.came_up = true;
+            let running = host.running().cloned();
+            if let Some(switch) = host.switch.as_mut().filter(|switch| running.as_ref() == Some(&switch.to)) {
+                switch.has_booted = true;
             }
             self.start_kubernetes(name);
         }
@@ -77,23 +76,23 @@ impl World {
         let test = action == Action::Test;
         let reboots = self.needs_reboot(name, to, reboot);
         let activates = self.seconds("activate", 8, 25);
-        let Some(metal) = self.metal_mut(name) else { return };
-        let Some(installed) = &metal.installed else { return };
+        let Some(host) = self.host_mut(name) else { return };
+        let Some(installed) = &host.installed else { return };
         let back = installed.running.clone();
-        metal.switch = Some(Switch {
+        host.switch = Some(Switch {
             nonce: nonce.to_owned(),
             to: to.clone(),
             back,
-            state: SwitchState::Armed,
+            state: SwitchState::Unconfirmed,
             test,
             boots: reboots,
-            came_up: false,
+            has_booted: false,
         });
-        metal.held = test.then(|| to.clone());
+        host.held = test.then(|| to.clone());
         let limit = if reboots { BOOTED_WITHIN } else { CONFIRMED_WITHIN } as i64 * SECOND;
         self.later(activates, Due::Activate(name.clone(), nonce.to_owned()));
         self.later(activates + limit, Due::GoBack(name.clone(), nonce.to_owned()));
-        if reboots && let Some(installed) = self.metal_mut(name).and_then(|m| m.installed.as_mut()) {
+        if reboots && let Some(installed) = self.host_mut(name).and_then(|m| m.installed.as_mut()) {
             // The previous system stays the default until the confirmation.
             installed.once = Some(to.clone());
         }
@@ -101,7 +100,7 @@ impl World {
 
     /// Whether activating a system reboots the machine.
     pub fn needs_reboot(&self, name: &MachineName, to: &StorePath, reboot: Reboot) -> bool {
-        let from = self.metal.get(name).and_then(|m| m.running()).and_then(|p| self.systems.get(p));
+        let from = self.hosts.get(name).and_then(|m| m.running()).and_then(|p| self.systems.get(p));
         let differs = match (from, self.systems.get(to)) {
             (Some(a), Some(b)) => {
                 a.system.parts.kernel != b.system.parts.kernel
@@ -116,42 +115,42 @@ impl World {
         }
     }
 
-    pub(super) fn activate_armed(&mut self, name: &MachineName, nonce: &str) {
-        let Some(metal) = self.metal.get(name) else { return };
-        let Some(switch) = metal.switch.clone() else { return };
-        if switch.nonce != nonce || switch.state != SwitchState::Armed || !metal.is_up(self.now) {
+    pub(super) fn activate_unconfirmed(&mut self, name: &MachineName, nonce: &str) {
+        let Some(host) = self.hosts.get(name) else { return };
+        let Some(switch) = host.switch.clone() else { return };
+        if switch.nonce != nonce || switch.state != SwitchState::Unconfirmed || !host.is_up(self.now) {
             return;
         }
-        if switch.boots && metal.running() != Some(&switch.to) {
+        if switch.boots && host.running() != Some(&switch.to) {
             self.reboot(name);
         } else {
             self.activate(name, &switch.to);
         }
         if self.poison_of(&switch.to) == Some(Poison::CutsNetwork) {
             let until = self.now + 3600 * SECOND;
-            if let Some(metal) = self.metal_mut(name) {
-                metal.operator_cut = until;
+            if let Some(host) = self.host_mut(name) {
+                host.operator_cut = until;
             }
         }
     }
 
     /// Makes a system on the machine the default for the next boot.
     pub fn set_boot(&mut self, name: &MachineName, to: &StorePath) {
-        if let Some(installed) = self.metal_mut(name).and_then(|m| m.installed.as_mut()) {
+        if let Some(installed) = self.host_mut(name).and_then(|m| m.installed.as_mut()) {
             installed.default = to.clone();
         }
     }
 
     /// Activates a system on the machine without a reboot. The default for boots stays.
     pub fn activate(&mut self, name: &MachineName, to: &StorePath) {
-        let Some(metal) = self.metal.get(name) else { return };
-        let before = metal.running().and_then(|p| self.systems.get(p));
+        let Some(host) = self.hosts.get(name) else { return };
+        let before = host.running().and_then(|p| self.systems.get(p));
         let after = self.systems.get(to);
         let restarts = match (before, after) {
             (Some(a), Some(b)) => a.system.parts.kubernetes != b.system.parts.kubernetes || a.role != b.role,
             (None, _) | (_, None) => true,
         };
-        let Some(installed) = self.metal_mut(name).and_then(|m| m.installed.as_mut()) else { return };
+        let Some(installed) = self.host_mut(name).and_then(|m| m.installed.as_mut()) else { return };
         installed.running = to.clone();
         if restarts {
             self.start_kubernetes(name);
@@ -161,26 +160,26 @@ impl World {
 
     pub(super) fn go_back(&mut self, name: &MachineName, nonce: &str) {
         let now = self.now;
-        let Some(metal) = self.metal_mut(name) else { return };
-        let Some(switch) = &mut metal.switch else { return };
-        if switch.nonce != nonce || switch.state != SwitchState::Armed {
+        let Some(host) = self.host_mut(name) else { return };
+        let Some(switch) = &mut host.switch else { return };
+        if switch.nonce != nonce || switch.state != SwitchState::Unconfirmed {
             return;
         }
-        if !metal.power || now < metal.up_at {
+        if !host.power || now < host.up_at {
             // The unit that runs at boot checks again as soon as the machine is up.
-            let wait = if metal.power { metal.up_at - now } else { 60 * SECOND };
+            let wait = if host.power { host.up_at - now } else { 60 * SECOND };
             return self.later(wait + SECOND, Due::GoBack(name.clone(), nonce.to_owned()));
         }
         switch.state = SwitchState::RolledBack;
         let (to, back) = (switch.to.clone(), switch.back.clone());
-        if let Some(installed) = &mut metal.installed {
+        if let Some(installed) = &mut host.installed {
             installed.once = None;
         }
         let rebooted = self.needs_reboot(name, &back, Reboot::Auto);
         if self.poison_of(&to) == Some(Poison::CutsNetwork)
-            && let Some(metal) = self.metal_mut(name)
+            && let Some(host) = self.host_mut(name)
         {
-            metal.operator_cut = now;
+            host.operator_cut = now;
         }
         if rebooted {
             self.reboot(name);
@@ -192,18 +191,18 @@ impl World {
 
 /// What a boot means for a switch that is not confirmed: the new system waits for its confirmation again, or
 /// the boot was the rollback. A system that may be good is tried again, but not one that is lost a second time.
-fn resume(metal: &mut Metal) {
-    let running = metal.running().cloned();
-    let Some(switch) = &mut metal.switch else { return };
-    if switch.state != SwitchState::Armed || running.as_ref() == Some(&switch.to) {
+fn resume(host: &mut Host) {
+    let running = host.running().cloned();
+    let Some(switch) = &mut host.switch else { return };
+    if switch.state != SwitchState::Unconfirmed || running.as_ref() == Some(&switch.to) {
         return;
     }
-    let may_be_good = !switch.boots || switch.came_up;
-    if may_be_good && metal.lost.as_ref() != Some(&switch.to) {
-        metal.lost = Some(switch.to.clone());
-        metal.switch = None;
+    let may_be_good = !switch.boots || switch.has_booted;
+    if may_be_good && host.lost.as_ref() != Some(&switch.to) {
+        host.lost = Some(switch.to.clone());
+        host.switch = None;
     } else {
-        metal.lost = None;
+        host.lost = None;
         switch.state = SwitchState::RolledBack;
     }
 }

@@ -187,7 +187,7 @@ impl World {
     /// Whether a machine runs its configured system.
     pub fn runs_wanted(&self, name: &MachineName) -> bool {
         let wanted = self.system_of(name, &self.fleet.version);
-        let running = self.metal.get(name).and_then(|metal| metal.running());
+        let running = self.hosts.get(name).and_then(|host| host.running());
         wanted.is_some_and(|wanted| running == Some(&wanted.system.path))
     }
 

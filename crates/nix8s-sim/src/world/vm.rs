@@ -6,8 +6,8 @@ use nix8s_core::model::MachineName;
 
 use super::SECOND;
 use super::World;
-use super::metal::Content;
-use super::metal::Running;
+use super::host::Content;
+use super::host::Running;
 use crate::make;
 
 /// The system of new virtual machines.
@@ -23,13 +23,13 @@ impl World {
         let mut machine = Arc::unwrap_or_clone(machine);
         machine.ip = Some(ip);
         machine.ssh.host = Some(ip.to_string());
-        let mut metal = make::metal(self.seed ^ number, &machine);
-        metal.os = Running::Foreign(IMAGE.to_owned());
-        metal.up_at = self.now + 20 * SECOND;
-        if let Some(disk) = metal.disks.iter_mut().find(|disk| !disk.data) {
+        let mut host = make::host_for(self.seed ^ number, &machine);
+        host.os = Running::Foreign(IMAGE.to_owned());
+        host.up_at = self.now + 20 * SECOND;
+        if let Some(disk) = host.disks.iter_mut().find(|disk| !disk.data) {
             disk.content = Content::Foreign(IMAGE.to_owned());
         }
-        self.add_metal(metal);
+        self.add_host(host);
         // Systems are the same at any address, so nothing is evaluated again.
         let machine = Arc::new(machine);
         for fleet in [&mut self.fleet, &mut self.check.fleet] {
@@ -41,13 +41,13 @@ impl World {
     /// A virtual machine is destroyed, with its disks.
     pub fn destroy_vm(&mut self, name: &MachineName) {
         let is_named = self.check.approval.as_ref().is_none_or(|approval| approval.erase.contains_key(name));
-        let has_lived = self.metal.get(name).is_some_and(|metal| metal.lived);
+        let has_lived = self.hosts.get(name).is_some_and(|host| host.lived);
         if has_lived && !is_named {
             self.broken("r2", name, "its virtual machine was destroyed without approval".to_owned());
         }
         if self.is_member(name) {
             self.broken("r9", name, "its virtual machine was destroyed while it was a member".to_owned());
         }
-        self.remove_metal(name);
+        self.remove_host(name);
     }
 }

@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::Ms;
 use super::SECOND;
 use super::World;
-use super::metal::Metal;
-use super::metal::Running;
+use super::host::Host;
+use super::host::Running;
 
 /// The copies of a volume.
 pub type Copies = BTreeMap<MachineName, VolumeCopy>;
@@ -36,15 +36,15 @@ const COPIES: usize = 2;
 const GIVEN_UP: Ms = 3600 * SECOND;
 
 /// Whether the kernel of a machine can replicate.
-fn replicates(metal: &Metal, now: Ms) -> bool {
-    metal.is_up(now) && metal.os == Running::NixOs && now >= metal.peers_cut
+fn replicates(host: &Host, now: Ms) -> bool {
+    host.is_up(now) && host.os == Running::NixOs && now >= host.peers_cut
 }
 
 impl World {
     /// Whether a machine has an up-to-date copy that others can read.
     pub(crate) fn serves_copy(&self, copies: &Copies, name: &MachineName) -> bool {
         copies.get(name).is_some_and(|copy| copy.fresh_at <= self.now)
-            && self.metal.get(name).is_some_and(|metal| replicates(metal, self.now))
+            && self.hosts.get(name).is_some_and(|host| replicates(host, self.now))
     }
 
     /// The volumes with an up-to-date copy on a machine, as its kernel knows them.
@@ -53,9 +53,9 @@ impl World {
         for (volume, copies) in
             self.common.volumes.iter().filter(|(_, copies)| self.serves_copy(copies, name))
         {
-            let state = |other: &MachineName| match self.metal.get(other) {
+            let state = |other: &MachineName| match self.hosts.get(other) {
                 _ if self.serves_copy(copies, other) => CopyState::UpToDate,
-                Some(metal) if replicates(metal, self.now) => CopyState::Syncing,
+                Some(host) if replicates(host, self.now) => CopyState::Syncing,
                 Some(_) | None => CopyState::Missing,
             };
             let others = copies.keys().filter(|other| *other != name);
@@ -71,7 +71,7 @@ impl World {
         if !self.common.volumes.values().any(holds) {
             return;
         }
-        let is_here = self.metal.get(name).is_some_and(|metal| replicates(metal, self.now));
+        let is_here = self.hosts.get(name).is_some_and(|host| replicates(host, self.now));
         let mut volumes = self.common.volumes.clone();
         for copies in volumes.values_mut().filter(|copies| holds(copies)) {
             let is_source = |other: &MachineName| other != name && self.serves_copy(copies, other);
@@ -104,7 +104,7 @@ impl World {
         let behind: Vec<MachineName> = copies
             .iter()
             .filter(|(_, copy)| copy.fresh_at == NEVER)
-            .filter(|(name, _)| self.metal.get(*name).is_some_and(|metal| replicates(metal, self.now)))
+            .filter(|(name, _)| self.hosts.get(*name).is_some_and(|host| replicates(host, self.now)))
             .map(|(name, _)| name.clone())
             .collect();
         for name in behind {
@@ -122,7 +122,7 @@ impl World {
         for (index, copies) in volumes.values_mut().enumerate() {
             let has_source = copies.keys().any(|name| self.serves_copy(copies, name));
             copies.retain(|name, copy| {
-                let is_away = !self.metal.get(name).is_some_and(|metal| replicates(metal, now));
+                let is_away = !self.hosts.get(name).is_some_and(|host| replicates(host, now));
                 let is_given_up = is_away && has_source && copy.old_since + GIVEN_UP < now;
                 self.nodes.contains_key(name) && !is_given_up
             });

@@ -131,7 +131,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         boots: None,
         generation: None,
         needs_reboot: random.chance(100),
-        armed: random.chance(100),
+        pending: random.chance(100),
         unconfirmed: random.chance(100),
         encrypts: random.chance(100),
         kubelet: random.chance(300),

@@ -7,8 +7,8 @@ use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_core::history::History;
-use nix8s_engine::port::Place;
 use nix8s_engine::port::Store;
+use nix8s_engine::port::StoreLocation;
 use nix8s_engine::state::log;
 use nix8s_engine::state::memory::Memory;
 use nix8s_sim::random::Random;
@@ -83,7 +83,7 @@ impl Target for Log {
         let same = good.iter().zip(bytes).take_while(|(a, b)| a == b).count();
         let lines = good[..same].iter().filter(|b| **b == b'\n').count();
         let is_cut = good.starts_with(bytes);
-        match log::decode(bytes, Place::default()) {
+        match log::decode(bytes, StoreLocation::default()) {
             Ok(decoded) => {
                 assert!(decoded.events.len() >= lines, "{} of {lines} whole lines", decoded.events.len());
                 assert_eq!(decoded.events[..lines], whole[..lines]);

@@ -20,10 +20,10 @@ use nix8s_engine::real::Ways;
 use nix8s_engine::state::dir::StateKind;
 
 use crate::commands::Cx;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Format;
@@ -75,7 +75,7 @@ pub fn not_reached(error: &ExecError) -> String {
         ExecError::WrongKey { .. } => Why::WrongKey.advice(),
         ExecError::UnknownKey { .. } => Why::UnknownKey.advice(),
         ExecError::NotConnected { .. } | ExecError::Lost => Why::Closed.advice(),
-        ExecError::Denied { said } => denied_advice(said),
+        ExecError::Denied { reported } => denied_advice(reported),
         ExecError::Missing { .. } => "`nix8s doctor` lists what is needed",
     };
     format!("{error}: {advice}")
@@ -93,9 +93,9 @@ pub fn line(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Result<Vec<Strin
             CliError::new(ErrorKind::NotKnownYet, message).hint("Set `ssh.host` until it is discovered.")
         );
     };
-    let machines = world::machines(cx, cluster)?;
-    let came = real_time::wait(machines.run(&as_user(machine, &["true".to_owned()], SHORT)))?;
-    if let Err(ExecError::WrongKey { fingerprint }) = &came {
+    let machines = environment::machines(cx, cluster)?;
+    let outcome = real_time::wait(machines.run(&as_user(machine, &["true".to_owned()], SHORT)))?;
+    if let Err(ExecError::WrongKey { fingerprint }) = &outcome {
         let message = format!("the SSH host key of {} has changed to {fingerprint}", machine.name);
         return Err(CliError::new(ErrorKind::HostKey, message).hint(known_hosts::if_it_changed(
             &machine.name,
@@ -103,7 +103,7 @@ pub fn line(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Result<Vec<Strin
             fingerprint,
         )));
     }
-    if let Err(error @ (ExecError::Refused | ExecError::TimedOut | ExecError::NoAddress)) = came {
+    if let Err(error @ (ExecError::Refused | ExecError::TimedOut | ExecError::NoAddress)) = outcome {
         let message = format!("could not reach {}: {}", machine.name, not_reached(&error));
         return Err(CliError::new(ErrorKind::MachineFailed, message));
     }

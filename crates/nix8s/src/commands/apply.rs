@@ -31,6 +31,7 @@ use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::confirmation::Approver;
 use crate::commands::confirmation::Asker;
+use crate::commands::environment;
 use crate::commands::host_key;
 use crate::commands::host_key::Accepted;
 use crate::commands::plan;
@@ -41,7 +42,6 @@ use crate::commands::signal;
 use crate::commands::state_dir;
 use crate::commands::suggest;
 use crate::commands::systems;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -204,7 +204,7 @@ fn one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
     let Job { cluster, state, mut approval } = job;
     let report = carry_out(cx, &cluster, &state, approval.clone(), asked, None)?;
     // What policy does not allow unattended can be approved on a terminal.
-    if let (Ending::NeedsPermit { .. }, Approver::Person) = (&report.ending, asked)
+    if let (Ending::NeedsApproval { .. }, Approver::Person) = (&report.ending, asked)
         && let PlannedCluster { changed, plan, forecast, over_limit: Some(count) } =
             plan::under(cx, &cluster, &approval)?
     {
@@ -243,10 +243,10 @@ pub fn carry_out(
     // A user who takes a cluster down is waiting, and should soon see which machines do not answer.
     let (command, patience) =
         if destroys { ("destroy", Duration::from_secs(30)) } else { ("apply", PATIENCE) };
-    let screen = Screen::new(cx.out, world::time(cx.global));
+    let screen = Screen::new(cx.out, environment::time(cx.global));
     let mut stop = signal::stop(screen.teller())?;
-    let report = world::runtime(cx.global)?.block_on(async {
-        let environment = world::environment(cx, cluster, state, approval)?;
+    let report = environment::runtime(cx.global)?.block_on(async {
+        let environment = environment::open(cx, cluster, state, approval)?;
         let world = &environment.world;
         let settings = Settings { command: command.to_owned(), covered, patience };
         let mut asker = Asker { screen: &screen, out: cx.out, cluster, changed: &changed, asked };
@@ -302,8 +302,8 @@ pub fn ended(report: &Report, asked: Approver, cluster: &Cluster) -> Result<Exit
         _ if !report.rolled_back.is_empty() => Ok(Exit::RolledBack),
         Ending::InPart { .. } => Ok(Exit::Done),
         Ending::Converged => {
-            let failed = report.reconcilers.iter().filter(|came| came.state == State::Failed);
-            let names: Vec<String> = failed.map(|came| came.name.clone()).collect();
+            let failed = report.reconcilers.iter().filter(|outcome| outcome.state == State::Failed);
+            let names: Vec<String> = failed.map(|outcome| outcome.name.clone()).collect();
             if names.is_empty() {
                 return Ok(Exit::Done);
             }
@@ -314,7 +314,7 @@ pub fn ended(report: &Report, asked: Approver, cluster: &Cluster) -> Result<Exit
             )
             .hint("`nix8s status` shows the errors of custom reconcilers."))
         }
-        Ending::NeedsPermit { .. } => Err(CliError::new(
+        Ending::NeedsApproval { .. } => Err(CliError::new(
             ErrorKind::Approval,
             format!("the remaining steps on {name} need your approval, as listed above"),
         )),

@@ -165,17 +165,17 @@ pub fn by_name(
     out: &Output,
     name: &str,
     confirm: Option<&str>,
-    said: Vec<String>,
+    reported: Vec<String>,
     done: &str,
 ) -> Result<(), CliError> {
     let why = match (confirm, at_terminal()) {
         (Some(given), _) if given == name => {
-            said.iter().for_each(|line| out.say(line));
+            reported.iter().for_each(|line| out.say(line));
             return Ok(());
         }
         (Some(given), _) => format!("{name} was not {done}: --confirm has {given:?} instead of its name"),
         (None, Approver::Person) => {
-            said.iter().for_each(|line| out.say(line));
+            reported.iter().for_each(|line| out.say(line));
             if typed(out, &format!("{name} will be {done}. Type its name to confirm: ")) == name {
                 return Ok(());
             }
@@ -188,5 +188,5 @@ pub fn by_name(
             format!("{name} can only be {done} with --confirm {name}")
         }
     };
-    Err(CliError::new(ErrorKind::NotApproved, why).said(said))
+    Err(CliError::new(ErrorKind::NotApproved, why).with_output(reported))
 }

@@ -54,13 +54,13 @@ pub fn present<'c>(
         let names = all.iter().map(|machine| machine.name.to_string()).collect();
         return Err(crate::commands::suggest::unknown("control plane", other, names));
     }
-    let (mut present, mut silent, mut said) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut present, mut silent, mut reported) = (Vec::new(), Vec::new(), Vec::new());
     for machine in all.into_iter().filter(|machine| !is_among(machine, lost)) {
         let asked = real_time::wait(output_of(machines, &on_node::probe(machine)))?;
         match asked.and_then(|(text, _)| on_node::probed(&text).map_err(|error| error.to_string())) {
             Ok(probe) => present.push(Present { machine, probe }),
             Err(why) => {
-                said.push(format!("{}: {why}", machine.name));
+                reported.push(format!("{}: {why}", machine.name));
                 silent.push(machine.name.to_string());
             }
         }
@@ -72,12 +72,12 @@ pub fn present<'c>(
     let name = &cluster.name;
     if present.is_empty() {
         let message = format!("no control plane of {name} answers");
-        return Err(CliError::new(ErrorKind::MachineFailed, message).said(said));
+        return Err(CliError::new(ErrorKind::MachineFailed, message).with_output(reported));
     }
     let flags: String = silent.iter().map(|name| format!(" --lost {name}")).collect();
     let message = format!("{who} did not answer and may still be running");
     Err(CliError::new(ErrorKind::MachineFailed, message)
-        .said(said)
+        .with_output(reported)
         .hint(format!("Start them again; or, if they are switched off for good: `nix8s {command}{flags}`.")))
 }
 
@@ -185,21 +185,21 @@ pub fn done(
     command: &nix8s_core::tool::Command,
     name: &MachineName,
 ) -> Result<String, CliError> {
-    let came = real_time::wait(output_of(machines, command))?;
-    came.map(|(said, _)| said).map_err(|said| {
-        let (before, why) = last_error(&said);
+    let outcome = real_time::wait(output_of(machines, command))?;
+    outcome.map(|(reported, _)| reported).map_err(|reported| {
+        let (before, why) = last_error(&reported);
         CliError::new(ErrorKind::MachineFailed, format!("{name} failed: {why}"))
-            .said(before)
+            .with_output(before)
             .hint("Fix the cause, and run the same command again: it can safely be repeated.")
     })
 }
 
 /// The last error that nix8s reported on a machine, and the last lines before it: the output of programs that it ran.
-fn last_error(said: &str) -> (Vec<String>, &str) {
+fn last_error(reported: &str) -> (Vec<String>, &str) {
     const LINES: usize = 5;
-    let lines: Vec<&str> = said.lines().map(str::trim_end).filter(|line| !line.is_empty()).collect();
+    let lines: Vec<&str> = reported.lines().map(str::trim_end).filter(|line| !line.is_empty()).collect();
     let error = |line: &&str| line.strip_prefix("error[").is_some_and(|rest| rest.contains("]: "));
-    let Some(at) = lines.iter().rposition(error) else { return (Vec::new(), said) };
+    let Some(at) = lines.iter().rposition(error) else { return (Vec::new(), reported) };
     let why = lines[at].split_once("]: ").map_or(lines[at], |(_, why)| why);
     (lines[at.saturating_sub(LINES)..at].iter().map(|line| (*line).to_owned()).collect(), why)
 }
@@ -251,8 +251,11 @@ mod tests {
 
     #[test]
     fn an_error_of_a_machine_comes_with_the_output_before_it() {
-        let said = "sh: etcd: not found\nerror[N8S-0215]: etcd did not begin again\nhint: Try again.\n";
-        assert_eq!(last_error(said), (vec!["sh: etcd: not found".to_owned()], "etcd did not begin again"));
+        let reported = "sh: etcd: not found\nerror[N8S-0215]: etcd did not begin again\nhint: Try again.\n";
+        assert_eq!(
+            last_error(reported),
+            (vec!["sh: etcd: not found".to_owned()], "etcd did not begin again")
+        );
         assert_eq!(last_error("it does not answer"), (Vec::new(), "it does not answer"));
     }
 }

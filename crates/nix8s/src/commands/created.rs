@@ -22,10 +22,10 @@ pub fn objects<'m>(
     const COLUMNS: &str = "--output=custom-columns=A:.metadata.creationTimestamp,K:.kind,N:.metadata.name,S:.metadata.namespace";
     let how = ["--all-namespaces", "--ignore-not-found", "--no-headers", "--request-timeout=10s", COLUMNS];
     let words = backup::kubectl(distribution, &[&["get"], what, &how].concat());
-    let said = control_planes.into_iter().find_map(|machine| {
+    let reported = control_planes.into_iter().find_map(|machine| {
         real_time::wait(output_of(machines, &Command::on(machine, words.clone(), SHORT))).ok()?.ok()
     })?;
-    Some(said.0.lines().filter_map(object).collect())
+    Some(reported.0.lines().filter_map(object).collect())
 }
 
 /// Parses a line: time, kind, name, namespace.

@@ -66,8 +66,8 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let DestroyArgs { cluster, confirm } = args;
     let cluster = unconfigured::any(cx, cluster)?;
     let name = &cluster.name;
-    let said = reported(&cluster, &*state_dir::open_to_read(cx, name)?)?;
-    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), said, "destroyed")?;
+    let printed = reported(&cluster, &*state_dir::open_to_read(cx, name)?)?;
+    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), printed, "destroyed")?;
     let state = state_dir::open_to_plan(cx, name, "destroy")?;
     if cluster.machines.is_empty() {
         // Without a configured machine, the owner cannot be determined; the user has named the cluster.
@@ -78,7 +78,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     match &report.ending {
         Ending::Converged => {}
         Ending::WaitsOutside { waits }
-        | Ending::NeedsPermit { waits }
+        | Ending::NeedsApproval { waits }
         | Ending::TimedOut { waits }
         | Ending::InPart { waits } => {
             return Err(left(cx, &cluster, waits));
@@ -189,6 +189,6 @@ fn left(cx: &Cx<'_>, cluster: &Cluster, open: &[Wait]) -> CliError {
     let name = &cluster.name;
     let message = format!("{name} was only partly destroyed, and its state was kept");
     CliError::new(ErrorKind::NotConverged, message)
-        .said(waits::lines(open, cx.out.detail, crate::output::Paint::PLAIN))
+        .with_output(waits::lines(open, cx.out.detail, crate::output::Paint::PLAIN))
         .hint(format!("Run `nix8s destroy {name}` again to continue."))
 }

@@ -4,8 +4,8 @@ use std::io;
 use std::sync::Arc;
 
 use nix8s_core::event::Event;
-use nix8s_engine::port::Place;
 use nix8s_engine::port::Store;
+use nix8s_engine::port::StoreLocation;
 
 /// Reads from a store and changes nothing in it, so that reading commands can use the same code as `apply`.
 pub struct Scratch(pub Arc<dyn Store>);
@@ -19,7 +19,7 @@ impl Store for Scratch {
         Ok(())
     }
 
-    fn events_after(&self, place: Place) -> io::Result<(Vec<Event>, Place)> {
+    fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         self.0.events_after(place)
     }
 

@@ -59,11 +59,11 @@ pub fn run(cx: &Cx<'_>, args: &EventsArgs) -> Result<Exit, CliError> {
     let EventsArgs { cluster, node, last, follow } = args;
     // With `--follow`, a configured cluster without state is waited for.
     let begins = |name: &str| *follow && known_clusters::configured(cx).contains(name);
-    let look = || match known_clusters::clusters(cx, cluster.as_deref()) {
+    let observation = || match known_clusters::clusters(cx, cluster.as_deref()) {
         Err(_) if cluster.as_deref().is_some_and(begins) => Ok(Vec::new()),
         found => events(cx, found?),
     };
-    let all = look()?;
+    let all = observation()?;
     if all.is_empty() && !follow && cx.out.format == Format::Text {
         known_clusters::nothing(cx);
     }
@@ -96,7 +96,7 @@ pub fn run(cx: &Cx<'_>, args: &EventsArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     watch::with_every_change(cx, || {
-        show(look()?, None);
+        show(observation()?, None);
         Ok(())
     })
 }

@@ -11,8 +11,8 @@ use tokio::runtime::Builder;
 use tokio::runtime::Runtime;
 
 use crate::commands::Cx;
+use crate::commands::environment;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::clean;
@@ -31,7 +31,7 @@ pub fn hold(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Resul
     let runtime = runtime
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
     let lease = runtime.block_on(async {
-        let world = world::environment(cx, cluster, state, Approval::default())?.world;
+        let world = environment::open(cx, cluster, state, Approval::default())?.world;
         let waits = |host: &str| {
             cx.out.say(&format!("nix8s on {host} is changing {}: waiting for it to finish", cluster.name));
         };

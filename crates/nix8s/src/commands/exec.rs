@@ -22,10 +22,10 @@ use tokio::task::JoinSet;
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::signal;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -112,27 +112,28 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::Usage, format!("{} has no such machines", cluster.name)));
     }
     let stop = signal::stop(|_| {})?;
-    let machines = world::machines(cx, &cluster)?;
+    let machines = environment::machines(cx, &cluster)?;
     let at_once = cluster.reconciler.concurrency.observe;
-    let came = real_time::wait(everywhere(machines, commands, at_once, stop, |name, came| {
+    let outcome = real_time::wait(everywhere(machines, commands, at_once, stop, |name, outcome| {
         if cx.out.format == Format::Text {
-            show(cx, name, came);
+            show(cx, name, outcome);
         }
     }))?;
     if cx.out.format == Format::Json {
-        let machines: Vec<Value> = came.iter().map(|(name, came)| reported(name, came)).collect();
+        let machines: Vec<Value> = outcome.iter().map(|(name, outcome)| reported(name, outcome)).collect();
         cx.out.json(&json!({ "version": document::VERSION, "cluster": cluster.name, "machines": machines }));
     }
-    if came.iter().any(|(_, came)| matches!(came, Outcome::Stopped)) {
+    if outcome.iter().any(|(_, outcome)| matches!(outcome, Outcome::Stopped)) {
         return Ok(Exit::Interrupted);
     }
-    let failed = came.iter().filter(|(_, came)| !matches!(came, Outcome::Ran(output) if output.status == 0));
+    let failed =
+        outcome.iter().filter(|(_, outcome)| !matches!(outcome, Outcome::Ran(output) if output.status == 0));
     match failed.count() {
         0 => Ok(Exit::Done),
         // The JSON document contains the failures.
         _ if cx.out.format == Format::Json => Ok(Exit::Failed),
         failed => {
-            let message = format!("the command failed on {failed} of {} machines", came.len());
+            let message = format!("the command failed on {failed} of {} machines", outcome.len());
             Err(CliError::new(ErrorKind::MachineFailed, message))
         }
     }
@@ -153,7 +154,7 @@ async fn everywhere(
         running.spawn(async move {
             let _turn = turns.acquire().await;
             let stopped = Box::pin(async move { stop.reaches(Level::AfterRunning).await });
-            let came =
+            let outcome =
                 match tokio::time::timeout(command.timeout, machines.run_until(&command, stopped)).await {
                     Ok(None) => Outcome::Stopped,
                     Ok(Some(Ok(output))) => Outcome::Ran(output),
@@ -164,29 +165,29 @@ async fn everywhere(
                         command.timeout.as_secs()
                     )),
                 };
-            (at, name, came)
+            (at, name, outcome)
         });
     }
     let mut all = Vec::new();
     while let Some(ended) = running.join_next().await {
-        let (at, name, came) = ended.expect("it neither panics nor is cancelled");
-        show(&name, &came);
-        all.push((at, name, came));
+        let (at, name, outcome) = ended.expect("it neither panics nor is cancelled");
+        show(&name, &outcome);
+        all.push((at, name, outcome));
     }
     all.sort_by_key(|(at, ..)| *at);
-    all.into_iter().map(|(_, name, came)| (name, came)).collect()
+    all.into_iter().map(|(_, name, outcome)| (name, outcome)).collect()
 }
 
-fn show(cx: &Cx<'_>, name: &MachineName, came: &Outcome) {
+fn show(cx: &Cx<'_>, name: &MachineName, outcome: &Outcome) {
     let paint = cx.out.paint;
-    let head = match came {
+    let head = match outcome {
         Outcome::Ran(output) if output.status == 0 => String::new(),
         Outcome::Ran(output) => paint.red(format!(" exit code {}", output.status)),
         Outcome::NotReached(why) => format!(" {} {}", paint.red("not reached:"), clean(why)),
         Outcome::Stopped => paint.red(" stopped"),
     };
     let mut text = format!("{}{head}\n", paint.bold(name));
-    if let Outcome::Ran(Output { stdout, stderr, .. }) = came {
+    if let Outcome::Ran(Output { stdout, stderr, .. }) = outcome {
         for line in stdout.lines().chain(stderr.lines()) {
             text.push_str(&format!("  {}\n", clean(line)));
         }
@@ -194,8 +195,8 @@ fn show(cx: &Cx<'_>, name: &MachineName, came: &Outcome) {
     cx.out.data(&text);
 }
 
-fn reported(name: &MachineName, came: &Outcome) -> Value {
-    match came {
+fn reported(name: &MachineName, outcome: &Outcome) -> Value {
+    match outcome {
         Outcome::Ran(Output { status, stdout, stderr }) => {
             json!({ "machine": name, "status": status, "stdout": stdout, "stderr": stderr })
         }

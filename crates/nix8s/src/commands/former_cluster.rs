@@ -18,10 +18,10 @@ use crate::error::ErrorKind;
 /// Refuses a cluster that would take machines of another cluster in this project.
 pub fn check(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), CliError> {
     let Ok(history) = state_dir::history(state) else { return Ok(()) };
-    let is_ours =
+    let is_managed =
         |name: &MachineName| history.machines.get(name).is_some_and(|history| history.provisioned.is_some());
     let new: Vec<&Machine> =
-        cluster.machines.values().map(AsRef::as_ref).filter(|machine| !is_ours(&machine.name)).collect();
+        cluster.machines.values().map(AsRef::as_ref).filter(|machine| !is_managed(&machine.name)).collect();
     if new.is_empty() {
         return Ok(());
     }

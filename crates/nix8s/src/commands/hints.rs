@@ -105,7 +105,7 @@ pub const FLAGS: &[(&[&str], &str)] = &[
         "A configuration has no variables, but a program can generate it: `nix8s plan --config -` reads it \
          from stdin.",
     ),
-    (ASK_NOBODY, "`nix8s apply --yes` does not ask: `policy` in the configuration decides."),
+    (NO_PROMPT_FLAGS, "`nix8s apply --yes` does not ask: `policy` in the configuration decides."),
     (
         &["--limit", "--nodes", "--on", "--target", "-n"],
         "`nix8s apply --node NODE` changes one machine only; clusters are named without a flag.",
@@ -141,7 +141,7 @@ pub const FLAGS: &[(&[&str], &str)] = &[
 ];
 
 /// Flags that skip questions in other tools.
-const ASK_NOBODY: &[&str] = &[
+const NO_PROMPT_FLAGS: &[&str] = &[
     "--approve",
     "--assume-yes",
     "--auto-approve",
@@ -164,7 +164,7 @@ pub fn command(word: &str) -> Option<&'static str> {
 /// The equivalent of a word in place of a flag or a command's name.
 pub fn argument(word: &str, command: &str) -> Option<String> {
     let flag = word.split_once('=').map_or(word, |(flag, _)| flag);
-    if HARMFUL.contains(&command) && (ASK_NOBODY.contains(&flag) || ["--yes", "-y"].contains(&flag)) {
+    if HARMFUL.contains(&command) && (NO_PROMPT_FLAGS.contains(&flag) || ["--yes", "-y"].contains(&flag)) {
         return Some(format!(
             "Without a terminal, confirm with the cluster's name: `nix8s {command} CLUSTER --confirm \
              CLUSTER`."
@@ -222,11 +222,11 @@ mod tests {
 
     #[test]
     fn no_word_is_listed_twice_or_is_a_command_of_nix8s() {
-        let ours = Cli::command();
+        let managed = Cli::command();
         let mut seen = BTreeSet::new();
         for word in COMMANDS.iter().chain(FLAGS).flat_map(|(words, _)| *words) {
             assert!(seen.insert(word), "{word} is listed twice");
-            assert!(ours.find_subcommand(word).is_none(), "{word} is a command");
+            assert!(managed.find_subcommand(word).is_none(), "{word} is a command");
         }
     }
 }

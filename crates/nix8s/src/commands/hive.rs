@@ -64,12 +64,12 @@ struct ProgramArgs {
 
 /// Runs colmena on the systems of a cluster.
 pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
-    let (verb, told) = match &args.verb {
-        Verb::Build(told) => ("build", told),
-        Verb::Deploy(told) => ("apply", told),
+    let (verb, announced) = match &args.verb {
+        Verb::Build(announced) => ("build", announced),
+        Verb::Deploy(announced) => ("apply", announced),
     };
     access::refuse_simulated(cx, "hive")?;
-    let cluster = project::changing(&project::fleet(cx)?, told.cluster.as_deref())?;
+    let cluster = project::changing(&project::fleet(cx)?, announced.cluster.as_deref())?;
     // While it has the lock, no other nix8s works on these machines.
     let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
     systems::prepare(cx, &cluster, &state_dir::history(&state)?)?;
@@ -87,7 +87,7 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
     let _held = (verb == "apply").then(|| exclusive::hold(cx, &cluster, &state)).transpose()?;
     let version = real_time::wait(real_time::programs().run(&colmena::version()))?.map_err(missing)?.stdout;
     let flake = flake.display().to_string();
-    let command = colmena::run(&version, &flake, verb, &machines(&cluster)?, &told.args);
+    let command = colmena::run(&version, &flake, verb, &machines(&cluster)?, &announced.args);
     let (program, words) = command.argv.split_first().expect("it has a program");
     match Command::new(program).args(words).status() {
         Ok(status) if status.success() => Ok(Exit::Done),

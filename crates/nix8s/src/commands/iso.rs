@@ -139,8 +139,9 @@ fn built(flake: &str, found: &Installs) -> Result<PathBuf, CliError> {
     let output = match real_time::wait(real_time::programs().run(&build))? {
         Ok(output) if output.status == 0 => output,
         Ok(output) => {
-            let said: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
-            return Err(CliError::new(ErrorKind::ProgramFailed, doing).said(said.into_iter().rev().collect()));
+            let reported: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
+            return Err(CliError::new(ErrorKind::ProgramFailed, doing)
+                .with_output(reported.into_iter().rev().collect()));
         }
         Err(error @ ExecError::Missing { .. }) => {
             return Err(CliError::new(ErrorKind::NoProgram, doing).because(error).hint(
@@ -184,7 +185,9 @@ fn fits(device: &Path, image: u64) -> Result<usb::Device, CliError> {
     let refused = |message: String| {
         CliError::new(ErrorKind::Approval, message).hint("Nothing was written. `lsblk` lists the disks.")
     };
-    let said = match real_time::wait(real_time::programs().run(&usb::look(&device.display().to_string())))? {
+    let reported = match real_time::wait(
+        real_time::programs().run(&usb::inspect(&device.display().to_string())),
+    )? {
         Ok(output) if output.status == 0 => output.stdout,
         Ok(_) => return Err(refused(format!("{} is not a disk of this computer", device.display()))),
         Err(error) => {
@@ -194,7 +197,7 @@ fn fits(device: &Path, image: u64) -> Result<usb::Device, CliError> {
                 .hint(hint));
         }
     };
-    let found = usb::seen(&said).map_err(|error| refused(error.to_string()))?;
+    let found = usb::seen(&reported).map_err(|error| refused(error.to_string()))?;
     found.takes(image).map_err(|error| refused(error.to_string()))?;
     Ok(found)
 }

@@ -25,10 +25,10 @@ use serde_json::json;
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -77,7 +77,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     let merged = if *merge { Some(users_own()?) } else { None };
     let keeper = state_dir::try_to_plan(cx, &cluster.name, "kubeconfig")?;
     let reader = state_dir::open_to_read(cx, &cluster.name)?;
-    let text = fetch(cx, &world::look_at(cx, &cluster, &reader, Approval::default())?)?;
+    let text = fetch(cx, &environment::read_only(cx, &cluster, &reader, Approval::default())?)?;
     let kept = reader.read(KUBECONFIG).map_err(|error| state_dir::unreadable(&reader, error))?;
     let keeper = match keeper {
         // If another run holds the lock, its kubeconfig is kept, which is fine if it is the same.
@@ -110,7 +110,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
 
 /// Replaces the saved kubeconfig with a new one, also in the user's own file if it was merged there.
 pub fn renew(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Result<(), CliError> {
-    let text = fetch(cx, &world::look_at(cx, cluster, state, Approval::default())?)?;
+    let text = fetch(cx, &environment::read_only(cx, cluster, state, Approval::default())?)?;
     let kept = state.write(KUBECONFIG, text.as_bytes());
     kept.map_err(|error| not_written(&state.root().join(KUBECONFIG), error))?;
     for path in read_by_kubectl() {
@@ -134,7 +134,7 @@ pub fn renew(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Resu
 
 /// Asks the control planes one after the other.
 fn fetch(cx: &Cx<'_>, world: &World) -> Result<String, CliError> {
-    let runtime = world::runtime(cx.global)?;
+    let runtime = environment::runtime(cx.global)?;
     let mut failures = Vec::new();
     let mut hints = Vec::new();
     let mut silent = None;
@@ -169,7 +169,7 @@ fn fetch(cx: &Cx<'_>, world: &World) -> Result<String, CliError> {
                                                          plane of {name}"
         ),
     );
-    Err(hints.into_iter().fold(error.said(failures), CliError::hint))
+    Err(hints.into_iter().fold(error.with_output(failures), CliError::hint))
 }
 
 /// Prints whether the saved kubeconfig works, in the format that planning reads.
@@ -219,7 +219,13 @@ fn users_own() -> Result<PathBuf, CliError> {
 }
 
 /// Merges `ours` into the user's file; `kept` is the kubeconfig that was fetched before.
-fn merge_into(cx: &Cx<'_>, cluster: &Cluster, path: &Path, kept: &str, ours: &str) -> Result<Exit, CliError> {
+fn merge_into(
+    cx: &Cx<'_>,
+    cluster: &Cluster,
+    path: &Path,
+    kept: &str,
+    managed: &str,
+) -> Result<Exit, CliError> {
     let theirs = match fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
@@ -237,7 +243,7 @@ fn merge_into(cx: &Cx<'_>, cluster: &Cluster, path: &Path, kept: &str, ours: &st
         );
         return Err(CliError::new(ErrorKind::Exists, message).hint(hint));
     }
-    let merged = kubeconfig::merged(&theirs, ours).map_err(|error| {
+    let merged = kubeconfig::merged(&theirs, managed).map_err(|error| {
         let message = format!("could not merge into {}, which was not changed", path.display());
         let hint = "`--out FILE` writes a separate file; kubectl can read several: KUBECONFIG=A:B.";
         CliError::new(ErrorKind::File, message).because(error).hint(hint)

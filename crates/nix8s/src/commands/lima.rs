@@ -22,9 +22,9 @@ use crate::commands::Cx;
 use crate::commands::apply;
 use crate::commands::apply::ApplyArgs;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -104,8 +104,8 @@ fn machines(cluster: &Cluster) -> impl Iterator<Item = &Arc<Machine>> {
 
 fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let state = state_dir::open_to_plan(cx, &cluster.name, "lima down")?;
-    let stopped = world::runtime(cx.global)?.block_on(async {
-        let environment = world::environment(cx, cluster, &state, Approval::default())?;
+    let stopped = environment::runtime(cx.global)?.block_on(async {
+        let environment = environment::open(cx, cluster, &state, Approval::default())?;
         let all = listed(&environment.world).await?;
         let mut stopped = 0;
         for machine in machines(cluster).filter(|machine| all.get(&machine.name) == Some(&VmState::Runs)) {
@@ -129,8 +129,8 @@ fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
 
 fn status(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let all = world::runtime(cx.global)?.block_on(async {
-        let world = world::look_at(cx, cluster, &state, Approval::default())?;
+    let all = environment::runtime(cx.global)?.block_on(async {
+        let world = environment::read_only(cx, cluster, &state, Approval::default())?;
         listed(&world).await
     })?;
     let word = |machine: &Machine| match all.get(&machine.name) {
@@ -170,9 +170,9 @@ async fn ran(world: &World, command: &Command) -> Result<Output, CliError> {
             let lines = output.stderr.lines().map(str::to_owned);
             Err(match known(command, &output) {
                 Some(known) => failed
-                    .said(lines.filter(|line| line.contains(known.says)).take(1).collect())
+                    .with_output(lines.filter(|line| line.contains(known.says)).take(1).collect())
                     .hint(format!("Try: {}.", known.hint)),
-                None => failed.said(lines.collect()),
+                None => failed.with_output(lines.collect()),
             })
         }
         Err(error @ ExecError::Missing { .. }) => {

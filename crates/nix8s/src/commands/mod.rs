@@ -18,6 +18,7 @@ pub mod destroy;
 mod discarding_store;
 pub mod discover;
 pub mod doctor;
+mod environment;
 pub mod events;
 pub mod exclusive;
 pub mod exec;
@@ -76,7 +77,6 @@ pub mod version;
 mod vm_records;
 mod watch;
 mod watcher;
-mod world;
 
 use clap::Parser;
 use serde_json::json;
@@ -212,7 +212,7 @@ fn beginning(out: &Output, kind: ErrorKind) -> String {
 fn report(out: &Output, error: &CliError) {
     let paint = out.paint_err;
     out.say(&format!("{} {}", beginning(out, error.kind), clean(&error.to_string())));
-    for line in &error.said {
+    for line in &error.reported {
         out.say(&format!("  {}", clean(line)));
     }
     for hint in &error.hints {
@@ -232,7 +232,7 @@ fn tell(out: &Output, error: &CliError) {
             "code": error.kind.code(),
             "kind": error.kind.exit().as_str(),
             "message": error.to_string(),
-            "said": error.said,
+            "said": error.reported,
             "hints": error.hints,
             "problems": error.problems,
         },

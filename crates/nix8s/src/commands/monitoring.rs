@@ -298,7 +298,9 @@ mod tests {
     /// The names of our metrics in a text.
     fn names(text: &str) -> BTreeSet<&str> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-        words.filter(|word| ["nix8s_", "nico_", "nio_"].iter().any(|ours| word.starts_with(ours))).collect()
+        words
+            .filter(|word| ["nix8s_", "nico_", "nio_"].iter().any(|managed| word.starts_with(managed)))
+            .collect()
     }
 
     /// Tests of the metrics themselves hold that these pages list what there is.

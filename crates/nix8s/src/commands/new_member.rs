@@ -151,7 +151,7 @@ impl Draft {
 /// Approves every new machine to which a rule assigns a template, for `discovery.autoApprove`. Returns a message for
 /// each. Machines in `tried` are skipped; new ones are added to it.
 pub fn automatic(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<MacAddr>) -> Vec<String> {
-    let mut said = Vec::new();
+    let mut reported = Vec::new();
     for found in discover::unknown(cx, fleet).unwrap_or_default() {
         let mac = found.mac;
         if !matches!(discover::template(fleet, &found), Ok(Some(_))) || !tried.insert(mac) {
@@ -159,12 +159,12 @@ pub fn automatic(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<MacAddr>) -> V
         }
         let wish = Wish { mac, name: None, cluster: None, template: None, ip: None };
         let written = draft(cx, &wish).and_then(|draft| draft.write(cx).map(|()| draft.machine));
-        said.push(match written {
+        reported.push(match written {
             Ok(machine) => format!("{mac} is approved as {}: discovery.autoApprove is set.", machine.name),
             Err(error) => format!("{mac} needs approval despite discovery.autoApprove: {error}"),
         });
     }
-    said
+    reported
 }
 
 fn role(fleet: &Fleet) -> Role {

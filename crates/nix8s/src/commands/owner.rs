@@ -41,8 +41,8 @@ pub enum Owner {
 pub fn of(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
     let failed = |error| unreadable(state, error);
     let here = sources::directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
-    let said = state.read(OWNER).map_err(failed)?;
-    Ok(match said.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()) {
+    let reported = state.read(OWNER).map_err(failed)?;
+    Ok(match reported.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()) {
         Some(directory) if Some(directory.as_str()) == here.to_str() => Owner::Here,
         Some(directory) if Path::new(&directory).exists() => Owner::Other(directory),
         Some(_) | None => Owner::Unknown,
@@ -53,9 +53,9 @@ pub fn of(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
 /// configuration files in the same directory are independent of each other.
 pub fn is_of_this_configuration(cx: &Cx<'_>, state: &StateDir) -> bool {
     let is_it = || {
-        let (said, here) = (made_of(state)?, file(cx)?);
-        let is_there = || Ok::<_, io::Error>(sources::directory(cx)?.join(&said).exists());
-        Ok::<_, io::Error>(said == here || !said.is_empty() && !is_there()?)
+        let (reported, here) = (made_of(state)?, file(cx)?);
+        let is_there = || Ok::<_, io::Error>(sources::directory(cx)?.join(&reported).exists());
+        Ok::<_, io::Error>(reported == here || !reported.is_empty() && !is_there()?)
     };
     matches!(of(cx, state), Ok(Owner::Here)) && is_it().unwrap_or(false)
 }
@@ -90,9 +90,9 @@ fn take_file(cx: &Cx<'_>, state: &StateDir) -> io::Result<()> {
 pub fn check(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), CliError> {
     let failed = |error| unreadable(state, error);
     let here = sources::directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
-    let said =
+    let reported =
         state.read(OWNER).map_err(failed)?.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned());
-    if said.as_deref() == here.to_str() {
+    if reported.as_deref() == here.to_str() {
         return if state.is_locked() { take_file(cx, state).map_err(failed) } else { Ok(()) };
     }
     // State without installed machines may be taken over.
@@ -102,9 +102,9 @@ pub fn check(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Result<(), Cli
         .machines
         .iter()
         .filter(|(_, history)| history.provisioned.is_some() || history.joined.is_some());
-    refuse_others(cluster, state, said.as_deref(), installed.map(|(name, _)| name.clone()))?;
+    refuse_others(cluster, state, reported.as_deref(), installed.map(|(name, _)| name.clone()))?;
     // Other checkouts of a project may use its state; the first one stays the owner for as long as it exists.
-    let is_there = said.is_some_and(|directory| Path::new(&directory).exists());
+    let is_there = reported.is_some_and(|directory| Path::new(&directory).exists());
     if state.is_locked() && !is_there { take(cx, state) } else { Ok(()) }
 }
 

@@ -13,14 +13,14 @@ use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::reconcile;
-use nix8s_engine::observe::looked_at;
 use nix8s_engine::observe::observe;
+use nix8s_engine::observe::observed_machines;
 use nix8s_engine::observe::recall;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::journal::Journal;
 use nix8s_engine::state::last_observation;
-use nix8s_engine::state::last_observation::Look;
+use nix8s_engine::state::last_observation::LastObservation;
 use nix8s_engine::state::marker;
 use serde_json::json;
 
@@ -29,12 +29,12 @@ use crate::commands::approval::ApprovalArgs;
 use crate::commands::askpass;
 use crate::commands::changed;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::state_dir;
 use crate::commands::systems;
 use crate::commands::together;
 use crate::commands::unconfigured;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -208,7 +208,7 @@ fn recalled(
     approval: &ApprovalArgs,
 ) -> Result<PlannedCluster, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let Some((look, begun)) =
+    let Some((observation, begun)) =
         last_observation::read(&*state).map_err(|error| state_dir::unreadable(&state, error))?
     else {
         let message = format!("{} has not been checked yet", cluster.name);
@@ -217,7 +217,7 @@ fn recalled(
                    machines itself.",
         ));
     };
-    let seen = format!("{} as observed at {:.0}", cluster.name, look.at);
+    let seen = format!("{} as observed at {:.0}", cluster.name, observation.at);
     match begun {
         0 if cx.out.detail == Detail::Quiet => {}
         0 => cx.out.say(&format!("{seen}.")),
@@ -228,14 +228,16 @@ fn recalled(
         )),
     }
     let history = state_dir::history(&state)?;
-    let unseen = looked_at(cluster, &history).into_iter().filter(|name| !look.machines.contains_key(*name));
+    let unseen = observed_machines(cluster, &history)
+        .into_iter()
+        .filter(|name| !observation.machines.contains_key(*name));
     let unseen: Vec<String> = unseen.map(ToString::to_string).collect();
     if !unseen.is_empty() {
         let warning = cx.out.paint_err.yellow("warning:");
         let have = if unseen.len() == 1 { "has" } else { "have" };
         cx.out.say(&format!("{warning} {} {have} not been checked yet.", words::sentence_list(&unseen)));
     }
-    planned(cx, cluster, approval.approval(cluster, &history, BTreeSet::new())?, &state, Some(look))
+    planned(cx, cluster, approval.approval(cluster, &history, BTreeSet::new())?, &state, Some(observation))
 }
 
 fn planned(
@@ -243,12 +245,12 @@ fn planned(
     cluster: &Arc<Cluster>,
     approval: Approval,
     state: &Arc<StateDir>,
-    last: Option<Look>,
+    last: Option<LastObservation>,
 ) -> Result<PlannedCluster, CliError> {
     systems::prepare(cx, cluster, &state_dir::history(state)?)?;
     let changed = changed::since(cx, &cluster.name, state)?;
-    world::runtime(cx.global)?.block_on(async {
-        let world = world::look_at(cx, cluster, state, approval)?;
+    environment::runtime(cx.global)?.block_on(async {
+        let world = environment::read_only(cx, cluster, state, approval)?;
         let ports = &world.ports;
         let unreadable = |error| state_dir::unreadable(state, error);
         let mut journal =

@@ -15,10 +15,10 @@ use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::control_planes::Present;
+use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::project;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -59,7 +59,7 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
     control_planes::none_is_left_out(&cluster, &history, Some(Role::ControlPlane))?;
     askpass::ask(cx.global)?;
-    let machines = world::machines(cx, &cluster)?;
+    let machines = environment::machines(cx, &cluster)?;
     let present = control_planes::present(&cluster, &machines, lost, &format!("recover {name}"))?;
     if let Some(works) = present.iter().find(|one| has_majority(one)) {
         let message = format!(
@@ -75,8 +75,8 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     let members = || present.iter().flat_map(|one| one.probe.etcd.iter().flatten());
     let is_learner = |name: &str| members().any(|member| member.learner && member.name == name);
     for one in present.iter().filter(|one| one.probe.datastore && !is_learner(one.machine.name.as_str())) {
-        let said = control_planes::done(&machines, &backup::etcd_end(one.machine), &one.machine.name)?;
-        ends.extend(serde_json::from_str::<Option<LogEnd>>(&said).ok().flatten().map(|end| (end, one)));
+        let reported = control_planes::done(&machines, &backup::etcd_end(one.machine), &one.machine.name)?;
+        ends.extend(serde_json::from_str::<Option<LogEnd>>(&reported).ok().flatten().map(|end| (end, one)));
     }
     // If several logs have the same end, the first machine by name is chosen.
     let newest = ends.iter().rev().max_by_key(|(end, _)| *end).map(|(_, one)| *one);

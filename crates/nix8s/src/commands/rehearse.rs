@@ -22,10 +22,10 @@ use serde_json::json;
 use crate::commands::Cx;
 use crate::commands::approval::ApprovalArgs;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::signal;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -74,8 +74,8 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
         project::reading(&fleet, cluster.as_deref())?
     };
     let faults = cx.global.faults.unwrap_or(Faults::Some);
-    let seed = cx.global.seed.unwrap_or(world::SEED);
-    let settings = Settings { runs: *runs, seed, faults: world::level(faults) };
+    let seed = cx.global.seed.unwrap_or(environment::SEED);
+    let settings = Settings { runs: *runs, seed, faults: environment::level(faults) };
     let stop = signal::stop(|_| {
         // A closed terminal must not prevent the rehearsal from stopping.
         let _ =
@@ -115,7 +115,7 @@ fn start(cx: &Cx<'_>, cluster: &Arc<Cluster>, approval: &ApprovalArgs) -> Result
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     let history = state_dir::history(&state)?;
     let approval = approval.approval(cluster, &history, BTreeSet::new())?;
-    let seed = cx.global.seed.unwrap_or(world::SEED);
+    let seed = cx.global.seed.unwrap_or(environment::SEED);
     if !cx.global.simulate
         && let Some(like) =
             recorded::like(cluster, &*state, seed).map_err(|error| state_dir::unreadable(&state, error))?
@@ -124,7 +124,7 @@ fn start(cx: &Cx<'_>, cluster: &Arc<Cluster>, approval: &ApprovalArgs) -> Result
         let cluster = Arc::clone(cluster);
         return Ok(Start { cluster, approval, world: Some(world), store, assumed: Some(assumed) });
     }
-    let (kept, store) = world::copied(cx.global, cluster, &state)?;
+    let (kept, store) = environment::copied(cx.global, cluster, &state)?;
     Ok(Start { cluster: Arc::clone(cluster), approval, world: kept, store, assumed: None })
 }
 
@@ -255,9 +255,9 @@ mod tests {
     fn the_exit_code_predicts_the_result_of_apply() {
         assert!(ended(&rehearsal(vec![End::Converged])).is_ok());
         let exit = |ends| ended(&rehearsal(ends)).unwrap_err().kind;
-        assert_eq!(exit(vec![End::Converged, End::NeedsPermit(Vec::new())]), ErrorKind::Approval);
+        assert_eq!(exit(vec![End::Converged, End::NeedsApproval(Vec::new())]), ErrorKind::Approval);
         assert_eq!(
-            exit(vec![End::TimedOut(Vec::new()), End::NeedsPermit(Vec::new())]),
+            exit(vec![End::TimedOut(Vec::new()), End::NeedsApproval(Vec::new())]),
             ErrorKind::NotConverged
         );
     }

@@ -151,9 +151,9 @@ fn refused(name: &ClusterName, memory: &Memory, confirm: Option<&str>) -> CliErr
         Some(other) => format!("{name} was not forgotten: --confirm has {other:?} instead of its name"),
         None => format!("{name} can only be forgotten with --confirm {name}"),
     };
-    let said = std::iter::once("What would be forgotten:".to_owned());
+    let reported = std::iter::once("What would be forgotten:".to_owned());
     let about = memory.about.iter().map(|line| format!("  {line}"));
-    CliError::new(ErrorKind::NotApproved, why).said(said.chain(about).collect()).hint(format!(
+    CliError::new(ErrorKind::NotApproved, why).with_output(reported.chain(about).collect()).hint(format!(
         "The cluster keeps running: only this computer forgets it. To remove the cluster itself: `nix8s \
              destroy {name}`."
     ))

@@ -31,12 +31,12 @@ use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::control_planes::Present;
 use crate::commands::created;
+use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::secrets;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -82,7 +82,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     control_planes::none_is_left_out(&cluster, &history, Some(Role::ControlPlane))?;
     let opened = open(cx, &cluster, from, None)?;
     askpass::ask(cx.global)?;
-    let machines = world::machines(cx, &cluster)?;
+    let machines = environment::machines(cx, &cluster)?;
     let present = control_planes::present(
         &cluster,
         &machines,
@@ -153,8 +153,8 @@ fn has_its_address(machines: &Machines, distribution: Distribution, machine: &Ma
     let asks = nix8s_core::tool::backup::addresses(machine, distribution);
     // After that, `apply` says what is wrong.
     while begun.elapsed() < WAIT {
-        let said = control_planes::done(machines, &asks, &machine.name).unwrap_or_default();
-        if said.split_whitespace().any(|address| address == ip) {
+        let reported = control_planes::done(machines, &asks, &machine.name).unwrap_or_default();
+        if reported.split_whitespace().any(|address| address == ip) {
             break;
         }
         std::thread::sleep(Duration::from_secs(2));

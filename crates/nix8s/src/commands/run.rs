@@ -35,6 +35,7 @@ use crate::commands::approval;
 use crate::commands::approval::ApprovalArgs;
 use crate::commands::changed;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::pxe::reports::Current;
 use crate::commands::signal;
@@ -45,7 +46,6 @@ use crate::commands::suggest;
 use crate::commands::systems;
 use crate::commands::unit;
 use crate::commands::watcher;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -139,10 +139,10 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     }
     // The watch starts before the configuration is read again, so that no change is missed.
     let mut _watcher = keeper.watch(sources::files(cx)?)?;
-    let screen = Screen::new(cx.out, world::time(cx.global));
+    let screen = Screen::new(cx.out, environment::time(cx.global));
     let mut stop = signal::stop(screen.teller())?;
     systemd::ready(&keeper.board);
-    let runtime = world::runtime(cx.global)?;
+    let runtime = environment::runtime(cx.global)?;
     let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, keeper.caller.listen());
     loop {
         if let Ok(configured) = changed::resolved(cx, &cluster.name) {
@@ -172,10 +172,10 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
                         }
                         // The board changes first, because a client may send a request as soon as the message is
                         // printed.
-                        let said = error.to_string();
-                        let before = keeper.board.change(|board| board.wrong.replace(said.clone()));
+                        let reported = error.to_string();
+                        let before = keeper.board.change(|board| board.wrong.replace(reported.clone()));
                         // It was only tried again. A changed configuration may have other mistakes with the same summary.
-                        if error.kind != ErrorKind::Configuration && before.as_ref() == Some(&said) {
+                        if error.kind != ErrorKind::Configuration && before.as_ref() == Some(&reported) {
                             continue;
                         }
                         screen.aside(|| {
@@ -228,17 +228,17 @@ impl Keeper<'_> {
             });
         }
         let approval = none.approval(cluster, &history, approval::denied(policy, &none, &history))?;
-        let environment = world::environment(self.cx, cluster, self.state, approval)?;
+        let environment = environment::open(self.cx, cluster, self.state, approval)?;
         let watched = sources::directory(self.cx)
             .map(|directory| watcher::watch_paths(&directory, cluster, &self.caller));
         let _watcher = watched.map_err(|error| {
             CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
         })??;
-        let mut looked = |board: &Board| self.heartbeat(board);
+        let mut probed = |board: &Board| self.heartbeat(board);
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);
-        let mut ear = BoardObserver { board: &self.board, also: &mut also, looked: &mut looked };
-        let kept = keep(&environment.world, wake, stop, &mut ear).await;
+        let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
+        let kept = keep(&environment.world, wake, stop, &mut listener).await;
         environment.check()?;
         kept.map_err(|error| {
             let fix = state_dir::no_room(&error).unwrap_or("Fix the cause.");
@@ -267,10 +267,10 @@ impl Keeper<'_> {
         }
         let sign = json!({
             "schema": 1,
-            "at": board.looked,
+            "at": board.probed,
             "pid": std::process::id(),
             "began": board.began,
-            "looks": board.looks,
+            "looks": board.observations,
         });
         let bytes = serde_json::to_vec_pretty(&sign).expect("a document has string keys");
         // The next observation writes it again, and the important files of the state directory are checked where they

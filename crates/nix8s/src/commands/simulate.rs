@@ -18,10 +18,10 @@ use serde_json::json;
 
 use crate::commands::Cx;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::project::ConfiguredMachine;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -111,8 +111,8 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
             .hint(format!("`nix8s apply {} --simulate` creates and installs them.", cluster.name)));
     }
     let state = state_dir::open_to_plan(cx, &cluster.name, "simulate")?;
-    let text = world::runtime(cx.global)?.block_on(async {
-        let environment = world::environment(cx, &cluster, &Arc::clone(&state), Approval::default())?;
+    let text = environment::runtime(cx.global)?.block_on(async {
+        let environment = environment::open(cx, &cluster, &Arc::clone(&state), Approval::default())?;
         let text = environment.alter(|world| happen(world, happens, &name)).unwrap_or_default();
         environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
         Ok::<_, CliError>(text)

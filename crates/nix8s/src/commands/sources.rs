@@ -9,8 +9,8 @@ use nix8s_core::input::Source;
 use nix8s_core::tool::nix::Refusal;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::source;
+use nix8s_engine::source::ConfigLocation;
 use nix8s_engine::source::Found;
-use nix8s_engine::source::Place;
 use nix8s_engine::source::Search;
 use nix8s_engine::source::SourceError;
 use nix8s_engine::source::evaluate::EvaluateError;
@@ -74,7 +74,7 @@ fn found(cx: &Cx<'_>) -> Result<Found, CliError> {
 }
 
 /// The location of the configuration, even if it cannot be read. `None` if there is none, or if it is standard input.
-pub fn place(cx: &Cx<'_>) -> io::Result<Option<Place>> {
+pub fn place(cx: &Cx<'_>) -> io::Result<Option<ConfigLocation>> {
     let from = std::env::current_dir()?;
     let search = Search { config: cx.global.config.as_deref(), from: &from };
     Ok(source::place(&search).ok().flatten())
@@ -82,7 +82,7 @@ pub fn place(cx: &Cx<'_>) -> io::Result<Option<Place>> {
 
 /// The error for a configuration that cannot be read.
 pub fn unreadable(error: SourceError) -> CliError {
-    let (kind, said, hints) = match &error {
+    let (kind, reported, hints) = match &error {
         SourceError::NotFound { .. } | SourceError::EmptyDirectory { .. } => {
             let hint = "Create one with `nix8s init`, or choose one with --config.";
             (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
@@ -115,7 +115,7 @@ pub fn unreadable(error: SourceError) -> CliError {
         | SourceError::TooLarge { .. }
         | SourceError::Read { .. } => (ErrorKind::Configuration, Vec::new(), Vec::new()),
     };
-    let wrong = CliError::new(kind, "could not read the configuration").because(error).said(said);
+    let wrong = CliError::new(kind, "could not read the configuration").because(error).with_output(reported);
     hints.into_iter().fold(wrong, CliError::hint)
 }
 

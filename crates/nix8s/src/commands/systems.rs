@@ -20,7 +20,7 @@ use nix8s_core::project_flake::PROJECT;
 use nix8s_core::syntax::text::decode_all;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
-use nix8s_engine::observe::looked_at;
+use nix8s_engine::observe::observed_machines;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::real::programs::Programs;
@@ -42,7 +42,7 @@ use crate::error::ErrorKind;
 static NIX: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../nix");
 
 /// Those that are only needed to develop nix8s.
-const ONLY_OURS: [&str; 1] = ["tests"];
+const ONLY_FOR_DEVELOPMENT: [&str; 1] = ["tests"];
 
 /// The user's flake with the systems, if there is one.
 pub(super) fn users(cx: &Cx<'_>) -> io::Result<Option<PathBuf>> {
@@ -110,7 +110,7 @@ pub fn flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
 /// Generates the flake of a cluster from the current configuration, if the user has none. A cluster without a machine
 /// to manage needs none.
 pub fn prepare(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
-    if cx.global.simulate || looked_at(cluster, history).is_empty() {
+    if cx.global.simulate || observed_machines(cluster, history).is_empty() {
         return Ok(());
     }
     if let Some(flake) = &cluster.flake {
@@ -296,12 +296,13 @@ fn releases(document: &mut serde_json::Value, history: &History, dir: &Path) -> 
 
 /// nix8s's Nix files that users need, by path.
 pub(super) fn files() -> impl Iterator<Item = (&'static Path, &'static [u8])> {
-    ours(&NIX).into_iter().map(|file| (file.path(), file.contents()))
+    shipped(&NIX).into_iter().map(|file| (file.path(), file.contents()))
 }
 
-fn ours<'d>(dir: &'d Dir<'d>) -> Vec<&'d include_dir::File<'d>> {
-    let below = dir.dirs().filter(|dir| !ONLY_OURS.iter().any(|name| dir.path() == Path::new(name)));
-    dir.files().chain(below.flat_map(ours)).collect()
+fn shipped<'d>(dir: &'d Dir<'d>) -> Vec<&'d include_dir::File<'d>> {
+    let below =
+        dir.dirs().filter(|dir| !ONLY_FOR_DEVELOPMENT.iter().any(|name| dir.path() == Path::new(name)));
+    dir.files().chain(below.flat_map(shipped)).collect()
 }
 
 /// Reads a file, or all files in a directory. Links to directories are not followed.
@@ -363,8 +364,9 @@ pub(super) fn run(command: &Command, doing: &str) -> Result<String, CliError> {
     match real_time::wait(real_time::programs().run(command))? {
         Ok(output) if output.status == 0 => Ok(output.stdout),
         Ok(output) => {
-            let said: Vec<String> = output.stderr.lines().rev().take(6).map(str::to_owned).collect();
-            let error = CliError::new(ErrorKind::ProgramFailed, doing).said(said.into_iter().rev().collect());
+            let reported: Vec<String> = output.stderr.lines().rev().take(6).map(str::to_owned).collect();
+            let error = CliError::new(ErrorKind::ProgramFailed, doing)
+                .with_output(reported.into_iter().rev().collect());
             Err(error.hint(
                 "Nix looks up nixpkgs and disko once on github.com; after that, nix8s.lock pins \
                             them.",

@@ -25,7 +25,7 @@ pub fn each<T: Sync, R: Send>(cx: &Cx<'_>, items: &[T], work: impl Fn(&Cx<'_>, &
                 let Some(item) = items.get(at) else { return done };
                 let out = cx.out.kept();
                 let result = work(&Cx { global: cx.global, out: &out }, item);
-                done.push((at, out.into_said(), result));
+                done.push((at, out.into_messages(), result));
             }
         };
         let threads: Vec<_> = (0..threads).map(|_| scope.spawn(take)).collect();
@@ -33,8 +33,8 @@ pub fn each<T: Sync, R: Send>(cx: &Cx<'_>, items: &[T], work: impl Fn(&Cx<'_>, &
         ended.flat_map(|done| done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
     });
     done.sort_by_key(|(at, ..)| *at);
-    let tell = |(_, said, result): (usize, Vec<String>, R)| {
-        said.iter().for_each(|text| cx.out.say(text));
+    let tell = |(_, reported, result): (usize, Vec<String>, R)| {
+        reported.iter().for_each(|text| cx.out.say(text));
         result
     };
     done.into_iter().map(tell).collect()

@@ -41,15 +41,15 @@ enum News {
 /// Calls a function now and after every change, until the user ends it or the reader of the output is gone.
 pub fn with_every_change(
     cx: &Cx<'_>,
-    mut look: impl FnMut() -> Result<(), CliError>,
+    mut observation: impl FnMut() -> Result<(), CliError>,
 ) -> Result<Exit, CliError> {
     let (tell, hear) = mpsc::channel();
     listen_for_end(tell.clone())?;
     let mut watched = Watched { watcher: watcher(tell)?, directories: BTreeSet::new() };
     loop {
         // The watch starts before the files are read: a change in between is shown twice rather than missed.
-        watched.look_at(cx)?;
-        look()?;
+        watched.read_only(cx)?;
+        observation()?;
         if cx.out.is_unread() {
             return Ok(Exit::Done);
         }
@@ -84,7 +84,7 @@ struct Watched {
 impl Watched {
     /// Watches the directory that contains the clusters' directories, and each of these, but nothing below: the files
     /// for `status` are there, and a large cluster has more directories than a process may watch.
-    fn look_at(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
+    fn read_only(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
         let base = state_dir::state_base(cx.global)?;
         let mut wanted = BTreeSet::new();
         // The directory may not exist before the first `apply`: then its nearest existing parent is watched.

@@ -63,7 +63,7 @@ pub fn watch(sources: &[PathBuf], state: &Path, caller: &Caller) -> Result<Recom
             if all.contains(&News::Configuration) {
                 caller.reload();
             } else {
-                caller.look();
+                caller.inspect();
             }
         }
     });
@@ -120,8 +120,8 @@ fn directories(sources: &[PathBuf], state: &Path) -> BTreeSet<PathBuf> {
         sources.iter().filter_map(|file| file.parent()).map(here).collect();
     // The other directories of a configuration may still be empty.
     for directory in directories.clone() {
-        let beside = PARTS.map(|name| directory.join(name));
-        directories.extend(beside.into_iter().filter(|path| path.is_dir()));
+        let adjacent = PARTS.map(|name| directory.join(name));
+        directories.extend(adjacent.into_iter().filter(|path| path.is_dir()));
         let above = directory.parent().filter(|_| is_part(&directory));
         directories.extend(above.map(here));
     }

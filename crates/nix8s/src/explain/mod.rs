@@ -175,7 +175,7 @@ fn rules() -> Vec<Page> {
         EnforcedBy::Executor => "while the plan is carried out",
         EnforcedBy::Machine => "on the machine itself",
     };
-    let page = |row: &nix8s_core::plan::rule::Row| {
+    let page = |row: &nix8s_core::plan::rule::RuleRow| {
         let Section { mut text, example, .. } =
             texts.get(row.number.to_string().as_str()).cloned().unwrap_or_default();
         let places: Vec<String> = row.held.iter().map(|place| held(place).to_owned()).collect();

@@ -44,7 +44,7 @@ pub fn render(page: &Page, paint: Paint) -> String {
                     let _ = writeln!(out, "{}", text.trim_end());
                 }
             }
-            out.push_str(&said(page, paint));
+            out.push_str(&validation_output(page, paint));
         }
         Some(Example::Scene { shows, mends }) => {
             for (heading, lines) in [("What shows it:", shows), ("What fixes it:", mends)] {
@@ -68,7 +68,7 @@ pub fn render(page: &Page, paint: Paint) -> String {
 }
 
 /// The output of `validate` for the wrong document: created now, so that it is always up to date.
-fn said(page: &Page, paint: Paint) -> String {
+fn validation_output(page: &Page, paint: Paint) -> String {
     let Some(example) = &page.example else { return String::new() };
     let sources = example.sources(Side::Wrong);
     let problems: Vec<_> =

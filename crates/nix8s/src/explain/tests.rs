@@ -127,16 +127,16 @@ fn examples_of_waits_are_sentences_of_plans() {
     let causes: Vec<String> = waits().into_iter().map(|page| page.id).collect();
     let texts = [include_str!("waits.txt"), include_str!("rules.txt")];
     let examples = texts.iter().flat_map(|text| text.lines()).filter_map(|line| line.strip_prefix("|!- "));
-    let said = examples
+    let reported = examples
         .filter_map(|line| line.split_once("  "))
         .filter(|(cause, _)| causes.iter().any(|it| it == cause));
     let mut count = 0;
-    for (cause, sentence) in said {
+    for (cause, sentence) in reported {
         // Objects are reported with the words of the API server.
         let mut forms =
             Reason::SENTENCES.iter().filter(|form| cause == "refused" || !form.starts_with("{set}: {"));
-        let is_said = forms.any(|form| has_form(sentence, form));
-        assert!(is_said, "no plan says this any more: {cause}  {sentence}");
+        let is_explained = forms.any(|form| has_form(sentence, form));
+        assert!(is_explained, "no plan says this any more: {cause}  {sentence}");
         count += 1;
     }
     assert!(count > causes.len(), "{count}");

@@ -139,7 +139,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliErr
         archive::hashed(io::stdout().lock(), |out| archive::write(out, &wanted.recipients, &content));
     let ((), digest) = written.map_err(|error| failed("could not write the backup").because(error))?;
     let print_uid = print_uid(wanted.distribution);
-    if let Some(uid) = machine.said(&print_uid.iter().map(String::as_str).collect::<Vec<_>>()) {
+    if let Some(uid) = machine.output_of(&print_uid.iter().map(String::as_str).collect::<Vec<_>>()) {
         eprintln!("{UID}{uid}");
     }
     eprintln!("{DIGEST}{digest}");

@@ -23,25 +23,25 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 
 /// The directory for files that nix8s writes on machines.
-const OURS: &str = "/var/lib/nix8s/";
+const MANAGED: &str = "/var/lib/nix8s/";
 
 /// Possible mount points of the EFI system partition (systemd's automounts, and those in NixOS configurations).
 const ESPS: [&str; 3] = ["/boot", "/efi", "/boot/efi"];
 
-/// Whether a path is below [`OURS`], without `..`.
-fn is_ours(path: &str) -> bool {
+/// Whether a path is below [`MANAGED`], without `..`.
+fn is_managed(path: &str) -> bool {
     let plain = |name: &str| {
         !name.is_empty()
             && !name.starts_with('.')
             && name.bytes().all(|b| b.is_ascii_alphanumeric() || b".-_".contains(&b))
     };
-    path.strip_prefix(OURS).is_some_and(|rest| rest.split('/').all(plain))
+    path.strip_prefix(MANAGED).is_some_and(|rest| rest.split('/').all(plain))
 }
 
 /// Writes a file.
 pub fn write(machine: &Machine, path: &str, bytes: &[u8]) -> Result<Exit, CliError> {
-    if !is_ours(path) {
-        return Err(CliError::new(ErrorKind::MachineRefused, format!("{path:?} is not below {OURS}")));
+    if !is_managed(path) {
+        return Err(CliError::new(ErrorKind::MachineRefused, format!("{path:?} is not below {MANAGED}")));
     }
     machine.write(path, bytes).map_err(|error| failed(format!("could not write {path}")).because(error))?;
     if path == on_node::MEMBERSHIP_FILE {
@@ -52,8 +52,8 @@ pub fn write(machine: &Machine, path: &str, bytes: &[u8]) -> Result<Exit, CliErr
 
 /// Prints a file.
 pub fn read(machine: &Machine, path: &str) -> Result<Exit, CliError> {
-    if !is_ours(path) && !distribution::ROWS.iter().any(|row| row.kubeconfig == path) {
-        let message = format!("{path:?} is neither below {OURS} nor an admin kubeconfig");
+    if !is_managed(path) && !distribution::ROWS.iter().any(|row| row.kubeconfig == path) {
+        let message = format!("{path:?} is neither below {MANAGED} nor an admin kubeconfig");
         return Err(CliError::new(ErrorKind::MachineRefused, message));
     }
     let text = fs::read_to_string(machine.at(path));

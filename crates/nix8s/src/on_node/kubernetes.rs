@@ -36,9 +36,9 @@ pub fn gates(asked: &Asked) -> Result<Exit, CliError> {
     for HttpGate { url, expect } in &asked.http {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--max-time", "10", "--output", "/dev/null"]);
-        let said = says(curl.args(["--write-out", "%{http_code}", "--", url]));
-        if said != expect.to_string() {
-            failed.insert(url.clone(), format!("it returned {said} instead of {expect}"));
+        let reported = says(curl.args(["--write-out", "%{http_code}", "--", url]));
+        if reported != expect.to_string() {
+            failed.insert(url.clone(), format!("it returned {reported} instead of {expect}"));
         }
     }
     println!("{}", serde_json::to_string(&failed).expect("plain data"));
@@ -48,9 +48,9 @@ pub fn gates(asked: &Asked) -> Result<Exit, CliError> {
 fn says(command: &mut Command) -> String {
     match command.output() {
         Ok(output) => {
-            let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+            let reported = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             let complaint = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            if said.is_empty() { complaint } else { said }
+            if reported.is_empty() { complaint } else { reported }
         }
         Err(error) => format!("an error, because curl could not start: {error}"),
     }

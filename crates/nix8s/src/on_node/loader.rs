@@ -76,7 +76,7 @@ fn install(machine: &Machine, system: &StorePath) -> Result<(), CliError> {
             clear_firmware_default(machine, system);
             Ok(())
         }
-        (status, said) => Err(failed(format!("{program} boot ended with {status}: {said}"))),
+        (status, reported) => Err(failed(format!("{program} boot ended with {status}: {reported}"))),
     }
 }
 
@@ -103,11 +103,11 @@ fn starts_once(machine: &Machine, system: &StorePath) -> bool {
     }
     // It is unknown which of two disks the machine boots from, so the choice is written to both.
     let menus = menus(machine);
-    let is_told = !menus.is_empty() && menus.iter().all(|place| tell(machine, place, system));
-    if !is_told {
+    let is_listed = !menus.is_empty() && menus.iter().all(|place| tell(machine, place, system));
+    if !is_listed {
         forget(machine);
     }
-    is_told
+    is_listed
 }
 
 /// Cancels the choice for the next boot, if that boot has not happened, or used another disk.
@@ -154,7 +154,7 @@ fn tell(machine: &Machine, place: &str, system: &StorePath) -> bool {
     let found = boot_loader::menu_entry(&text, system);
     let Some(entry) = found else { return false };
     let menu = menu.display().to_string();
-    let on = machine.said(&["findmnt", "--noheadings", "--output", "FSTYPE,SOURCE", "--target", &menu]);
+    let on = machine.output_of(&["findmnt", "--noheadings", "--output", "FSTYPE,SOURCE", "--target", &menu]);
     on.is_some_and(|on| boot_loader::is_written_by_grub(&on))
         && (fs::exists(&environment).unwrap_or(false)
             || is_done(machine, &["grub-editenv", &environment, "create"]))

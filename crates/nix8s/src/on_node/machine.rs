@@ -153,7 +153,7 @@ impl Machine {
     }
 
     /// The output of a program; `None` if it fails.
-    pub fn said(&self, argv: &[&str]) -> Option<String> {
+    pub fn output_of(&self, argv: &[&str]) -> Option<String> {
         let mut command = Command::new(argv[0]);
         command.args(&argv[1..]).env("PATH", path(std::env::var("PATH").ok().as_deref()));
         let output = command.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
@@ -181,13 +181,22 @@ impl Machine {
         let status = self.status(&[&how[..], properties, argv].concat())?;
         // Nothing depends on the result, and a rollback must not wait for a journal that hangs.
         let _ = self.status(&["timeout", "10", "journalctl", "--sync"]);
-        let said = format!("--identifier={name}");
-        let show =
-            ["timeout", "10", "journalctl", "--quiet", "--no-pager", "--boot", "--output=cat", LINES, &said];
-        let said = self.said(&show).unwrap_or_default();
+        let reported = format!("--identifier={name}");
+        let show = [
+            "timeout",
+            "10",
+            "journalctl",
+            "--quiet",
+            "--no-pager",
+            "--boot",
+            "--output=cat",
+            LINES,
+            &reported,
+        ];
+        let reported = self.output_of(&show).unwrap_or_default();
         // The reader may be gone.
-        let _ = io::stderr().write_all(said.as_bytes());
-        Ok((status, last_lines(&said)))
+        let _ = io::stderr().write_all(reported.as_bytes());
+        Ok((status, last_lines(&reported)))
     }
 
     /// The last lines that a unit has logged since the machine booted.
@@ -204,7 +213,7 @@ impl Machine {
             "--unit",
             unit,
         ];
-        last_lines(&self.said(&show).unwrap_or_default())
+        last_lines(&self.output_of(&show).unwrap_or_default())
     }
 }
 

@@ -65,8 +65,8 @@ fn write<T: serde::Serialize>(machine: &Machine, path: &str, value: &T) -> Resul
 }
 
 /// Records how a switch ended. From then on it is no longer waiting for a confirmation.
-pub fn end(machine: &Machine, armed: &PendingSwitch, back: Option<String>) -> Result<(), CliError> {
-    let (nonce, to) = (armed.nonce.clone(), armed.to.clone());
+pub fn end(machine: &Machine, unconfirmed: &PendingSwitch, back: Option<String>) -> Result<(), CliError> {
+    let (nonce, to) = (unconfirmed.nonce.clone(), unconfirmed.to.clone());
     end_as(machine, &SwitchResult { nonce, to, back, lost: false })
 }
 
@@ -89,26 +89,26 @@ pub fn forget(machine: &Machine) -> Result<(), CliError> {
 
 /// The switch that waits for its confirmation. A switch with a recorded result does not count, even if its file still
 /// exists.
-pub fn armed(machine: &Machine) -> Result<Option<PendingSwitch>, CliError> {
-    let Some(armed) = last_armed(machine)? else { return Ok(None) };
-    let has_ended = ended(machine)?.is_some_and(|ended| ended.nonce == armed.nonce);
-    Ok((!has_ended).then_some(armed))
+pub fn pending_switch(machine: &Machine) -> Result<Option<PendingSwitch>, CliError> {
+    let Some(unconfirmed) = last_pending_switch(machine)? else { return Ok(None) };
+    let has_ended = ended(machine)?.is_some_and(|ended| ended.nonce == unconfirmed.nonce);
+    Ok((!has_ended).then_some(unconfirmed))
 }
 
 /// The last switch that waited for a confirmation, even if it has ended.
-pub fn last_armed(machine: &Machine) -> Result<Option<PendingSwitch>, CliError> {
+pub fn last_pending_switch(machine: &Machine) -> Result<Option<PendingSwitch>, CliError> {
     read(machine, ARMED)
 }
 
 /// Records an unconfirmed switch.
-pub fn arm(machine: &Machine, armed: &PendingSwitch) -> Result<(), CliError> {
-    write(machine, ARMED, armed)
+pub fn arm(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), CliError> {
+    write(machine, ARMED, unconfirmed)
 }
 
 /// The nonce of the last switch, if no other has started since it ended.
 pub fn over(machine: &Machine) -> Result<Option<String>, CliError> {
     let ended = ended(machine)?;
-    Ok(if armed(machine)?.is_none() { ended.map(|ended| ended.nonce) } else { None })
+    Ok(if pending_switch(machine)?.is_none() { ended.map(|ended| ended.nonce) } else { None })
 }
 
 /// How the last switch ended.

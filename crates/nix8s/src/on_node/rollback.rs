@@ -17,7 +17,12 @@ pub fn soon(nonce: &str) -> String {
 }
 
 /// Starts one of the timers.
-pub fn start(machine: &Machine, armed: &PendingSwitch, unit: &str, seconds: u64) -> Result<(), CliError> {
+pub fn start(
+    machine: &Machine,
+    unconfirmed: &PendingSwitch,
+    unit: &str,
+    seconds: u64,
+) -> Result<(), CliError> {
     let program = program()?;
     machine.run(&[
         "systemd-run",
@@ -39,7 +44,7 @@ pub fn start(machine: &Machine, armed: &PendingSwitch, unit: &str, seconds: u64)
         &program,
         "on-node",
         "roll-back",
-        &armed.nonce,
+        &unconfirmed.nonce,
     ])
 }
 

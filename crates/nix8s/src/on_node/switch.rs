@@ -44,13 +44,13 @@ pub struct SwitchArgs {
     #[arg(long, value_parser = reboot, default_value = "never")]
     reboot: Reboot,
     /// Who may confirm: the client that sends this
-    #[arg(long, required_unless_present_any = ["unarmed", "boot_only"])]
+    #[arg(long, required_unless_present_any = ["without_rollback", "boot_only"])]
     nonce: Option<String>,
     /// Without a way back: this is the way back
-    #[arg(long, conflicts_with = "nonce")]
-    unarmed: bool,
+    #[arg(long = "unarmed", conflicts_with = "nonce")]
+    without_rollback: bool,
     /// Only makes it the system that is booted; what runs stays
-    #[arg(long, conflicts_with_all = ["nonce", "unarmed"])]
+    #[arg(long, conflicts_with_all = ["nonce", "without_rollback"])]
     boot_only: bool,
     /// What is booted stays as it is, also after the confirmation
     #[arg(long, requires = "nonce")]
@@ -98,7 +98,7 @@ pub fn switch(machine: &Machine, args: &SwitchArgs) -> Result<Exit, CliError> {
     match resume(machine) {
         Ok(_) => {}
         // A rollback to a working system must not depend on the state of another switch.
-        Err(error) if args.unarmed => eprintln!("{error}"),
+        Err(error) if args.without_rollback => eprintln!("{error}"),
         Err(error) => return Err(error),
     }
     if args.boot_only {
@@ -106,21 +106,21 @@ pub fn switch(machine: &Machine, args: &SwitchArgs) -> Result<Exit, CliError> {
     }
     let (booted, wanted) = (machine.booted(), machine.boot_of(to));
     let way = switch::way(args.reboot, &booted, &wanted, machine.is_inhibited(to));
-    let Some(nonce) = &args.nonce else { return unarmed(machine, to, way) };
+    let Some(nonce) = &args.nonce else { return without_rollback(machine, to, way) };
     if nonce.is_empty() || !nonce.bytes().all(|b| b.is_ascii_alphanumeric()) {
         return Err(CliError::new(ErrorKind::Usage, "a nonce can only contain letters and digits"));
     }
-    let armed = arm(machine, args, nonce, way)?;
+    let unconfirmed = arm(machine, args, nonce, way)?;
     match way {
-        Way::Live => live(machine, &armed, args.reboot),
-        Way::Boot | Way::Later => boot(machine, &armed),
+        Way::Live => live(machine, &unconfirmed, args.reboot),
+        Way::Boot | Way::Later => boot(machine, &unconfirmed),
     }
 }
 
 /// Sets up the automatic rollback: from here on, the machine rolls back by itself.
 fn arm(machine: &Machine, args: &SwitchArgs, nonce: &str, way: Way) -> Result<PendingSwitch, CliError> {
     let _lock = record::lock(machine)?;
-    if let Some(other) = record::armed(machine)? {
+    if let Some(other) = record::pending_switch(machine)? {
         let message = format!("a switch to {} is still waiting for confirmation", other.to);
         return Err(refused(message));
     }
@@ -128,7 +128,7 @@ fn arm(machine: &Machine, args: &SwitchArgs, nonce: &str, way: Way) -> Result<Pe
         return Err(refused("this machine is about to reboot"));
     }
     let from = machine.running()?;
-    let armed = PendingSwitch {
+    let unconfirmed = PendingSwitch {
         nonce: nonce.to_owned(),
         to: args.system.clone(),
         default: machine.default().unwrap_or_else(|| from.clone()),
@@ -137,19 +137,21 @@ fn arm(machine: &Machine, args: &SwitchArgs, nonce: &str, way: Way) -> Result<Pe
         test: args.test,
         once: false,
         confirming: false,
-        came_up: false,
+        has_booted: false,
         activated: false,
         window: args.window,
         boot: machine.boot_id()?,
     };
-    keep(machine, "from", &armed.from)?;
-    keep(machine, "to", &armed.to)?;
-    record::arm(machine, &armed)?;
-    if let Err(error) = rollback::start(machine, &armed, &rollback::timer(&armed.nonce), armed.window) {
-        record::end(machine, &armed, Some("could not start the rollback timer".to_owned()))?;
+    keep(machine, "from", &unconfirmed.from)?;
+    keep(machine, "to", &unconfirmed.to)?;
+    record::arm(machine, &unconfirmed)?;
+    if let Err(error) =
+        rollback::start(machine, &unconfirmed, &rollback::timer(&unconfirmed.nonce), unconfirmed.window)
+    {
+        record::end(machine, &unconfirmed, Some("could not start the rollback timer".to_owned()))?;
         return Err(error);
     }
-    Ok(armed)
+    Ok(unconfirmed)
 }
 
 /// Protects a system from garbage collection.
@@ -163,11 +165,11 @@ fn keep(machine: &Machine, name: &str, system: &StorePath) -> Result<(), CliErro
 }
 
 /// Activates a system without rebooting. The default for booting does not change until the confirmation.
-fn live(machine: &Machine, armed: &PendingSwitch, reboot: Reboot) -> Result<Exit, CliError> {
-    let activated = activate(machine, armed)?;
+fn live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Result<Exit, CliError> {
+    let activated = activate(machine, unconfirmed)?;
     // An activation that hung and was stopped by the rollback has the same result as a successful one.
-    if !has_unconfirmed_switch(machine, &armed.nonce)? {
-        return went_back(machine, armed);
+    if !has_unconfirmed_switch(machine, &unconfirmed.nonce)? {
+        return went_back(machine, unconfirmed);
     }
     match activated {
         Activated::Yes => Ok(Exit::Done),
@@ -177,16 +179,16 @@ fn live(machine: &Machine, armed: &PendingSwitch, reboot: Reboot) -> Result<Exit
         }
         Activated::NeedsBoot => {
             let way = if reboot == Reboot::Never { Way::Later } else { Way::Boot };
-            let armed = PendingSwitch { way, ..armed.clone() };
+            let unconfirmed = PendingSwitch { way, ..unconfirmed.clone() };
             {
                 let _lock = record::lock(machine)?;
-                record::arm(machine, &armed)?;
+                record::arm(machine, &unconfirmed)?;
             }
-            boot(machine, &armed)
+            boot(machine, &unconfirmed)
         }
         Activated::No(why) => {
-            go_back(machine, &armed.nonce, &why)?;
-            went_back(machine, armed)
+            go_back(machine, &unconfirmed.nonce, &why)?;
+            went_back(machine, unconfirmed)
         }
     }
 }
@@ -197,11 +199,16 @@ fn live(machine: &Machine, armed: &PendingSwitch, reboot: Reboot) -> Result<Exit
 pub fn activated(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<Exit, CliError> {
     // If the lock is taken, another process is rolling back the switch, and waits for this activation to end.
     let Some(_lock) = record::try_lock(machine)? else { return Ok(Exit::Done) };
-    let armed = record::armed(machine)?.filter(|armed| armed.nonce == nonce);
+    let unconfirmed = record::pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce);
     let went_well = status.map(|status| switch::activated(status, ""));
-    if let (Some(armed), Some(Activated::Yes | Activated::WithFailedUnits)) = (armed, went_well) {
-        record::arm(machine, &PendingSwitch { activated: true, ..armed.clone() })?;
-        rollback::start(machine, &armed, &rollback::soon(nonce), armed.window.min(switch::CONFIRMED_WITHIN))?;
+    if let (Some(unconfirmed), Some(Activated::Yes | Activated::WithFailedUnits)) = (unconfirmed, went_well) {
+        record::arm(machine, &PendingSwitch { activated: true, ..unconfirmed.clone() })?;
+        rollback::start(
+            machine,
+            &unconfirmed,
+            &rollback::soon(nonce),
+            unconfirmed.window.min(switch::CONFIRMED_WITHIN),
+        )?;
     }
     Ok(Exit::Done)
 }
@@ -209,38 +216,39 @@ pub fn activated(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<
 /// Whether a switch is still unconfirmed; waits for a rollback in progress.
 fn has_unconfirmed_switch(machine: &Machine, nonce: &str) -> Result<bool, CliError> {
     let _lock = record::lock(machine)?;
-    Ok(record::armed(machine)?.is_some_and(|armed| armed.nonce == nonce))
+    Ok(record::pending_switch(machine)?.is_some_and(|unconfirmed| unconfirmed.nonce == nonce))
 }
 
 /// Activates a system in a systemd service, which survives this process and its connection.
-fn activate(machine: &Machine, armed: &PendingSwitch) -> Result<Activated, CliError> {
-    let activate = format!("{}/bin/switch-to-configuration", armed.to);
+fn activate(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<Activated, CliError> {
+    let activate = format!("{}/bin/switch-to-configuration", unconfirmed.to);
     // With the minus sign, a failure to record the result does not make the activation fail.
-    let after = format!("--property=ExecStopPost=-{} on-node activated {}", program()?, armed.nonce);
+    let after = format!("--property=ExecStopPost=-{} on-node activated {}", program()?, unconfirmed.nonce);
     let properties = [&VARIABLES[..], &[&after]].concat();
-    let (status, said) = machine.service(&activation(&armed.nonce), &properties, &[&activate, "test"])?;
-    Ok(switch::activated(status, &said))
+    let (status, reported) =
+        machine.service(&activation(&unconfirmed.nonce), &properties, &[&activate, "test"])?;
+    Ok(switch::activated(status, &reported))
 }
 
 /// Reboots into a system if the switch needs that.
-fn boot(machine: &Machine, armed: &PendingSwitch) -> Result<Exit, CliError> {
-    if armed.way != Way::Boot {
+fn boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<Exit, CliError> {
+    if unconfirmed.way != Way::Boot {
         return Ok(Exit::Done);
     }
-    let once = match start_with_next_boot(machine, armed) {
+    let once = match start_with_next_boot(machine, unconfirmed) {
         Ok(once) => once,
         Err(error) => {
-            go_back(machine, &armed.nonce, &error.to_string())?;
-            return went_back(machine, armed);
+            go_back(machine, &unconfirmed.nonce, &error.to_string())?;
+            return went_back(machine, unconfirmed);
         }
     };
     let _lock = record::lock(machine)?;
     // The switch may have been rolled back while the boot loader was written: then the new system must not boot.
-    if record::armed(machine)?.is_none_or(|other| other.nonce != armed.nonce) {
-        make_default(machine, &armed.default)?;
-        return went_back(machine, armed);
+    if record::pending_switch(machine)?.is_none_or(|other| other.nonce != unconfirmed.nonce) {
+        make_default(machine, &unconfirmed.default)?;
+        return went_back(machine, unconfirmed);
     }
-    record::arm(machine, &PendingSwitch { once, ..armed.clone() })?;
+    record::arm(machine, &PendingSwitch { once, ..unconfirmed.clone() })?;
     reboot_soon(machine)?;
     Ok(Exit::Done)
 }
@@ -248,18 +256,18 @@ fn boot(machine: &Machine, armed: &PendingSwitch) -> Result<Exit, CliError> {
 /// Selects the new system for the next boot only, and the previous one for all others: if the new system does not come
 /// up, restarting the machine is enough. If the boot loader does not support that, this returns `false`, and only the
 /// rollback selects the previous system again.
-fn start_with_next_boot(machine: &Machine, armed: &PendingSwitch) -> Result<bool, CliError> {
-    if armed.to != armed.default {
-        if loader::start_once(machine, &armed.to, &armed.default)? {
+fn start_with_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<bool, CliError> {
+    if unconfirmed.to != unconfirmed.default {
+        if loader::start_once(machine, &unconfirmed.to, &unconfirmed.default)? {
             return Ok(true);
         }
         eprintln!(
             "the boot loader cannot select a system for a single boot: {} stays selected until it is rolled \
              back",
-            armed.to
+            unconfirmed.to
         );
     }
-    make_default(machine, &armed.to)?;
+    make_default(machine, &unconfirmed.to)?;
     Ok(false)
 }
 
@@ -285,8 +293,8 @@ fn reboot_soon(machine: &Machine) -> Result<(), CliError> {
 }
 
 /// The error of a switch that was rolled back, with the reason.
-fn went_back(machine: &Machine, armed: &PendingSwitch) -> Result<Exit, CliError> {
-    let ended = record::ended(machine)?.filter(|ended| ended.nonce == armed.nonce);
+fn went_back(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<Exit, CliError> {
+    let ended = record::ended(machine)?.filter(|ended| ended.nonce == unconfirmed.nonce);
     let why = ended.and_then(|ended| ended.back).unwrap_or_else(|| "it is rolling back".to_owned());
     Err(CliError::new(ErrorKind::RolledBack, why))
 }
@@ -295,7 +303,7 @@ fn went_back(machine: &Machine, armed: &PendingSwitch) -> Result<Exit, CliError>
 /// needed.
 fn only_boot(machine: &Machine, to: &StorePath) -> Result<Exit, CliError> {
     let _lock = record::lock(machine)?;
-    if let Some(other) = record::armed(machine)? {
+    if let Some(other) = record::pending_switch(machine)? {
         return Err(refused(format!("a switch to {} is still waiting for confirmation", other.to)));
     }
     keep(machine, "to", to)?;
@@ -304,18 +312,18 @@ fn only_boot(machine: &Machine, to: &StorePath) -> Result<Exit, CliError> {
 }
 
 /// Activates a system that is known to work, without automatic rollback.
-fn unarmed(machine: &Machine, to: &StorePath, way: Way) -> Result<Exit, CliError> {
+fn without_rollback(machine: &Machine, to: &StorePath, way: Way) -> Result<Exit, CliError> {
     let _lock = record::lock(machine)?;
-    if let Some(armed) = record::armed(machine)? {
-        rollback::disarm(machine, &armed.nonce);
-        stop_activation(machine, &armed.nonce);
-        record::end(machine, &armed, Some("it was ordered to roll back".to_owned()))?;
+    if let Some(unconfirmed) = record::pending_switch(machine)? {
+        rollback::disarm(machine, &unconfirmed.nonce);
+        stop_activation(machine, &unconfirmed.nonce);
+        record::end(machine, &unconfirmed, Some("it was ordered to roll back".to_owned()))?;
     }
     make_default(machine, to)?;
     let activate = format!("{to}/bin/switch-to-configuration");
     let live = if way == Way::Live {
-        let (status, said) = machine.service(BACK, &VARIABLES, &[&activate, "test"])?;
-        switch::activated(status, &said)
+        let (status, reported) = machine.service(BACK, &VARIABLES, &[&activate, "test"])?;
+        switch::activated(status, &reported)
     } else {
         Activated::NeedsBoot
     };
@@ -338,16 +346,19 @@ fn stop_activation(machine: &Machine, nonce: &str) {
 pub fn confirm(machine: &Machine, nonce: &str) -> Result<Exit, CliError> {
     resume(machine)?;
     let _lock = record::lock(machine)?;
-    let (armed, ended) = (record::armed(machine)?, record::ended(machine)?);
-    match switch::confirmed(armed.as_ref(), ended.as_ref(), nonce, &machine.running()?) {
+    let (unconfirmed, ended) = (record::pending_switch(machine)?, record::ended(machine)?);
+    match switch::confirmed(unconfirmed.as_ref(), ended.as_ref(), nonce, &machine.running()?) {
         Confirmed::Now => {
-            let armed = armed.expect("only a switch that is armed is confirmed now");
-            if !armed.test {
+            let unconfirmed = unconfirmed.expect("only a switch that is armed is confirmed now");
+            if !unconfirmed.test {
                 // If this is interrupted, the rollback restores the previous default.
-                record::arm(machine, &PendingSwitch { confirming: true, once: false, ..armed.clone() })?;
-                make_default(machine, &armed.to)?;
+                record::arm(
+                    machine,
+                    &PendingSwitch { confirming: true, once: false, ..unconfirmed.clone() },
+                )?;
+                make_default(machine, &unconfirmed.to)?;
             }
-            record::end(machine, &armed, None)?;
+            record::end(machine, &unconfirmed, None)?;
             rollback::disarm(machine, nonce);
             Ok(Exit::Done)
         }
@@ -366,10 +377,12 @@ pub fn confirm(machine: &Machine, nonce: &str) -> Result<Exit, CliError> {
 pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Result<Exit, CliError> {
     resume(machine)?;
     let running = machine.running()?;
-    let armed = record::armed(machine)?
-        .filter(|armed| armed.to == *system && switch::only_lacks_confirmation(armed, &running))
+    let unconfirmed = record::pending_switch(machine)?
+        .filter(|unconfirmed| {
+            unconfirmed.to == *system && switch::only_lacks_confirmation(unconfirmed, &running)
+        })
         .ok_or_else(|| refused(format!("{system} is not waiting for confirmation")))?;
-    confirm(machine, &armed.nonce)
+    confirm(machine, &unconfirmed.nonce)
 }
 
 /// Called by the timer, because there was no confirmation.
@@ -380,38 +393,39 @@ pub fn roll_back(machine: &Machine, nonce: &str) -> Result<Exit, CliError> {
 
 fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), CliError> {
     let _lock = record::lock(machine)?;
-    let Some(armed) = record::armed(machine)?.filter(|armed| armed.nonce == nonce) else {
+    let Some(unconfirmed) = record::pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce)
+    else {
         return Ok(());
     };
     stop_activation(machine, nonce);
-    match switch::back(&armed, &machine.running()?) {
+    match switch::back(&unconfirmed, &machine.running()?) {
         Back::Activate => {
-            let activate = format!("{}/bin/switch-to-configuration", armed.from);
-            let came = machine.service(BACK, &VARIABLES, &[&activate, "test"]).map_or_else(
+            let activate = format!("{}/bin/switch-to-configuration", unconfirmed.from);
+            let outcome = machine.service(BACK, &VARIABLES, &[&activate, "test"]).map_or_else(
                 |error| Activated::No(error.to_string()),
-                |(status, said)| switch::activated(status, &said),
+                |(status, reported)| switch::activated(status, &reported),
             );
-            if armed.confirming {
-                loader::return_to(machine, &armed.default, &armed.to)?;
+            if unconfirmed.confirming {
+                loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
             }
             // If the disk is full, the next boot finds the result by itself.
-            let noted = record::end(machine, &armed, Some(why.to_owned()));
-            if let Activated::NeedsBoot | Activated::No(_) = came {
+            let noted = record::end(machine, &unconfirmed, Some(why.to_owned()));
+            if let Activated::NeedsBoot | Activated::No(_) = outcome {
                 // The previous system is the default for booting.
                 reboot_soon(machine)?;
             }
             noted?;
         }
         Back::Nothing => {
-            loader::return_to(machine, &armed.default, &armed.to)?;
-            record::end(machine, &armed, Some(why.to_owned()))?;
+            loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
+            record::end(machine, &unconfirmed, Some(why.to_owned()))?;
         }
         Back::Reboot => {
-            match loader::return_to(machine, &armed.default, &armed.to) {
-                Ok(()) => record::end(machine, &armed, Some(why.to_owned()))?,
+            match loader::return_to(machine, &unconfirmed.default, &unconfirmed.to) {
+                Ok(()) => record::end(machine, &unconfirmed, Some(why.to_owned()))?,
                 // A system that came up only partly may fail to write the boot loader: the previous one, which boots
                 // next, import it.
-                Err(error) if armed.once => eprintln!("{error}"),
+                Err(error) if unconfirmed.once => eprintln!("{error}"),
                 Err(error) => return Err(error),
             }
             reboot_soon(machine)?;
@@ -427,39 +441,42 @@ pub fn resume(machine: &Machine) -> Result<Exit, CliError> {
     let boot = machine.boot_id()?;
     // This must not take the lock: an activation starts the boot units too, and the rollback, which holds the lock,
     // waits for the activation.
-    if record::last_armed(machine)?.is_none_or(|armed| armed.boot == boot) {
+    if record::last_pending_switch(machine)?.is_none_or(|unconfirmed| unconfirmed.boot == boot) {
         return Ok(Exit::Done);
     }
     let _lock = record::lock(machine)?;
-    let Some(armed) = record::armed(machine)? else {
+    let Some(unconfirmed) = record::pending_switch(machine)? else {
         // The switch had ended, but the power failed before the removal of this file was durable.
-        if record::last_armed(machine)?.is_some() {
+        if record::last_pending_switch(machine)?.is_some() {
             record::forget(machine)?;
         }
         return Ok(Exit::Done);
     };
-    match switch::after_boot(&armed, &machine.running()?, &boot) {
+    match switch::after_boot(&unconfirmed, &machine.running()?, &boot) {
         AfterBoot::Nothing => {}
         AfterBoot::Waits => {
-            let unit = rollback::timer(&armed.nonce);
+            let unit = rollback::timer(&unconfirmed.nonce);
             // The timer may run already, if an earlier call was interrupted.
             if machine.status(&["systemctl", "--quiet", "is-active", &format!("{unit}.timer")])? != 0 {
-                rollback::start(machine, &armed, &unit, armed.window)?;
+                rollback::start(machine, &unconfirmed, &unit, unconfirmed.window)?;
             }
-            record::arm(machine, &PendingSwitch { boot, came_up: true, ..armed })?;
+            record::arm(machine, &PendingSwitch { boot, has_booted: true, ..unconfirmed })?;
         }
         AfterBoot::WentBack => {
             // If another system was made the default since then, that was on purpose.
-            if machine.default().is_none_or(|default| default == armed.to || default == armed.default) {
-                loader::return_to(machine, &armed.default, &armed.to)?;
+            if machine
+                .default()
+                .is_none_or(|default| default == unconfirmed.to || default == unconfirmed.default)
+            {
+                loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
             }
-            let lost = switch::is_lost(&armed, record::ended(machine)?.as_ref());
+            let lost = switch::is_lost(&unconfirmed, record::ended(machine)?.as_ref());
             let why = match lost {
                 true => "the machine was booted before it was confirmed, which may happen once",
-                false if armed.way == Way::Boot && !armed.came_up => "it did not come up",
+                false if unconfirmed.way == Way::Boot && !unconfirmed.has_booted => "it did not come up",
                 false => "the machine was booted before it was confirmed, for the second time",
             };
-            let PendingSwitch { nonce, to, .. } = armed;
+            let PendingSwitch { nonce, to, .. } = unconfirmed;
             record::end_as(machine, &SwitchResult { nonce, to, back: Some(why.to_owned()), lost })?;
         }
     }

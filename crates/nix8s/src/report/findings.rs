@@ -30,8 +30,8 @@ pub struct Examined {
 
 /// The findings for several clusters. Findings about a program are printed once.
 pub fn render(all: &[Examined], detail: Detail, paint: Paint) -> String {
-    let mut said = BTreeSet::new();
-    let shown: Vec<String> = all.iter().map(|examined| one(examined, &mut said, detail, paint)).collect();
+    let mut reported = BTreeSet::new();
+    let shown: Vec<String> = all.iter().map(|examined| one(examined, &mut reported, detail, paint)).collect();
     shown.join("\n")
 }
 
@@ -46,10 +46,17 @@ pub fn document(examined: &Examined) -> serde_json::Value {
     })
 }
 
-fn one<'a>(examined: &'a Examined, said: &mut BTreeSet<&'a Finding>, detail: Detail, paint: Paint) -> String {
+fn one<'a>(
+    examined: &'a Examined,
+    reported: &mut BTreeSet<&'a Finding>,
+    detail: Detail,
+    paint: Paint,
+) -> String {
     let Examined { cluster, findings, .. } = examined;
-    let mut findings: Vec<&Finding> =
-        findings.iter().filter(|finding| finding.check != Check::Program || said.insert(finding)).collect();
+    let mut findings: Vec<&Finding> = findings
+        .iter()
+        .filter(|finding| finding.check != Check::Program || reported.insert(finding))
+        .collect();
     let counts = counts(&findings);
     findings.retain(|finding| detail != Detail::Quiet || finding.verdict != Verdict::Ok);
     // Findings are grouped by check, those about this computer first.

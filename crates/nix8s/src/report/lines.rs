@@ -135,7 +135,7 @@ impl Lines {
     /// The state of a paused loop, if it has changed.
     fn rested(&mut self, ending: &Ending, until: Timestamp) -> Option<String> {
         let waits: &[Wait] = match ending {
-            Ending::NeedsPermit { waits } | Ending::WaitsOutside { waits } | Ending::TimedOut { waits } => {
+            Ending::NeedsApproval { waits } | Ending::WaitsOutside { waits } | Ending::TimedOut { waits } => {
                 waits
             }
             Ending::Converged
@@ -160,7 +160,7 @@ impl Lines {
             Ending::Converged
             | Ending::Interrupted
             | Ending::Refused { .. }
-            | Ending::NeedsPermit { .. }
+            | Ending::NeedsApproval { .. }
             | Ending::WaitsOutside { .. }
             | Ending::TimedOut { .. } => "everything is as configured".to_owned(),
         };

@@ -17,7 +17,7 @@ use crate::report::names::thousands;
 use crate::report::words::sentence_list;
 
 /// How many objects, and fields of one object, are listed before the rest is only counted.
-const TOLD_MAX: usize = 8;
+const LISTED_MAX: usize = 8;
 
 /// `: 2 new, 1 changed`; empty if the changes are not known yet.
 pub fn counted(changes: &[ObjectChange]) -> String {
@@ -56,7 +56,7 @@ pub fn outcome(steps: &[&Step]) -> Vec<String> {
 /// The objects that are deleted, and those that stay although they are no longer configured.
 pub fn gone(set: &str, objects: &[ObjectId], stay: &[ObjectId]) -> String {
     let named = |ids: &[ObjectId]| {
-        let mut names: Vec<String> = ids.iter().take(TOLD_MAX).map(ToString::to_string).collect();
+        let mut names: Vec<String> = ids.iter().take(LISTED_MAX).map(ToString::to_string).collect();
         if ids.len() > names.len() {
             names.push(format!("{} more", ids.len() - names.len()));
         }
@@ -73,7 +73,7 @@ pub fn gone(set: &str, objects: &[ObjectId], stay: &[ObjectId]) -> String {
 /// The lines below a step with the objects that change, and their changes.
 pub fn lines(effect: &Effect, detail: Detail, paint: Paint) -> Vec<String> {
     let Effect::ApplyObjects { changes, .. } = effect else { return Vec::new() };
-    let most = if detail == Detail::Verbose { usize::MAX } else { TOLD_MAX };
+    let most = if detail == Detail::Verbose { usize::MAX } else { LISTED_MAX };
     let reported = changes.iter().filter(|change| change.does != ObjectAction::Keep);
     let number = reported.clone().count();
     let mut lines = Vec::new();

@@ -388,7 +388,7 @@ mod tests {
                 when: "phase post".to_owned(),
                 key: String::new(),
                 digest: String::new(),
-                place: nix8s_core::model::Place::Local,
+                place: nix8s_core::model::RunsOn::Local,
                 on_failure: nix8s_core::model::OnFailure::Stop,
             };
             sample::step(effect, Risk::None, Purpose::ScriptHere { when: "phase post".to_owned() })

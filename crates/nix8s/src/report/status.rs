@@ -140,34 +140,34 @@ fn scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<Stri
         if script.failed > 0 {
             parts.push(paint.red(format_args!("failed{}", number(script.failed))));
         }
-        let said = script.message.as_ref().map(|text| format!(": {}", clean(text))).unwrap_or_default();
+        let reported = script.message.as_ref().map(|text| format!(": {}", clean(text))).unwrap_or_default();
         let ago = age(now, script.last);
-        format!("{} ({}): {}, {ago} ago{said}", paint.bold(&script.name), script.when, parts.join(", "))
+        format!("{} ({}): {}, {ago} ago{reported}", paint.bold(&script.name), script.when, parts.join(", "))
     };
     scripts.iter().map(line).collect()
 }
 
 /// The states of users' reconcilers.
 fn reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<String> {
-    let line = |came: &ReconcilerStatus| {
-        let ended = came.ended.map(|at| format!(", ended {} ago", age(now, at))).unwrap_or_default();
-        let state = match came.state {
+    let line = |outcome: &ReconcilerStatus| {
+        let ended = outcome.ended.map(|at| format!(", ended {} ago", age(now, at))).unwrap_or_default();
+        let state = match outcome.state {
             State::Waiting => "waits for earlier ones".to_owned(),
-            State::Running if came.starts > 1 => {
-                format!("{}, started {} times", paint.green("runs"), came.starts)
+            State::Running if outcome.starts > 1 => {
+                format!("{}, started {} times", paint.green("runs"), outcome.starts)
             }
             State::Running => paint.green("runs"),
             State::Done => format!("{}{ended}", paint.green("done")),
             State::Failed => {
                 let status =
-                    came.status.map(|status| format!(" with exit code {status}")).unwrap_or_default();
-                format!("{}{status}, {} in a row{ended}", paint.red("failed"), came.failures)
+                    outcome.status.map(|status| format!(" with exit code {status}")).unwrap_or_default();
+                format!("{}{status}, {} in a row{ended}", paint.red("failed"), outcome.failures)
             }
             State::Stopped => format!("stopped{ended}"),
         };
-        let said = came.message.as_ref().filter(|_| came.state == State::Failed);
-        let said = said.map(|text| format!(": {}", clean(text))).unwrap_or_default();
-        format!("{}: {state}{said}", paint.bold(&came.name))
+        let reported = outcome.message.as_ref().filter(|_| outcome.state == State::Failed);
+        let reported = reported.map(|text| format!(": {}", clean(text))).unwrap_or_default();
+        format!("{}: {state}{reported}", paint.bold(&outcome.name))
     };
     all.iter().map(line).collect()
 }

@@ -70,7 +70,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
         Ending::Converged if !later.is_empty() => paint.yellow("has what this version of nix8s does"),
         Ending::Converged => paint.green("is as configured"),
         Ending::InPart { .. } => paint.green("has what was named"),
-        Ending::NeedsPermit { .. } => paint.yellow("needs your approval"),
+        Ending::NeedsApproval { .. } => paint.yellow("needs your approval"),
         Ending::WaitsOutside { .. } => paint.yellow("waits"),
         Ending::TimedOut { .. } => paint.red("did not get there in time"),
         Ending::Interrupted => paint.yellow("was interrupted"),
@@ -128,7 +128,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
             let _ = writeln!(out, "`nix8s apply` resumes; `nix8s status` shows where everything is.");
         }
         Ending::InPart { .. }
-        | Ending::NeedsPermit { .. }
+        | Ending::NeedsApproval { .. }
         | Ending::WaitsOutside { .. }
         | Ending::TimedOut { .. }
         | Ending::Refused { .. }
@@ -146,7 +146,7 @@ fn later(run: &Run<'_>) -> Vec<String> {
 fn waits(ending: &Ending) -> &[Wait] {
     match ending {
         Ending::InPart { waits }
-        | Ending::NeedsPermit { waits }
+        | Ending::NeedsApproval { waits }
         | Ending::WaitsOutside { waits }
         | Ending::TimedOut { waits } => waits,
         Ending::Converged | Ending::Interrupted | Ending::Refused { .. } | Ending::Bug { .. } => &[],

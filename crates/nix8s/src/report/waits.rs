@@ -82,8 +82,8 @@ fn name(cause: Cause, width: usize, paint: Paint) -> String {
 pub fn cause_name(cause: Cause) -> String {
     match cause {
         Cause::ForeignNode => "unmanaged-node".to_owned(),
-        Cause::BadSystem => "failed-system".to_owned(),
-        Cause::NeedsPermit => "needs-approval".to_owned(),
+        Cause::FailedSystem => "failed-system".to_owned(),
+        Cause::NeedsApproval => "needs-approval".to_owned(),
         _ => cause_in_json(cause),
     }
 }

@@ -37,9 +37,9 @@ pub struct Board {
     /// The time of its last event.
     pub heard: Timestamp,
     /// The number of observations.
-    pub looks: u64,
+    pub observations: u64,
     /// The time of the last observation.
-    pub looked: Option<Timestamp>,
+    pub probed: Option<Timestamp>,
     /// The last ending, and since when the loop has had this ending.
     pub rested: Option<(&'static str, Timestamp)>,
     /// When the cluster was last found to be converged.
@@ -69,8 +69,8 @@ impl Board {
             cluster: cluster.to_owned(),
             began: now,
             heard: now,
-            looks: 0,
-            looked: None,
+            observations: 0,
+            probed: None,
             rested: None,
             converged: None,
             plan: None,
@@ -89,8 +89,8 @@ impl Board {
         self.heard = now;
         match progress {
             Progress::CycleBegan { plan, .. } => {
-                self.looks += 1;
-                self.looked = Some(now);
+                self.observations += 1;
+                self.probed = Some(now);
                 self.plan = Some(Arc::clone(plan));
                 self.steps = plan.steps.len();
                 self.waits.clear();
@@ -108,7 +108,7 @@ impl Board {
                     Ending::Converged => self.converged = Some(now),
                     Ending::Bug { .. } => self.violations += 1,
                     Ending::InPart { .. }
-                    | Ending::NeedsPermit { .. }
+                    | Ending::NeedsApproval { .. }
                     | Ending::WaitsOutside { .. }
                     | Ending::TimedOut { .. }
                     | Ending::Interrupted
@@ -144,7 +144,7 @@ impl Board {
         if let Some(wrong) = &self.wrong {
             return Some(format!("the new configuration is not in use: {wrong}"));
         }
-        if self.looked.is_none() {
+        if self.probed.is_none() {
             return Some("the machines have not been checked yet".to_owned());
         }
         let broken = self.rested.is_some_and(|(how, _)| how == "bug");
@@ -204,14 +204,14 @@ pub struct BoardObserver<'a> {
     /// The next observer.
     pub also: &'a mut dyn Observer,
     /// Called after each observation, in real time even if the loop is simulated.
-    pub looked: &'a mut (dyn FnMut(&Board) + Send),
+    pub probed: &'a mut (dyn FnMut(&Board) + Send),
 }
 
 impl Observer for BoardObserver<'_> {
     fn hear(&mut self, progress: &Progress) {
         self.board.change(|board| board.hear(progress, Timestamp::now()));
         if let Progress::CycleBegan { .. } = progress {
-            (self.looked)(&self.board.get());
+            (self.probed)(&self.board.get());
         }
         self.also.hear(progress);
     }

@@ -51,7 +51,7 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     let mut all = Registry::with_labels(labels.into_iter());
     let version = Info::new(vec![("version".to_owned(), env!("CARGO_PKG_VERSION").to_owned())]);
     all.register("nix8s_build", "The version of nix8s", version);
-    counter(&mut all, "nix8s_looks", "Checks of the machines", board.looks);
+    counter(&mut all, "nix8s_looks", "Checks of the machines", board.observations);
     counter(&mut all, "nix8s_reloads", "Configuration reloads", board.reloads);
     let text = "Plans that would have broken a safety rule and were not carried out: bugs in nix8s";
     counter(&mut all, "nix8s_rule_violations", text, board.violations);
@@ -71,7 +71,7 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
         &mut all,
         "nix8s_last_look_timestamp_seconds",
         "Time of the last check (Unix time)",
-        seconds(board.looked),
+        seconds(board.probed),
     );
     let last = "Time when everything was last as configured (Unix time), 0 if never";
     gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, seconds(board.converged));

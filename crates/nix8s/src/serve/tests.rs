@@ -27,7 +27,7 @@ fn board() -> Board {
     Board::new("prod", at(0), Duration::from_secs(4200))
 }
 
-fn look(causes: &[Cause]) -> Progress {
+fn planned_with(causes: &[Cause]) -> Progress {
     let wait = |cause: &Cause| Wait {
         machine: None,
         cause: *cause,
@@ -65,7 +65,7 @@ fn a_loop_that_is_silent_for_longer_than_any_step_is_dead() {
 fn a_loop_is_ready_after_an_observation_with_a_valid_configuration() {
     let mut board = board();
     assert!(board.is_unready().unwrap().contains("not been checked"));
-    board.hear(&look(&[]), at(5));
+    board.hear(&planned_with(&[]), at(5));
     assert_eq!(board.is_unready(), None);
     board.wrong = Some("the configuration has 1 error".to_owned());
     assert!(board.is_unready().unwrap().contains("1 error"));
@@ -79,9 +79,9 @@ fn a_loop_is_ready_after_an_observation_with_a_valid_configuration() {
 #[test]
 fn waits_that_only_the_user_can_end_are_counted() {
     let mut board = board();
-    board.hear(&look(&[Cause::Silent, Cause::BackOff, Cause::Skipped, Cause::Earlier]), at(5));
+    board.hear(&planned_with(&[Cause::Silent, Cause::BackOff, Cause::Skipped, Cause::Earlier]), at(5));
     assert_eq!(board.needs_a_person(), 0);
-    board.hear(&look(&[Cause::NeedsErase, Cause::GivenUp, Cause::GivenUp, Cause::WrongKey]), at(5));
+    board.hear(&planned_with(&[Cause::NeedsErase, Cause::GivenUp, Cause::GivenUp, Cause::WrongKey]), at(5));
     assert_eq!(board.needs_a_person(), 4);
 }
 
@@ -92,18 +92,18 @@ fn an_ending_keeps_the_time_of_its_first_occurrence() {
         board.hear(&rest(Ending::Converged), at(second));
     }
     assert_eq!((board.rested, board.converged), (Some(("converged", at(10))), Some(at(70))));
-    board.hear(&rest(Ending::NeedsPermit { waits: Vec::new() }), at(100));
+    board.hear(&rest(Ending::NeedsApproval { waits: Vec::new() }), at(100));
     assert_eq!(board.rested, Some(("needs-permit", at(100))));
 }
 
 #[test]
 fn an_observation_with_a_new_wait_ends_convergence() {
     let mut board = board();
-    board.hear(&look(&[Cause::Skipped]), at(5));
+    board.hear(&planned_with(&[Cause::Skipped]), at(5));
     assert!(!board.is_converged());
     board.hear(&rest(Ending::Converged), at(6));
     assert!(board.is_converged());
-    board.hear(&look(&[Cause::Silent]), at(36));
+    board.hear(&planned_with(&[Cause::Silent]), at(36));
     assert!(!board.is_converged());
 }
 
@@ -117,7 +117,7 @@ fn answers_of_the_boot_server_are_counted_by_kind() {
 #[test]
 fn metrics_are_reported_as_documented() {
     let mut board = board();
-    board.hear(&look(&[Cause::Silent, Cause::Silent, Cause::NeedsErase]), at(5));
+    board.hear(&planned_with(&[Cause::Silent, Cause::Silent, Cause::NeedsErase]), at(5));
     board.hear(&Progress::StepDone { at: at(6), step: step(), took_ms: 1, note: None }, at(6));
     let failure =
         Failure { class: FailureClass::Transient, message: "no".to_owned(), hint: None, bad_system: None };

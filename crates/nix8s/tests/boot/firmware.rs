@@ -80,11 +80,11 @@ fn a_bios_machine_boots_its_installer() {
     let script = format!(
         "{POWER_ON}\nserve --files files\npower_on -device virtio-net-pci,netdev=lan,mac=52:54:00:00:00:01"
     );
-    let Some(said) = place.run(&[QEMU], &script) else { return };
+    let Some(printed) = place.run(&[QEMU], &script) else { return };
     assert!(
-        said.contains("RUNS")
-            && said.contains("nix8s.report=http://10.77.0.1:8080/v1/nodes/52-54-00-00-00-01/"),
-        "{said}"
+        printed.contains("RUNS")
+            && printed.contains("nix8s.report=http://10.77.0.1:8080/v1/nodes/52-54-00-00-00-01/"),
+        "{printed}"
     );
     assert!(
         place
@@ -118,10 +118,10 @@ fn a_uefi_machine_boots_its_installer_next_to_another_dhcp_server() {
         power_on -device virtio-net-pci,netdev=lan,mac=52:54:00:00:00:01,romfile= -device virtio-rng-pci \
             -drive if=pflash,format=raw,readonly=on,file={OVMF} -drive if=pflash,format=raw,file=variables"
     );
-    let Some(said) = place.run(&[QEMU, OVMF, "dnsmasq", "/usr/lib/ipxe/snponly.efi"], &script) else {
+    let Some(printed) = place.run(&[QEMU, OVMF, "dnsmasq", "/usr/lib/ipxe/snponly.efi"], &script) else {
         return;
     };
-    assert!(said.contains("RUNS"), "{said}\n{}", place.served());
+    assert!(printed.contains("RUNS"), "{printed}\n{}", place.served());
     assert!(place.served().contains("UEFI x86-64 firmware gets snponly.efi"), "{}", place.served());
 }
 
@@ -145,7 +145,7 @@ fn an_arm64_machine_boots_the_installer_for_its_processor() {
             -netdev tap,id=lan,ifname=machine,script=no,downscript=no -device virtio-rng-pci \
             -device virtio-net-pci,netdev=lan,mac=52:54:00:00:00:01,romfile= </dev/null 2>>qemu | tr -d '\\000\\r' | tee said"
     );
-    let Some(said) = place.run(&[QEMU_ARM64, AAVMF], &script) else { return };
-    assert!(said.contains("RUNS"), "{said}\n{}", place.served());
+    let Some(printed) = place.run(&[QEMU_ARM64, AAVMF], &script) else { return };
+    assert!(printed.contains("RUNS"), "{printed}\n{}", place.served());
     assert!(place.served().contains("UEFI arm64 firmware gets arm64/snponly.efi"), "{}", place.served());
 }

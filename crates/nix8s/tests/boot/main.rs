@@ -34,11 +34,11 @@ fn dhcp_clients_get_their_addresses_also_after_the_server_was_killed() {
         client ip link set eth0 address 52:54:00:00:00:09
         ask
     "#;
-    let Some(said) = place.run(&["udhcpc"], script) else { return };
-    let got: Vec<&str> = said.lines().map(|line| line.split('/').next().unwrap()).collect();
+    let Some(printed) = place.run(&["udhcpc"], script) else { return };
+    let got: Vec<&str> = printed.lines().map(|line| line.split('/').next().unwrap()).collect();
     // The first client is configured; each of the others gets its own address.
-    assert_eq!(got, ["10.77.0.11", "10.77.0.100", "10.77.0.101", "10.77.0.100"], "{said}");
-    assert!(said.starts_with("10.77.0.11/24 10.77.0.1 10.77.0.1 3600"), "{said}");
+    assert_eq!(got, ["10.77.0.11", "10.77.0.100", "10.77.0.101", "10.77.0.100"], "{printed}");
+    assert!(printed.starts_with("10.77.0.11/24 10.77.0.1 10.77.0.1 3600"), "{printed}");
 }
 
 #[test]
@@ -57,8 +57,8 @@ fn dhclient_keeps_its_address() {
             grep -o 'bound to [0-9.]*' $log
         done
     "#;
-    let Some(said) = place.run(&["dhclient"], script) else { return };
-    assert_eq!(said, "bound to 10.77.0.11\n".repeat(2));
+    let Some(printed) = place.run(&["dhclient"], script) else { return };
+    assert_eq!(printed, "bound to 10.77.0.11\n".repeat(2));
 }
 
 #[test]
@@ -88,9 +88,9 @@ fn tftp_and_http_serve_whole_files_and_nothing_else() {
         done
         get --header "If-None-Match: $tag" --output /dev/null --write-out '%{http_code}\n' $at/image/installer/kernel
     "#;
-    let Some(said) = place.run(&["atftp"], script) else { return };
+    let Some(printed) = place.run(&["atftp"], script) else { return };
     let expected = "  16  17\nHTTP/1.1 200 OK\ncontent-length: 1000003\n404 404 404 404 400 404 304\n";
-    assert_eq!(said, expected);
+    assert_eq!(printed, expected);
     assert!(place.served().contains("TFTP gets no ../secret: there is no such file"), "{}", place.served());
 }
 
@@ -113,8 +113,8 @@ fn a_slow_client_does_not_delay_others() {
         # N-22: whole files were in memory.
         test $(awk '/VmRSS/ { print $2 }' /proc/$server/status) -lt 100000
     "#;
-    let Some(said) = place.run(&[], script) else { return };
-    assert_eq!(said, "echo nix8s: lab-one boots its installer\n".repeat(3));
+    let Some(printed) = place.run(&[], script) else { return };
+    assert_eq!(printed, "echo nix8s: lab-one boots its installer\n".repeat(3));
 }
 
 /// It is asked for the host key that it has reported, so that another machine at its address does not count.
@@ -148,8 +148,8 @@ fn a_discovered_machine_is_forgotten_when_it_has_been_away() {
         until_served forgotten
         known
     "#;
-    let Some(said) = place.run(&["ssh-keygen", "ssh-keyscan", "sshd"], script) else { return };
-    assert_eq!(said, "1\n1\n0\n", "{}", place.served());
+    let Some(printed) = place.run(&["ssh-keygen", "ssh-keyscan", "sshd"], script) else { return };
+    assert_eq!(printed, "1\n1\n0\n", "{}", place.served());
 }
 
 /// X-04, X-05, N-06: every client could report any machine, and its report became configuration.
@@ -186,10 +186,10 @@ fn a_machine_reports_once_and_becomes_a_member_when_it_is_approved() {
         sleep 2
         client curl --silent "$at/boot/52-54-00-00-00-09" | sed -n 2p
     "#;
-    let Some(said) = place.run(&[], script) else { return };
+    let Some(printed) = place.run(&[], script) else { return };
     let expected = "lab-one,10.77.0.11 ssh-ed25519 AAAAhost\n409\n403\n400\n\"mac\": \"52:54:00:00:00:09\"\n\
                     valid: 1 cluster, 3 machines\necho nix8s: lab-w7 boots its installer\n";
-    assert_eq!(said, expected, "{}", place.served());
+    assert_eq!(printed, expected, "{}", place.served());
     assert!(
         place.served().contains("a report gets refused: the token was used already"),
         "{}",

@@ -74,15 +74,15 @@ impl Served {
     /// Starts a server, and waits until it prints the address of its page.
     fn wait(dir: TempDir, mut command: Command, boot: String) -> Self {
         let mut server = command.stderr(Stdio::piped()).spawn().unwrap();
-        let mut said = BufReader::new(server.stderr.take().unwrap());
+        let mut printed = BufReader::new(server.stderr.take().unwrap());
         let mut line = String::new();
         while !line.starts_with("Page: http://") {
             line.clear();
-            assert_ne!(said.read_line(&mut line).unwrap(), 0, "it ended: {:?}", server.wait());
+            assert_ne!(printed.read_line(&mut line).unwrap(), 0, "it ended: {:?}", server.wait());
         }
         let page = line["Page: http://".len()..].split('/').next().unwrap().to_owned();
         // Its later output is not read, but must not block it.
-        std::thread::spawn(move || std::io::copy(&mut said, &mut std::io::sink()));
+        std::thread::spawn(move || std::io::copy(&mut printed, &mut std::io::sink()));
         Self { dir, server, boot, page }
     }
 
@@ -171,8 +171,8 @@ fn nothing_is_approved_without_a_login_or_by_another_site() {
     served.report("52-54-00-00-00-09");
     let status = |answer: &str| answer.split(' ').nth(1).unwrap().to_owned();
     let approval = "/approve/52:54:00:00:00:09";
-    let looked = ask(&served.page, &format!("GET {approval}"), &[], "");
-    assert!(looked.contains("location: /login?card=52:54:00:00:00:09"), "{looked}");
+    let probed = ask(&served.page, &format!("GET {approval}"), &[], "");
+    assert!(probed.contains("location: /login?card=52:54:00:00:00:09"), "{probed}");
     let log_in = |password: &str, headers: &[&str]| {
         ask(&served.page, "POST /login", headers, &format!("password={password}"))
     };

@@ -13,7 +13,7 @@ struct Trouble {
     /// The commands that cause it. `yaml` before a line replaces a text in the configuration; `fails` expects an error.
     story: &'static [&'static str],
     /// The command that reports it.
-    told_by: &'static str,
+    reported_by: &'static str,
     /// A part of the sentence that reports it.
     sentence: &'static str,
 }
@@ -21,34 +21,38 @@ struct Trouble {
 const TROUBLES: &[Trouble] = &[
     Trouble {
         story: &["simulate replace cp1"],
-        told_by: "plan",
+        reported_by: "plan",
         sentence: "no control plane has its data any more",
     },
-    Trouble { story: &["simulate power-off w1"], told_by: "plan", sentence: "prod-w1 does not answer at" },
+    Trouble {
+        story: &["simulate power-off w1"],
+        reported_by: "plan",
+        sentence: "prod-w1 does not answer at",
+    },
     Trouble {
         story: &["simulate replace w1"],
-        told_by: "plan",
+        reported_by: "plan",
         sentence: "prod-w1 is not the machine that was installed",
     },
     Trouble {
         story: &["node delete w1", "apply --yes"],
-        told_by: "plan -v",
+        reported_by: "plan -v",
         sentence: "prod-w1 was removed: ",
     },
-    Trouble { story: &["node drain w1"], told_by: "plan", sentence: "prod-w1 is paused" },
+    Trouble { story: &["node drain w1"], reported_by: "plan", sentence: "prod-w1 is paused" },
     Trouble {
         story: &["node delete --lost w1"],
-        told_by: "plan",
+        reported_by: "plan",
         sentence: "prod-w1 was declared lost, but answers",
     },
     Trouble {
         story: &["node replace w1"],
-        told_by: "plan",
+        reported_by: "plan",
         sentence: "prod-w1 is to be replaced, and the former machine still answers",
     },
     Trouble {
         story: &["simulate power-off w1", "node delete w1"],
-        told_by: "plan",
+        reported_by: "plan",
         sentence: "prod-w1 is to be removed, and does not answer",
     },
     Trouble {
@@ -56,30 +60,30 @@ const TROUBLES: &[Trouble] = &[
             "yaml nodes:|nodes:\n  other: { extends: metal, install: { profile: lvm } }",
             "yaml w1: { node: metal|w1: { node: other",
         ],
-        told_by: "plan",
+        reported_by: "plan",
         sentence: "when its disks were installed",
     },
     Trouble {
         story: &["apply --yes --erase w1"],
-        told_by: "plan --erase w1",
+        reported_by: "plan --erase w1",
         sentence: "prod-w1 needs no installation",
     },
     Trouble {
         story: &["simulate power-off w1"],
-        told_by: "destroy prod --confirm prod",
+        reported_by: "destroy prod --confirm prod",
         sentence: "prod-w1 does not answer",
     },
     Trouble {
         story: &["simulate power-off w1", "fails destroy prod --confirm prod", "simulate power-on w1"],
-        told_by: "plan",
+        reported_by: "plan",
         sentence: "prod was removed from all machines but prod-w1",
     },
     Trouble {
         story: &["reset prod --confirm prod --machines"],
-        told_by: "simulate power-off w1",
+        reported_by: "simulate power-off w1",
         sentence: "there are no simulated machines",
     },
-    Trouble { story: &[], told_by: "reset prod", sentence: "this computer forgets it" },
+    Trouble { story: &[], reported_by: "reset prod", sentence: "this computer forgets it" },
 ];
 
 /// These need virtual machines, or are tested with real clusters (`tests/clusters/recovery.rs`).
@@ -155,12 +159,12 @@ fn recommended_commands_solve_the_problem() {
     let mut tried = BTreeSet::new();
     for trouble in TROUBLES {
         let project = in_trouble(trouble);
-        let text = reported(&project, trouble, trouble.told_by).unwrap_or_else(|| {
+        let text = reported(&project, trouble, trouble.reported_by).unwrap_or_else(|| {
             panic!(
                 "{:?} is not reported by {}: {}",
                 trouble.sentence,
-                trouble.told_by,
-                typed(&project, trouble.told_by).all()
+                trouble.reported_by,
+                typed(&project, trouble.reported_by).all()
             )
         });
         let mut commands = recommended(&text);
@@ -180,7 +184,7 @@ fn recommended_commands_solve_the_problem() {
                 assert_eq!(applied.code, 0, "after {way:?}, for {text}: {}", applied.all());
             }
             // Flags of a plan have to be approved each time.
-            let by = if trouble.told_by.starts_with("plan") { "plan -v" } else { trouble.told_by };
+            let by = if trouble.reported_by.starts_with("plan") { "plan -v" } else { trouble.reported_by };
             let again = reported(&project, trouble, by);
             assert!(again.is_none_or(|again| again != text), "{way:?} leads in a circle: {text}");
         }
@@ -200,9 +204,9 @@ fn recommended_commands_solve_the_problem() {
         let code = lines.collect::<Vec<_>>().join("\n").replace("\\\n", "");
         untried.extend(recommended(&code).iter().map(|way| verb(way)).filter(|verb| !tried.contains(verb)));
     }
-    let looking = ["apply", "doctor", "logs"];
+    let observing = ["apply", "doctor", "logs"];
     let needs_more = ["node rebuild", "node retry"];
     untried.retain(|verb| !FOR_REAL_MACHINES.contains(&verb.as_str()));
-    untried.retain(|verb| !looking.contains(&verb.as_str()) && !needs_more.contains(&verb.as_str()));
+    untried.retain(|verb| !observing.contains(&verb.as_str()) && !needs_more.contains(&verb.as_str()));
     assert_eq!(untried, BTreeSet::new(), "these recommendations are not tested");
 }

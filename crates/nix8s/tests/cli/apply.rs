@@ -5,7 +5,7 @@ use crate::project::SMALL;
 use crate::project::two;
 
 /// A cluster that has converged, and whose configuration has changed since.
-fn configured_anew(yaml: &str) -> Project {
+fn configured_again(yaml: &str) -> Project {
     let project = Project::new(SMALL);
     assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
     project.write("nix8s.yaml", yaml.as_bytes());
@@ -43,7 +43,7 @@ fn a_cluster_comes_up_from_nothing_and_stays_as_configured() {
 
 #[test]
 fn an_upgrade_to_a_version_without_packages_does_not_begin() {
-    let project = configured_anew(&SMALL.replace("'1.34'", "'1.99'"));
+    let project = configured_again(&SMALL.replace("'1.34'", "'1.99'"));
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 1, "{}", ran.all());
     assert!(ran.stdout.contains("there is no package of k3s 1.99. There are: 1.29"), "{}", ran.all());
@@ -250,7 +250,7 @@ fn faults_delay_convergence_but_do_not_prevent_it() {
 #[test]
 fn only_the_machines_that_are_named_are_changed() {
     let changed = SMALL.replace("network: {", "boot: { kernelParams: [panic=30] }\n    network: {");
-    let project = configured_anew(&changed);
+    let project = configured_again(&changed);
     for (node, left) in [("w1", "prod-cp1, prod-w2"), ("cp1", "prod-w2")] {
         let ran = project.run(&["apply", "--simulate", "--yes", "--node", node]);
         assert_eq!(ran.code, 0, "{}", ran.all());
@@ -313,7 +313,7 @@ fn a_plan_is_made_offline_from_what_was_last_seen() {
 #[test]
 fn a_renamed_machine_is_removed_and_installed_again_when_it_is_named() {
     let renamed = SMALL.replace("      w1: ", "      web1: ") + "policy: { remove: true }\n";
-    let project = configured_anew(&renamed);
+    let project = configured_again(&renamed);
     let left = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(left.code, 1, "{}", left.all());
     assert!(left.all().contains("installed as prod/prod-w1"), "{}", left.all());
@@ -325,7 +325,7 @@ fn a_renamed_machine_is_removed_and_installed_again_when_it_is_named() {
 #[test]
 fn a_running_cluster_keeps_its_distribution_and_networks() {
     let other = SMALL.replace("    members:", "    network: { podCidr: 10.99.0.0/16 }\n    members:");
-    let project = configured_anew(&other);
+    let project = configured_again(&other);
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 1, "{}", ran.all());
     assert!(ran.all().contains("other-cluster") && ran.all().contains("10.42.0.0/16"), "{}", ran.all());
@@ -340,7 +340,7 @@ fn its_networks_are_not_changed_by_the_settings_of_the_distribution_either() {
         "config: { cluster-cidr: '10.42.0.0/16,fd00:42::/56', service-cidr: '10.43.0.0/16,fd00:43::/112' }",
     ] {
         let other = SMALL.replace("    members:", &format!("    k3s: {{ {own} }}\n    members:"));
-        let ran = configured_anew(&other).run(&["plan", "--simulate"]);
+        let ran = configured_again(&other).run(&["plan", "--simulate"]);
         assert!(ran.all().contains("other-cluster"), "{own}: {}", ran.all());
     }
 }

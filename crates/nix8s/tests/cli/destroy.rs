@@ -18,7 +18,7 @@ fn applied(yaml: &str, clusters: &[&str]) -> Project {
 fn left(project: &Project, cluster: &str) -> Vec<String> {
     world(project, cluster, |w| {
         let left = w
-            .metal
+            .hosts
             .values()
             .filter(|m| m.kube.active || m.kube.datastore.is_some() || m.kube.state.is_some());
         left.map(|m| m.name.to_string()).collect()

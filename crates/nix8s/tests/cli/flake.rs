@@ -53,7 +53,7 @@ fn run(project: &Project, args: &[&str]) -> Ran {
 }
 
 /// The messages, without the path of the test's directory.
-fn said(project: &Project, ran: &Ran) -> String {
+fn messages(project: &Project, ran: &Ran) -> String {
     let here = project.path().canonicalize().unwrap();
     ran.all().replace(here.to_str().unwrap(), "[here]").replace(project.path().to_str().unwrap(), "[here]")
 }
@@ -135,7 +135,7 @@ fn yaml_wins_over_a_flake_next_to_it() {
 fn a_missing_nix_is_reported_with_advice() {
     let project = flake();
     let ran = run(&project, &["plan", "--simulate"]);
-    insta::assert_snapshot!(said(&project, &ran), @r"
+    insta::assert_snapshot!(messages(&project, &ran), @r"
     exit 5
     --- stderr
     error[N8S-0204]: could not read the configuration: could not evaluate flake.nix: could not run nix: nix is not installed
@@ -159,7 +159,7 @@ fn errors_of_nix_are_printed_with_their_last_lines_and_advice() {
         record(&project, 1, "", stderr);
         let ran = run(&project, &["validate"]);
         assert_eq!(ran.code, 3, "{}", ran.all());
-        all.push_str(&said(&project, &ran));
+        all.push_str(&messages(&project, &ran));
     }
     insta::assert_snapshot!(all);
 }
@@ -174,7 +174,8 @@ fn private_keys_next_to_a_flake_are_not_copied_to_the_nix_store() {
     let ran = run(&project, &["validate"]);
     assert_eq!(ran.code, 3, "{}", ran.all());
     assert!(
-        said(&project, &ran).contains("could read [here]/keys/deploy: without a Git repository, Nix copies"),
+        messages(&project, &ran)
+            .contains("could read [here]/keys/deploy: without a Git repository, Nix copies"),
         "{}",
         ran.all()
     );
@@ -220,7 +221,7 @@ fn what_is_not_json_is_refused() {
     let project = flake();
     record(&project, 0, "Welcome to nix, the other program.\n", "");
     let ran = run(&project, &["validate"]);
-    insta::assert_snapshot!(said(&project, &ran));
+    insta::assert_snapshot!(messages(&project, &ran));
 }
 
 /// The real nix: `NIX8S_NIX`, or the one on the PATH.

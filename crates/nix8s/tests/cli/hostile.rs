@@ -16,12 +16,12 @@ fn refused(bytes: &[u8], says: &str) {
     let took = began.elapsed();
     assert_eq!(ran.code, 3, "{}", ran.all());
     assert!(took < PATIENCE, "took {took:?}");
-    let said = format!("{}{}", ran.stdout, ran.stderr);
-    assert!(said.contains(says), "{said}");
-    assert!(said.len() < 100_000, "an answer that is too long to read: {} bytes", said.len());
+    let printed = format!("{}{}", ran.stdout, ran.stderr);
+    assert!(printed.contains(says), "{printed}");
+    assert!(printed.len() < 100_000, "an answer that is too long to read: {} bytes", printed.len());
     assert!(
-        !said.contains('\u{1b}') && !said.contains('\0'),
-        "control characters reach the terminal: {said:?}"
+        !printed.contains('\u{1b}') && !printed.contains('\0'),
+        "control characters reach the terminal: {printed:?}"
     );
 }
 

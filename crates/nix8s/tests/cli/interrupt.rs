@@ -44,9 +44,9 @@ impl Slow {
         let pid = Pid::from_child(&self.child);
         rustix::process::kill_process(pid, Signal::INT).unwrap();
         // Empty lines and warnings may come first.
-        let mut said = String::new();
-        while !said.contains("stopping") && self.stderr.read_line(&mut said).unwrap() != 0 {}
-        said
+        let mut printed = String::new();
+        while !printed.contains("stopping") && self.stderr.read_line(&mut printed).unwrap() != 0 {}
+        printed
     }
 
     fn end(mut self) -> (Option<i32>, String) {
@@ -78,8 +78,8 @@ fn ctrl_c_twice_stops_at_once_and_the_next_apply_resumes() {
     // At this pace the installations take a minute.
     let mut slow = Slow::begin(&project, "0.06");
     assert!(slow.interrupt().contains("stopping after the running steps"));
-    let said = slow.interrupt();
-    assert!(said.contains("stopping at once"), "{said}");
+    let printed = slow.interrupt();
+    assert!(printed.contains("stopping at once"), "{printed}");
     let (code, rest) = slow.end();
     assert_eq!(code, Some(130), "{rest}");
     let ran = project.run(&["apply", "--simulate", "--yes"]);

@@ -15,7 +15,7 @@ use nix8s_core::event::What;
 use nix8s_core::input;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use nix8s_engine::port::Place;
+use nix8s_engine::port::StoreLocation;
 use nix8s_engine::state::log;
 use nix8s_sim::journal::Journal;
 use tempfile::TempDir;
@@ -89,9 +89,9 @@ fn apply(
     command.current_dir(dir).env_clear().env("NIX8S_STATE_DIR", dir.join("state")).stdin(Stdio::null());
     command.envs(kill_at.map(|at| ("NIX8S_SIM_KILL_AT", at.to_string())));
     let output = command.output().unwrap();
-    let said =
+    let printed =
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    (output.status.code(), output.status.signal(), said)
+    (output.status.code(), output.status.signal(), printed)
 }
 
 /// Retries the failed steps on a machine.
@@ -115,26 +115,26 @@ fn converge(dir: &Path, seed: u64, numbers: &mut Numbers, approvals: &mut Approv
             (_, Some(9), _) => killed += 1,
             (Some(0), None, _) => return killed,
             // A run fails if a simulated disk is full, or if a machine is gone for a long time.
-            (Some(1), None, said) => {
+            (Some(1), None, printed) => {
                 // A machine that was gone for longer than the window of its switch rolls back, and the user confirms
                 // that the system was not the cause.
                 if let Some(machine) =
-                    said.split("node retry ").nth(1).and_then(|rest| rest.split('`').next())
+                    printed.split("node retry ").nth(1).and_then(|rest| rest.split('`').next())
                 {
                     retry(dir, machine);
                 }
-                last = said;
+                last = printed;
             }
             // If nix8s is killed between the last write to a disk and the restart, the machine is still in its
             // installer, and it is unknown whether it has ever run, so nix8s asks. Here it has not, and the answer is
             // yes.
-            (Some(4), None, said) if said.contains("needs-erase") => {
-                let words = said.split('`').filter_map(|word| word.strip_prefix("--erase "));
+            (Some(4), None, printed) if printed.contains("needs-erase") => {
+                let words = printed.split('`').filter_map(|word| word.strip_prefix("--erase "));
                 erase = words.map(str::to_owned).collect();
                 erase.iter().for_each(|name: &String| *approvals.entry(name.clone()).or_default() += 1);
-                assert!(!erase.is_empty(), "seed {seed}: {said}");
+                assert!(!erase.is_empty(), "seed {seed}: {printed}");
             }
-            (code, signal, said) => panic!("seed {seed}: exit {code:?}, signal {signal:?}: {said}"),
+            (code, signal, printed) => panic!("seed {seed}: exit {code:?}, signal {signal:?}: {printed}"),
         }
     }
     panic!("seed {seed} does not converge in {RUNS_MAX} runs: {last}");
@@ -143,7 +143,7 @@ fn converge(dir: &Path, seed: u64, numbers: &mut Numbers, approvals: &mut Approv
 /// Reads the log after each of its bytes, as a run would find it after a kill at that point: complete events, and at
 /// most one incomplete line.
 fn readable_at_every_byte(bytes: &[u8]) -> Vec<Event> {
-    let (mut place, mut events) = (Place::default(), Vec::new());
+    let (mut place, mut events) = (StoreLocation::default(), Vec::new());
     for line in bytes.split_inclusive(|byte| *byte == b'\n') {
         for length in 0..line.len() {
             let decoded = log::decode(&line[..length], place).unwrap();
@@ -199,10 +199,10 @@ fn the_world_is_whole(seed: u64, dir: &Path, cluster: &Arc<Cluster>) {
     let world = Journal::read(&dir.join("state/c.sim"), cluster).unwrap().unwrap();
     let mut datastores: BTreeMap<u64, Vec<&MachineName>> = BTreeMap::new();
     for name in cluster.machines.keys() {
-        let metal = &world.metal[name];
-        assert!(metal.lived && metal.installed.is_some(), "seed {seed}: {name} has no system");
+        let host = &world.hosts[name];
+        assert!(host.lived && host.installed.is_some(), "seed {seed}: {name} has no system");
         assert!(world.nodes.contains_key(name), "seed {seed}: {name} is no node");
-        if let Some(of) = metal.kube.datastore {
+        if let Some(of) = host.kube.datastore {
             datastores.entry(of).or_default().push(name);
         }
     }

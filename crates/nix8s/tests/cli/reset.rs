@@ -29,11 +29,11 @@ fn aside(project: &Project) -> PathBuf {
 
 /// The id of the installation on each machine.
 fn installations(project: &Project) -> BTreeMap<String, String> {
-    let mark = |m: &nix8s_sim::world::metal::Metal| {
+    let mark = |m: &nix8s_sim::world::host::Host| {
         m.installed.as_ref()?.mark.as_ref().map(|mark| mark.installation.clone())
     };
     world(project, "prod", |w| {
-        w.metal.iter().map(|(name, m)| (name.to_string(), mark(m).unwrap_or_default())).collect()
+        w.hosts.iter().map(|(name, m)| (name.to_string(), mark(m).unwrap_or_default())).collect()
     })
 }
 

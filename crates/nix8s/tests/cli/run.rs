@@ -32,8 +32,8 @@ impl Loop {
         let mut child = project.command(&args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let stdout = BufReader::new(child.stdout.take().unwrap());
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
-        let said = said(&mut stderr, "Listening");
-        let at = said.split("http://").nth(1).and_then(|rest| rest.split(": ").next()).unwrap().to_owned();
+        let printed = read_until(&mut stderr, "Listening");
+        let at = printed.split("http://").nth(1).and_then(|rest| rest.split(": ").next()).unwrap().to_owned();
         Self { child, stdout, stderr, at }
     }
 
@@ -61,9 +61,9 @@ impl Loop {
     fn end(mut self) -> (Option<i32>, String) {
         rustix::process::kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         self.stdout.read_to_string(&mut String::new()).unwrap();
-        let mut said = String::new();
-        self.stderr.read_to_string(&mut said).unwrap();
-        (self.child.wait().unwrap().code(), said)
+        let mut printed = String::new();
+        self.stderr.read_to_string(&mut printed).unwrap();
+        (self.child.wait().unwrap().code(), printed)
     }
 }
 
@@ -75,13 +75,13 @@ impl Drop for Loop {
     }
 }
 
-fn said(stderr: &mut BufReader<ChildStderr>, what: &str) -> String {
-    let mut said = String::new();
-    while !said.contains(what) {
-        said.clear();
-        assert_ne!(stderr.read_line(&mut said).unwrap(), 0, "it never said {what:?}");
+fn read_until(stderr: &mut BufReader<ChildStderr>, what: &str) -> String {
+    let mut printed = String::new();
+    while !printed.contains(what) {
+        printed.clear();
+        assert_ne!(stderr.read_line(&mut printed).unwrap(), 0, "it never said {what:?}");
     }
-    said
+    printed
 }
 
 #[test]
@@ -101,19 +101,19 @@ fn a_loop_keeps_a_cluster_as_configured_and_applies_changes() {
 
     // A configuration with errors is reported, and the previous one is kept.
     project.write("nix8s.yaml", SMALL.replace("'1.34'", "'one'").as_bytes());
-    said(&mut kept.stderr, "stays in use until this is fixed");
+    read_until(&mut kept.stderr, "stays in use until this is fixed");
     let (status, why) = kept.get("/readyz");
     assert!(status == 503 && why.contains("configuration"), "{why}");
 
     // Where there is no other cluster, none is listed.
     project.write("nix8s.yaml", b"clusters: {}\n");
-    said(&mut kept.stderr, "`nix8s destroy prod");
+    read_until(&mut kept.stderr, "`nix8s destroy prod");
     let mut next = String::new();
     kept.stderr.read_line(&mut next).unwrap();
     assert!(next.contains("stays in use until this is fixed"), "{next}");
 
     project.write("nix8s.yaml", SMALL.replace("'1.34'", "'1.35'").as_bytes());
-    said(&mut kept.stderr, "now in use");
+    read_until(&mut kept.stderr, "now in use");
     // The loop has paused many times by now; only the messages after this point count.
     for _ in 0..3 {
         let is_switch = |line: &Value| line["type"] == "step-done" && line["kind"] == "switch";
@@ -136,8 +136,8 @@ fn a_loop_keeps_a_cluster_as_configured_and_applies_changes() {
     // A marker is noticed immediately, and steps that policy forbids wait.
     assert_eq!(project.run(&["node", "delete", "w2", "--simulate"]).code, 0);
     while kept.line()["ending"]["needs-permit"]["waits"][0]["machine"] != "prod-w2" {}
-    let (code, said) = kept.end();
-    assert_eq!(code, Some(0), "{said}");
+    let (code, printed) = kept.end();
+    assert_eq!(code, Some(0), "{printed}");
     assert!(project.state("prod.sim").keys().any(|path| path.ends_with("heartbeat.json")));
 }
 

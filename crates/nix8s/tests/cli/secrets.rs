@@ -154,15 +154,15 @@ fn an_edited_file_is_checked_and_never_left_behind() {
     desk.well(&["secrets", "generate"]);
     let file = || std::fs::read(desk.file()).unwrap();
     let first = file();
-    let look = desk.home.path().join("look");
+    let observation = desk.home.path().join("look");
     let ran = Ran::from(
-        desk.edit(&format!("stat -c %a \"$1\" \"${{1%/*}}\" > {}", look.display())).output().unwrap(),
+        desk.edit(&format!("stat -c %a \"$1\" \"${{1%/*}}\" > {}", observation.display())).output().unwrap(),
     );
     assert_eq!(
         (ran.all().as_str(), file() == first),
         ("exit 0\n--- stderr\nNothing has changed in secrets/prod.yaml.\n", true)
     );
-    assert_eq!(std::fs::read_to_string(look).unwrap(), "600\n700\n");
+    assert_eq!(std::fs::read_to_string(observation).unwrap(), "600\n700\n");
     for (line, code) in [
         ("exit 3", 1),
         ("echo 'hunter2: x' >> \"$1\"", 3),

@@ -42,20 +42,23 @@ fn setup(machines: &[(&str, &str)], typed: &str) -> String {
 #[test]
 fn an_image_of_a_cluster_asks_which_machine_it_is_on() {
     let two = [("prod-w1", ""), ("prod-w2", "aa:bb:cc:00:00:01")];
-    let said = setup(&two, "prod-w2");
-    assert!(said.contains("prod-w1\nprod-w2") && said.contains("images of their own: prod-z1"), "{said}");
+    let printed = setup(&two, "prod-w2");
     assert!(
-        said.contains("the network card of prod-w2 is aa:bb:cc:00:00:01, and this machine has none"),
-        "{said}"
+        printed.contains("prod-w1\nprod-w2") && printed.contains("images of their own: prod-z1"),
+        "{printed}"
     );
-    let said = setup(&two, "prod-w1");
     assert!(
-        said.contains("prod-w1 is installed on /dev/disk/by-id/none-of-prod-w1, which is not here"),
-        "{said}"
+        printed.contains("the network card of prod-w2 is aa:bb:cc:00:00:01, and this machine has none"),
+        "{printed}"
+    );
+    let printed = setup(&two, "prod-w1");
+    assert!(
+        printed.contains("prod-w1 is installed on /dev/disk/by-id/none-of-prod-w1, which is not here"),
+        "{printed}"
     );
     for wrong in ["../machines/prod-w1", "", "prod"] {
-        let said = setup(&two, wrong);
-        assert!(said.contains("is none of them") && said.contains("Nothing was erased"), "{said}");
+        let printed = setup(&two, wrong);
+        assert!(printed.contains("is none of them") && printed.contains("Nothing was erased"), "{printed}");
     }
 }
 
@@ -64,6 +67,6 @@ fn a_machine_of_a_cluster_is_recognised_by_its_network_card() {
     let cards = fs::read_dir("/sys/class/net").unwrap().flatten();
     let mut cards = cards.filter_map(|card| fs::read_to_string(card.path().join("address")).ok());
     let own = cards.next().expect("there is a loopback device");
-    let said = setup(&[("prod-w1", "aa:bb:cc:00:00:01"), ("prod-w2", own.trim())], "");
-    assert!(said.contains("prod-w2 is installed on") && !said.contains("Which of them"), "{said}");
+    let printed = setup(&[("prod-w1", "aa:bb:cc:00:00:01"), ("prod-w2", own.trim())], "");
+    assert!(printed.contains("prod-w2 is installed on") && !printed.contains("Which of them"), "{printed}");
 }

@@ -83,17 +83,21 @@ fn a_similar_command_is_suggested_for_a_mistyped_one() {
 #[test]
 fn equivalents_are_suggested_for_commands_of_other_tools() {
     let project = Project::new(SMALL);
-    let said = |word: &str| project.run(&[word]).stderr;
-    assert!(said("upgrade").contains("change its `version`") && !said("upgrade").contains("'update'"));
-    assert!(said("deploy").contains("hint: `nix8s apply` makes all pending changes"), "{}", said("deploy"));
-    assert!(said("down").contains("`nix8s destroy CLUSTER`"), "{}", said("down"));
+    let printed = |word: &str| project.run(&[word]).stderr;
+    assert!(printed("upgrade").contains("change its `version`") && !printed("upgrade").contains("'update'"));
     assert!(
-        said("list").contains("`nix8s status`") && !said("list").contains("'validate'"),
+        printed("deploy").contains("hint: `nix8s apply` makes all pending changes"),
         "{}",
-        said("list")
+        printed("deploy")
+    );
+    assert!(printed("down").contains("`nix8s destroy CLUSTER`"), "{}", printed("down"));
+    assert!(
+        printed("list").contains("`nix8s status`") && !printed("list").contains("'validate'"),
+        "{}",
+        printed("list")
     );
     for word in ["restore", "reboot", "rescue", "rest"] {
-        assert!(!said(word).contains("'reset'") || word == "rest", "{}", said(word));
+        assert!(!printed(word).contains("'reset'") || word == "rest", "{}", printed(word));
     }
     let remove = project.run(&["node", "remove", "w1"]).stderr;
     assert!(remove.contains("`nix8s node delete NODE`") && !remove.contains("undrain"), "{remove}");
@@ -138,7 +142,7 @@ fn long_flags_with_one_dash_get_the_same_hint_as_with_two() {
         let (one, two) = (project.run(&one), project.run(&two));
         let name = flag.split(' ').next().unwrap_or_default();
         assert!(one.stderr.contains(&format!("unexpected argument '{name}' found")), "{}", one.all());
-        let hint = |said: &str| said.lines().find(|line| line.starts_with("hint:")).map(str::to_owned);
+        let hint = |printed: &str| printed.lines().find(|line| line.starts_with("hint:")).map(str::to_owned);
         assert!(hint(&one.stderr).is_some(), "{}", one.all());
         assert_eq!(hint(&one.stderr), hint(&two.stderr), "{flag}");
         assert!(!two.stderr.contains("--erase"), "{}", two.all());

@@ -70,8 +70,8 @@ fn a_server_without_etcd_passes_its_health_checks() {
     nix8s(&lab, &["apply", "--yes"]);
     let changed = |release: &str| {
         system(&lab, "prod", release);
-        let said = nix8s(&lab, &["apply", "--yes"]);
-        assert!(said.contains("done    prod-cp1: run health checks"), "{said}");
+        let printed = nix8s(&lab, &["apply", "--yes"]);
+        assert!(printed.contains("done    prod-cp1: run health checks"), "{printed}");
         assert_eq!(cp1.sh("cat /run/current-system/nixos-version"), release);
     };
     changed("26.11");

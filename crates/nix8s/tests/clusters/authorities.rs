@@ -89,8 +89,8 @@ fn authorities_are_replaced(distribution: Distribution) {
     fs::copy(lab.home().join(".kube/config"), lab.home().join("earlier")).unwrap();
     let former = trusted(&lab, "cp1");
     assert_eq!(former.len(), 1, "{former:?}");
-    let said = nix8s(&lab, &["certs", "rotate", "prod"], 4);
-    assert!(said.contains("The former ones stay trusted"), "{said}");
+    let printed = nix8s(&lab, &["certs", "rotate", "prod"], 4);
+    assert!(printed.contains("The former ones stay trusted"), "{printed}");
 
     // nix8s is killed while control planes restart, and a worker is unreachable.
     lab.host("w1").cut();
@@ -100,8 +100,8 @@ fn authorities_are_replaced(distribution: Distribution) {
     }
     broken_off.kill().unwrap();
     broken_off.wait().unwrap();
-    let said = nix8s(&lab, &FINISH, 4);
-    assert!(said.contains("still needed") && said.contains("prod-w1"), "{said}");
+    let printed = nix8s(&lab, &FINISH, 4);
+    assert!(printed.contains("still needed") && printed.contains("prod-w1"), "{printed}");
     lab.host("w1").reconnect();
     nix8s(&lab, &ROTATE, 0);
     is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], &distribution.version(FIRST));
@@ -141,7 +141,7 @@ fn a_cluster_of_kubeadm_that_was_switched_off_for_a_year_comes_back() {
         );
         host.reboot();
     }
-    let said = nix8s(&lab, &["apply", "--yes"], 0);
-    assert_eq!(said.matches("the certificate of its kubelet had expired").count(), 2, "{said}");
+    let printed = nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(printed.matches("the certificate of its kubelet had expired").count(), 2, "{printed}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::Kubeadm.version(FIRST));
 }

@@ -77,8 +77,8 @@ pub fn install(lab: &Lab) {
         // Dropping the sender says that it is over, also when this panics.
         let (_running, is_over) = mpsc::channel();
         scope.spawn(move || cloud(&host, "prod-cp1", &place, &is_over));
-        let said = nix8s(lab, &["apply", "--yes"], 0);
-        assert!(said.contains("Terraform"), "{said}");
+        let printed = nix8s(lab, &["apply", "--yes"], 0);
+        assert!(printed.contains("Terraform"), "{printed}");
     });
 }
 

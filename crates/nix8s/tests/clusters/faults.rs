@@ -23,8 +23,8 @@ const NODES: [&str; 3] = ["prod-cp1", "prod-cp2", "prod-cp3"];
 /// Checks that `apply` fails with these words, and that the API still answers.
 #[track_caller]
 fn says(lab: &Lab, words: &[&str]) {
-    let said = nix8s(lab, &["apply", "--yes", "--timeout", "45s"], 1);
-    assert!(words.iter().all(|word| said.contains(word)), "{words:?} in\n{said}");
+    let printed = nix8s(lab, &["apply", "--yes", "--timeout", "45s"], 1);
+    assert!(words.iter().all(|word| printed.contains(word)), "{words:?} in\n{printed}");
     kubectl(lab, &["get", "nodes"]);
 }
 
@@ -36,13 +36,13 @@ const UNTIL_READY: &str = r#"
 /// Checks that `apply` repairs what is left to repair, and that nothing was lost.
 #[track_caller]
 fn comes_back(lab: &Lab, distribution: Distribution) -> String {
-    let said = nix8s(lab, &["apply", "--yes"], 0);
+    let printed = nix8s(lab, &["apply", "--yes"], 0);
     // A server of k3s that could not renew its leases starts again by itself, a moment later.
     lab.hosts().for_each(|host| drop(host.sh(UNTIL_READY)));
     nix8s(lab, &["apply", "--yes"], 0);
     is_well(lab, &NODES, &distribution.version(FIRST));
     kubectl(lab, &["get", "configmap", "from-before"]);
-    said
+    printed
 }
 
 fn a_version_does_not_exist(lab: &Lab, distribution: Distribution) {
@@ -110,13 +110,13 @@ const NO_SPACE: &str = r#"
 
 fn the_database_is_full(lab: &Lab, distribution: Distribution) {
     lab.host("cp1").sh(&format!("set +e\n{ETCD}{NO_SPACE}"));
-    let said = comes_back(lab, distribution);
-    println!("{said}");
+    let printed = comes_back(lab, distribution);
+    println!("{printed}");
     // k3s clears the alarm itself when it starts again, which may come first.
     assert!(
-        said.lines().any(|line| line.contains(" done ") && line.contains(": defragment"))
+        printed.lines().any(|line| line.contains(" done ") && line.contains(": defragment"))
             || distribution == Distribution::K3s,
-        "{said}"
+        "{printed}"
     );
     kubectl(lab, &["create", "configmap", "written-again"]);
 }
@@ -135,8 +135,8 @@ fn the_data_of_etcd_is_gone(lab: &Lab, distribution: Distribution, wipe: &str) {
         }
     }
     lab.host("cp1").sh(wipe);
-    let said = comes_back(lab, distribution);
-    println!("{said}");
+    let printed = comes_back(lab, distribution);
+    println!("{printed}");
 }
 
 fn three_control_planes_survive_faults(distribution: Distribution, wipe: &str) {
@@ -174,8 +174,8 @@ fn lost_secrets_of_a_running_cluster_are_replaced() {
     std::fs::remove_file(lab.home().join("flake/secrets/prod.yaml")).unwrap();
     let plan = nix8s(&lab, &["plan"], 0);
     assert!(plan.contains("restore the file from Git"), "{plan}");
-    let said = nix8s(&lab, &["secrets", "generate"], 4);
-    assert!(said.contains("--lost"), "{said}");
+    let printed = nix8s(&lab, &["secrets", "generate"], 4);
+    assert!(printed.contains("--lost"), "{printed}");
     nix8s(&lab, &["secrets", "generate", "--lost"], 0);
     let token = lab.host("cp1").sh("cat /var/lib/nix8s/secrets/token");
     edit_secrets(&lab, &format!("sed -i '/^token:/{{n;s/value:.*/value: \"{token}\"/}}' \"$1\""));

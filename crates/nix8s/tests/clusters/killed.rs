@@ -225,9 +225,9 @@ impl Story<'_> {
         let again = Instant::now();
         let log = fs::read_to_string(self.lab.home().join("killed.log")).unwrap();
         let reported = format!("{}\n--- killed:\n{log}", self.reported);
-        let said = well(self.lab, &["apply", "--yes"], &reported);
+        let printed = well(self.lab, &["apply", "--yes"], &reported);
         let took = again.elapsed();
-        self.is_whole(away, &format!("{reported}\n--- then:\n{said}"));
+        self.is_whole(away, &format!("{reported}\n--- then:\n{printed}"));
         self.say(&format!(
             "   well after {} ms, looked at for {} ms",
             took.as_millis(),

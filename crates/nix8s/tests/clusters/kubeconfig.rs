@@ -20,7 +20,7 @@ fn nix8s(lab: &Lab, arguments: &str, environment: &[(&str, &str)]) -> Output {
 }
 
 #[track_caller]
-fn said(output: &Output) -> String {
+fn text_of(output: &Output) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     assert!(output.status.success(), "{}\n{}", text(&output.stdout), text(&output.stderr));
     text(&output.stdout)
@@ -51,10 +51,10 @@ fn x_27_a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
         fs::write(project.join("nix8s.yaml"), yaml).unwrap();
     };
     configuration(cp1.address());
-    let json = |output: &Output| said(output).trim().to_owned();
+    let json = |output: &Output| text_of(output).trim().to_owned();
     assert_eq!(json(&nix8s(&lab, "-o json kubeconfig prod --check", &[])), "\"missing\"");
 
-    let fetched = said(&nix8s(&lab, "kubeconfig", &[]));
+    let fetched = text_of(&nix8s(&lab, "kubeconfig", &[]));
     let kept = lab.home().join(".local/state/nix8s/prod/k8s/kubeconfig");
     assert_eq!(fetched, format!("export KUBECONFIG={}\n", kept.display()));
     let text = fs::read_to_string(&kept).unwrap();
@@ -75,7 +75,7 @@ fn x_27_a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     let other = include_str!("../../../nix8s-engine/src/real/kube/tests/authority.txt").trim();
     fs::write(&kept, text.replace(authority, other)).unwrap();
     assert_eq!(json(&nix8s(&lab, "-o json kubeconfig prod --check", &[])), "\"stale\"");
-    said(&nix8s(&lab, "kubeconfig prod", &[]));
+    text_of(&nix8s(&lab, "kubeconfig prod", &[]));
     assert_eq!(json(&nix8s(&lab, "-o json kubeconfig prod --check", &[])), "\"works\"");
 
     let own = lab.home().join("own/config");
@@ -83,7 +83,7 @@ fn x_27_a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     let theirs = "apiVersion: v1\nkind: Config\ncurrent-context: home\ncontexts: [{ name: home, context: { cluster: home } }]\n";
     fs::write(&own, theirs).unwrap();
     let environment = [("KUBECONFIG", own.to_str().unwrap())];
-    said(&nix8s(&lab, "kubeconfig prod --merge", &environment));
+    text_of(&nix8s(&lab, "kubeconfig prod --merge", &environment));
     let merged = fs::read_to_string(&own).unwrap();
     assert!(merged.contains("current-context: home") && merged.contains("name: prod"), "{merged}");
     assert_eq!(mode(&own), 0o600);
@@ -93,10 +93,10 @@ fn x_27_a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     assert_eq!(backups.len(), 1, "{backups:?}");
     assert_eq!(fs::read_to_string(&backups[0]).unwrap(), theirs);
     // A second merge changes nothing, and needs no backup.
-    said(&nix8s(&lab, "kubeconfig prod --merge", &environment));
+    text_of(&nix8s(&lab, "kubeconfig prod --merge", &environment));
     assert_eq!(names(own.parent().unwrap()).len(), 2);
 
-    said(&nix8s(&lab, "kubeconfig prod --out out.yaml", &[]));
+    text_of(&nix8s(&lab, "kubeconfig prod --out out.yaml", &[]));
     let out = project.join("out.yaml");
     assert_eq!((fs::read_to_string(&out).unwrap(), mode(&out)), (text.clone(), 0o600));
 

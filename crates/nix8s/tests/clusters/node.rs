@@ -146,8 +146,8 @@ fn tokens_are_changed(lab: &Lab) {
 
     cp1.cut();
     let ran = command(lab, &["secrets", "deliver", "--yes"]).output().unwrap();
-    let said = String::from_utf8_lossy(&ran.stderr).into_owned();
-    assert!(ran.status.code() == Some(1) && said.contains("Nothing was changed"), "{said}");
+    let printed = String::from_utf8_lossy(&ran.stderr).into_owned();
+    assert!(ran.status.code() == Some(1) && printed.contains("Nothing was changed"), "{printed}");
     cp1.reconnect();
     assert_eq!((token(&cp1, "token"), began(&cp1)), (before.0.clone(), started.clone()));
 

@@ -125,13 +125,13 @@ pub fn is_well(lab: &Lab, nodes: &[&str], version: &str) {
     assert_eq!(voters(lab), servers);
     // No member of kubeadm would begin a cluster of its own after losing its data.
     for host in lab.hosts() {
-        let lacking = host.try_run(&[
+        let missing = host.try_run(&[
             "grep",
             "-L",
             "initial-cluster-state=existing",
             "/etc/kubernetes/manifests/etcd.yaml",
         ]);
-        assert_eq!(lacking.map(|ran| ran.stdout).unwrap_or_default(), "", "{}", host.name());
+        assert_eq!(missing.map(|ran| ran.stdout).unwrap_or_default(), "", "{}", host.name());
     }
     let seen = kubectl(lab, &["get", "nodes", "--output=name"]);
     assert_eq!(seen.lines().count(), nodes.len(), "{seen}");
@@ -212,8 +212,8 @@ pub fn pods_reach_each_other(lab: &Lab, nodes: usize) {
     assert_eq!(expected.len(), nodes, "{pods}");
     let ask = format!("for address in {addresses}; do wget -q -T 10 -O - http://$address/hostname; done");
     for pod in &expected {
-        let said = exec(lab, pod, &ask);
-        let mut answers: Vec<&str> = said.split_whitespace().collect();
+        let printed = exec(lab, pod, &ask);
+        let mut answers: Vec<&str> = printed.split_whitespace().collect();
         answers.sort_unstable();
         assert_eq!(answers, expected, "asked from {pod}");
     }

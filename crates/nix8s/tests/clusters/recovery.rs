@@ -79,22 +79,22 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     let other = lab.home().join(".local/state/nix8s/prod.backups/prod-20991231T000000Z-00000000.tar.gz.age");
     std::fs::write(&other, &bytes).unwrap();
     assert!(nix8s(lab, &["backup", "check"], 0).contains(&name));
-    let said = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 64);
-    assert!(said.contains("several clusters") && said.contains(&name), "{said}");
+    let printed = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 64);
+    assert!(printed.contains("several clusters") && printed.contains(&name), "{printed}");
     std::fs::remove_file(&other).unwrap();
 
     // An unusable backup is refused before anything is touched.
     let cut = lab.home().join("cut.tar.gz.age");
     std::fs::write(&cut, &bytes[..bytes.len() / 2]).unwrap();
-    let said = nix8s(lab, &["restore", "prod", "--from", cut.to_str().unwrap(), "--confirm", "prod"], 1);
-    assert!(said.contains("damaged or incomplete"), "{said}");
+    let printed = nix8s(lab, &["restore", "prod", "--from", cut.to_str().unwrap(), "--confirm", "prod"], 1);
+    assert!(printed.contains("damaged or incomplete"), "{printed}");
     for (key, value, reason) in [
         ("cluster", "other", "it is a backup of other, not of prod"),
         ("kubernetes", "v1.99.0", "it comes from Kubernetes v1.99.0"),
     ] {
         let other = described(lab, &bytes, key, value);
-        let said = nix8s(lab, &["restore", "prod", "--from", &other, "--confirm", "prod"], 4);
-        assert!(said.contains(reason), "{said}");
+        let printed = nix8s(lab, &["restore", "prod", "--from", &other, "--confirm", "prod"], 4);
+        assert!(printed.contains(reason), "{printed}");
         std::fs::remove_file(other).unwrap();
     }
 
@@ -108,12 +108,12 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     for host in lab.hosts().filter(|host| host.name().contains("cp")) {
         host.run(&["sh", "-c", WIPE]);
     }
-    let said = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
-    println!("{said}");
+    let printed = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
+    println!("{printed}");
     is_well(lab, nodes, &version);
     runs(lab);
     let deployments = kubectl(lab, &["get", "deployments", "--output=name"]);
-    assert_eq!(deployments.trim(), "deployment.apps/web", "{said}");
+    assert_eq!(deployments.trim(), "deployment.apps/web", "{printed}");
 }
 
 /// Two of three control planes are permanently lost: the third one continues with all data.
@@ -121,17 +121,17 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     kubectl(lab, &["create", "configmap", "written-last"]);
     lab.host("cp1").power_off();
     lab.host("cp2").power_off();
-    let said = nix8s(lab, &["recover", "prod", "--confirm", "prod"], 1);
-    assert!(said.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{said}");
+    let printed = nix8s(lab, &["recover", "prod", "--confirm", "prod"], 1);
+    assert!(printed.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{printed}");
     let recover = ["recover", "prod", "--lost", "cp1", "--lost", "cp2", "--confirm", "prod"];
     let output = crate::real::command(lab, &recover).output().unwrap();
-    let said = text(&output);
-    println!("{said}");
+    let printed = text(&output);
+    println!("{printed}");
     let cp3 = lab.host("cp3");
     let seen = cp3.sh("export PATH=$PATH:/run/current-system/sw/bin; for k in /etc/kubernetes/admin.conf /etc/rancher/k3s/k3s.yaml /var/lib/k0s/pki/admin.conf; do [ ! -e $k ] || break; done
         kubectl --kubeconfig $k get configmap written-last --output=name");
-    assert_eq!(seen, "configmap/written-last", "{said}");
-    assert_eq!(output.status.code(), Some(0), "{said}");
+    assert_eq!(seen, "configmap/written-last", "{printed}");
+    assert_eq!(output.status.code(), Some(0), "{printed}");
     // The others return with their old data, one at a time, and join.
     for name in ["cp1", "cp2"] {
         lab.host(name).power_on();
@@ -188,12 +188,12 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
     assert!(refused.contains("`nix8s restore` and a backup from before the upgrade"), "{refused}");
     let plan = nix8s(&lab, &["restore", "prod", "--from", "newest"], 4);
     assert!(plan.contains("all machines: return to Kubernetes 1.34"), "{plan}");
-    let said = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
-    println!("{said}");
+    let printed = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
+    println!("{printed}");
     is_well(&lab, &nodes, &before);
     runs(&lab);
     let deployments = kubectl(&lab, &["get", "deployments", "--output=name"]);
-    assert_eq!(deployments.trim(), "deployment.apps/web", "{said}");
+    assert_eq!(deployments.trim(), "deployment.apps/web", "{printed}");
 }
 
 #[test]
@@ -234,8 +234,8 @@ fn a_cluster_returns_on_a_new_machine() {
     nix8s(&lab, &["node", "replace", "cp1"], 0);
     let applied = text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
     assert!(applied.contains("nix8s restore prod"), "{applied}");
-    let said = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
-    println!("{said}");
+    let printed = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
+    println!("{printed}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
     runs(&lab);
 }

@@ -138,8 +138,8 @@ fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
 
     // A system that disables the network.
     lab.cluster(&[("w1", r#""activation": "ip link set eth0 down""#)]);
-    let said = nix8s(&lab, &["apply", "--yes"], 6);
-    assert!(said.contains("Rolled back: prod-w1."), "{said}");
+    let printed = nix8s(&lab, &["apply", "--yes"], 6);
+    assert!(printed.contains("Rolled back: prod-w1."), "{printed}");
     kubernetes.wait_until("/api/v1/nodes", &well);
     lab.cluster(&[("w1", UP)]);
     nix8s(&lab, &["apply", "--yes"], 0);
@@ -149,14 +149,14 @@ fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
     w1.lie();
     // An open connection was made to the right machine.
     let _ = lab.operator(Command::new("pkill").args(["-x", "ssh"])).status();
-    let said = nix8s(&lab, &["apply", "--yes"], 1);
+    let printed = nix8s(&lab, &["apply", "--yes"], 1);
     assert!(
-        said.contains("the SSH host key of prod-w1 has changed") && said.contains("--accept-host-key"),
-        "{said}"
+        printed.contains("the SSH host key of prod-w1 has changed") && printed.contains("--accept-host-key"),
+        "{printed}"
     );
     w1.be_honest();
-    let said = nix8s(&lab, &["apply", "--yes"], 0);
-    assert!(said.contains("nothing was done"), "{said}");
+    let printed = nix8s(&lab, &["apply", "--yes"], 0);
+    assert!(printed.contains("nothing was done"), "{printed}");
     let config = fs::read_to_string(lab.home().join("flake/nix8s.yaml")).unwrap();
     assert!(config.contains("w1:"), "the user's file is unchanged: {config}");
 }

@@ -130,9 +130,9 @@ impl<'lab> Case<'lab> {
 
 #[track_caller]
 fn exits(output: &Output, code: i32) -> String {
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{said}");
-    said
+    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{printed}");
+    printed
 }
 
 /// Starts the timer's unit by hand.
@@ -156,8 +156,8 @@ fn rule_12_a_switch_that_is_confirmed_stays() {
     assert_eq!(case.default().1, case.old, "what is booted changes with the confirmation");
     // A wrong nonce, and a second switch at the same time.
     exits(&case.confirm("n2"), 4);
-    let said = exits(&case.switch("n3", LONG), 4);
-    assert!(said.contains("is still waiting for confirmation"), "{said}");
+    let printed = exits(&case.switch("n3", LONG), 4);
+    assert!(printed.contains("is still waiting for confirmation"), "{printed}");
     exits(&case.confirm("n1"), 0);
     case.is_kept();
     // A confirmation is repeated.
@@ -176,8 +176,8 @@ fn rule_12_a_switch_that_is_confirmed_stays() {
     // which must not end the wait for the activation.
     let reexec = r#""activation": "systemctl daemon-reexec; sleep 1; touch /run/activated""#;
     let case = Case::new(&lab, "w2", &format!(r#"{{ "exit": "4", {reexec} }}"#));
-    let said = exits(&case.switch("n1", LONG), 0);
-    assert!(said.contains("some units failed"), "{said}");
+    let printed = exits(&case.switch("n1", LONG), 0);
+    assert!(printed.contains("some units failed"), "{printed}");
     assert!(case.host.read("/run/activated").is_some());
     exits(&case.confirm("n1"), 0);
     case.is_kept();
@@ -267,10 +267,10 @@ fn rule_12_a_system_that_cuts_nix8s_off_is_undone() {
 fn rule_12_an_activation_that_fails_or_hangs_is_undone() {
     let Some(lab) = Lab::start_or_skip(&["w1", "w2", "w3"]) else { return };
     let case = Case::new(&lab, "w1", r#"{ "activation": "echo it fails >&2; exit 1" }"#);
-    let said = exits(&case.switch("n1", LONG), 6);
+    let printed = exits(&case.switch("n1", LONG), 6);
     // The reason ends with the script's own message; the messages of the rollback are before it.
-    assert!(on_node::went_back(&said).starts_with("its activation script failed"), "{said}");
-    assert!(on_node::went_back(&said).contains("it fails"), "{said}");
+    assert!(on_node::went_back(&printed).starts_with("its activation script failed"), "{printed}");
+    assert!(on_node::went_back(&printed).contains("it fails"), "{printed}");
     case.is_back();
 
     let case = Case::new(&lab, "w2", r#"{ "exit": "1" }"#);
@@ -278,8 +278,8 @@ fn rule_12_an_activation_that_fails_or_hangs_is_undone() {
     case.is_back();
 
     let case = Case::new(&lab, "w3", r#"{ "exit": "hang" }"#);
-    let said = exits(&case.switch("n1", 3), 6);
-    assert!(said.contains("it was not confirmed"), "{said}");
+    let printed = exits(&case.switch("n1", 3), 6);
+    assert!(printed.contains("it was not confirmed"), "{printed}");
     case.is_back();
 }
 
@@ -362,8 +362,8 @@ fn rule_12_nothing_is_begun_on_a_machine_that_is_about_to_boot() {
     assert!(case.ended("n1").is_some());
     let probe = case.probe();
     assert_eq!(probe["armed"], true, "{probe}");
-    let said = exits(&case.switch("n2", LONG), 4);
-    assert!(said.contains("about to reboot"), "{said}");
+    let printed = exits(&case.switch("n2", LONG), 4);
+    assert!(printed.contains("about to reboot"), "{printed}");
     case.host.crash();
     case.is_back();
     exits(&case.switch("n2", LONG), 0);
@@ -404,8 +404,8 @@ fn rule_12_a_switch_on_a_full_disk_is_refused_or_rolled_back() {
     let Some(lab) = Lab::start_or_skip(&["w1", "w2", "w3", "w4"]) else { return };
     let case = Case::new(&lab, "w1", r#"{ "release": "26.11" }"#);
     case.host.fill_disk();
-    let said = exits(&case.switch("n1", LONG), 1);
-    assert!(said.contains("could not"), "{said}");
+    let printed = exits(&case.switch("n1", LONG), 1);
+    assert!(printed.contains("could not"), "{printed}");
     assert_eq!(case.running(), case.old);
     case.host.free_disk();
     case.is_back();

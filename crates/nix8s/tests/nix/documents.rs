@@ -65,9 +65,9 @@ fn outputs_of_flakes_are_valid_configurations() {
         stdin.write_all(document.to_string().as_bytes()).expect("it reads");
         drop(stdin);
         let output = nix8s.wait_with_output().expect("it ends");
-        let said =
+        let printed =
             String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{flake}: {said}");
+        assert!(output.status.success(), "{flake}: {printed}");
     }
 }
 
@@ -190,10 +190,10 @@ fn difference(path: &str, one: &Value, other: &Value, into: &mut Vec<String>) {
 fn the_flake_of_the_template_is_read_without_changes() {
     let (Some(nix), Some([nixpkgs, disko, flake_parts])) = (super::nix(), super::inputs()) else { return };
     let directory = tempfile::tempdir().expect("a directory");
-    let ours = directory.path().join("nix8s");
-    std::fs::create_dir(&ours).expect("it can be made");
+    let managed = directory.path().join("nix8s");
+    std::fs::create_dir(&managed).expect("it can be made");
     let copied =
-        Command::new("cp").arg("-r").args(["flake.nix", "nix"]).arg(&ours).current_dir(ROOT).status();
+        Command::new("cp").arg("-r").args(["flake.nix", "nix"]).arg(&managed).current_dir(ROOT).status();
     assert!(copied.expect("cp can be started").success());
     let template = std::fs::read_to_string(format!("{ROOT}/templates/flake/flake.nix")).expect("it is there");
     let here = |template: &str, url: &str, here: String| {
@@ -205,7 +205,7 @@ fn the_flake_of_the_template_is_read_without_changes() {
     let inputs = format!(
         "\"path:{}\"; disko.url = \"path:{disko}\"; nix8s.inputs.disko.follows = \"disko\"; \
          nix8s.inputs.flake-parts.follows = \"flake-parts\"",
-        ours.display()
+        managed.display()
     );
     let flake = here(&flake, "\"github:nix8s/nix8s\"", inputs);
     let project = directory.path().join("project");
@@ -222,6 +222,6 @@ fn the_flake_of_the_template_is_read_without_changes() {
         .env("PATH", format!("{}:{path}", project.join("bin").display()))
         .output()
         .expect("it can be started");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{printed}");
 }

@@ -52,11 +52,11 @@ fn evaluated(mut nix: Command) -> Value {
 
 /// The command that evaluates an expression with `nixpkgs`, `lib`, `disko` and `ours` (`nix8s.lib`) in scope, and the
 /// test's data in `said`; and a directory that must exist while it runs. `None` if there is no Nix.
-fn command(said: &Value, expression: &str) -> Option<(Command, TempDir)> {
+fn command(printed: &Value, expression: &str) -> Option<(Command, TempDir)> {
     let (Some(mut nix), Some([nixpkgs, disko, flake_parts])) = (nix(), inputs()) else { return None };
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("said.json");
-    std::fs::write(&file, serde_json::to_vec(said).expect("it was JSON")).expect("it can be written");
+    std::fs::write(&file, serde_json::to_vec(printed).expect("it was JSON")).expect("it can be written");
     let whole = format!(
         "let
            nixpkgs = builtins.getFlake \"path:{nixpkgs}\";
@@ -73,8 +73,8 @@ fn command(said: &Value, expression: &str) -> Option<(Command, TempDir)> {
     Some((nix, directory))
 }
 
-fn evaluate(said: &Value, expression: &str) -> Option<Value> {
-    command(said, expression).map(|(nix, _directory)| evaluated(nix))
+fn evaluate(printed: &Value, expression: &str) -> Option<Value> {
+    command(printed, expression).map(|(nix, _directory)| evaluated(nix))
 }
 
 #[test]
@@ -92,8 +92,8 @@ fn every_nix_file_can_be_parsed() {
         }
     }
     assert!(files.len() > 50, "{files:?}");
-    let beside = std::env::var("NIX8S_NIX").map(|nix| Path::new(&nix).with_file_name("nix-instantiate"));
-    let program = beside.unwrap_or_else(|_| PathBuf::from("nix-instantiate"));
+    let adjacent = std::env::var("NIX8S_NIX").map(|nix| Path::new(&nix).with_file_name("nix-instantiate"));
+    let program = adjacent.unwrap_or_else(|_| PathBuf::from("nix-instantiate"));
     let output = Command::new(&program).arg("--parse").args(&files).output();
     let Some(output) = output.ok().filter(|output| output.status.code() != Some(127)) else {
         skipped("there is no nix-instantiate next to $NIX8S_NIX or on the PATH");
@@ -112,9 +112,9 @@ fn the_tests_of_the_flake_pass() {
     let directory = tempfile::tempdir().expect("a directory");
     copy_sources(directory.path());
     nix.arg(format!("path:{}#tests", directory.path().display()));
-    let said = evaluated(nix);
-    assert_eq!(said["failures"], serde_json::json!({}));
-    assert!(said["count"].as_u64() > Some(200), "{said}");
+    let printed = evaluated(nix);
+    assert_eq!(printed["failures"], serde_json::json!({}));
+    assert!(printed["count"].as_u64() > Some(200), "{printed}");
 }
 
 /// Copies the files of the repository: Nix copies the whole directory of a flake, and `target` has gigabytes.

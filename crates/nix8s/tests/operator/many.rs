@@ -33,9 +33,9 @@ fn an_idle_operator_writes_nothing_and_asks_less_than_once_a_second() {
     management.create(&machines());
     let begun = Instant::now();
     let operator = management.operator("one");
-    let said = "[.items[] | select(.status.conditions == null)] == []";
+    let printed = "[.items[] | select(.status.conditions == null)] == []";
     let all = "/apis/nio.homystack.com/v1alpha1/namespaces/default/machines";
-    management.server.wait_within("300", all, said);
+    management.server.wait_within("300", all, printed);
     println!("{MACHINES} machines have a status after {:?}", begun.elapsed());
 
     // Metrics are made every 15 seconds, and machines are looked at every minute.

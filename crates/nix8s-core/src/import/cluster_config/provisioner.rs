@@ -127,7 +127,7 @@ fn nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {
 }
 
 fn pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
-    let ours = ["provisioning", "pxe"];
+    let managed = ["provisioning", "pxe"];
     for from in [&["server", "dhcp"][..], &["dhcp"]] {
         let mut dhcp = part.below(from);
         match dhcp.flag(&["enable"]) {
@@ -151,7 +151,7 @@ fn pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
     for path in [&["tftp", "enable"][..], &["http", "port"]] {
         if let Some(value) = part.value(path) {
-            cx.draft.put(&[&ours, path].concat(), value);
+            cx.draft.put(&[&managed, path].concat(), value);
         }
     }
     for (path, to) in [
@@ -161,7 +161,7 @@ fn pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
         (&["discovery", "heartbeat", "timeout"], &["discovery", "heartbeat", "timeout"]),
     ] {
         if let Some(value) = seconds(part, path) {
-            cx.draft.put(&[&ours, to].concat(), value);
+            cx.draft.put(&[&managed, to].concat(), value);
         }
     }
     part.leave(

@@ -176,8 +176,8 @@ fn scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
 }
 
 fn reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
-    if let Some((_, ours)) = RECONCILERS.iter().find(|(name, _)| *name == key) {
-        let message = format!("is a built-in reconciler there, which nix8s does by itself ({ours})");
+    if let Some((_, managed)) = RECONCILERS.iter().find(|(name, _)| *name == key) {
+        let message = format!("is a built-in reconciler there, which nix8s does by itself ({managed})");
         for setting in part.keys() {
             part.leave(&[&setting], &message, "nothing to do");
         }
@@ -208,8 +208,10 @@ fn reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
         cx.draft.put(&[&to[..], &["interval"]].concat(), interval);
     }
     for (_, after) in part.texts(&["after"]) {
-        let today =
-            RECONCILERS.iter().find(|(name, _)| *name == after).map_or(after.as_str(), |(_, ours)| *ours);
+        let today = RECONCILERS
+            .iter()
+            .find(|(name, _)| *name == after)
+            .map_or(after.as_str(), |(_, managed)| *managed);
         cx.draft.push(&[&to[..], &["after"]].concat(), today.into());
     }
 }

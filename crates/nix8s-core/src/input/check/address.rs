@@ -12,7 +12,7 @@ use super::super::fleet::machine::addresses;
 use super::super::fleet::network;
 use super::super::fleet::network::DistributionSetting;
 use super::super::get;
-use super::context::Cx;
+use super::context::CheckContext;
 use super::route;
 use crate::model::Ha;
 use crate::model::Networks;
@@ -26,7 +26,7 @@ use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 
 /// Checks the addresses of a cluster.
-pub fn check(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], document: &Tree, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &Tree, report: &mut Report) {
     let networks = networks(cx);
     overlaps(cx, &networks, report);
     dns(cx, report);
@@ -135,7 +135,7 @@ pub fn is_link_local(ip: IpAddr) -> bool {
 }
 
 /// Checks that no two members have the same SSH destination: a template would give its `ssh.host` to all of its members.
-fn reached(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+fn reached(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let mut seen: BTreeMap<(&str, u16, Option<&str>), &str> = BTreeMap::new();
     for member in members {
         let ssh = &member.machine.ssh;
@@ -155,7 +155,7 @@ fn reached(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
 }
 
 /// Checks that machines have addresses of the same IP version as pods and services.
-fn family(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let (pods, services) = (cx.network.pod_cidr, cx.network.service_cidr);
     if pods.is_dual() != services.is_dual() {
         let (kept, one, two) = if pods.is_dual() {
@@ -192,7 +192,7 @@ fn is_turned(member: &Member<'_>, services: Networks) -> bool {
         && addresses(&member.entry.tree).skip(1).any(|ip| first.is_spoken_by(ip))
 }
 
-fn turned_round(cx: &Cx<'_>, member: &Member<'_>, services: Networks, report: &mut Report) {
+fn turned_round(cx: &CheckContext<'_>, member: &Member<'_>, services: Networks, report: &mut Report) {
     let Some(written) = member.entry.tree.get("ip") else { return };
     let mut all: Vec<String> = addresses(&member.entry.tree).map(|ip| ip.to_string()).collect();
     let message = format!(
@@ -215,7 +215,7 @@ fn turned_round(cx: &Cx<'_>, member: &Member<'_>, services: Networks, report: &m
 }
 
 fn other_family(
-    cx: &Cx<'_>,
+    cx: &CheckContext<'_>,
     kept: DistributionSetting,
     message: String,
     help: Option<String>,
@@ -227,10 +227,11 @@ fn other_family(
 }
 
 /// Warns about machines with one address in a cluster whose pods have IPv4 and IPv6 addresses.
-fn both_addresses(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+fn both_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("members");
-    let is_told = |member: &Member<'_>| member.settings.tree.at(&["nixos", "nix8s", "node", "ip"]).is_some();
-    let members = members.iter().filter(|member| member.machine.role != Role::None && !is_told(member));
+    let is_configured =
+        |member: &Member<'_>| member.settings.tree.at(&["nixos", "nix8s", "node", "ip"]).is_some();
+    let members = members.iter().filter(|member| member.machine.role != Role::None && !is_configured(member));
     for member in members.filter(|_| cx.network.pod_cidr.is_dual()) {
         let (Some(ip), 1) = (member.machine.ip, addresses(&member.entry.tree).count()) else { continue };
         let message = format!("{ip} is its only address, and pods have IPv4 and IPv6 addresses");
@@ -251,7 +252,7 @@ struct Net {
     span: Span,
 }
 
-fn networks(cx: &Cx<'_>) -> Vec<Net> {
+fn networks(cx: &CheckContext<'_>) -> Vec<Net> {
     let mut all = Vec::new();
     for (kept, networks) in
         [(network::PODS, cx.network.pod_cidr), (network::SERVICES, cx.network.service_cidr)]
@@ -268,7 +269,7 @@ fn networks(cx: &Cx<'_>) -> Vec<Net> {
     all
 }
 
-fn overlaps(cx: &Cx<'_>, networks: &[Net], report: &mut Report) {
+fn overlaps(cx: &CheckContext<'_>, networks: &[Net], report: &mut Report) {
     for (index, one) in networks.iter().enumerate() {
         for other in &networks[index + 1..] {
             if one.net.contains(&other.net) || other.net.contains(&one.net) {
@@ -289,7 +290,7 @@ fn overlaps(cx: &Cx<'_>, networks: &[Net], report: &mut Report) {
     }
 }
 
-fn dns(cx: &Cx<'_>, report: &mut Report) {
+fn dns(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("network");
     let (dns, services) = (cx.network.cluster_dns, cx.network.service_cidr);
     if cx.tree.at(&["network", "clusterDns"]).is_some() && !services.iter().any(|net| net.contains(&dns)) {
@@ -312,7 +313,7 @@ fn inside(ip: IpAddr, span: Span, path: &Path<'_>, networks: &[Net], report: &mu
     }
 }
 
-fn dhcp_range(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], document: &Tree, report: &mut Report) {
+fn dhcp_range(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &Tree, report: &mut Report) {
     let dhcp = ["provisioning", "pxe", "dhcp"];
     let mode = document.at(&dhcp).and_then(|dhcp| get::text(dhcp, &["mode"]));
     let Some(range) = document.at(&[dhcp[0], dhcp[1], dhcp[2], "range"]) else { return };

@@ -67,7 +67,7 @@ fn flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
                 let message = format!("{} needs {arguments} more after it", quoted(&text));
                 (message, "write each argument as a separate item".to_owned())
             }
-            Flag::Ours(instead) => (format!("{} is set by nix8s", quoted(&text)), instead.to_owned()),
+            Flag::Managed(instead) => (format!("{} is set by nix8s", quoted(&text)), instead.to_owned()),
             Flag::Unknown => (
                 format!("{} is not a flag of nixos-anywhere that nix8s knows", quoted(&text)),
                 "write the flag and each of its arguments as separate items".to_owned(),

@@ -4,7 +4,7 @@ use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::metallb;
 use super::super::fleet::objects;
 use super::super::get;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::model::Distribution;
 use crate::syntax::code;
 use crate::syntax::report::Problem;
@@ -14,7 +14,7 @@ use crate::syntax::report::Report;
 const OF_K3S: &str = "servicelb";
 
 /// Checks the load balancers of a cluster.
-pub fn check(cx: &Cx<'_>, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
     let asks = |key: &str| cx.tree.get(key).is_some_and(is_asked_for);
     // Cozystack has its own.
     if asks("cozystack") {

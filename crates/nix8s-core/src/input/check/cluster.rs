@@ -4,9 +4,9 @@ use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::get;
 use super::super::resolve::suggest;
-use super::context::Cx;
+use super::context::CheckContext;
+use crate::distribution::DistributionRow;
 use crate::distribution::ROWS;
-use crate::distribution::Row;
 use crate::model::API_PORT;
 use crate::model::Action;
 use crate::model::Ha;
@@ -22,7 +22,7 @@ use crate::syntax::tree::Tree;
 use crate::tool::lima::NETWORKS;
 
 /// Checks a cluster as a whole.
-pub fn check(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     control_planes(cx, ha, members, report);
     pods(cx, members, report);
     high_availability(cx, ha, members, report);
@@ -40,7 +40,7 @@ pub fn check(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) 
     super::distribution::check(cx, ha, report);
 }
 
-fn control_planes(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+fn control_planes(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let count = |role: Role| members.iter().filter(|m| m.machine.role == role).count();
     let (voters, workers) = (count(Role::ControlPlane), count(Role::Worker));
     let written = cx.tree.get("members").map(Tree::entries).unwrap_or_default().len();
@@ -83,7 +83,7 @@ fn has_no_address_here(member: &Member<'_>) -> bool {
 }
 
 /// Checks that at least one machine accepts pods.
-fn pods(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+fn pods(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let is_closed = |taint: &String| taint.ends_with(":NoSchedule") || taint.ends_with(":NoExecute");
     // kubeadm taints control planes unless taints are configured.
     let keeps_own = |member: &Member<'_>| {
@@ -118,7 +118,7 @@ fn pods(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
     report.warning(Problem { code: code::NO_PODS, span, path, message: message.to_owned(), help });
 }
 
-fn high_availability(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+fn high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("ha");
     if ha.mode != HaMode::None && ha.vip.is_some() && members.iter().any(has_no_address_here) {
         let message = "does not work in this network of Lima, where this computer reaches machines through forwarded ports";
@@ -145,7 +145,7 @@ fn high_availability(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], report: &mut 
     }
 }
 
-fn first_server(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+fn first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let Some(named) = cx.tree.at(&["ha", "firstServer"]) else { return };
     let Some(name) = named.text() else { return };
     let is_it = |m: &&Member<'_>| *m.entry.key == *name || m.machine.name.as_str() == name;
@@ -168,7 +168,7 @@ fn first_server(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
 }
 
 /// Refuses a restart after every change with the action `test`, because a restart removes the tested system.
-fn tests(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+fn tests(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let always = get::text(cx.tree, &["upgrade", "reboot"]).is_some_and(|word| word == "always");
     let Some(member) = members.iter().find(|m| always && m.machine.action == Action::Test) else { return };
     let message = format!(
@@ -181,7 +181,7 @@ fn tests(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
     report.error(Problem { code: code::TEST_RESTARTS, span, path, message, help });
 }
 
-fn inline_secrets(cx: &Cx<'_>, report: &mut Report) {
+fn inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
     let made = "remove it: nix8s makes secrets and keeps them in an encrypted file";
     let kept = "put it on the control planes: AWS_SECRET_ACCESS_KEY=… in /var/lib/nix8s/secrets/etcd-s3.env";
     let all = [
@@ -199,8 +199,8 @@ fn inline_secrets(cx: &Cx<'_>, report: &mut Report) {
     }
 }
 
-fn other_distributions(cx: &Cx<'_>, report: &mut Report) {
-    for &Row { name: key, distribution, .. } in ROWS {
+fn other_distributions(cx: &CheckContext<'_>, report: &mut Report) {
+    for &DistributionRow { name: key, distribution, .. } in ROWS {
         let Some(entry) = cx.tree.entry(key) else { continue };
         if distribution != cx.distribution && is_asked_for(&entry.tree) {
             let message = format!("has no effect, because the distribution is {}", cx.distribution);

@@ -5,7 +5,7 @@ use super::super::fleet::cni::row;
 use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::network::FLANNEL;
 use super::super::get;
-use super::context::Cx;
+use super::context::CheckContext;
 use super::distribution::say;
 use crate::model::Distribution;
 use crate::syntax::code;
@@ -15,7 +15,7 @@ use crate::syntax::report::Report;
 const AT: &[&str] = &["network", "cni"];
 
 /// Checks the pod network of a cluster.
-pub fn check(cx: &Cx<'_>, facts: &Facts<'_>, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
     let Some(cni) = get::text(cx.tree, AT) else { return };
     let mut unfit = |message: String, help: &str| say(cx, AT, code::UNFIT, message, help, report);
     if cx.tree.get("cozystack").is_some_and(is_asked_for) {
@@ -40,7 +40,7 @@ pub fn check(cx: &Cx<'_>, facts: &Facts<'_>, report: &mut Report) {
 }
 
 /// The setting of the distribution that contradicts `network.cni`, if there is one.
-fn configured_otherwise(cx: &Cx<'_>, cni: &str) -> Option<String> {
+fn configured_otherwise(cx: &CheckContext<'_>, cni: &str) -> Option<String> {
     match cx.distribution {
         Distribution::K3s => {
             let (backend, _) = FLANNEL.reported(cx.tree, cx.distribution)?;

@@ -4,7 +4,7 @@ use super::super::fleet::cni;
 use super::super::fleet::later_version::is_asked_for;
 use super::super::get;
 use super::super::resolve::suggest;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -12,7 +12,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks that each feature has the settings that it needs.
-pub fn check(cx: &Cx<'_>, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
     gates(cx, report);
     charts(cx, report);
     manifests(cx, report);
@@ -66,7 +66,7 @@ fn items<'t>(tree: &'t Tree, path: &[&str]) -> &'t [Tree] {
     tree.at(path).map(Tree::items).unwrap_or_default()
 }
 
-fn gates(cx: &Cx<'_>, report: &mut Report) {
+fn gates(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("gates");
     for (index, gate) in items(cx.tree, &["gates", "http"]).iter().enumerate() {
         needs(Some(gate), "url", &above.key("http").item(index), report);
@@ -86,7 +86,7 @@ fn gates(cx: &Cx<'_>, report: &mut Report) {
     }
 }
 
-fn charts(cx: &Cx<'_>, report: &mut Report) {
+fn charts(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("helm");
     let charts = cx.tree.at(&["helm", "charts"]).map(Tree::entries).unwrap_or_default();
     // nix8s knows the chart of the pod network.
@@ -98,7 +98,7 @@ fn charts(cx: &Cx<'_>, report: &mut Report) {
     ordered(items(cx.tree, &["helm", "order"]), &names, &above.key("order"), report);
 }
 
-fn manifests(cx: &Cx<'_>, report: &mut Report) {
+fn manifests(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("manifests");
     let resources = cx.tree.at(&["manifests", "resources"]).map(Tree::entries).unwrap_or_default();
     for entry in resources {
@@ -119,7 +119,7 @@ fn ordered(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Report)
     }
 }
 
-fn metallb(cx: &Cx<'_>, report: &mut Report) {
+fn metallb(cx: &CheckContext<'_>, report: &mut Report) {
     let Some(metallb) = cx.tree.get("metallb").filter(|tree| is_asked_for(tree)) else {
         return;
     };

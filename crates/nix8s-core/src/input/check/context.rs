@@ -9,7 +9,7 @@ use crate::syntax::tree::Tree;
 
 /// The context for checking a cluster.
 #[derive(Debug, Clone, Copy)]
-pub struct Cx<'d> {
+pub struct CheckContext<'d> {
     /// Its settings.
     pub tree: &'d Tree,
     /// Its entry in `clusters`.
@@ -22,7 +22,7 @@ pub struct Cx<'d> {
     pub network: &'d ClusterNetwork,
 }
 
-impl Cx<'_> {
+impl CheckContext<'_> {
     /// The place of a setting, or of the cluster if it is not set.
     pub fn span(&self, path: &[&str]) -> Span {
         self.tree.at(path).map_or(self.entry.key_span, |tree| tree.span)

@@ -2,7 +2,7 @@
 
 use super::super::fleet::network::FLANNEL;
 use super::super::get;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::distribution::k3s::flags;
 use crate::model::API_PORT;
 use crate::model::Distribution;
@@ -48,7 +48,7 @@ const PLACES: &[(&str, &str)] =
 const TAKEN: &[u16] = &[2379, 2380, API_PORT, 6444, 10248, 10249, 10250, 10256, 10257, 10259];
 
 /// Checks the settings of the distribution.
-pub fn check(cx: &Cx<'_>, ha: &Ha, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     port(cx, ha, report);
     authority(cx, report);
     mesh(cx, report);
@@ -69,7 +69,7 @@ pub fn check(cx: &Cx<'_>, ha: &Ha, report: &mut Report) {
     }
 }
 
-fn port(cx: &Cx<'_>, ha: &Ha, report: &mut Report) {
+fn port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     let is_own =
         matches!(ha.mode, HaMode::Keepalived | HaMode::KubeVip | HaMode::None) && ha.port != API_PORT;
     let is_taken = ha.mode == HaMode::Haproxy && ha.port != API_PORT && TAKEN.contains(&ha.port);
@@ -85,7 +85,7 @@ fn port(cx: &Cx<'_>, ha: &Ha, report: &mut Report) {
 }
 
 /// Refuses `pki`: a cluster creates its own certificate authority, and keeps it for its lifetime.
-fn authority(cx: &Cx<'_>, report: &mut Report) {
+fn authority(cx: &CheckContext<'_>, report: &mut Report) {
     let is_own = get::flag(cx.tree, &["pki", "external"]) == Some(true);
     let files = ["caCert", "caKey"];
     let Some(file) =
@@ -99,7 +99,7 @@ fn authority(cx: &Cx<'_>, report: &mut Report) {
 }
 
 /// Checks `network.mesh`: flannel encrypts traffic between machines, and it comes with k3s.
-fn mesh(cx: &Cx<'_>, report: &mut Report) {
+fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
     let at = ["network", "mesh"];
     if cx.network.mesh != Mesh::Wireguard {
         return;
@@ -139,14 +139,21 @@ fn mesh(cx: &Cx<'_>, report: &mut Report) {
 }
 
 /// Reports a setting that is not supported.
-pub fn say(cx: &Cx<'_>, at: &[&str], code: &'static str, message: String, help: &str, report: &mut Report) {
+pub fn say(
+    cx: &CheckContext<'_>,
+    at: &[&str],
+    code: &'static str,
+    message: String,
+    help: &str,
+    report: &mut Report,
+) {
     let path = format!("{}.{}", cx.path, at.join("."));
     let (span, help) = (cx.span(at), Some(help.to_owned()));
     report.error(Problem { code, span, path: &Path::Printed(&path), message, help });
 }
 
 /// Refuses flags that nix8s sets itself.
-fn arguments(cx: &Cx<'_>, report: &mut Report) {
+fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k3s");
     let mut refuse = |name: &str, span, path: &Path<'_>| {
         let Some(why) = flags::refused(name) else { return };
@@ -160,8 +167,8 @@ fn arguments(cx: &Cx<'_>, report: &mut Report) {
         let items = cx.tree.at(&["k3s", "extraArgs", role]).map(Tree::items).unwrap_or_default();
         for (index, item) in items.iter().enumerate() {
             let text = item.text().unwrap_or_default();
-            let (said, _) = flags::read([&*text]);
-            if let [flag] = said.as_slice() {
+            let (configured, _) = flags::read([&*text]);
+            if let [flag] = configured.as_slice() {
                 refuse(&flag.name, item.span, &above.key("extraArgs").key(role).item(index));
             }
         }
@@ -173,7 +180,7 @@ const COMPONENTS: &[&str] =
     &["coredns", "local-storage", "metrics-server", "runtimes", "servicelb", "traefik"];
 
 /// Warns about unknown components, which k3s ignores silently.
-fn components(cx: &Cx<'_>, report: &mut Report) {
+fn components(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k3s");
     let above = above.key("disable");
     let items = cx.tree.at(&["k3s", "disable"]).map(Tree::items).unwrap_or_default();
@@ -192,7 +199,7 @@ fn components(cx: &Cx<'_>, report: &mut Report) {
 }
 
 /// Checks the interval of snapshots: k3s has a schedule by time of day, so the interval must divide an hour or a day evenly.
-fn interval(cx: &Cx<'_>, report: &mut Report) {
+fn interval(cx: &CheckContext<'_>, report: &mut Report) {
     let at = ["etcd", "snapshot", "interval"];
     let Some(interval) = get::duration(cx.tree, &at) else { return };
     let (seconds, minute, hour) = (interval.as_secs(), 60, 3600);
@@ -206,7 +213,7 @@ fn interval(cx: &Cx<'_>, report: &mut Report) {
     }
 }
 
-fn kubeadm(cx: &Cx<'_>, report: &mut Report) {
+fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("kubeadm");
     let above = above.key("config");
     for entry in cx.tree.at(&["kubeadm", "config"]).map(Tree::entries).unwrap_or_default() {
@@ -243,7 +250,7 @@ fn kubeadm(cx: &Cx<'_>, report: &mut Report) {
 }
 
 /// Refuses settings that nix8s supports with k3s only.
-fn of_k3s_alone(cx: &Cx<'_>, report: &mut Report) {
+fn of_k3s_alone(cx: &CheckContext<'_>, report: &mut Report) {
     let distribution = cx.distribution;
     let tenth = super::super::fleet::network::tenth(cx.network.service_cidr.first());
     if cx.network.cluster_dns != tenth && tenth.is_ipv4() {

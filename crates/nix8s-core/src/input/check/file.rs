@@ -13,7 +13,7 @@ const SETS: [(&str, &str, &[&str]); 2] =
 
 /// Reports missing files; `is_there` looks one up.
 pub fn check(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Report) {
-    let mut look = |tree: &Tree, keys: &[&str], above: &Path<'_>| {
+    let mut observation = |tree: &Tree, keys: &[&str], above: &Path<'_>| {
         for entry in tree.entries().iter().filter(|entry| keys.contains(&&*entry.key)) {
             let Some(name) = entry.tree.text().filter(|name| !is_there(name)) else { continue };
             report.warning(Problem {
@@ -26,7 +26,7 @@ pub fn check(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Repo
         }
     };
     if let Some(terraform) = document.at(&["provisioning", "terraform"]) {
-        look(terraform, &["dir"], &Path::Root.key("provisioning").key("terraform"));
+        observation(terraform, &["dir"], &Path::Root.key("provisioning").key("terraform"));
     }
     let clusters = Path::Root.key("clusters");
     for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
@@ -35,7 +35,7 @@ pub fn check(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Repo
             let (table_path, entries) = (cluster_path.key(table), cluster.tree.at(&[table, below]));
             let above = table_path.key(below);
             for entry in entries.map(Tree::entries).unwrap_or_default() {
-                look(&entry.tree, keys, &above.key(&entry.key));
+                observation(&entry.tree, keys, &above.key(&entry.key));
             }
         }
     }

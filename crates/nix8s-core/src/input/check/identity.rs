@@ -6,7 +6,7 @@ use super::super::fleet::cluster::Names;
 use super::super::fleet::machine::Member;
 use super::super::get;
 use super::super::resolve::Templates;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::model::MacAddr;
 use crate::model::Role;
 use crate::syntax::code;
@@ -52,7 +52,13 @@ fn own_mac(member: &Tree) -> Option<MacAddr> {
 }
 
 /// Checks the names and MAC addresses of a cluster's members.
-pub fn check(cx: &Cx<'_>, members: &[Member<'_>], macs: &Macs, names: &mut Names, report: &mut Report) {
+pub fn check(
+    cx: &CheckContext<'_>,
+    members: &[Member<'_>],
+    macs: &Macs,
+    names: &mut Names,
+    report: &mut Report,
+) {
     let above = cx.path.key("members");
     for member in members {
         let path = above.key(&member.entry.key);

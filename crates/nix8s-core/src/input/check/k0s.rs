@@ -2,7 +2,7 @@
 
 use super::super::fleet::later_version::is_asked_for;
 use super::super::resolve::suggest;
-use super::context::Cx;
+use super::context::CheckContext;
 use super::distribution::say;
 use crate::distribution::k0s::refused;
 use crate::model::Ha;
@@ -14,7 +14,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks the settings of k0s.
-pub fn check(cx: &Cx<'_>, ha: &Ha, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     arguments(cx, report);
     settings(cx, report);
     components(cx, report);
@@ -37,7 +37,7 @@ pub fn check(cx: &Cx<'_>, ha: &Ha, report: &mut Report) {
 }
 
 /// Refuses flags that nix8s sets itself.
-fn arguments(cx: &Cx<'_>, report: &mut Report) {
+fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("extraArgs");
     for role in ["control-plane", "worker"] {
@@ -55,7 +55,7 @@ fn arguments(cx: &Cx<'_>, report: &mut Report) {
 }
 
 /// Checks `k0s.config`, of which users may only write `spec`.
-fn settings(cx: &Cx<'_>, report: &mut Report) {
+fn settings(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("config");
     for entry in cx.tree.at(&["k0s", "config"]).map(Tree::entries).unwrap_or_default() {
@@ -75,7 +75,7 @@ fn settings(cx: &Cx<'_>, report: &mut Report) {
 }
 
 /// Refuses unknown components, with which k0s does not start.
-fn components(cx: &Cx<'_>, report: &mut Report) {
+fn components(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k0s");
     let above = above.key("disable");
     let items = cx.tree.at(&["k0s", "disable"]).map(Tree::items).unwrap_or_default();

@@ -264,7 +264,7 @@ mod tests {
         let (names, _) = names.split_once("\n  };").expect("the list ends there");
         let lines = names.lines().filter(|line| line.starts_with("    ") && !line.starts_with("     "));
         let names = lines.filter_map(|line| Some(line.trim().split_once(" = ")?.0));
-        let ours = BOND_OPTIONS.iter().copied().filter(|name| *name != "primary");
-        assert!(names.eq(ours), "{module}");
+        let managed = BOND_OPTIONS.iter().copied().filter(|name| *name != "primary");
+        assert!(names.eq(managed), "{module}");
     }
 }

@@ -5,7 +5,7 @@ use super::super::fleet::linstor;
 use super::super::fleet::linstor::Source;
 use super::super::fleet::machine::Member;
 use super::super::fleet::objects;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::syntax::code;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
@@ -15,7 +15,7 @@ use crate::syntax::tree::Span;
 const NAME_MIN: usize = 3;
 
 /// Checks `linstor` of a cluster, and the disks for it.
-pub fn check(cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let has_cozystack = cx.tree.get("cozystack").is_some_and(is_asked_for);
     let with_disks = members.iter().filter(|member| Source::of(member).is_some()).count();
     let Some(entry) = cx.tree.entry("linstor").filter(|_| linstor::is_on(cx.tree)) else {

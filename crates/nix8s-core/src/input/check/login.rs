@@ -44,14 +44,14 @@ pub fn check(document: &Tree, member: &Member<'_>, path: &Path<'_>, report: &mut
     if (form::USER.check)(user).is_err() {
         return;
     }
-    let said = document.at(&["users", user]);
-    let is = |word: &str| said.and_then(|user| get::text(user, &["sudo"])).as_deref() == Some(word);
+    let configured = document.at(&["users", user]);
+    let is = |word: &str| configured.and_then(|user| get::text(user, &["sudo"])).as_deref() == Some(word);
     if ssh.sudo == Sudo::None && !is("passwordless") && !is("password") {
         let message = format!("{user} is not root and cannot become it, so nix8s could do nothing there");
         say("user", message, "set ssh.sudo: passwordless, or password".to_owned());
     }
     // NixOS options can set a password too.
-    let is_known = said.is_some_and(|user| user.get("hashedPasswordFile").is_some())
+    let is_known = configured.is_some_and(|user| user.get("hashedPasswordFile").is_some())
         || settings.at(&["nixos", "users"]).is_some()
         || settings.get("nixosModules").is_some();
     if ssh.sudo == Sudo::Password && !is("passwordless") && !is_known {

@@ -4,7 +4,7 @@ use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::get;
 use super::super::schema::validate::is_extension;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::model::Role;
 use crate::provision::SystemDisk;
 use crate::syntax::code;
@@ -17,7 +17,7 @@ use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Checks a machine.
-pub fn check(cx: &Cx<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     layout(member, path, report);
     super::layout::check(member, path, report);
     super::link::check(member, path, report);
@@ -232,7 +232,7 @@ fn file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
 }
 
 /// Refuses swap with kubeadm, whose kubelet does not start with it. The kubelets of k3s and k0s do.
-fn swap(cx: &Cx<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+fn swap(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     if cx.distribution.row().accepts_swap || member.machine.role == Role::None {
         return;
     }

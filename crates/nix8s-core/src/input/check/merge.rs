@@ -1,12 +1,12 @@
 //! Checks `manifests.resources.*.serverSide`: nix8s always uses server-side apply, so `false` has no effect.
 
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::syntax::code;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 
 /// Warns about each set of objects with `false`.
-pub fn check(cx: &Cx<'_>, report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
     let Some(sets) = cx.tree.at(&["manifests", "resources"]) else {
         return;
     };

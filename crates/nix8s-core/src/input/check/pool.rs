@@ -9,7 +9,7 @@ use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::fleet::machine::addresses;
 use super::super::get;
-use super::context::Cx;
+use super::context::CheckContext;
 use super::route;
 use crate::model::Ha;
 use crate::setting::form;
@@ -42,7 +42,7 @@ pub fn of(cluster: &Tree) -> impl Iterator<Item = Pool<'_>> {
 }
 
 /// Checks that no range contains the vip, an address or gateway of a machine, or an address inside the cluster.
-pub fn check(cx: &Cx<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let mut pools = of(cx.tree).peekable();
     if pools.peek().is_none() {
         return;

@@ -51,13 +51,13 @@ fn rules(document: &Tree, report: &mut Report) {
 
 /// The user's directory, or a provider that nix8s writes files for.
 fn virtual_machines(document: &Tree, report: &mut Report) {
-    let Some(said) = document.at(&["provisioning", "terraform"]) else { return };
-    if matches!(said.value, Value::Map(_))
-        && get::text(said, &["dir"]).is_some() == said.get("provider").is_some()
+    let Some(configured) = document.at(&["provisioning", "terraform"]) else { return };
+    if matches!(configured.value, Value::Map(_))
+        && get::text(configured, &["dir"]).is_some() == configured.get("provider").is_some()
     {
         let root = Path::Root;
         super::content::exactly_one(
-            said,
+            configured,
             &["dir", "provider"],
             &root.key("provisioning").key("terraform"),
             report,
@@ -65,7 +65,7 @@ fn virtual_machines(document: &Tree, report: &mut Report) {
     }
     let above = Path::Root.key("provisioning");
     let path = &above.key("terraform");
-    if let Some(provider) = said.get("provider")
+    if let Some(provider) = configured.get("provider")
         && let Some(name) = provider.text().filter(|name| terraform::cloud(name).is_none())
     {
         let known: Vec<&str> = terraform::CLOUDS.iter().map(|cloud| cloud.name).collect();
@@ -74,7 +74,7 @@ fn virtual_machines(document: &Tree, report: &mut Report) {
         let (span, path) = (provider.span, &path.key("provider"));
         report.error(Problem { code: code::WORD, span, path, message, help: Some(help.to_owned()) });
     }
-    if let Some(backend) = said.get("backend").filter(|_| said.get("provider").is_some()) {
+    if let Some(backend) = configured.get("backend").filter(|_| configured.get("provider").is_some()) {
         super::content::needs(Some(backend), "type", &path.key("backend"), report);
     }
 }

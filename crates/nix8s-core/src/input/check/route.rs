@@ -46,10 +46,10 @@ pub fn check(member: &Member<'_>, ip: IpAddr, is_one: bool, path: &Path<'_>, rep
 
 /// The network of a machine's address, and whether the document has its prefix length. Otherwise it is the usual one of routers.
 pub fn around(settings: &Tree, ip: IpAddr) -> Option<(IpNet, bool)> {
-    let said = settings.at(&["network", "prefixLength"]).and_then(Tree::integer);
+    let configured = settings.at(&["network", "prefixLength"]).and_then(Tree::integer);
     let length =
-        said.and_then(|length| u8::try_from(length).ok()).unwrap_or(if ip.is_ipv4() { 24 } else { 64 });
-    IpNet::new(ip, length).ok().map(|net| (net, said.is_some()))
+        configured.and_then(|length| u8::try_from(length).ok()).unwrap_or(if ip.is_ipv4() { 24 } else { 64 });
+    IpNet::new(ip, length).ok().map(|net| (net, configured.is_some()))
 }
 
 /// Checks that a machine with a static address has a gateway, and that the gateway is in its network.
@@ -68,7 +68,7 @@ fn way_out(member: &Member<'_>, ip: IpAddr, gateway: Option<IpAddr>, path: &Path
             ),
             "correct ip, network.gateway or network.prefixLength; where a provider's gateway is outside, set prefixLength to 32",
         ),
-        None if is_said_otherwise(settings) || links(settings).any(leads_out) => return,
+        None if is_configured_otherwise(settings) || links(settings).any(leads_out) => return,
         None => (
             format!("{ip} is static and has no gateway: the machine reaches nothing outside {}", net.trunc()),
             "set network.gateway",
@@ -104,7 +104,7 @@ fn leads_out(link: &Entry) -> bool {
 }
 
 /// Whether NixOS options may configure the network as well.
-fn is_said_otherwise(settings: &Tree) -> bool {
+fn is_configured_otherwise(settings: &Tree) -> bool {
     ["networking", "systemd"].iter().any(|key| settings.at(&["nixos", key]).is_some())
 }
 
@@ -121,7 +121,7 @@ fn reached(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &mut Report
     if !(is_chosen || member.settings.has_static_address)
         || is_on_one
         || is_forwarded
-        || is_said_otherwise(settings)
+        || is_configured_otherwise(settings)
     {
         return;
     }

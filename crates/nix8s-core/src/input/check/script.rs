@@ -9,7 +9,7 @@ use super::super::resolve::suggest;
 use super::content::exactly_one;
 use super::content::needs;
 use super::content::runs_something;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::model::EXTENSION;
 use crate::model::PHASE_DEFAULT;
 use crate::syntax::code;
@@ -53,7 +53,7 @@ struct Waiting<'d> {
 }
 
 /// Checks the scripts of a cluster.
-pub fn check(document: &Tree, cx: &Cx<'_>, members: &[Member<'_>], report: &mut Report) {
+pub fn check(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let phases = phases(document);
     let mut all = Vec::new();
     let root = Path::Root;
@@ -156,7 +156,7 @@ fn body(
     script: &Waiting<'_>,
     phases: &BTreeMap<&str, i64>,
     document: &Tree,
-    cx: &Cx<'_>,
+    cx: &CheckContext<'_>,
     report: &mut Report,
 ) {
     let path = Path::Printed(&script.path);
@@ -227,8 +227,8 @@ fn reconcilers(document: &Tree, report: &mut Report) {
             after: "after",
         });
     }
-    let ours: Vec<(&str, Option<i64>)> = RECONCILERS.iter().map(|name| (*name, None)).collect();
-    waiting(&all, &ours, report);
+    let managed: Vec<(&str, Option<i64>)> = RECONCILERS.iter().map(|name| (*name, None)).collect();
+    waiting(&all, &managed, report);
 }
 
 /// Checks that scripts of a member and of its cluster have different names, because finished scripts are recorded by name.

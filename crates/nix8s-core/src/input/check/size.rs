@@ -7,7 +7,7 @@ use super::super::fleet::machine::Member;
 use super::super::fleet::network;
 use super::super::fleet::network::DistributionSetting;
 use super::super::get;
-use super::context::Cx;
+use super::context::CheckContext;
 use crate::distribution::k3s::flags;
 use crate::model::Distribution;
 use crate::model::Role;
@@ -27,13 +27,13 @@ const SERVICE_BITS: u8 = 20;
 const PARTS: u8 = 16;
 
 /// Checks the sizes of a cluster's networks.
-pub fn check(cx: &Cx<'_>, version: &Version, members: &[Member<'_>], report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, version: &Version, members: &[Member<'_>], report: &mut Report) {
     for net in cx.network.service_cidr.iter() {
         services(cx, version, net, report);
     }
     let arguments = controller_manager(cx);
-    let said = |name: &str| arguments.iter().rfind(|(key, _)| key == name).map(|(_, value)| &**value);
-    if cx.distribution == Distribution::K0s || said("allocate-node-cidrs") == Some("false") {
+    let configured = |name: &str| arguments.iter().rfind(|(key, _)| key == name).map(|(_, value)| &**value);
+    if cx.distribution == Distribution::K0s || configured("allocate-node-cidrs") == Some("false") {
         return;
     }
     let nodes = members.iter().filter(|member| member.machine.role != Role::None && !member.machine.skip);
@@ -43,14 +43,14 @@ pub fn check(cx: &Cx<'_>, version: &Version, members: &[Member<'_>], report: &mu
             IpNet::V4(_) => ("node-cidr-mask-size-ipv4", 24),
             IpNet::V6(_) => ("node-cidr-mask-size-ipv6", 64),
         };
-        let written = said(own).or_else(|| said("node-cidr-mask-size"));
+        let written = configured(own).or_else(|| configured("node-cidr-mask-size"));
         let written = written.and_then(|length| length.parse().ok());
         let length = written.filter(|length| *length <= net.max_prefix_len()).unwrap_or(usual);
         pods(cx, net, length, nodes, report);
     }
 }
 
-fn services(cx: &Cx<'_>, version: &Version, net: IpNet, report: &mut Report) {
+fn services(cx: &CheckContext<'_>, version: &Version, net: IpNet, report: &mut Report) {
     let has_bits = cx.distribution == Distribution::Kubeadm || version.minor <= LAST_WITH_BITS;
     let (least, example) = match net {
         IpNet::V4(_) if has_bits => (32 - SERVICE_BITS, "a /16 such as 10.43.0.0/16"),
@@ -68,7 +68,7 @@ fn services(cx: &Cx<'_>, version: &Version, net: IpNet, report: &mut Report) {
 }
 
 /// Checks that the network has a part with this prefix length for every machine.
-fn pods(cx: &Cx<'_>, net: IpNet, length: u8, nodes: usize, report: &mut Report) {
+fn pods(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mut Report) {
     let example = if net.addr().is_ipv4() { "10.42.0.0/16" } else { "fd42::/56" };
     let bits = length.checked_sub(net.prefix_len());
     let is_divided_so = net.addr().is_ipv6() || cx.distribution == Distribution::Kubeadm;
@@ -108,7 +108,7 @@ fn pods(cx: &Cx<'_>, net: IpNet, length: u8, nodes: usize, report: &mut Report) 
 }
 
 fn say(
-    cx: &Cx<'_>,
+    cx: &CheckContext<'_>,
     kept: DistributionSetting,
     message: String,
     help: String,
@@ -122,7 +122,7 @@ fn say(
 }
 
 /// The arguments of the controller manager in the document. Of several with the same name, the last one counts.
-fn controller_manager(cx: &Cx<'_>) -> Vec<(String, String)> {
+fn controller_manager(cx: &CheckContext<'_>) -> Vec<(String, String)> {
     match cx.distribution {
         Distribution::K3s => {
             let flag = "kube-controller-manager-arg";
@@ -132,9 +132,12 @@ fn controller_manager(cx: &Cx<'_>) -> Vec<(String, String)> {
                 items => items,
             });
             let written = get::texts(cx.tree, &["k3s", "extraArgs", "control-plane"]);
-            let (said, _) = flags::read(written.iter().map(String::as_str));
-            let said = said.into_iter().filter(|said| said.name == flag).filter_map(|said| said.value);
-            let all = config.filter_map(|tree| Some(tree.text()?.into_owned())).chain(said);
+            let (configured, _) = flags::read(written.iter().map(String::as_str));
+            let configured = configured
+                .into_iter()
+                .filter(|configured| configured.name == flag)
+                .filter_map(|configured| configured.value);
+            let all = config.filter_map(|tree| Some(tree.text()?.into_owned())).chain(configured);
             all.filter_map(|text| {
                 let (name, value) = text.trim_start_matches('-').split_once('=')?;
                 Some((name.to_owned(), value.to_owned()))

@@ -22,13 +22,13 @@ pub fn check(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, re
     let Some(first) = users.first() else { return };
     let above = Path::Root.key("provisioning");
     let path = &above.key("terraform");
-    let Some(said) = document.at(&["provisioning", "terraform"]) else {
+    let Some(configured) = document.at(&["provisioning", "terraform"]) else {
         let Some(clusters) = document.entry("clusters") else { return };
         let message = format!("it is not configured how Terraform creates the machines of {first}");
         let help = Some("set provider or dir under provisioning.terraform".to_owned());
         return report.warning(Problem { code: code::MISSING, span: clusters.key_span, path, message, help });
     };
-    if let Some((key, place)) = ["dir", "backend"].iter().find_map(|key| Some((*key, said.get(key)?)))
+    if let Some((key, place)) = ["dir", "backend"].iter().find_map(|key| Some((*key, configured.get(key)?)))
         && users.len() > 1
     {
         let message = format!(
@@ -38,10 +38,10 @@ pub fn check(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, re
         let help = Some("describe one of them in a configuration of its own, with another state".to_owned());
         report.error(Problem { code: code::UNFIT, span: place.span, path: &path.key(key), message, help });
     }
-    if said.get("provider").is_none() {
+    if configured.get("provider").is_none() {
         return;
     }
-    let mut all = said
+    let mut all = configured
         .get("defaults")
         .into_iter()
         .map(|tree| (tree, path.key("defaults").to_string()))
@@ -84,7 +84,7 @@ mod tests {
     use crate::input::Source;
     use crate::input::load;
 
-    fn said(more: &str, provisioning: &str) -> Vec<String> {
+    fn problems(more: &str, provisioning: &str) -> Vec<String> {
         let text = format!(
             "nodes: {{ n: {{ role: control-plane }} }}
 clusters:
@@ -103,20 +103,20 @@ provisioning: {provisioning}
 
     #[test]
     fn clusters_do_not_share_a_state_of_terraform() {
-        assert_eq!(said("", "{ terraform: { provider: hcloud } }"), [""; 0]);
+        assert_eq!(problems("", "{ terraform: { provider: hcloud } }"), [""; 0]);
         for shared in ["dir: ./machines", "provider: hcloud, backend: { type: s3, key: shop }"] {
-            let said = said("", &format!("{{ terraform: {{ {shared} }} }}"));
-            assert!(said[0].contains("is the Terraform state of a and b"), "{said:?}");
+            let configured = problems("", &format!("{{ terraform: {{ {shared} }} }}"));
+            assert!(configured[0].contains("is the Terraform state of a and b"), "{configured:?}");
         }
     }
 
     #[test]
     fn terraform_needs_settings_and_keeps_its_own() {
         assert!(
-            said("", "{ manual: {} }")[0]
+            problems("", "{ manual: {} }")[0]
                 .contains("it is not configured how Terraform creates the machines of a")
         );
-        let own = said(", terraform: { count: 3 }", "{ terraform: { provider: hcloud } }");
+        let own = problems(", terraform: { count: 3 }", "{ terraform: { provider: hcloud } }");
         assert!(own[0].starts_with("clusters.a.members.m.terraform.count: is set by nix8s"), "{own:?}");
     }
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use super::super::fleet::machine::Member;
 use super::super::get;
 use super::address::one_machine;
-use super::context::Cx;
+use super::context::CheckContext;
 use super::route::around;
 use crate::model::HaMode;
 use crate::model::Role;
@@ -16,7 +16,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks the vip of a cluster against the networks of its machines.
-pub fn check(cx: &Cx<'_>, mode: HaMode, vip: IpAddr, members: &[Member<'_>], report: &mut Report) {
+pub fn check(cx: &CheckContext<'_>, mode: HaMode, vip: IpAddr, members: &[Member<'_>], report: &mut Report) {
     // An external load balancer may have any address, even the router's.
     if mode == HaMode::External {
         return;
@@ -32,11 +32,11 @@ pub fn check(cx: &Cx<'_>, mode: HaMode, vip: IpAddr, members: &[Member<'_>], rep
     }
     let control_planes = members.iter().filter(|member| member.machine.role == Role::ControlPlane);
     let networks = control_planes.filter_map(|member| {
-        let (net, is_said) = around(&member.settings.tree, member.machine.ip?)?;
-        Some((net, is_said || member.settings.has_static_address, &*member.entry.key))
+        let (net, is_configured) = around(&member.settings.tree, member.machine.ip?)?;
+        Some((net, is_configured || member.settings.has_static_address, &*member.entry.key))
     });
     let (near, far): (Vec<_>, Vec<_>) = networks.partition(|(net, ..)| net.contains(&vip));
-    if let Some((net, ..)) = near.iter().find(|(_, is_said, _)| *is_said) {
+    if let Some((net, ..)) = near.iter().find(|(_, is_configured, _)| *is_configured) {
         one_machine(vip, Some(net.prefix_len()), span, path, report);
     }
     if far.is_empty() {
@@ -50,7 +50,7 @@ pub fn check(cx: &Cx<'_>, mode: HaMode, vip: IpAddr, members: &[Member<'_>], rep
         networks.join(" or "),
         names.join(", ")
     );
-    let help = if far.iter().all(|(_, is_said, _)| *is_said) {
+    let help = if far.iter().all(|(_, is_configured, _)| *is_configured) {
         "set ha.vip to a free address of the control planes' network"
     } else {
         "set ha.vip to a free address of the control planes' network, or network.prefixLength where that is larger"

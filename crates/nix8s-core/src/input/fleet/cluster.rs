@@ -11,7 +11,7 @@ use super::super::get::Table;
 use super::super::schema::cluster as schema;
 use super::super::schema::platform::COZYSTACK;
 use super::super::table;
-use super::Cx;
+use super::FleetContext;
 use super::cni;
 use super::cozystack;
 use super::later_version::Features;
@@ -56,7 +56,7 @@ pub type Names = BTreeMap<MachineName, Span>;
 
 /// Builds a cluster. `None` when its name is invalid, which has been reported.
 pub fn build(
-    cx: &Cx<'_>,
+    cx: &FleetContext<'_>,
     entry: &Entry,
     path: &Path<'_>,
     names: &mut Names,
@@ -67,7 +67,7 @@ pub fn build(
     let distribution = distribution(tree);
     let version = version(tree, distribution, entry, path, report);
     let addresses = network::read(tree, distribution);
-    let cluster = check::context::Cx { tree, entry, path, distribution, network: &addresses };
+    let cluster = check::context::CheckContext { tree, entry, path, distribution, network: &addresses };
     let members = Members::build(cx, &cluster, &name, &version, report);
     let ha = ha(tree, distribution, &name, &members.all);
     check::cluster::check(&cluster, &ha, &members.all, report);
@@ -240,18 +240,18 @@ fn first_server(tree: &Tree, cluster: &ClusterName, members: &[Member<'_>]) -> M
 }
 
 fn upgrade(tree: &Tree, members: &[Member]) -> Upgrade {
-    let mut said = table::filled(tree.get("upgrade"), &schema::UPGRADE);
+    let mut configured = table::filled(tree.get("upgrade"), &schema::UPGRADE);
     // A percentage of the workers, rounded down as in Kubernetes, but at least one: with zero, nothing would ever be updated.
-    if let Some(percent) = said["maxUnavailable"].as_str().and_then(percentage) {
+    if let Some(percent) = configured["maxUnavailable"].as_str().and_then(percentage) {
         let workers = members.iter().filter(|member| member.machine.role == Role::Worker).count();
-        said["maxUnavailable"] = (workers * percent as usize / 100).max(1).into();
+        configured["maxUnavailable"] = (workers * percent as usize / 100).max(1).into();
     }
-    table::model(said)
+    table::model(configured)
 }
 
 fn backup(tree: &Tree) -> Backup {
-    let said = tree.get("backup");
-    Backup { is_on: said.is_some(), ..table::read(said, &schema::BACKUP) }
+    let configured = tree.get("backup");
+    Backup { is_on: configured.is_some(), ..table::read(configured, &schema::BACKUP) }
 }
 
 fn secrets(tree: &Tree, cluster: &ClusterName) -> SecretSettings {

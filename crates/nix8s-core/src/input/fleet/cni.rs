@@ -177,9 +177,9 @@ pub fn has_kube_proxy(cluster: &Tree, distribution: Distribution) -> bool {
 /// The value of a boolean flag of k3s. The last occurrence counts.
 fn is_switched_on(cluster: &Tree, flag: &str) -> bool {
     let arguments = get::texts(cluster, &["k3s", "extraArgs", "control-plane"]);
-    let (said, _) = flags::read(arguments.iter().map(String::as_str));
-    match said.into_iter().rfind(|said| said.name == flag) {
-        Some(said) => said.value.as_deref() != Some("false"),
+    let (configured, _) = flags::read(arguments.iter().map(String::as_str));
+    match configured.into_iter().rfind(|configured| configured.name == flag) {
+        Some(configured) => configured.value.as_deref() != Some("false"),
         None => get::flag(cluster, &["k3s", "config", flag]) == Some(true),
     }
 }

@@ -9,7 +9,7 @@ use super::super::check;
 use super::super::get;
 use super::super::schema::validate::is_extension;
 use super::super::schema::validate::one_of;
-use super::Cx;
+use super::FleetContext;
 use super::network::joined;
 use super::parts;
 use super::parts::ClusterParts;
@@ -100,8 +100,8 @@ pub struct Members<'d> {
 
 /// Values that all members of a cluster share.
 struct Common<'c, 'd> {
-    cx: &'c Cx<'d>,
-    cluster: &'c check::context::Cx<'d>,
+    cx: &'c FleetContext<'d>,
+    cluster: &'c check::context::CheckContext<'d>,
     name: &'c ClusterName,
     parts: ClusterParts,
     ssh: BTreeMap<Provisioner, SshSettings>,
@@ -119,20 +119,23 @@ struct Common<'c, 'd> {
 impl<'d> Members<'d> {
     /// Builds the machines of a cluster.
     pub fn build(
-        cx: &Cx<'d>,
-        cluster: &check::context::Cx<'d>,
+        cx: &FleetContext<'d>,
+        cluster: &check::context::CheckContext<'d>,
         name: &ClusterName,
         version: &Version,
         report: &mut Report,
     ) -> Self {
         let version = version.to_string();
         let parts = ClusterParts::of(cx.document, cluster.tree, cluster.distribution, &version);
-        let said = |row: &provision::Row, key| cx.document.at(&["provisioning", row.name, key]);
-        let ssh = ROWS.iter().map(|row| (row.provisioner, SshSettings::read(said(row, "ssh"))));
+        let configured =
+            |row: &provision::ProvisionerRow, key| cx.document.at(&["provisioning", row.name, key]);
+        let ssh = ROWS.iter().map(|row| (row.provisioner, SshSettings::read(configured(row, "ssh"))));
         let hardware = ROWS.iter().filter_map(|row| {
-            let said = said(row, "hardwareConfig");
-            let directory =
-                hardware::directory(said.and_then(Tree::truth), said.and_then(Tree::text).as_deref());
+            let configured = configured(row, "hardwareConfig");
+            let directory = hardware::directory(
+                configured.and_then(Tree::truth),
+                configured.and_then(Tree::text).as_deref(),
+            );
             directory.map(|directory| (row.provisioner, directory))
         });
         let is_off = |key| get::flag(cx.document, &["provisioning", "manual", key]) == Some(false);

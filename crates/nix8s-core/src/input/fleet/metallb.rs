@@ -63,8 +63,9 @@ fn objects(metallb: &Tree, namespace: &str) -> Vec<Json> {
     let peers = metallb.get("peers").map(Tree::items).unwrap_or_default();
     for (number, peer) in peers.iter().enumerate() {
         let asn = |key: &str| get::number::<u32>(peer, &[key]);
-        let (theirs, ours) = (asn("asn").or(asn("myAsn")), asn("myAsn").or(asn("asn")));
-        let spec = json!({ "peerAddress": get::text(peer, &["address"]), "peerASN": theirs, "myASN": ours });
+        let (theirs, managed) = (asn("asn").or(asn("myAsn")), asn("myAsn").or(asn("asn")));
+        let spec =
+            json!({ "peerAddress": get::text(peer, &["address"]), "peerASN": theirs, "myASN": managed });
         all.push(object("v1beta2", "BGPPeer", &format!("{pool}-{}", number + 1), spec));
     }
     all.push(object("v1beta1", "BGPAdvertisement", &pool, announced));

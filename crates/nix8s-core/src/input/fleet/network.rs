@@ -64,8 +64,9 @@ impl DistributionSetting {
             Distribution::K3s => {
                 let arguments = ["k3s", "extraArgs", "control-plane"];
                 let written = get::texts(cluster, &arguments);
-                let (said, _) = flags::read(written.iter().map(String::as_str));
-                let last = said.into_iter().rfind(|flag| flag.name == self.flag).and_then(|flag| flag.value);
+                let (configured, _) = flags::read(written.iter().map(String::as_str));
+                let last =
+                    configured.into_iter().rfind(|flag| flag.name == self.flag).and_then(|flag| flag.value);
                 last.map(|value| (value, arguments.to_vec())).or_else(|| at(vec!["k3s", "config", self.flag]))
             }
             Distribution::Kubeadm => {
@@ -110,7 +111,7 @@ pub fn read(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
         cluster_dns: get::parsed(tree, &["network", "clusterDns"])
             .unwrap_or_else(|| tenth(service_cidr.first())),
         mesh: mesh.unwrap_or(Mesh::None),
-        is_told_otherwise: has_pods || has_services || DOMAIN.reported(tree, distribution).is_some(),
+        is_configured_otherwise: has_pods || has_services || DOMAIN.reported(tree, distribution).is_some(),
         connects_pods: brought(tree, distribution).is_some(),
         cni: connects(tree, distribution),
         cni_set: match cni::row(tree, distribution) {

@@ -30,8 +30,8 @@ fn charts(cluster: &Tree, network: Option<&NetworkChart>) -> Vec<ObjectSet> {
     if let Some(own) = network
         && !all.iter().any(|set| set.name.strip_prefix("helm.") == Some(own.row.name))
     {
-        let nothing_said = Tree::empty(cluster.span);
-        all.extend(chart(cluster, own.row.name, &nothing_said, network));
+        let defaults = Tree::empty(cluster.span);
+        all.extend(chart(cluster, own.row.name, &defaults, network));
     }
     all
 }

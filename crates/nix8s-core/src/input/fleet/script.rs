@@ -18,8 +18,8 @@ use crate::model::Moment;
 use crate::model::OnFailure;
 use crate::model::PHASE_DEFAULT;
 use crate::model::Phase;
-use crate::model::Place;
 use crate::model::Repeat;
+use crate::model::RunsOn;
 use crate::model::Scope;
 use crate::model::Script;
 use crate::model::Transition;
@@ -143,8 +143,8 @@ impl Reader<'_, '_> {
             return;
         }
         let table = Table::new(Some(tree), &SCRIPT_TABLE);
-        let place = table.word("where", &[("local", Place::Local), ("node", Place::Node)]);
-        let scope = self.scope(tree, owner, nodes.is_some() || place == Place::Node, path);
+        let place = table.word("where", &[("local", RunsOn::Local), ("node", RunsOn::Node)]);
+        let scope = self.scope(tree, owner, nodes.is_some() || place == RunsOn::Node, path);
         if tree.get("repeat").is_some() && !matches!(when, Moment::Phase { .. }) {
             self.no_effect(tree, path, "repeat", "a hook runs once for each event");
         }
@@ -152,8 +152,8 @@ impl Reader<'_, '_> {
         let first = nodes.as_ref().and_then(|nodes| nodes.first());
         let on = match (scope, place) {
             (Scope::Node, _) => None,
-            (Scope::Cluster, Place::Node) => Some(first.unwrap_or(self.first_server).clone()),
-            (Scope::Cluster, Place::Local) => first.cloned(),
+            (Scope::Cluster, RunsOn::Node) => Some(first.unwrap_or(self.first_server).clone()),
+            (Scope::Cluster, RunsOn::Local) => first.cloned(),
         };
         let failures = [("stop", OnFailure::Stop), ("continue", OnFailure::Continue)];
         let repeats = [("each-apply", Repeat::EachApply)];

@@ -124,7 +124,7 @@ fn layout(tree: &Tree) -> BTreeMap<String, String> {
     let text = |keys: &[&str]| get::text(tree, &[&["install"], keys].concat());
     let encrypted = tree.at(&["install", "encryption"]).is_some_and(is_asked_for);
     let data = get::texts(tree, &["install", "disks", "data"]).len();
-    let said = [
+    let configured = [
         (
             "install.profile",
             Some(text(&["profile"]).unwrap_or_else(|| INSTALL.default_of("profile").to_owned())),
@@ -139,7 +139,7 @@ fn layout(tree: &Tree) -> BTreeMap<String, String> {
         ("install.disks.etcd", text(&["disks", "etcd"]).map(|_| "a disk of its own".to_owned())),
         ("install.disks.data", (data > 0).then(|| data.to_string())),
     ];
-    said.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
+    configured.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect()
 }
 
 /// The devices of a disko configuration, with or without its level `devices`.

@@ -34,9 +34,11 @@ pub fn vm(document: &Tree, provisioner: Provisioner, machine: &Tree) -> Option<V
     let entries = shared.into_iter().chain(machine.get(own)).flat_map(Tree::entries);
     let value = |tree| json::value(tree);
     // What every provisioner has is not about virtual machines.
-    let told = entries.filter(|entry| !matches!(&*entry.key, "ssh" | "hardwareConfig") || own == "terraform");
-    let told = told.filter(|entry| entry.tree.value != crate::syntax::tree::Value::Null);
-    let mut settings: VmSettings = told.map(|entry| (entry.key.to_string(), value(&entry.tree))).collect();
+    let configured =
+        entries.filter(|entry| !matches!(&*entry.key, "ssh" | "hardwareConfig") || own == "terraform");
+    let configured = configured.filter(|entry| entry.tree.value != crate::syntax::tree::Value::Null);
+    let mut settings: VmSettings =
+        configured.map(|entry| (entry.key.to_string(), value(&entry.tree))).collect();
     if provisioner == Provisioner::Lima {
         let system = get::text(machine, &["system"]);
         settings.extend(system.map(|system| ("system".to_owned(), system.into())));

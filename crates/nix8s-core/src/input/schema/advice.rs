@@ -128,19 +128,19 @@ const KEYS: &[(&str, &str)] = &[
 
 /// The key of nix8s for a key of another tool.
 pub fn key_for(letters: &str) -> Option<&'static str> {
-    KEYS.iter().find(|(theirs, _)| *theirs == letters).map(|(_, ours)| *ours)
+    KEYS.iter().find(|(theirs, _)| *theirs == letters).map(|(_, managed)| *managed)
 }
 
 /// The word of nix8s for a word of another tool, if it is one of `words`.
 pub fn word_for(word: &str, words: &[&'static str]) -> Option<&'static str> {
-    let ours = match word.to_ascii_lowercase().as_str() {
+    let managed = match word.to_ascii_lowercase().as_str() {
         "master" | "controlplane" | "control_plane" | "control plane" | "server" | "controller"
         | "manager" => "control-plane",
         "agent" | "node" | "minion" | "slave" | "compute" => "worker",
         "k8s" | "kubernetes" | "vanilla" => "kubeadm",
         _ => return None,
     };
-    words.iter().find(|known| **known == ours).copied()
+    words.iter().find(|known| **known == managed).copied()
 }
 
 /// The length of a network's prefix from `/24` or `255.255.255.0`.

@@ -105,9 +105,9 @@ fn table(tables: &[&[Key]], sentences: Sentences) -> Value {
 
 /// The schema of a key: description, format, default and status.
 fn property(key: &Key, sentences: Sentences) -> Value {
-    let said = if matches!(key.note, Note::Older(_)) { Sentences::LeftOut } else { sentences };
-    let mut schema = of(&key.kind, said);
-    let mut sentences: Vec<String> = match said {
+    let configured = if matches!(key.note, Note::Older(_)) { Sentences::LeftOut } else { sentences };
+    let mut schema = of(&key.kind, configured);
+    let mut sentences: Vec<String> = match configured {
         Sentences::Given => vec![key.about.to_owned()],
         Sentences::LeftOut => Vec::new(),
     };

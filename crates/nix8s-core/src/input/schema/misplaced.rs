@@ -60,11 +60,12 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
     if let Some(place) = advice::below_of(key, tables).or_else(|| by_value(entry, path)) {
         return format!("did you mean {place}?");
     }
-    if let Some(ours) = advice::key_for(&letters(key).collect::<String>()) {
-        let here = keys().any(|known| known.name == ours).then(|| ours.to_owned());
-        let place = here.or_else(|| advice::below_of(ours, tables)).or_else(|| advice::above_of(ours, path));
+    if let Some(managed) = advice::key_for(&letters(key).collect::<String>()) {
+        let here = keys().any(|known| known.name == managed).then(|| managed.to_owned());
+        let place =
+            here.or_else(|| advice::below_of(managed, tables)).or_else(|| advice::above_of(managed, path));
         if let Some(place) = place {
-            let length = (ours == "prefixLength").then(|| advice::prefix_length(&entry.tree)).flatten();
+            let length = (managed == "prefixLength").then(|| advice::prefix_length(&entry.tree)).flatten();
             let value = length.map_or(String::new(), |length| format!(": {length}"));
             return format!("did you mean {place}{value}?");
         }

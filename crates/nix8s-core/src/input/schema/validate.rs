@@ -325,7 +325,7 @@ pub fn known_paths(kind: &'static Kind) -> Vec<String> {
             return Below::Leave;
         }
         all.push(path.to_owned());
-        Below::Look
+        Below::LastObservation
     });
     all
 }
@@ -334,7 +334,7 @@ pub fn known_paths(kind: &'static Kind) -> Vec<String> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Below {
     /// Visit them.
-    Look,
+    LastObservation,
     /// Skip them.
     Leave,
 }
@@ -343,7 +343,7 @@ pub enum Below {
 pub fn each_key(kind: &'static Kind, prefix: &str, see: &mut dyn FnMut(&str, &'static Key) -> Below) {
     for key in kind.keys() {
         let path = join(prefix, key.name);
-        if see(&path, key) == Below::Look {
+        if see(&path, key) == Below::LastObservation {
             each_key(&key.kind, &path, see);
         }
     }

@@ -23,7 +23,7 @@ const GRACE: SignedDuration = SignedDuration::from_secs(50);
 
 /// What is known of a machine.
 #[derive(Debug, Clone)]
-pub struct Look<'a> {
+pub struct MachineObservation<'a> {
     /// How it answered this time.
     pub seen: &'a MachineSeen,
     /// When it last answered, if it did.
@@ -37,19 +37,20 @@ pub struct Look<'a> {
 }
 
 /// What is said of a machine now.
-pub fn machine(machine: &Machine, look: &Look<'_>, now: Timestamp) -> MachineStatus {
+pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Timestamp) -> MachineStatus {
     let before = &machine.status;
-    let mut status = MachineStatus { claimed_by: look.cluster.map(str::to_owned), ..before.clone() };
+    let mut status = MachineStatus { claimed_by: observation.cluster.map(str::to_owned), ..before.clone() };
     // The mark on its disk decides, not this object. Of a machine that does not answer, nothing new is known.
-    if let Some(probe) = &look.seen.probe {
+    if let Some(probe) = &observation.seen.probe {
         let installation = probe.mark.as_ref().map(|mark| &mark.installation);
-        let is_released = look.is_released || installation == before.released_installation.as_ref();
-        status.released_installation = installation.filter(|_| is_released && !look.is_installed).cloned();
+        let is_released = observation.is_released || installation == before.released_installation.as_ref();
+        status.released_installation =
+            installation.filter(|_| is_released && !observation.is_installed).cloned();
         status.has_configuration =
-            look.is_installed || (installation.is_some() && status.released_installation.is_none());
+            observation.is_installed || (installation.is_some() && status.released_installation.is_none());
     }
     let finding = |truth: Truth, reason, message: &str| Finding::new(REACHABLE, truth, reason, message);
-    let found = match &look.seen.reach {
+    let found = match &observation.seen.reach {
         Reach::Answered => {
             status.discoverable = true;
             finding(Truth::True, "Answers", "")
@@ -64,9 +65,9 @@ pub fn machine(machine: &Machine, look: &Look<'_>, now: Timestamp) -> MachineSta
             );
             finding(Truth::False, "UnknownHostKey", &message)
         }
-        Reach::Denied { said } => finding(Truth::False, "LoginDenied", said),
+        Reach::Denied { reported } => finding(Truth::False, "LoginDenied", reported),
         Reach::Refused | Reach::TimedOut | Reach::Unknown => {
-            let is_recent = look.answered.is_some_and(|at| now.duration_since(at) < GRACE);
+            let is_recent = observation.answered.is_some_and(|at| now.duration_since(at) < GRACE);
             if is_recent && before.discoverable {
                 // Nothing is said until it has been silent for a while.
                 return MachineStatus { conditions: before.conditions.clone(), ..status };
@@ -75,7 +76,7 @@ pub fn machine(machine: &Machine, look: &Look<'_>, now: Timestamp) -> MachineSta
         }
     };
     status.discoverable = found.status == Truth::True;
-    if let Some(probe) = &look.seen.probe {
+    if let Some(probe) = &observation.seen.probe {
         status.hardware_facts = facts(&before.hardware_facts, probe);
     }
     status.conditions = update(&before.conditions, vec![found], machine.metadata.generation, now);
@@ -148,14 +149,14 @@ mod tests {
 
     fn after(machine: &Machine, reach: Reach, answered: i64, now: i64) -> Machine {
         let seen = seen(reach);
-        let look = Look {
+        let observation = MachineObservation {
             seen: &seen,
             answered: Some(at(answered)),
             cluster: None,
             is_installed: false,
             is_released: false,
         };
-        Machine { status: super::machine(machine, &look, at(now)), ..machine.clone() }
+        Machine { status: super::machine(machine, &observation, at(now)), ..machine.clone() }
     }
 
     #[test]
@@ -184,8 +185,14 @@ mod tests {
                 booted: true,
             };
             seen.probe.as_mut().unwrap().mark = Some(mark);
-            let look = Look { seen: &seen, answered: None, cluster: None, is_installed: false, is_released };
-            super::machine(&Machine { status: before.clone(), ..Machine::default() }, &look, at(0))
+            let observation = MachineObservation {
+                seen: &seen,
+                answered: None,
+                cluster: None,
+                is_installed: false,
+                is_released,
+            };
+            super::machine(&Machine { status: before.clone(), ..Machine::default() }, &observation, at(0))
         };
         let installed = status(&MachineStatus::default(), "1", false);
         assert!(installed.has_configuration);

@@ -11,7 +11,8 @@ use crate::plan::rule::Rule;
 
 impl Check<'_> {
     pub(super) fn copies(&mut self) {
-        let is_drained = |name: &MachineName| self.node(name).is_some_and(|node| node.cordon == Cordon::Ours);
+        let is_drained =
+            |name: &MachineName| self.node(name).is_some_and(|node| node.cordon == Cordon::Managed);
         let stops = |name: &&MachineName| {
             let kinds = [EffectKind::Cordon, EffectKind::Drain, EffectKind::Clean];
             kinds.iter().any(|kind| self.has(name, *kind))

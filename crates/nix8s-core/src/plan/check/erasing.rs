@@ -53,7 +53,7 @@ impl Check<'_> {
             let history = self.seen.history.machines.get(name);
             let was_installed =
                 history.is_some_and(|history| history.provisioned.is_some() || history.joined.is_some());
-            self.seen.created.is_ours(name) && !was_installed && self.node(name).is_none()
+            self.seen.created.is_managed(name) && !was_installed && self.node(name).is_none()
         };
         change.does == ResourceAction::Replace && change.machine.as_ref().is_some_and(is_blank)
     }
@@ -71,13 +71,14 @@ impl Check<'_> {
             };
             probe.mark.as_ref().is_some_and(|mark| !half(mark))
         });
-        let is_ours = |path: &str| {
-            let at = |d: &&Disk| d.content == DiskContent::Ours && d.paths.iter().any(|known| known == path);
+        let is_managed = |path: &str| {
+            let at =
+                |d: &&Disk| d.content == DiskContent::Managed && d.paths.iter().any(|known| known == path);
             hardware.disks.iter().any(|d| at(&d))
         };
         let configured = self.cluster.machines.get(machine);
         let laid_out =
-            begun.is_none() && configured.is_some_and(|m| m.disks.erased(EraseScope::System).any(is_ours));
+            begun.is_none() && configured.is_some_and(|m| m.disks.erased(EraseScope::System).any(is_managed));
         let marked = marked || laid_out;
         let known = provisioned.is_some() || history.is_some_and(|p| p.joined.is_some()) || marked;
         let used = self.seen.history.installed.contains(machine);
@@ -99,7 +100,7 @@ impl Check<'_> {
             );
         }
         let allowed = named.copied().unwrap_or(EraseScope::System);
-        let is_new = self.seen.created.machines.get(machine).is_some_and(|machine| machine.is_ours);
+        let is_new = self.seen.created.machines.get(machine).is_some_and(|machine| machine.is_managed);
         let fresh = (self.approval.erase_all_new || is_new) && !known;
         if *scope > allowed.max(EraseScope::Foreign)
             || (*scope > EraseScope::System && named.is_none() && !fresh)

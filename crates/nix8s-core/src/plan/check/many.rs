@@ -14,7 +14,7 @@ impl Check<'_> {
     pub(super) fn availability(&mut self) {
         let Some(api) = self.api() else { return };
         let skipped = |name: &MachineName| self.cluster.machines.get(name).is_some_and(|m| m.skip);
-        let ours = |name: &MachineName| {
+        let managed = |name: &MachineName| {
             self.cluster.machines.contains_key(name)
                 || self
                     .seen
@@ -25,7 +25,7 @@ impl Check<'_> {
         };
         let already = |node: &NodeSeen| !node.ready || node.cordon != Cordon::None;
         let workers =
-            || api.nodes.iter().filter(|(name, n)| !n.control_plane && !skipped(name) && ours(name));
+            || api.nodes.iter().filter(|(name, n)| !n.control_plane && !skipped(name) && managed(name));
         let before = workers().filter(|(_, n)| already(n)).count();
         let added: Vec<&MachineName> = workers()
             .filter(|(name, n)| self.down.contains(name) && !already(n))
@@ -47,7 +47,7 @@ impl Check<'_> {
         let max = self.approval.affected_max(self.cluster);
         let new = self.down.iter().find(|name| {
             !self.seen.history.affected.contains(**name)
-                && self.node(name).is_none_or(|n| n.cordon != Cordon::Ours)
+                && self.node(name).is_none_or(|n| n.cordon != Cordon::Managed)
         });
         if let Some(first) = new
             && affected.len() as u32 > max

@@ -17,7 +17,7 @@ use crate::observed::Reach;
 use crate::observed::System;
 
 static NEVER_SEEN: MachineSeen = MachineSeen { reach: Reach::Unknown, probe: None };
-static NO_PAST: std::sync::LazyLock<MachineHistory> = std::sync::LazyLock::new(MachineHistory::default);
+static NO_HISTORY: std::sync::LazyLock<MachineHistory> = std::sync::LazyLock::new(MachineHistory::default);
 
 impl<'a> Facts<'a> {
     /// Assesses one machine.
@@ -29,7 +29,7 @@ impl<'a> Facts<'a> {
         };
         let systems = self.seen.wanted.known().filter(|_| self.other_cluster.is_none());
         let wanted = systems.and_then(|systems| systems.get(name));
-        let history = self.seen.history.machines.get(name).unwrap_or(&NO_PAST);
+        let history = self.seen.history.machines.get(name).unwrap_or(&NO_HISTORY);
         let probe = seen.probe.as_ref();
         let action = self.action(machine, history);
         let facts = MachineFacts { name, machine, reach: &seen.reach, probe, node, history, wanted, action };

@@ -92,7 +92,7 @@ impl<'a> Facts<'a> {
     }
 
     /// When something is checked again that may change with time or from outside.
-    pub fn next_look(&self) -> Timestamp {
+    pub fn next_observation(&self) -> Timestamp {
         self.now + self.cluster.reconciler.interval
     }
 }

@@ -100,7 +100,7 @@ pub fn next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'a>, &
             && too_old(cx, v).is_none()
             && blocked(cx, Some(v.name), EffectKind::Join).is_none()
     })?;
-    let via = cx.lets_in(joining.name)?;
+    let via = cx.joins_via(joining.name)?;
     let ready = cx.etcd.is_some_and(|members| in_the_way(members, joining.name).next().is_none());
     Rule::EtcdQuorum.allows(ready).then_some((joining, via))
 }

@@ -74,7 +74,7 @@ impl<'a> Machines<'a> {
 
     /// A healthy control plane through which this machine can join: preferably one that stays, else one that
     /// is removed after others have joined.
-    pub fn lets_in(&self, joining: &MachineName) -> Option<&MachineView<'a>> {
+    pub fn joins_via(&self, joining: &MachineName) -> Option<&MachineView<'a>> {
         self.via(Some(joining)).or_else(|| self.control_planes().find(|v| v.name != joining && serves(v)))
     }
 

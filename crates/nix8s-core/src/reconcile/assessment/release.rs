@@ -28,10 +28,10 @@ const KUBELET_SKEW: u32 = 3;
 /// releases older than them (Kubernetes' version skew policy).
 pub fn next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
     let wanted = &cluster.version;
-    let ours = |name| cluster.machines.get(name).is_some_and(|m| m.role != Role::None && !m.skip);
+    let managed = |name| cluster.machines.get(name).is_some_and(|m| m.role != Role::None && !m.skip);
     let nodes =
         || api.known().into_iter().flat_map(|a| &a.nodes).filter(|(_, node)| node.version != Version::NONE);
-    let running = nodes().filter(|(name, _)| ours(*name));
+    let running = nodes().filter(|(name, _)| managed(*name));
     let lowest = running.map(|(_, node)| node.version.minor_only()).min();
     let all = || nodes().map(|(_, node)| node.version.minor_only()).min();
     let Some(lowest) = lowest.or_else(all) else {

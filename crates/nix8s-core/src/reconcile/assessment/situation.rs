@@ -40,7 +40,7 @@ pub enum Situation {
     /// Its provisioner does not support the running system.
     WrongSystem,
     /// It is not the machine that nix8s installed.
-    NotOurs,
+    Unmanaged,
     /// It was named with `--erase` while it is a member: it is removed from the cluster first.
     LeaveToErase,
     /// The API server did not answer, so it is unknown whether it is a member.
@@ -92,9 +92,9 @@ pub fn situation(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situa
     let foreign_mark = probe.mark.is_some() && !view.has_our_mark(cx.cluster);
     match &probe.os {
         Os::Installer => installer_row(view, cx),
-        Os::Foreign(_) if view.was_provisioned() => by_approval(view, cx, Situation::NotOurs),
+        Os::Foreign(_) if view.was_provisioned() => by_approval(view, cx, Situation::Unmanaged),
         Os::Foreign(_) => foreign_row(view, cx, machine.provisioner),
-        Os::NixOs { .. } if foreign_mark => by_approval(view, cx, Situation::NotOurs),
+        Os::NixOs { .. } if foreign_mark => by_approval(view, cx, Situation::Unmanaged),
         Os::NixOs { .. } if probe.mark.is_none() => unmarked_row(view, cx, machine.provisioner),
         Os::NixOs { .. } => member_row(view, class, cx),
     }
@@ -104,7 +104,7 @@ pub fn situation(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situa
 fn hardware_row(view: &MachineFacts<'_>) -> Option<Situation> {
     let (machine, probe) = (view.machine?, view.probe?);
     let other_mac = machine.mac.is_some_and(|mac| !probe.hardware.macs.contains(&mac));
-    (view.is_other_metal() || other_mac).then_some(Situation::NotOurs)
+    (view.is_other_hardware() || other_mac).then_some(Situation::Unmanaged)
 }
 
 /// The member of this cluster that answers at this address under another name, if any: no approval covers
@@ -117,7 +117,7 @@ pub fn another_member<'a>(view: &MachineFacts<'a>, cx: &Facts<'_>) -> Option<&'a
 
 fn by_approval(view: &MachineFacts<'_>, cx: &Facts<'_>, otherwise: Situation) -> Situation {
     if another_member(view, cx).is_some() {
-        return Situation::NotOurs;
+        return Situation::Unmanaged;
     }
     match (cx.erase_scope(view.name), view.node_seen()) {
         (Some(scope), _) if required_erase_scope(view, cx) > scope => Situation::NeedsErase,
@@ -150,7 +150,8 @@ fn installer_row(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Situation {
 
 /// Whether nix8s had Terraform or Lima create it, and has installed nothing on it yet.
 pub fn is_new(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
-    cx.seen.created.machines.get(view.name).is_some_and(|machine| machine.is_ours) && !view.was_provisioned()
+    cx.seen.created.machines.get(view.name).is_some_and(|machine| machine.is_managed)
+        && !view.was_provisioned()
 }
 
 /// Whether its disks contain an installation by nix8s, as far as an installer can see: the mark, or only the
@@ -158,7 +159,7 @@ pub fn is_new(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
 pub fn is_installed(view: &MachineFacts<'_>) -> bool {
     let (Some(machine), Some(probe)) = (view.machine, view.probe) else { return false };
     let mut erased = machine.disks.erased(EraseScope::System);
-    probe.mark.is_some() || erased.any(|path| content(probe, path) == Some(&DiskContent::Ours))
+    probe.mark.is_some() || erased.any(|path| content(probe, path) == Some(&DiskContent::Managed))
 }
 
 fn foreign_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {

@@ -87,7 +87,7 @@ impl<'a> MachineFacts<'a> {
     }
 
     /// Whether the machine that answers is known to be other hardware than the provisioned one.
-    pub fn is_other_metal(&self) -> bool {
+    pub fn is_other_hardware(&self) -> bool {
         let known = self.history.provisioned.as_ref().and_then(|p| p.uuid.as_ref());
         known.is_some_and(|uuid| self.probe.is_some_and(|p| p.hardware.uuid != *uuid))
     }
@@ -133,7 +133,7 @@ impl<'a> MachineFacts<'a> {
 
     /// Whether the machine is about to roll back an unconfirmed switch.
     pub fn has_unconfirmed_switch(&self) -> bool {
-        self.probe.is_some_and(|p| p.armed)
+        self.probe.is_some_and(|p| p.pending)
     }
 
     /// Whether its wanted system failed its health checks on it.
@@ -189,7 +189,7 @@ impl<'a> MachineFacts<'a> {
 
     /// Whether nix8s cordoned it.
     pub fn is_our_cordon(&self) -> bool {
-        self.node_seen().is_some_and(|n| n.cordon == Cordon::Ours)
+        self.node_seen().is_some_and(|n| n.cordon == Cordon::Managed)
     }
 
     /// Whether the user paused it.

@@ -38,7 +38,7 @@ pub fn wait(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Reason> {
         Situation::NotThereYet => Some(not_there_yet(view)),
         Situation::NeedsErase => Some(needs_erase(view, cx)),
         Situation::WrongSystem => Some(wrong_system(view)),
-        Situation::NotOurs => Some(not_ours(view, cx)),
+        Situation::Unmanaged => Some(unmanaged(view, cx)),
         Situation::Unknown if is_not_started(cx) => Some(Reason::ClusterIsNotStarted { name }),
         Situation::Unknown => Some(Reason::MembershipIsUnknown { name }),
         Situation::Leave
@@ -70,14 +70,14 @@ fn other_key(view: &MachineView<'_>) -> Option<Reason> {
 
 /// The error of ssh if a machine refuses the login, and what to do about it.
 pub fn denied(view: &MachineView<'_>) -> Option<(String, String)> {
-    let Reach::Denied { said } = view.reach else { return None };
-    Some((said.clone(), crate::tool::ssh::denied_advice(said).to_owned()))
+    let Reach::Denied { reported } = view.reach else { return None };
+    Some((reported.clone(), crate::tool::ssh::denied_advice(reported).to_owned()))
 }
 
 fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
-    if let Some((said, advice)) = denied(view) {
-        return Reason::IsDenied { name, said, advice };
+    if let Some((reported, advice)) = denied(view) {
+        return Reason::IsDenied { name, reported, advice };
     }
     if let Some((at, wanted)) = view.moves() {
         // For a control plane, the message explains how it can be moved.
@@ -119,8 +119,8 @@ fn is_given_up(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
 
 fn not_there_yet(view: &MachineView<'_>) -> Reason {
     let name = view.name.clone();
-    if let Some((said, advice)) = denied(view) {
-        return Reason::NewIsDenied { name, said, advice };
+    if let Some((reported, advice)) = denied(view) {
+        return Reason::NewIsDenied { name, reported, advice };
     }
     if view.machine.is_some_and(|machine| machine.by_hand.may_be_silent) {
         return Reason::NeedNotAnswer { name };
@@ -202,7 +202,7 @@ fn needs_erase(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     }
 }
 
-fn not_ours(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
+fn unmanaged(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
     if let Some(member) = another_member(view, cx) {

@@ -15,8 +15,8 @@ use crate::tool::lima;
 
 /// Plans what Lima does.
 pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let ours = cx.cluster.machines.values().filter(|machine| machine.provisioner == Provisioner::Lima);
-    for machine in ours.filter(|machine| !machine.skip && cx.is_named(&machine.name)) {
+    let managed = cx.cluster.machines.values().filter(|machine| machine.provisioner == Provisioner::Lima);
+    for machine in managed.filter(|machine| !machine.skip && cx.is_named(&machine.name)) {
         start(cx, machine, out);
     }
     for (name, machine) in &cx.seen.created.machines {
@@ -43,7 +43,7 @@ fn start(cx: &PlanContext<'_>, machine: &Machine, out: &mut PlanBuilder<'_, '_>)
         return out.wait(Some(name), Reason::LimaDoesNotAnswer { name: name.clone() });
     };
     let settings = machine.vm.as_ref().map(|vm| vm.settings.clone()).unwrap_or_default();
-    let is_ours = cx.seen.created.machines.contains_key(name);
+    let is_managed = cx.seen.created.machines.contains_key(name);
     let is_named = cx.approval.erase.contains_key(name);
     let had = cx.of(name).is_some_and(|view| view.was_provisioned());
     let why = match all.get(name) {
@@ -51,13 +51,13 @@ fn start(cx: &PlanContext<'_>, machine: &Machine, out: &mut PlanBuilder<'_, '_>)
             return out.wait(Some(name), Reason::LimaLostMachine { name: name.clone() });
         }
         None => Purpose::DoesNotExistYet,
-        Some(_) if !is_ours && !had => {
+        Some(_) if !is_managed && !had => {
             return out.wait(Some(name), Reason::LimaHasAnother { name: name.clone() });
         }
         Some(VmState::Broken) => {
             return out.wait(Some(name), Reason::LimaCallsItBroken { name: name.clone() });
         }
-        Some(_) if !is_ours => Purpose::IsNotOnRecord,
+        Some(_) if !is_managed => Purpose::IsNotOnRecord,
         Some(VmState::Stopped) => Purpose::IsSwitchedOff,
         Some(VmState::Runs) => {
             let created = &cx.seen.created.machines[name].settings;

@@ -219,7 +219,7 @@ fn cannot_restart(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Option<Reas
 /// Whether there is nothing on a machine that nix8s had created: it was never installed.
 fn is_blank(cx: &PlanContext<'_>, name: &MachineName) -> bool {
     let was_installed = cx.of(name).is_some_and(|view| view.was_provisioned());
-    cx.seen.created.is_ours(name) && !was_installed && !is_member(cx, name)
+    cx.seen.created.is_managed(name) && !was_installed && !is_member(cx, name)
 }
 
 /// Why a change must not happen.
@@ -251,7 +251,7 @@ fn refused<'p>(
     let exists = cx.of(name).is_some_and(|view| match view.was_provisioned() {
         true => view.probe.is_some(),
         // It may still be booting.
-        false => cx.seen.created.machines.get(name).is_some_and(|machine| machine.is_ours),
+        false => cx.seen.created.machines.get(name).is_some_and(|machine| machine.is_managed),
     });
     if exists && !is_known && !is_named {
         return of(Reason::TerraformLostState { name: name.clone() });

@@ -142,18 +142,18 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
             help: "remove the dash".to_owned(),
         });
     }
-    let (index, own, beside) = near()
+    let (index, own, adjacent) = near()
         .find_map(|(index, _)| Some((index, misplaced(&lines, index)?)))
-        .map(|(index, (own, beside))| (index, own, beside))?;
+        .map(|(index, (own, adjacent))| (index, own, adjacent))?;
     let spaces = |n: usize| if n == 1 { "1 space".to_owned() } else { format!("{n} spaces") };
     Some(Cause {
         span: place(index, own),
         message: format!(
-            "line {} is indented by {}, and the lines next to it by {beside}",
+            "line {} is indented by {}, and the lines next to it by {adjacent}",
             index + 1,
             spaces(own)
         ),
-        help: format!("indent it by {}", spaces(beside)),
+        help: format!("indent it by {}", spaces(adjacent)),
     })
 }
 
@@ -247,8 +247,8 @@ fn misplaced(lines: &[&str], index: usize) -> Option<(usize, usize)> {
     if open.contains(&own) || own > innermost && opens {
         return None;
     }
-    let beside = open.into_iter().min_by_key(|level| level.abs_diff(own))?;
-    Some((own, beside))
+    let adjacent = open.into_iter().min_by_key(|level| level.abs_diff(own))?;
+    Some((own, adjacent))
 }
 
 #[cfg(test)]

@@ -60,7 +60,7 @@ fn machines(of: &str, distribution: &str) -> (Cluster, Machine) {
 }
 
 /// The description of a machine whose disks were not partitioned by nix8s.
-fn said(distribution: &str, around: &str) -> Description {
+fn described(distribution: &str, around: &str) -> Description {
     let (cluster, machine) = machines("install: { enable: false }", distribution);
     describe(&machine, &cluster, &scanned(), Some(around))
 }
@@ -73,10 +73,13 @@ fn from(words: &str, found: &Description) -> String {
 
 #[test]
 fn a_file_has_the_generated_module_and_what_it_leaves_out() {
-    let Description { module, unsaid } = said("k3s", &printed());
+    let Description { module, undetermined } = described("k3s", &printed());
     assert_eq!(module, MODULE, "{module}");
-    assert_eq!(unsaid.iter().map(|(_, option)| *option).collect::<Vec<_>>(), ["boot.initrd.luks.devices"]);
-    assert!(!said("kubeadm", &printed()).module.contains("swapDevices"));
+    assert_eq!(
+        undetermined.iter().map(|(_, option)| *option).collect::<Vec<_>>(),
+        ["boot.initrd.luks.devices"]
+    );
+    assert!(!described("kubeadm", &printed()).module.contains("swapDevices"));
 }
 
 #[test]
@@ -103,25 +106,25 @@ fn the_boot_loader_is_described() {
              boot.loader.grub.efiSupport = true;",
         ),
     ] {
-        assert_eq!(from("boot.loader", &said("k3s", around)), settings);
+        assert_eq!(from("boot.loader", &described("k3s", around)), settings);
     }
     // An ARM board, for example; and a partition that bootctl does not find.
     for around in ["disks {\"blockdevices\":[]}\n", "disks {\"blockdevices\":[]}\nsystemd-boot  \n"] {
-        let found = said("k3s", around);
+        let found = described("k3s", around);
         assert!(!found.module.contains("boot.loader"), "{}", found.module);
-        assert_eq!(found.unsaid, [("what starts it", "boot.loader")]);
+        assert_eq!(found.undetermined, [("what starts it", "boot.loader")]);
     }
 }
 
 #[test]
 fn devices_decrypted_after_the_initrd_are_left_to_crypttab() {
     let around = printed() + "crypttab crypted /dev/sda2 /root/data.key nofail\n";
-    let found = said("k3s", &around);
+    let found = described("k3s", &around);
     assert!(!found.module.contains("boot.initrd.luks"), "{}", found.module);
     let crypttab = "environment.etc.crypttab.text = \"crypted /dev/sda2 /root/data.key nofail\\n\";";
     assert!(found.module.contains(crypttab), "{}", found.module);
-    assert_eq!(found.unsaid, []);
-    let unread = said("k3s", "host-id 007f0101\n").unsaid;
+    assert_eq!(found.undetermined, []);
+    let unread = described("k3s", "host-id 007f0101\n").undetermined;
     assert_eq!(unread.first(), Some(&("the devices below its file systems", "boot.initrd")));
 }
 
@@ -131,7 +134,7 @@ fn layers_below_file_systems_are_described() {
         fstab /dev/mapper/dev-sda2 none swap defaults\npool tank\npool volumes\nhost-id 8425e349\n\
         disks {\"blockdevices\":[{\"path\":\"/dev/sda\",\"type\":\"disk\",\"fstype\":\"linux_raid_member\",\"uuid\":\"a\",\"mountpoints\":[null],\
         \"children\":[{\"path\":\"/dev/md0\",\"type\":\"raid1\",\"fstype\":\"xfs\",\"uuid\":\"b\",\"mountpoints\":[\"/srv/some data\"]}]}]}\n";
-    let found = said("k3s", around);
+    let found = described("k3s", around);
     assert_eq!(
         from("boot.swraid", &found),
         "boot.swraid.enable = true; \
@@ -140,7 +143,7 @@ fn layers_below_file_systems_are_described() {
          boot.supportedFilesystems = [ \"zfs\" ]; networking.hostId = \"8425e349\"; boot.zfs.extraPools = [ \"volumes\" ];"
     );
     assert_eq!(
-        found.unsaid.iter().map(|(_, option)| *option).collect::<Vec<_>>(),
+        found.undetermined.iter().map(|(_, option)| *option).collect::<Vec<_>>(),
         ["swapDevices", "boot.loader"]
     );
 }

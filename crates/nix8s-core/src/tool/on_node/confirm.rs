@@ -18,7 +18,8 @@ pub struct Expected {
     /// Whether they may contain data that was not put there by nix8s.
     pub foreign: bool,
     /// Whether they may contain the disk layout of an installation by nix8s.
-    pub ours: bool,
+    #[serde(rename = "ours")]
+    pub managed: bool,
     /// The mark that may be there; `None` for a machine that was never provisioned.
     pub mark: Option<Mark>,
     /// Whether any mark of nix8s may be there: the user named this machine with `--erase`.
@@ -65,10 +66,10 @@ impl Expected {
             DiskContent::Foreign if !self.foreign => {
                 Some(format!("there is data of another system on {path}"))
             }
-            DiskContent::Ours if !self.ours => {
+            DiskContent::Managed if !self.managed => {
                 Some(format!("there is the layout of an installation of nix8s on {path}"))
             }
-            DiskContent::Empty | DiskContent::Foreign | DiskContent::Ours => None,
+            DiskContent::Empty | DiskContent::Foreign | DiskContent::Managed => None,
         }
     }
 }
@@ -101,7 +102,7 @@ mod tests {
             hardware: hardware(disk("S1", DiskContent::Empty)),
             erase: vec!["/dev/disk/by-id/ata".to_owned()],
             foreign: false,
-            ours: false,
+            managed: false,
             mark: None,
             any_mark: false,
         }
@@ -131,9 +132,9 @@ mod tests {
         let renamed = Disk { paths: vec!["/dev/sda".to_owned()], ..disk("S1", DiskContent::Empty) };
         assert_eq!(differs(renamed), "there is no disk /dev/disk/by-id/ata");
         let layout = "there is the layout of an installation of nix8s on /dev/disk/by-id/ata";
-        assert_eq!(differs(disk("S1", DiskContent::Ours)), layout);
-        let ours = Expected { ours: true, ..expected() };
-        assert!(ours.differs(&found(hardware(disk("S1", DiskContent::Ours)), None)).is_empty());
+        assert_eq!(differs(disk("S1", DiskContent::Managed)), layout);
+        let managed = Expected { managed: true, ..expected() };
+        assert!(managed.differs(&found(hardware(disk("S1", DiskContent::Managed)), None)).is_empty());
         let foreign = Expected { foreign: true, ..expected() };
         assert!(foreign.differs(&found(hardware(disk("S1", DiskContent::Foreign)), None)).is_empty());
     }

@@ -337,8 +337,8 @@ mod tests {
         for without in ["proc/cpuinfo", "proc/meminfo"] {
             let mut tree = tree(&[]);
             tree.remove(without);
-            let said = discovered(&tree, "x86_64").unwrap_err().to_string();
-            assert!(said.contains(without.trim_start_matches("proc/")), "{said}");
+            let reported = discovered(&tree, "x86_64").unwrap_err().to_string();
+            assert!(reported.contains(without.trim_start_matches("proc/")), "{reported}");
         }
     }
 

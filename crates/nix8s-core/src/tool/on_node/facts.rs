@@ -26,7 +26,7 @@ pub const FIRST: &str = "nix8s facts 1";
 const INSTALLERS: [&str; 2] = ["installer", "nix8s-installer"];
 
 /// The prefix of the labels that nix8s gives to partitions and file systems.
-const OURS: &str = "nix8s-";
+const LABEL_PREFIX: &str = "nix8s-";
 
 /// The output of one probe, as sections of lines.
 struct Facts<'a> {
@@ -64,7 +64,7 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         boots: facts.lines("boots").find_map(store_path),
         generation: facts.lines("generation").find_map(generation),
         needs_reboot: facts.has("restart"),
-        armed: facts.has("armed"),
+        pending: facts.has("armed"),
         unconfirmed: facts.has("unconfirmed"),
         kubelet: facts.lines("kubelet").any(|state| state == "active"),
         datastore: facts.has("datastore"),
@@ -326,9 +326,10 @@ impl BlockDevice {
         if self.any(&|device| unread.contains(&device.path.as_str())) {
             return DiskContent::Foreign;
         }
-        let is_ours = |label: &Option<String>| label.as_deref().is_some_and(|label| label.starts_with(OURS));
-        if self.any(&|device| is_ours(&device.partlabel) || is_ours(&device.label)) {
-            return DiskContent::Ours;
+        let is_managed =
+            |label: &Option<String>| label.as_deref().is_some_and(|label| label.starts_with(LABEL_PREFIX));
+        if self.any(&|device| is_managed(&device.partlabel) || is_managed(&device.label)) {
+            return DiskContent::Managed;
         }
         let bare = self.fstype.is_none() && self.pttype.is_none() && self.children.is_empty();
         if bare { DiskContent::Empty } else { DiskContent::Foreign }
@@ -371,7 +372,7 @@ mod tests {
         assert_eq!(
             reported,
             [
-                (sda, "S1", DiskContent::Ours),
+                (sda, "S1", DiskContent::Managed),
                 ("/dev/sdb".to_owned(), "0x6", DiskContent::Empty),
                 ("/dev/sdc".to_owned(), "S3", DiskContent::Foreign),
             ]

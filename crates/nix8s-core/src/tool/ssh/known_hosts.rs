@@ -59,9 +59,9 @@ pub fn if_it_changed(name: &MachineName, host: &str, fingerprint: &str) -> Strin
 
 /// The fingerprint in the output of a program, as `SHA256:…`.
 pub fn shown(output: &Output) -> Option<String> {
-    let said = [&output.stdout, &output.stderr];
+    let reported = [&output.stdout, &output.stderr];
     let word =
-        said.into_iter().flat_map(|text| text.split_whitespace()).find(|w| w.starts_with("SHA256:"))?;
+        reported.into_iter().flat_map(|text| text.split_whitespace()).find(|w| w.starts_with("SHA256:"))?;
     Some(word.trim_end_matches('.').to_owned())
 }
 

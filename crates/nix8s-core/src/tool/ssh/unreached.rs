@@ -9,7 +9,7 @@ pub struct Unreached {
     /// Why the connection failed.
     pub why: Why,
     /// The line of ssh's output that says so.
-    pub said: String,
+    pub reported: String,
 }
 
 /// The cause of a failed connection.
@@ -92,22 +92,25 @@ pub fn unreached(output: &Output) -> Unreached {
     let text = &output.stderr;
     let programs = text.matches(BY_PROGRAM).count();
     if programs == 0 {
-        return said(&text.lines()).unwrap_or_else(|| Unreached { why: Why::Other, said: last_lines(text) });
+        return first_known(&text.lines())
+            .unwrap_or_else(|| Unreached { why: Why::Other, reported: last_lines(text) });
     }
     if let Some(silence) = text.lines().find(|line| line.contains(BY_PROGRAM) && line.ends_with("timed out"))
     {
-        return Unreached { why: Why::TimedOut, said: silence.to_owned() };
+        return Unreached { why: Why::TimedOut, reported: silence.to_owned() };
     }
     // Without the text with which ssh reports that this program has ended.
     let ends = ["kex_exchange_identification: ", "banner exchange: "];
     let is_end = |line: &str| line.contains(BY_PROGRAM) || ends.iter().any(|end| line.starts_with(end));
     let mut others = text.lines().filter(|line| !is_end(line)).peekable();
     if others.peek().is_none() {
-        return Unreached { why: Why::ClosedUnseen, said: last_lines(text) };
+        return Unreached { why: Why::ClosedUnseen, reported: last_lines(text) };
     }
-    let Some(found) = said(&others) else { return Unreached { why: Why::Closed, said: last_lines(text) } };
+    let Some(found) = first_known(&others) else {
+        return Unreached { why: Why::Closed, reported: last_lines(text) };
+    };
     // If there are several, there is a second jump host behind the first.
-    if programs == 1 && found.said.contains(NOT_FORWARDED) {
+    if programs == 1 && found.reported.contains(NOT_FORWARDED) {
         return found;
     }
     let why = match found.why {
@@ -116,21 +119,21 @@ pub fn unreached(output: &Output) -> Unreached {
         // Nothing is known about the machine itself.
         Why::Refused | Why::TimedOut | Why::NoAddress | Why::Other => Why::Other,
     };
-    Unreached { why, said: format!("{JUMP_HOST}{}", found.said) }
+    Unreached { why, reported: format!("{JUMP_HOST}{}", found.reported) }
 }
 
 /// The first known message in these lines.
-fn said<'a>(lines: &(impl Iterator<Item = &'a str> + Clone)) -> Option<Unreached> {
+fn first_known<'a>(lines: &(impl Iterator<Item = &'a str> + Clone)) -> Option<Unreached> {
     let mut known = SAYS.iter();
     known.find_map(|(says, why)| {
         let plain = |line: &str| line.trim_matches(|c: char| c == '@' || c.is_whitespace()).to_owned();
-        let said = plain(lines.clone().find(|line| line.contains(says))?);
+        let reported = plain(lines.clone().find(|line| line.contains(says))?);
         // If the configured key could not be used, that explains the refused login.
         let key = || lines.clone().find(|line| KEYS.iter().any(|(says, _)| line.contains(says)));
         let key = if *why == Why::Denied { key() } else { None };
         Some(Unreached {
             why: *why,
-            said: key.map_or_else(|| said.clone(), |key| format!("{}; {said}", plain(key))),
+            reported: key.map_or_else(|| reported.clone(), |key| format!("{}; {reported}", plain(key))),
         })
     })
 }
@@ -165,27 +168,27 @@ pub const SUDO_ASKS: &str = "sudo wants a password";
 pub const SUDO_REFUSES: &str = "sudo did not accept the password";
 
 /// The hint for a machine that refuses the login with this message.
-pub fn denied_advice(said: &str) -> &'static str {
-    if said.starts_with(SUDO_ASKS) {
+pub fn denied_advice(reported: &str) -> &'static str {
+    if reported.starts_with(SUDO_ASKS) {
         "run again with `--ask-sudo-password`, or allow sudo without a password and set `ssh.sudo: passwordless`"
-    } else if said.starts_with(SUDO_REFUSES) {
+    } else if reported.starts_with(SUDO_REFUSES) {
         "it is not tried again in this run, so that no account is locked: run again with the right one"
     } else {
-        way_advice(said).unwrap_or_else(|| Why::Denied.advice())
+        way_advice(reported).unwrap_or_else(|| Why::Denied.advice())
     }
 }
 
 /// The hint if something else than the machine refused the login, or for another reason than a missing key.
-pub fn way_advice(said: &str) -> Option<&'static str> {
-    if let Some((_, advice)) = KEYS.iter().find(|(says, _)| said.contains(says)) {
+pub fn way_advice(reported: &str) -> Option<&'static str> {
+    if let Some((_, advice)) = KEYS.iter().find(|(says, _)| reported.contains(says)) {
         Some(advice)
-    } else if said.contains(FORBIDDEN) {
+    } else if reported.contains(FORBIDDEN) {
         Some(
             "its jump host has to forward connections there (`AllowTcpForwarding` and `PermitOpen` of sshd_config(5))",
         )
-    } else if said.starts_with(JUMP_HOST) {
+    } else if reported.starts_with(JUMP_HOST) {
         Some("check that your own `ssh` can log in to the jump host: nix8s connects in the same way")
-    } else if said.starts_with("Unable to negotiate") {
+    } else if reported.starts_with("Unable to negotiate") {
         Some("your OpenSSH and its SSH server have no algorithm in common: update the older one")
     } else {
         None
@@ -199,7 +202,7 @@ mod tests {
     fn why(stderr: &str) -> (Why, String) {
         let output = Output { status: 255, stdout: String::new(), stderr: stderr.replace('\n', "\r\n") };
         let unreached = unreached(&output);
-        (unreached.why, unreached.said)
+        (unreached.why, unreached.reported)
     }
 
     #[test]
@@ -311,9 +314,9 @@ mod tests {
             ),
         ];
         for (stderr, more, expected, says) in cases {
-            let (why, said) = why(&format!("{stderr}{more}{END}"));
+            let (why, reported) = why(&format!("{stderr}{more}{END}"));
             assert_eq!(why, expected, "{stderr}");
-            assert!(said.contains(says), "{said}");
+            assert!(reported.contains(says), "{reported}");
         }
     }
 
@@ -354,10 +357,10 @@ mod tests {
             ("@  WARNING: UNPROTECTED PRIVATE KEY FILE!  @\nLoad key \"./id\": bad permissions", "chmod 600"),
             ("Warning: Identity file ./id not accessible: No such file or directory.", "`ssh.keyFile`"),
         ] {
-            let (why, said) = why(&format!("{stderr}\n{DENIED}\n"));
+            let (why, reported) = why(&format!("{stderr}\n{DENIED}\n"));
             assert_eq!(why, Why::Denied, "{stderr}");
-            assert!(said.contains("./id") && said.ends_with(DENIED), "{said}");
-            assert!(denied_advice(&said).contains(advice), "{said}: {}", denied_advice(&said));
+            assert!(reported.contains("./id") && reported.ends_with(DENIED), "{reported}");
+            assert!(denied_advice(&reported).contains(advice), "{reported}: {}", denied_advice(&reported));
         }
     }
 }

@@ -79,7 +79,7 @@ impl Cloud {
         let mut blocks = Map::new();
         let machines: Vec<&VmSettings> = machines.collect();
         let keys: BTreeSet<&String> = machines.iter().flat_map(|settings| settings.keys()).collect();
-        for key in keys.into_iter().filter(|key| !OURS.contains(&key.as_str())) {
+        for key in keys.into_iter().filter(|key| !ALWAYS_GIVEN.contains(&key.as_str())) {
             match self.blocks.contains(&key.as_str()) {
                 true => blocks.insert(key.clone(), self.block(key, &machines)),
                 false => machine.insert(key.clone(), json!(format!("${{try(each.value.{key}, null)}}"))),
@@ -129,7 +129,7 @@ impl Cloud {
 }
 
 /// What nix8s says of every machine, in addition to its settings.
-const OURS: &[&str] = &["ip", "name", "role"];
+const ALWAYS_GIVEN: &[&str] = &["ip", "name", "role"];
 
 /// What nix8s needs itself, and no setting may replace.
 pub const RESERVED: &[&str] =

@@ -69,9 +69,9 @@ async fn command(world: &World, machine: &Machine, check: &ScriptGate) -> Answer
         Ok(output) if output.status == 0 => Answer::Yes,
         Ok(output) if NOT_STARTED.contains(&output.status) => Answer::NotAsked(last_lines(&output.stderr)),
         Ok(output) => {
-            let said = last_lines(&output.stderr);
-            let said = if said.is_empty() { last_lines(&output.stdout) } else { said };
-            Answer::No(format!("exit code {}: {said}", output.status))
+            let reported = last_lines(&output.stderr);
+            let reported = if reported.is_empty() { last_lines(&output.stdout) } else { reported };
+            Answer::No(format!("exit code {}: {reported}", output.status))
         }
         Err(error) => Answer::NotAsked(error.to_string()),
     }

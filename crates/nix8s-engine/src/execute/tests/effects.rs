@@ -23,19 +23,19 @@ use crate::port::Store;
 use crate::testing::*;
 
 pub(super) async fn run(fakes: &Fakes, distribution: Distribution, it: Effect) -> StepResult {
-    said(fakes, distribution, it).await.0
+    carried_out(fakes, distribution, it).await.0
 }
 
 /// The result of an effect, and the obstacles that it reported.
-async fn said(fakes: &Fakes, distribution: Distribution, it: Effect) -> (StepResult, Vec<String>) {
+async fn carried_out(fakes: &Fakes, distribution: Distribution, it: Effect) -> (StepResult, Vec<String>) {
     let world = fakes.world(cluster(distribution, &["w1"]));
     let (says, mut heard) = blocked::channel();
     let done = effect(&world, &it, &mut ObstacleReporter::new(0, says)).await;
-    let mut said = Vec::new();
+    let mut reported = Vec::new();
     while let Ok(held) = heard.try_recv() {
-        said.push(held.why);
+        reported.push(held.why);
     }
-    (done, said)
+    (done, reported)
 }
 
 pub(super) fn failure(done: StepResult) -> Failure {
@@ -70,7 +70,7 @@ fn drain() -> Effect {
 
 fn cordoned(fakes: &Fakes, pods: Vec<Pod>) {
     let mut seen = node("u1");
-    seen.cordon = Cordon::Ours;
+    seen.cordon = Cordon::Managed;
     fakes.api.set("w1", seen);
     fakes.api.pods.lock().unwrap().insert(name("w1"), pods);
 }
@@ -148,7 +148,7 @@ async fn a_drain_waits_until_the_budget_allows_it() {
     fakes.api.held.lock().unwrap().insert("web".to_owned(), 3);
     let done = run(&fakes, Distribution::K3s, drain()).await;
     assert_eq!(done, Ok(Some("2 pods evicted, 1 of them with emptyDir data".to_owned())));
-    assert_eq!(fakes.api.cordon_of("w1"), Cordon::Ours, "the node stays cordoned for what comes next");
+    assert_eq!(fakes.api.cordon_of("w1"), Cordon::Managed, "the node stays cordoned for what comes next");
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,9 +156,9 @@ async fn a_drain_that_takes_too_long_names_pod_and_budget_and_uncordons() {
     let fakes = Fakes::new();
     cordoned(&fakes, vec![pod("web")]);
     fakes.api.held.lock().unwrap().insert("web".to_owned(), u32::MAX);
-    let (done, said) = said(&fakes, Distribution::K3s, drain()).await;
+    let (done, reported) = carried_out(&fakes, Distribution::K3s, drain()).await;
     // Reported while the drain is retried, and only once.
-    assert_eq!(said, ["pod default/web is blocked by budget web-budget"]);
+    assert_eq!(reported, ["pod default/web is blocked by budget web-budget"]);
     let failure = failure(done);
     assert_eq!(failure.class, FailureClass::Transient);
     assert!(failure.message.contains("pod default/web is blocked by budget web-budget"), "{failure:?}");
@@ -237,8 +237,8 @@ async fn a_switch_that_never_reached_its_machine_is_not_waited_for() {
 async fn d_07_a_rollback_marks_the_system_as_failed() {
     let fakes = Fakes::new();
     // The reason for the failure, without the messages of the rollback.
-    let said = "starting the following units: k3s.service\nerror[N8S-0217]: k3s.service failed\n";
-    fakes.exec.on("confirm-switch", [fails(on_node::ROLLED_BACK, said)]);
+    let reported = "starting the following units: k3s.service\nerror[N8S-0217]: k3s.service failed\n";
+    fakes.exec.on("confirm-switch", [fails(on_node::ROLLED_BACK, reported)]);
     let failure = failure(run(&fakes, Distribution::K3s, switch()).await);
     assert_eq!(failure.bad_system, Some(system("b")));
     assert_eq!(failure.message, "the machine rolled back to the previous system: k3s.service failed");

@@ -59,10 +59,10 @@ const HOST_KEY: &str = "ssh-ed25519 AAAA\n";
 /// An installer shows the machine's host key at its own port, for which no host key is known yet.
 #[tokio::test(start_paused = true)]
 async fn an_installer_is_identified_by_the_host_key_that_the_machine_reports() {
-    let installed = async |said: &str| {
+    let installed = async |reported: &str| {
         let fakes = Fakes::new();
         builds(&fakes);
-        fakes.exec.on("confirm", [says(said)]);
+        fakes.exec.on("confirm", [says(reported)]);
         let mut cluster = cluster(Distribution::K3s, &["w1"]);
         let machine = cluster.machines.get_mut(&name("w1")).unwrap();
         Arc::get_mut(machine).unwrap().ssh.port = 2222;

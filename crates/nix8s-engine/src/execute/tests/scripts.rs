@@ -25,7 +25,7 @@ fn script(name: &str) -> Script {
         scope: Scope::Cluster,
         nodes: None,
         on: None,
-        place: Place::Local,
+        place: RunsOn::Local,
         body: Body::Text("log hello".to_owned()),
         deps: BTreeSet::new(),
         condition: None,
@@ -80,7 +80,7 @@ async fn an_inline_script_runs_in_bash_with_the_documented_environment() {
 async fn a_command_runs_on_the_machine_if_configured() {
     let fakes = Fakes::new();
     let body = Body::Run(vec!["./check".to_owned(), "a b".to_owned()]);
-    let there = Script { scope: Scope::Node, place: Place::Node, body, ..script("s") };
+    let there = Script { scope: Scope::Node, place: RunsOn::Node, body, ..script("s") };
     run(&fakes, there, Some("w1")).await;
     let ran = fakes.exec.ran("NIX8S_SCRIPT=s");
     assert!(ran[0].starts_with("w1: env ") && ran[0].ends_with(" DRY_RUN=0 ./check a b"), "{ran:?}");
@@ -94,7 +94,7 @@ async fn a_local_script_runs_even_if_its_machine_is_unknown() {
     assert_eq!(carried.failed, 0);
     let ran = fakes.exec.ran("NIX8S_SCRIPT=s");
     assert!(ran[0].contains(" NODE=gone NODE_IP= "), "{ran:?}");
-    let there = Script { scope: Scope::Node, place: Place::Node, ..script("s") };
+    let there = Script { scope: Scope::Node, place: RunsOn::Node, ..script("s") };
     let (_, heard) = run(&fakes, there, Some("gone")).await;
     assert!(heard.iter().any(|line| line.contains("the address of gone")), "{heard:?}");
 }

@@ -35,7 +35,7 @@ pub(super) async fn take(client: &Client, me: &str, outlived: Option<&str>) -> R
         let last = there.as_ref().and_then(holder);
         let after_another = last.is_some_and(|(_, id)| id != id_of(me));
         match write(&api, there, me, Some(MicroTime(Timestamp::now()))).await {
-            Ok(()) => return Ok(Claimed::Ours { after_another }),
+            Ok(()) => return Ok(Claimed::ByThisRun { after_another }),
             // Another run was faster.
             Err(Error::Api(status)) if status.code == 409 && conflicts < CONFLICTS_MAX => conflicts += 1,
             Err(why) => return Err(failed(&why)),

@@ -45,9 +45,9 @@ pub fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {
-        let said = cause.to_string();
-        if !text.contains(&said) {
-            text = format!("{text}: {said}");
+        let reported = cause.to_string();
+        if !text.contains(&reported) {
+            text = format!("{text}: {reported}");
         }
         next = cause.source();
     }

@@ -38,7 +38,7 @@ pub async fn set(client: &Client, name: &MachineName, patch: &MetadataPatch) -> 
     let parameters = PatchParams::apply(FIELD_MANAGER);
     match api.patch(name.as_str(), &parameters, &applied).await {
         Ok(_) => Ok(()),
-        Err(Error::Api(status)) if status.code == 409 && are_ours(&status, &node) => {
+        Err(Error::Api(status)) if status.code == 409 && are_managed(&status, &node) => {
             let forced = api.patch(name.as_str(), &parameters.force(), &applied).await;
             forced.map(|_| ()).map_err(|why| failed(&why))
         }
@@ -100,10 +100,10 @@ fn applied(node: &Node, patch: &MetadataPatch) -> Option<Value> {
     if let Some(Some(note)) = patch.annotations.get(MANAGED_ANNOTATION) {
         notes.insert(MANAGED_ANNOTATION.to_owned(), note.clone());
     }
-    let ours = Managed::of(&notes);
+    let managed = Managed::of(&notes);
     let labels = node.metadata.labels.clone().unwrap_or_default();
-    let labels = values(ours.labels, &labels, &patch.labels);
-    let mut annotations = ours.annotations;
+    let labels = values(managed.labels, &labels, &patch.labels);
+    let mut annotations = managed.annotations;
     annotations.insert(MANAGED_ANNOTATION.to_owned());
     let annotations = values(annotations, &notes, &patch.annotations);
     Some(json!({
@@ -120,26 +120,26 @@ fn applied(node: &Node, patch: &MetadataPatch) -> Option<Value> {
 
 /// The values of all managed and newly set keys: the new value, or else the current one.
 fn values(
-    ours: BTreeSet<String>,
+    managed: BTreeSet<String>,
     there: &BTreeMap<String, String>,
     changes: &BTreeMap<String, Option<String>>,
 ) -> BTreeMap<String, String> {
     let set = changes.iter().filter_map(|(key, value)| Some((key.clone(), value.clone()?)));
-    let kept = ours.into_iter().filter(|key| changes.get(key).is_none_or(Option::is_some));
+    let kept = managed.into_iter().filter(|key| changes.get(key).is_none_or(Option::is_some));
     let kept = kept.filter_map(|key| there.get(&key).cloned().map(|value| (key, value)));
     kept.collect::<BTreeMap<_, _>>().into_iter().chain(set).collect()
 }
 
 /// Whether a conflict is only about values that nix8s set before and a user has changed by hand.
-fn are_ours(status: &Status, node: &Node) -> bool {
-    let ours = Managed::of(&node::annotations(node));
-    let labels = ours.labels.iter().map(|key| format!(".metadata.labels.{key}"));
-    let annotations = ours.annotations.iter().map(|key| format!(".metadata.annotations.{key}"));
+fn are_managed(status: &Status, node: &Node) -> bool {
+    let managed = Managed::of(&node::annotations(node));
+    let labels = managed.labels.iter().map(|key| format!(".metadata.labels.{key}"));
+    let annotations = managed.annotations.iter().map(|key| format!(".metadata.annotations.{key}"));
     let note = format!(".metadata.annotations.{MANAGED_ANNOTATION}");
-    let ours: BTreeSet<String> = labels.chain(annotations).chain([note]).collect();
+    let managed: BTreeSet<String> = labels.chain(annotations).chain([note]).collect();
     let causes: Vec<_> = status.details.iter().flat_map(|details| &details.causes).collect();
     !causes.is_empty()
-        && causes.iter().all(|cause| cause.reason == "FieldManagerConflict" && ours.contains(&cause.field))
+        && causes.iter().all(|cause| cause.reason == "FieldManagerConflict" && managed.contains(&cause.field))
 }
 
 #[cfg(test)]
@@ -189,15 +189,15 @@ mod tests {
 
     #[test]
     fn all_managed_labels_are_applied_and_no_others() {
-        let ours = r#"{"labels":["new","tier"],"annotations":[],"taints":[]}"#;
+        let managed = r#"{"labels":["new","tier"],"annotations":[],"taints":[]}"#;
         let patch = MetadataPatch {
             labels: BTreeMap::from([("new".to_owned(), Some("2".to_owned())), ("old".to_owned(), None)]),
-            annotations: BTreeMap::from([note(ours)]),
+            annotations: BTreeMap::from([note(managed)]),
             ..MetadataPatch::default()
         };
         let applied = applied(&node(), &patch).unwrap();
         assert_eq!(applied["metadata"]["labels"], json!({ "new": "2", "tier": "a" }));
-        assert_eq!(applied["metadata"]["annotations"], json!({ MANAGED_ANNOTATION: ours }));
+        assert_eq!(applied["metadata"]["annotations"], json!({ MANAGED_ANNOTATION: managed }));
         assert_eq!(applied["metadata"]["uid"], "1");
         assert_eq!(super::applied(&node(), &MetadataPatch::default()), None);
     }
@@ -210,8 +210,8 @@ mod tests {
             let causes: Vec<Value> = causes.collect();
             serde_json::from_value(json!({ "code": 409, "details": { "causes": causes } })).unwrap()
         };
-        assert!(are_ours(&conflict(&[".metadata.labels.tier"]), &node()));
-        assert!(!are_ours(&conflict(&[".metadata.labels.tier", ".metadata.labels.theirs"]), &node()));
-        assert!(!are_ours(&conflict(&[]), &node()));
+        assert!(are_managed(&conflict(&[".metadata.labels.tier"]), &node()));
+        assert!(!are_managed(&conflict(&[".metadata.labels.tier", ".metadata.labels.theirs"]), &node()));
+        assert!(!are_managed(&conflict(&[]), &node()));
     }
 }

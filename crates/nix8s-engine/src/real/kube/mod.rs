@@ -139,7 +139,7 @@ impl Api {
 
 #[async_trait]
 impl Kube for Api {
-    async fn look(&self) -> Result<ApiSeen, KubeError> {
+    async fn inspect(&self) -> Result<ApiSeen, KubeError> {
         let nodes = match node::all(&self.client().await?).await {
             // An error can also come from an API server that has lost its etcd, so the others are tried as well.
             Err(why) if self.is_served_elsewhere() => self.nodes_elsewhere().await.ok_or(why)?,

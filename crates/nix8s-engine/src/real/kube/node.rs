@@ -86,7 +86,7 @@ async fn get(client: &Client, name: &MachineName) -> Result<Option<Node>, KubeEr
 pub async fn cordon(client: &Client, name: &MachineName, owner: &str) -> Result<(), KubeError> {
     change(client, name, |node| match cordoned(node) {
         Cordon::Foreign => None,
-        Cordon::None | Cordon::Ours => Some(json!({
+        Cordon::None | Cordon::Managed => Some(json!({
             "metadata": { "annotations": { CORDON_ANNOTATION: owner } },
             "spec": { "unschedulable": true },
         })),
@@ -101,7 +101,7 @@ pub async fn uncordon(client: &Client, name: &MachineName) -> Result<(), KubeErr
         match cordoned(node) {
             Cordon::Foreign => None,
             Cordon::None if !noted => None,
-            Cordon::None | Cordon::Ours => Some(json!({
+            Cordon::None | Cordon::Managed => Some(json!({
                 "metadata": { "annotations": { CORDON_ANNOTATION: null } },
                 "spec": { "unschedulable": null },
             })),
@@ -191,7 +191,7 @@ pub fn seen(node: &Node) -> Result<NodeSeen, KubeError> {
         lacks_network: conditions.iter().any(|condition| {
             condition.type_ == "Ready"
                 && condition.status == "False"
-                && condition.message.as_deref().is_some_and(|said| said.contains(NO_NETWORK))
+                && condition.message.as_deref().is_some_and(|reported| reported.contains(NO_NETWORK))
         }),
         cordon: cordoned(node),
         version: kubelet.filter(|text| !text.is_empty()).map(version).ok_or_else(|| {
@@ -211,7 +211,7 @@ fn cordoned(node: &Node) -> Cordon {
     let unschedulable = node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or_default();
     match (unschedulable, annotations(node).contains_key(CORDON_ANNOTATION)) {
         (false, _) => Cordon::None,
-        (true, true) => Cordon::Ours,
+        (true, true) => Cordon::Managed,
         (true, false) => Cordon::Foreign,
     }
 }

@@ -323,7 +323,7 @@ fn kubeconfig(server: &str) -> String {
 async fn a_kubeconfig_with_external_or_insecure_settings_is_refused() {
     let good = kubeconfig("https://10.0.0.1:6443");
     assert!(client::from_kubeconfig(good.as_bytes(), None).await.is_ok());
-    for (from, to, said) in [
+    for (from, to, reported) in [
         ("https://", "http://", "it has a server without https, which nix8s does not use"),
         ("token: abc", "exec: { command: aws }", "it has exec, which nix8s does not use"),
         ("token: abc", "tokenFile: /run/token", "it has tokenFile, which nix8s does not use"),
@@ -339,7 +339,7 @@ async fn a_kubeconfig_with_external_or_insecure_settings_is_refused() {
     ] {
         let wrong = good.replacen(from, to, 1);
         let why = client::from_kubeconfig(wrong.as_bytes(), None).await.err().map(|why| why.to_string());
-        assert_eq!(why.as_deref(), Some(said), "{wrong}");
+        assert_eq!(why.as_deref(), Some(reported), "{wrong}");
     }
 }
 
@@ -361,7 +361,7 @@ async fn the_version_and_address_of_the_cluster_are_read_from_kubeadm() {
 #[tokio::test]
 async fn without_a_kubeconfig_no_server_is_asked() {
     let api = Api::new(Arc::new(Memory::new()));
-    let why = api.look().await.unwrap_err().to_string();
+    let why = api.inspect().await.unwrap_err().to_string();
     assert_eq!(
         why,
         "the API server cannot be reached: there is no kubeconfig of this cluster on this computer yet"
@@ -376,7 +376,7 @@ async fn a_failed_connection_is_distinguished_from_a_lost_answer() {
     let address = format!("https://{}", listener.local_addr().unwrap());
     drop(listener);
     store.write(KUBECONFIG, kubeconfig(&address).as_bytes()).unwrap();
-    let why = api.look().await.unwrap_err();
+    let why = api.inspect().await.unwrap_err();
     assert!(matches!(&why, KubeError::NotReached { why } if why.contains("Connection refused")), "{why:?}");
 
     // A changed file gets a new client: this one connects to a server that does not speak TLS.
@@ -384,7 +384,7 @@ async fn a_failed_connection_is_distinguished_from_a_lost_answer() {
     let address = format!("https://{}", listener.local_addr().unwrap());
     let deaf = tokio::spawn(async move { listener.accept().await.map(drop) });
     store.write(KUBECONFIG, kubeconfig(&address).as_bytes()).unwrap();
-    let why = api.look().await.unwrap_err();
+    let why = api.inspect().await.unwrap_err();
     assert!(matches!(&why, KubeError::NotReached { .. }), "{why:?}");
     deaf.await.unwrap().unwrap();
 }

@@ -32,7 +32,7 @@ fn take_place(server: &Server) -> TcpStream {
 /// Waits until a server has refused a connection.
 async fn has_turned_away(server: &Server) {
     let is_full = |line: &String| line.contains("past MaxStartups") || line.contains("past Maxstartups");
-    while !server.said.lock().unwrap().iter().any(is_full) {
+    while !server.reported.lock().unwrap().iter().any(is_full) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -53,11 +53,11 @@ async fn a_machine_without_room_for_one_more_is_tried_again() {
     let (machines, ssh) = (server.machines(), server.ssh(true));
     let held = take_place(&server);
     let hello = counted(&server, &ssh, "echo hello");
-    let (came, ()) = tokio::join!(machines.run(&hello), async {
+    let (outcome, ()) = tokio::join!(machines.run(&hello), async {
         has_turned_away(&server).await;
         drop(held);
     });
-    assert_eq!(came.unwrap().stdout, "hello\n");
+    assert_eq!(outcome.unwrap().stdout, "hello\n");
     assert_eq!(runs(&server), 1);
 }
 
@@ -101,8 +101,11 @@ async fn commands_that_take_long_let_others_connect() {
     let (machines, ssh) = (server.machines(), server.ssh(true));
     let all = "while [ $(wc -l <\"$0\") -lt 9 ]; do sleep 0.05; done";
     let command = on(&ssh, &["sh", "-c", &format!("echo >>\"$0\"; {all}"), &server.at("runs")]);
-    let came = join_all((0..9).map(|_| machines.run(&command))).await;
-    assert!(came.iter().all(|came| came.as_ref().is_ok_and(|output| output.status == 0)), "{came:?}");
+    let outcome = join_all((0..9).map(|_| machines.run(&command))).await;
+    assert!(
+        outcome.iter().all(|outcome| outcome.as_ref().is_ok_and(|output| output.status == 0)),
+        "{outcome:?}"
+    );
 }
 
 /// Runs a test of this file in a process of its own, whose user has another home, because jump hosts are reached with
@@ -158,11 +161,11 @@ async fn a_jump_host_without_room_for_one_more_is_tried_again() {
     let (machines, ssh) = (machine.machines(), behind(&jump, &machine));
     let held = take_place(&jump);
     let hello = counted(&machine, &ssh, "echo hello");
-    let (came, ()) = tokio::join!(machines.run(&hello), async {
+    let (outcome, ()) = tokio::join!(machines.run(&hello), async {
         has_turned_away(&jump).await;
         drop(held);
     });
-    assert_eq!(came.unwrap().stdout, "hello\n");
+    assert_eq!(outcome.unwrap().stdout, "hello\n");
     assert_eq!(runs(&machine), 1);
 }
 
@@ -213,9 +216,9 @@ async fn obstacles_at_a_jump_host_have_their_own_errors() {
     let (jump, closed) = (Server::start().unwrap(), Server::with("AllowTcpForwarding no\n").unwrap());
     let machines = machine.machines();
     let hello = |ssh: &Ssh| on(ssh, &["echo", "hello"]);
-    let denied = |came| match came {
-        Err(ExecError::Denied { said }) => said,
-        came => panic!("{came:?}"),
+    let denied = |outcome| match outcome {
+        Err(ExecError::Denied { reported }) => reported,
+        outcome => panic!("{outcome:?}"),
     };
     let ssh = behind(&closed, &machine);
     assert!(denied(machines.run(&hello(&ssh)).await).contains("administratively prohibited"));

@@ -101,7 +101,7 @@ async fn every_obstacle_has_its_own_error() {
     std::fs::write(server.at("id.pub"), "").unwrap();
     let denied = machines.run(&on(&ssh, &["true"])).await.unwrap_err();
     assert!(
-        matches!(&denied, ExecError::Denied { said } if said.contains("Permission denied")),
+        matches!(&denied, ExecError::Denied { reported } if reported.contains("Permission denied")),
         "{denied:?}"
     );
     let _ = server.sshd.0.kill();
@@ -125,7 +125,7 @@ async fn a_command_that_is_dropped_leaves_nothing_running_on_the_machine() {
         }
     };
     tokio::select! {
-        came = machines.run(&command) => panic!("it waits for its child: {came:?}"),
+        outcome = machines.run(&command) => panic!("it waits for its child: {outcome:?}"),
         () = written => {}
     }
     let child = std::fs::read_to_string(&pid).unwrap();
@@ -195,11 +195,14 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     let hello = on(&ssh, &["cat"]).reading("hello");
 
     let denied = machines(None).run(&hello).await.unwrap_err();
-    assert_eq!(denied, ExecError::Denied { said: SUDO_ASKS.to_owned() });
+    assert_eq!(denied, ExecError::Denied { reported: SUDO_ASKS.to_owned() });
     assert_eq!(calls(), "", "there is no password, so sudo does not run");
     let without = on(&Ssh { sudo: Sudo::Passwordless, ..ssh.clone() }, &["true"]);
     let denied = machines(None).run(&without).await.unwrap_err();
-    assert!(matches!(&denied, ExecError::Denied { said } if said.starts_with(SUDO_ASKS)), "{denied:?}");
+    assert!(
+        matches!(&denied, ExecError::Denied { reported } if reported.starts_with(SUDO_ASKS)),
+        "{denied:?}"
+    );
 
     let right = machines(Some("hunter2"));
     for _ in 0..2 {
@@ -211,7 +214,7 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     for _ in 0..3 {
         let denied = wrong.run(&hello).await.unwrap_err();
         assert!(
-            matches!(&denied, ExecError::Denied { said } if said.starts_with(SUDO_REFUSES)),
+            matches!(&denied, ExecError::Denied { reported } if reported.starts_with(SUDO_REFUSES)),
             "{denied:?}"
         );
     }

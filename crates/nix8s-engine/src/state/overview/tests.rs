@@ -34,7 +34,7 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
     };
     let mut overview = Overview {
         schema: SCHEMA,
-        place: Place::default(),
+        place: StoreLocation::default(),
         cluster: "prod".parse().unwrap(),
         distribution: Distribution::K3s,
         version: "1.34.1".parse().unwrap(),

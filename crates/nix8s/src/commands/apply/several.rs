@@ -31,8 +31,8 @@ pub fn run(
     asked: Approver,
 ) -> Result<Exit, CliError> {
     let mut gravest = Exit::Done;
-    let mut note = |came: Result<Exit, CliError>| {
-        let exit = came.unwrap_or_else(|error| {
+    let mut note = |outcome: Result<Exit, CliError>| {
+        let exit = outcome.unwrap_or_else(|error| {
             crate::commands::report(cx.out, &error);
             error.kind.exit()
         });
@@ -52,8 +52,8 @@ pub fn run(
         Approver::Person | Approver::NoTerminal => agreed(cx, &mut jobs, asked)?,
     };
     for Job { cluster, state, approval } in jobs {
-        let came = carry_out(cx, &cluster, &state, approval, asked, covered);
-        if note(came.and_then(|report| ended(&report, asked, &cluster))) == Exit::Interrupted {
+        let outcome = carry_out(cx, &cluster, &state, approval, asked, covered);
+        if note(outcome.and_then(|report| ended(&report, asked, &cluster))) == Exit::Interrupted {
             break;
         }
     }

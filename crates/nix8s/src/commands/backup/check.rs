@@ -14,9 +14,9 @@ use super::record;
 use crate::commands::Cx;
 use crate::commands::access::output_of;
 use crate::commands::askpass;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::real_time;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -47,27 +47,28 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let opened = find::open(cx, &cluster, from, record::last(cx, &cluster)?.as_ref())?;
     let (plain, digest) = opened.plain()?;
     askpass::ask(cx.global)?;
-    let machines = world::machines(cx, &cluster)?;
+    let machines = environment::machines(cx, &cluster)?;
     let mut why = Vec::new();
     for machine in cluster.managed_control_planes() {
-        let came = real_time::wait(async {
+        let outcome = real_time::wait(async {
             let sent = machines.send(machine, &plain, &digest, ARCHIVE).await;
             match sent {
                 Ok(output) if output.status == 0 => {
-                    output_of(&machines, &check(machine)).await.map(|(said, _)| said)
+                    output_of(&machines, &check(machine)).await.map(|(reported, _)| reported)
                 }
                 Ok(output) => Err(output.stderr),
                 Err(error) => Err(error.to_string()),
             }
         })?;
-        let said = match came {
-            Ok(said) => said,
+        let reported = match outcome {
+            Ok(reported) => reported,
             Err(error) => {
                 why.push(format!("{}: {}", machine.name, error.trim()));
                 continue;
             }
         };
-        let keys = serde_json::from_str::<Value>(&said).ok().and_then(|status| status["totalKey"].as_u64());
+        let keys =
+            serde_json::from_str::<Value>(&reported).ok().and_then(|status| status["totalKey"].as_u64());
         let keys = keys.filter(|keys| *keys > 0).ok_or_else(|| {
             CliError::new(
                 ErrorKind::MachineFailed,
@@ -86,5 +87,5 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let message = format!("{} is complete, but no control plane could test restoring it", opened.name);
-    Err(CliError::new(ErrorKind::MachineFailed, message).said(why))
+    Err(CliError::new(ErrorKind::MachineFailed, message).with_output(why))
 }

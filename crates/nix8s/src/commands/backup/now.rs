@@ -28,11 +28,11 @@ use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::askpass;
 use crate::commands::changed;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::state_dir;
 use crate::commands::vault;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -78,7 +78,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     let recipients = vault.readers()?;
     let configuration = changed::resolved(cx, &cluster.name)?;
     askpass::ask(cx.global)?;
-    let machines = world::machines(cx, &cluster)?;
+    let machines = environment::machines(cx, &cluster)?;
     let wanted = |machine: &Machine| BackupRequest {
         cluster: cluster.name.clone(),
         machine: machine.name.clone(),
@@ -161,9 +161,9 @@ fn taken(
     let mut why = Vec::new();
     for machine in candidates {
         let command = take(machine, &wanted(machine), &into.display().to_string());
-        let came =
+        let outcome =
             real_time::wait(async { tokio::time::timeout(command.timeout, machines.run(&command)).await });
-        let said = match came? {
+        let reported = match outcome? {
             Ok(Ok(output)) if output.status == 0 => {
                 let arrived = archive::digest(into).map_err(|error| {
                     CliError::new(ErrorKind::File, "could not read the received backup").because(error)
@@ -177,9 +177,9 @@ fn taken(
             Ok(Err(error)) => access::not_reached(&error),
             Err(_) => "it timed out".to_owned(),
         };
-        why.push(format!("{}: {said}", machine.name));
+        why.push(format!("{}: {reported}", machine.name));
     }
-    Err(CliError::new(ErrorKind::MachineFailed, "no control plane could make a backup").said(why))
+    Err(CliError::new(ErrorKind::MachineFailed, "no control plane could make a backup").with_output(why))
 }
 
 /// Removes the backups beyond the configured number, of the cluster that was just backed up as `new`. If that missed

@@ -31,13 +31,13 @@ use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::created;
+use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::kubeconfig;
 use crate::commands::node::again;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -78,7 +78,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         ));
     }
     askpass::ask(cx.global)?;
-    let machines = world::machines(cx, &cluster)?;
+    let machines = environment::machines(cx, &cluster)?;
     let history = state_dir::history(&*state_dir::open_to_read(cx, name)?)?;
     control_planes::none_is_left_out(&cluster, &history, None)?;
     let goal = if *finish { Goal::NewAlone } else { Goal::New };
@@ -218,8 +218,8 @@ fn change(cx: &Cx<'_>, cluster: &Cluster, machines: &Machines, goal: Goal) -> Re
 fn left(cluster: &Cluster, machines: &Machines, history: &History, goal: Goal) -> Result<Rotation, CliError> {
     let (mut control_planes, mut workers) = (Seen::new(), Seen::new());
     for machine in cluster.machines.values().filter(|machine| is_member(history, &machine.name)) {
-        let came = real_time::wait(output_of(machines, &authorities(cluster, machine)))?;
-        let trust = came.ok().and_then(|(text, _)| Trust::of(&text));
+        let outcome = real_time::wait(output_of(machines, &authorities(cluster, machine)))?;
+        let trust = outcome.ok().and_then(|(text, _)| Trust::of(&text));
         let seen = if machine.role == Role::ControlPlane { &mut control_planes } else { &mut workers };
         seen.insert(machine.name.clone(), trust);
     }

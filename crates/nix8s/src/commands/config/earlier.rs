@@ -64,8 +64,9 @@ fn evaluate(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
             EvaluateError::Refused { why: Refusal::NoOutput | Refusal::Function, .. } => Vec::new(),
             error => sources::unevaluated(error),
         };
-        let (kind, said) = (sources::evaluation(&error), sources::words(&error));
-        let failed = CliError::new(kind, "could not evaluate the configuration").because(error).said(said);
+        let (kind, reported) = (sources::evaluation(&error), sources::words(&error));
+        let failed =
+            CliError::new(kind, "could not evaluate the configuration").because(error).with_output(reported);
         let failed = hints.into_iter().fold(failed, CliError::hint);
         if kind == ErrorKind::NoProgram {
             failed.hint("Or evaluate it on a computer with Nix, and import the JSON file.")

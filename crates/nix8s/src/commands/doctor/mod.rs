@@ -17,9 +17,9 @@ use serde_json::json;
 
 use crate::commands::Cx;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -80,8 +80,8 @@ pub fn examined(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, CliErro
         Err(error) => (History::default(), Some(error.to_string())),
     };
     let here = this_computer::seen(cx, cluster, &state, unreadable)?;
-    let facts = world::runtime(cx.global)?.block_on(async {
-        let world = world::look_at(cx, cluster, &state, Approval::default())?;
+    let facts = environment::runtime(cx.global)?.block_on(async {
+        let world = environment::read_only(cx, cluster, &state, Approval::default())?;
         Ok(ask(&world, history, here).await)
     })?;
     Ok(Examined { cluster: Arc::clone(cluster), findings: doctor::examine(cluster, &facts), facts })

@@ -17,11 +17,11 @@ use serde_json::json;
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::project::ConfiguredMachine;
 use crate::commands::real_time;
 use crate::commands::sources;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -69,20 +69,20 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
         };
         let path = directory.join(place);
         refuse_others(&path)?;
-        let machines = world::machines(cx, cluster)?;
+        let machines = environment::machines(cx, cluster)?;
         let scanned = ask(&machines, &hardware::scan(machine))?;
         let around = hardware::around(machine).map(|command| ask(&machines, &command)).transpose()?;
-        let Description { module, unsaid } =
+        let Description { module, undetermined } =
             hardware::describe(machine, cluster, &scanned, around.as_deref());
         write(&path, &module)?;
         if cx.out.format == Format::Text {
             cx.out.say(&format!("Wrote {place}. It is now part of {name}'s system."));
-            for (what, option) in &unsaid {
+            for (what, option) in &undetermined {
                 cx.out.say(&format!("{name} does not report {what}: set {option} under its `nixos` key."));
             }
         }
-        let unsaid: Vec<&str> = unsaid.iter().map(|(_, option)| *option).collect();
-        written.push(json!({ "machine": name, "file": place, "unsaid": unsaid }));
+        let undetermined: Vec<&str> = undetermined.iter().map(|(_, option)| *option).collect();
+        written.push(json!({ "machine": name, "file": place, "unsaid": undetermined }));
     }
     if cx.out.format == Format::Json {
         cx.out.json(&json!({ "version": document::VERSION, "machines": written }));
@@ -105,15 +105,15 @@ fn ask(machines: &Machines, command: &Command) -> Result<String, CliError> {
         return Ok(output.stdout);
     }
     let message = format!("could not detect the hardware of {name}: exit code {}", output.status);
-    let said = output.stderr.lines().map(str::to_owned).collect();
+    let reported = output.stderr.lines().map(str::to_owned).collect();
     let hint = "It must run NixOS with nixos-generate-config, which system.disableInstallerTools removes.";
-    Err(CliError::new(ErrorKind::MachineFailed, message).said(said).hint(hint))
+    Err(CliError::new(ErrorKind::MachineFailed, message).with_output(reported).hint(hint))
 }
 
 /// Refuses to replace a file that nix8s did not write.
 fn refuse_others(path: &Path) -> Result<(), CliError> {
     match fs::read_to_string(path) {
-        Ok(text) if text.starts_with(hardware::OURS) => Ok(()),
+        Ok(text) if text.starts_with(hardware::HEADER) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Ok(_) => {
             let message = format!("{} already exists and was not written by nix8s", path.display());

@@ -19,10 +19,10 @@ use serde_json::json;
 
 use crate::commands::Cx;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::project::ConfiguredMachine;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -72,7 +72,7 @@ pub fn drain(cx: &Cx<'_>, args: &DrainArgs) -> Result<Exit, CliError> {
         let held = |why: &str| cx.out.say(&format!("{name}: {why}"));
         let note =
             execute::pause(world, &name, timeout, held).await.map_err(|failure| failed(&name, failure))?;
-        Ok((note, world.kube(REQUEST, world.ports.kube.look()).await.ok()))
+        Ok((note, world.kube(REQUEST, world.ports.kube.inspect()).await.ok()))
     })?;
     let note = note.map_or_else(String::new, |note| format!(" ({note})"));
     let text = format!("is paused{note}: nix8s does not change it until `nix8s node undrain {name}`");
@@ -114,12 +114,13 @@ fn on<T>(
     let cluster = &found.cluster;
     if !cx.global.simulate {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
-        return world::runtime(cx.global)?
-            .block_on(async { work(&world::look_at(cx, cluster, &state, Approval::default())?).await });
+        return environment::runtime(cx.global)?.block_on(async {
+            work(&environment::read_only(cx, cluster, &state, Approval::default())?).await
+        });
     }
     let state = state_dir::open_to_plan(cx, &cluster.name, "node")?;
-    world::runtime(cx.global)?.block_on(async {
-        let environment = world::environment(cx, cluster, &Arc::clone(&state), Approval::default())?;
+    environment::runtime(cx.global)?.block_on(async {
+        let environment = environment::open(cx, cluster, &Arc::clone(&state), Approval::default())?;
         let result = work(&environment.world).await;
         environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
         result

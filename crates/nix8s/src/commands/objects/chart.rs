@@ -61,23 +61,25 @@ fn laid(chart: &Chart, places: &Places) -> Result<Chart, String> {
     if let Some(file) = &chart.values_file {
         let path = places.at(file);
         let content = fs::read_to_string(&path).map_err(|why| unread(&path, &why))?;
-        text(&path.display().to_string(), &content)?.into_iter().for_each(|said| lay(&mut values, said));
+        text(&path.display().to_string(), &content)?
+            .into_iter()
+            .for_each(|reported| lay(&mut values, reported));
     }
-    if let Some(said) = &chart.values {
-        lay(&mut values, said.clone());
+    if let Some(reported) = &chart.values {
+        lay(&mut values, reported.clone());
     }
     Ok(Chart { values: Some(values), values_file: None, ..chart.clone() })
 }
 
 /// Merges values into others as Helm does: maps key by key. `null` is kept, because it removes a default of the chart.
-fn lay(values: &mut Value, said: Value) {
-    match (values, said) {
-        (Value::Object(values), Value::Object(said)) => {
-            for (key, said) in said {
-                lay(values.entry(key).or_insert(Value::Null), said);
+fn lay(values: &mut Value, reported: Value) {
+    match (values, reported) {
+        (Value::Object(values), Value::Object(reported)) => {
+            for (key, reported) in reported {
+                lay(values.entry(key).or_insert(Value::Null), reported);
             }
         }
-        (values, said) => *values = said,
+        (values, reported) => *values = reported,
     }
 }
 

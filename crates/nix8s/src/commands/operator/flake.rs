@@ -8,8 +8,8 @@ use std::path::Path;
 use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::standalone;
 use nix8s_core::project_flake;
-use nix8s_core::project_flake::OURS;
 use nix8s_core::project_flake::OWN;
+use nix8s_core::project_flake::SHIPPED;
 use nix8s_core::project_flake::Wanted;
 use nix8s_core::tool::nix;
 
@@ -33,8 +33,8 @@ pub fn around(
         Some(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         None => from.file(place, FLAKE)?,
     };
-    let said = systems::run(&nix::inputs(&own), "could not read the inputs of the flake")?;
-    let inputs = serde_json::from_str(&said).map_err(|error| {
+    let reported = systems::run(&nix::inputs(&own), "could not read the inputs of the flake")?;
+    let inputs = serde_json::from_str(&reported).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "the inputs of the flake are not plain values").because(error)
     })?;
     let wanted = Wanted {
@@ -47,7 +47,7 @@ pub fn around(
     files.insert(FLAKE.to_owned(), project_flake::around(&inputs, wanted).into_bytes());
     files.insert(OWN.to_owned(), own.into_bytes());
     for (path, bytes) in systems::files() {
-        files.insert(format!("{OURS}/{}", path.display()), bytes.to_vec());
+        files.insert(format!("{SHIPPED}/{}", path.display()), bytes.to_vec());
     }
     Ok(())
 }

@@ -60,8 +60,8 @@ impl Repository {
         }
         // A tag with a message is an object of its own; `^{}` is the commit that it names.
         let peeled = format!("{name}^{{}}");
-        let said = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
-        let lines: Vec<(&str, &str)> = said.lines().filter_map(|line| line.split_once('\t')).collect();
+        let reported = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
+        let lines: Vec<(&str, &str)> = reported.lines().filter_map(|line| line.split_once('\t')).collect();
         let order = [
             format!("refs/tags/{name}^{{}}"),
             format!("refs/tags/{name}"),
@@ -189,16 +189,17 @@ impl Repository {
         match ended.map_err(failed)? {
             Some((true, stdout, _)) => Ok(stdout),
             Some((false, _, stderr)) => {
-                let said = stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
+                let reported =
+                    stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
                 let error =
                     CliError::new(ErrorKind::ProgramFailed, format!("git could not read {}", self.address()));
                 // A token must not follow to another address.
                 let may_redirect = self.url.starts_with("http") && !self.url.ends_with(".git");
                 Err(match may_redirect {
-                    true => error.said(said).hint(
+                    true => error.with_output(reported).hint(
                         "Redirections are not followed. GitLab needs `.git` at the end of the address.",
                     ),
-                    false => error.said(said),
+                    false => error.with_output(reported),
                 })
             }
             None => {
@@ -347,7 +348,7 @@ mod tests {
         let credentials = BTreeMap::from([("token".to_owned(), Redacted::from("s3cret"))]);
         let repository = Repository { url: "file:///nowhere".to_owned(), reference: None, credentials };
         let error = repository.commit(directory.path()).unwrap_err();
-        assert!(!format!("{error} {:?} {repository:?}", error.said).contains("s3cret"));
+        assert!(!format!("{error} {:?} {repository:?}", error.reported).contains("s3cret"));
     }
 
     #[test]

@@ -59,12 +59,12 @@ impl Health {
 /// Answers at these addresses, in a thread of its own, until the process ends. Both have the same answers, and the paths of
 /// the NIO operator too.
 pub fn serve(health: &Health, at: &[SocketAddr]) -> Result<Vec<SocketAddr>, CliError> {
-    let told = |problem: Option<String>| match problem {
+    let announced = |problem: Option<String>| match problem {
         None => (StatusCode::OK, "ok\n".to_owned()),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
     };
-    let alive = move |State(health): State<Health>| async move { told(health.is_alive()) };
-    let ready = move |State(health): State<Health>| async move { told(health.is_ready()) };
+    let alive = move |State(health): State<Health>| async move { announced(health.is_alive()) };
+    let ready = move |State(health): State<Health>| async move { announced(health.is_ready()) };
     let router = Router::new()
         .route("/healthz", get(alive))
         .route("/health", get(alive))

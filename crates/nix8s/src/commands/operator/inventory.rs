@@ -21,9 +21,9 @@ use tokio::sync::mpsc::UnboundedSender;
 use super::counts::Counts;
 use super::project::Workspace;
 use crate::commands::Cx;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::global::Global;
 use crate::output::Output;
@@ -72,7 +72,7 @@ impl Inventory {
                 let mut wake = caller.listen();
                 let order = lock(&order).clone();
                 if order.document.is_object() {
-                    match look(&global, &workspace, &order) {
+                    match inspect(&global, &workspace, &order) {
                         Ok(machines) => {
                             for (name, seen) in &machines {
                                 counts.asked(&namespace, name.as_str(), seen.probe.is_some());
@@ -97,7 +97,7 @@ impl Inventory {
         if *current != order {
             *current = order;
             drop(current);
-            self.caller.look();
+            self.caller.inspect();
         }
     }
 
@@ -113,7 +113,7 @@ fn lock<T>(shared: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 fn rest(global: &Global, wake: &mut Wake) {
     // The time of simulated machines does not matter here.
-    let Ok(runtime) = world::runtime(&Global { simulate: false, ..global.clone() }) else {
+    let Ok(runtime) = environment::runtime(&Global { simulate: false, ..global.clone() }) else {
         return std::thread::sleep(INTERVAL);
     };
     runtime.block_on(async {
@@ -124,7 +124,7 @@ fn rest(global: &Global, wake: &mut Wake) {
     });
 }
 
-fn look(
+fn inspect(
     global: &Global,
     workspace: &Workspace,
     order: &Order,
@@ -135,8 +135,8 @@ fn look(
     let fleet = project::fleet(&cx)?;
     let cluster = project::changing(&fleet, None)?;
     let state = state_dir::open_to_read(&cx, &cluster.name)?;
-    world::runtime(global)?.block_on(async {
-        let world = world::look_at(&cx, &cluster, &state, Approval::default())?;
+    environment::runtime(global)?.block_on(async {
+        let world = environment::read_only(&cx, &cluster, &state, Approval::default())?;
         Ok(observe::machines(&world, &History::default()).await)
     })
 }

@@ -23,12 +23,12 @@ pub struct Objects<T> {
     /// Whether every object was received once.
     pub is_complete: bool,
     /// What was received since a watch began again.
-    told: Option<BTreeSet<String>>,
+    announced: Option<BTreeSet<String>>,
 }
 
 impl<T> Default for Objects<T> {
     fn default() -> Self {
-        Self { all: BTreeMap::new(), is_complete: false, told: None }
+        Self { all: BTreeMap::new(), is_complete: false, announced: None }
     }
 }
 
@@ -43,11 +43,11 @@ impl<T: DeserializeOwned> Objects<T> {
     /// Takes in what a watch tells; returns what is wrong with it.
     pub fn hear(&mut self, change: Change) -> Option<String> {
         match change {
-            Change::Begins => self.told = Some(BTreeSet::new()),
+            Change::Begins => self.announced = Some(BTreeSet::new()),
             Change::Is(value) => {
                 let name = value["metadata"]["name"].as_str().unwrap_or_default().to_owned();
-                if let Some(told) = &mut self.told {
-                    told.insert(name.clone());
+                if let Some(announced) = &mut self.announced {
+                    announced.insert(name.clone());
                 }
                 match serde_json::from_value(value) {
                     Ok(object) => drop(self.all.insert(name, object)),
@@ -57,8 +57,8 @@ impl<T: DeserializeOwned> Objects<T> {
             }
             Change::Gone(_, name) => drop(self.all.remove(&name)),
             Change::Complete => {
-                if let Some(told) = self.told.take() {
-                    self.all.retain(|name, _| told.contains(name));
+                if let Some(announced) = self.announced.take() {
+                    self.all.retain(|name, _| announced.contains(name));
                 }
                 self.is_complete = true;
             }

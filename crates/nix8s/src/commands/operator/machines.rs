@@ -15,7 +15,7 @@ use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
 use nix8s_core::operator::machine::MachineStatus;
 use nix8s_core::operator::standalone::is_standalone;
 use nix8s_core::operator::status;
-use nix8s_core::operator::status::Look;
+use nix8s_core::operator::status::MachineObservation;
 use nix8s_core::operator::status::REACHABLE;
 use nix8s_engine::operator::resources::About;
 
@@ -56,7 +56,7 @@ impl Operator {
             let owner = self.owner(&name, &machine);
             let after = match (left_out.get(&name), &seen) {
                 (Some(refusals), _) => Some(refused(&machine, refusals)),
-                (None, Some(seen)) => self.looked(&name, &machine, owner.as_deref(), seen),
+                (None, Some(seen)) => self.probed(&name, &machine, owner.as_deref(), seen),
                 (None, None) => None,
             };
             let after =
@@ -143,7 +143,7 @@ impl Operator {
         found.map_or_else(Default::default, |(own, report)| (Some(own), report))
     }
 
-    fn looked(
+    fn probed(
         &mut self,
         name: &str,
         machine: &Machine,
@@ -151,9 +151,9 @@ impl Operator {
         seen: &inventory::Seen,
     ) -> Option<MachineStatus> {
         let namespace = &machine.metadata.namespace;
-        let look = seen.machines.iter().find(|(known, _)| known.as_str() == name)?.1;
+        let observation = seen.machines.iter().find(|(known, _)| known.as_str() == name)?.1;
         let key = (namespace.clone(), name.to_owned());
-        if look.probe.is_some() {
+        if observation.probe.is_some() {
             self.answered.insert(key.clone(), seen.at);
         }
         // After a start, nothing is known of the time before.
@@ -175,8 +175,14 @@ impl Operator {
         let before = &machine.status;
         let is_released = configuration.is_none()
             && (before.claimed_by.is_some() || before.applied_configuration.as_ref().is_some_and(is_gone));
-        let look = Look { seen: look, answered: Some(answered), cluster, is_installed, is_released };
-        let mut after = status::machine(machine, &look, Timestamp::now());
+        let observation = MachineObservation {
+            seen: observation,
+            answered: Some(answered),
+            cluster,
+            is_installed,
+            is_released,
+        };
+        let mut after = status::machine(machine, &observation, Timestamp::now());
         let ready = configuration.filter(|_| report.stages.get(name) == Some(&Stage::Ready));
         if let Some(configuration) = ready {
             let commit = report.commit.as_ref().or_else(|| report.systems.get(name));

@@ -10,7 +10,7 @@ use nix8s_engine::operator::resources::Resources;
 use serde_json::json;
 
 use crate::commands::Cx;
-use crate::commands::world;
+use crate::commands::environment;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -40,7 +40,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     let unreached =
         |error| CliError::new(ErrorKind::ProgramFailed, "could not read the clusters").because(error);
     let global = Global { simulate: false, ..cx.global.clone() };
-    let all = world::runtime(&global)?.block_on(async {
+    let all = environment::runtime(&global)?.block_on(async {
         let resources = Resources::connect("plan").await?;
         let namespace = args.namespace.as_deref().unwrap_or(resources.namespace());
         resources.list(Kind::KubernetesCluster, namespace).await

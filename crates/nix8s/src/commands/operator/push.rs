@@ -67,7 +67,7 @@ pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
             "the configuration refers to files, which resources cannot \
                                                  contain",
         )
-        .said(files)
+        .with_output(files)
         .hint(
             "Put the configuration into a Git repository and set `spec.gitRepo`, or include their \
                    content.",

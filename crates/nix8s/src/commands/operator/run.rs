@@ -28,9 +28,9 @@ use super::measure;
 use super::reconcile::Operator;
 use super::secrets::Secrets;
 use crate::commands::Cx;
+use crate::commands::environment;
 use crate::commands::signal;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -80,7 +80,8 @@ const PACE: f64 = 10.0;
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     let global = Global { pace: cx.global.pace.or(cx.global.simulate.then_some(PACE)), ..cx.global.clone() };
     let stop = signal::stop(|text| eprintln!("{text}"))?;
-    world::runtime(&Global { simulate: false, ..global.clone() })?.block_on(serve(cx, args, global, stop))
+    environment::runtime(&Global { simulate: false, ..global.clone() })?
+        .block_on(serve(cx, args, global, stop))
 }
 
 async fn serve(cx: &Cx<'_>, args: &RunArgs, global: Global, mut stop: Stop) -> Result<Exit, CliError> {
@@ -118,7 +119,7 @@ async fn serve(cx: &Cx<'_>, args: &RunArgs, global: Global, mut stop: Stop) -> R
             _ = back => election.release(held).await,
         }
     });
-    let (tell, told) = mpsc::unbounded_channel();
+    let (tell, announced) = mpsc::unbounded_channel();
     let base = state_dir::state_base(&Global { simulate: false, ..global.clone() })?.join("operator.d");
     let mut operator = Operator {
         counts: Counts::new(resources.requests.clone()),
@@ -136,7 +137,7 @@ async fn serve(cx: &Cx<'_>, args: &RunArgs, global: Global, mut stop: Stop) -> R
         published: BTreeMap::new(),
         global,
     };
-    look_after(cx, &mut operator, told, &health, &mut stop).await;
+    supervise(cx, &mut operator, announced, &health, &mut stop).await;
     end(&operator, &health, &stop).await;
     if give_back.send(()).is_ok() {
         let _ = lease.await;
@@ -158,10 +159,10 @@ async fn lead(cx: &Cx<'_>, election: &Election, health: &Health, stop: &mut Stop
 }
 
 /// Follows the resources, and reconciles each namespace in which something changed, until it is asked to stop.
-async fn look_after(
+async fn supervise(
     cx: &Cx<'_>,
     operator: &mut Operator,
-    mut told: UnboundedReceiver<String>,
+    mut announced: UnboundedReceiver<String>,
     health: &Health,
     stop: &mut Stop,
 ) {
@@ -193,7 +194,7 @@ async fn look_after(
                 open.insert(namespace);
                 due = due.min(Instant::now() + TOGETHER);
             }
-            Some(namespace) = told.recv() => {
+            Some(namespace) = announced.recv() => {
                 open.insert(namespace);
                 due = due.min(Instant::now() + TOGETHER);
             }

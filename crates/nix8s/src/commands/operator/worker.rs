@@ -53,11 +53,11 @@ use super::project::Workspace;
 use crate::commands::Cx;
 use crate::commands::approval;
 use crate::commands::approval::ApprovalArgs;
+use crate::commands::environment;
 use crate::commands::identity;
 use crate::commands::project;
 use crate::commands::state_dir;
 use crate::commands::systems;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Global;
@@ -116,7 +116,7 @@ impl Worker {
                 pause = AGAIN_MIN;
             }
             let mut trouble = error.to_string();
-            error.said.iter().chain(&error.hints).for_each(|line| {
+            error.reported.iter().chain(&error.hints).for_each(|line| {
                 trouble.push_str("; ");
                 trouble.push_str(line);
             });
@@ -208,7 +208,7 @@ impl Worker {
 
     /// Waits for another order, for the end, or for as long as this.
     fn idle(&self, wake: &mut Wake, stop: &mut Stop, pause: Option<Duration>) -> Result<(), CliError> {
-        world::runtime(&Global { simulate: false, ..self.beginning.global.clone() })?.block_on(async {
+        environment::runtime(&Global { simulate: false, ..self.beginning.global.clone() })?.block_on(async {
             tokio::select! {
                 () = stop.reaches(Level::AfterRunning) => {}
                 () = wake.called() => {}
@@ -236,9 +236,9 @@ impl Worker {
             writer: instance.clone(),
             roots,
         };
-        let (tell, told) = std::sync::mpsc::sync_channel(1);
+        let (tell, announced) = std::sync::mpsc::sync_channel(1);
         runtime.spawn(async move { drop(tell.send(state::SavedState::open(opening).await)) });
-        let opened = told.recv().map_err(std::io::Error::other).flatten();
+        let opened = announced.recv().map_err(std::io::Error::other).flatten();
         let kept = opened.map(Arc::new).map_err(|error| {
             CliError::new(ErrorKind::State, "could not read the state of the cluster").because(error)
         })?;
@@ -257,8 +257,8 @@ impl Worker {
 
     /// Keeps the cluster as it is ordered. Returns whether that is over.
     fn keep(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
-        let mut hear = self.ear(work);
-        let kept = world::runtime(work.cx.global)?.block_on(async {
+        let mut hear = self.listener(work);
+        let kept = environment::runtime(work.cx.global)?.block_on(async {
             let environment = work.environment(approval)?;
             let kept = tokio::select! {
                 kept = converge::keep(&environment.world, work.wake, stop, &mut hear) => kept,
@@ -314,10 +314,10 @@ impl Worker {
         risk: Risk,
         stop: &mut Stop,
     ) -> Result<bool, CliError> {
-        let mut hear = self.ear(work);
+        let mut hear = self.listener(work);
         let patience = Duration::from_secs(30);
         let settings = Settings { command: command.to_owned(), covered: Some(risk), patience };
-        let report = world::runtime(work.cx.global)?.block_on(async {
+        let report = environment::runtime(work.cx.global)?.block_on(async {
             let environment = work.environment(approval)?;
             let mut approver = PreApproved(risk);
             let report =
@@ -330,16 +330,16 @@ impl Worker {
             Ending::Converged => return Ok(true),
             Ending::Interrupted => return Ok(false),
             Ending::WaitsOutside { waits }
-            | Ending::NeedsPermit { waits }
+            | Ending::NeedsApproval { waits }
             | Ending::TimedOut { waits }
             | Ending::InPart { waits } => waits.iter().map(|wait| wait.text.clone()).collect(),
             Ending::Refused { .. } | Ending::Bug { .. } => vec![report.ending.as_str().to_owned()],
         };
-        Err(CliError::new(ErrorKind::NotConverged, "not every machine is released yet").said(waits))
+        Err(CliError::new(ErrorKind::NotConverged, "not every machine is released yet").with_output(waits))
     }
 
     /// Hears the loop: for the log, for the status, and for metrics.
-    fn ear<'a>(&'a self, work: &'a Work<'_>) -> impl FnMut(&Progress) + Send + 'a {
+    fn listener<'a>(&'a self, work: &'a Work<'_>) -> impl FnMut(&Progress) + Send + 'a {
         let mut lines = Lines::new(Paint::PLAIN, work.cx.out.detail, Starts::Long);
         move |progress| {
             self.board.change(|board| board.hear(progress, Timestamp::now()));
@@ -359,7 +359,7 @@ impl Worker {
                 let is_current = *lock(&self.order) == *work.order;
                 let is_done = matches!(progress, Progress::Rested { ending: Ending::Converged, .. });
                 let commit = work.follows.map(|(_, commit)| commit.to_owned());
-                let report = self.look(work.state);
+                let report = self.inspect(work.state);
                 self.change(|before| {
                     let unknown_approvals = std::mem::take(&mut before.unknown_approvals);
                     let commit = if is_done { commit } else { before.commit.take() };
@@ -370,7 +370,7 @@ impl Worker {
         }
     }
 
-    fn look(&self, state: &StateDir) -> Report {
+    fn inspect(&self, state: &StateDir) -> Report {
         let overview = overview::read(state).ok().flatten();
         let machines = overview.into_iter().flat_map(|overview| overview.machines);
         let (mut stages, mut systems) = (BTreeMap::new(), BTreeMap::new());
@@ -410,8 +410,8 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
-    fn environment(&self, approval: Approval) -> Result<world::Environment, CliError> {
+    fn environment(&self, approval: Approval) -> Result<environment::Environment, CliError> {
         let store = Mirrored { local: Arc::clone(self.state), kept: Arc::clone(self.kept) };
-        world::environment_in(self.cx, self.cluster, self.state, Arc::new(store), approval)
+        environment::open_in(self.cx, self.cluster, self.state, Arc::new(store), approval)
     }
 }

@@ -79,8 +79,9 @@ fn build(flake: &str, configuration: &str, link: &Path) -> Result<(), CliError> 
     match real_time::wait(real_time::programs().run(&command))? {
         Ok(output) if output.status == 0 => Ok(()),
         Ok(output) => {
-            let said: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
-            Err(CliError::new(ErrorKind::ProgramFailed, doing).said(said.into_iter().rev().collect()))
+            let reported: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
+            Err(CliError::new(ErrorKind::ProgramFailed, doing)
+                .with_output(reported.into_iter().rev().collect()))
         }
         Err(error @ ExecError::Missing { .. }) => Err(CliError::new(ErrorKind::NoProgram, doing)
             .because(error)

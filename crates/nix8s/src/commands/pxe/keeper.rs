@@ -164,7 +164,7 @@ impl Keeper {
         is_over: impl Fn() -> bool,
         mut tell: impl FnMut(&News),
     ) -> Result<(), CliError> {
-        let (mut reported, mut read, mut looked) = (Reported::default(), stamps(cx), None::<Instant>);
+        let (mut reported, mut read, mut probed) = (Reported::default(), stamps(cx), None::<Instant>);
         let mut log = asked::Log::open(cx)?;
         // The time of the last report that was handled, and the machines that were tried.
         let (mut approved, mut tried) = (None, BTreeSet::new());
@@ -184,7 +184,7 @@ impl Keeper {
                 let error = why.err().unwrap_or_else(|| io::Error::other("it ended"));
                 return Err(CliError::new(ErrorKind::Computer, "the boot server failed").because(error));
             }
-            if looked.is_some_and(|looked| looked.elapsed() < LOOK) {
+            if probed.is_some_and(|probed| probed.elapsed() < LOOK) {
                 continue;
             }
             let now = stamps(cx);
@@ -198,11 +198,11 @@ impl Keeper {
                 approved = reported;
                 self.approve(cx, &mut tried);
             }
-            self.look(cx);
+            self.inspect(cx);
             self.server.with(|state| state.late(Timestamp::now())).iter().for_each(&mut tell);
             // It is only displayed, and the next request writes it again.
             let _ = log.write();
-            looked = Some(Instant::now());
+            probed = Some(Instant::now());
         }
         Ok(())
     }
@@ -239,7 +239,7 @@ impl Keeper {
             Err(error) => {
                 crate::commands::report(&out, &error);
                 out.say("The previous configuration stays in use until this is fixed.");
-                cx.out.say_meanwhile(&out.into_said().join("\n"));
+                cx.out.say_meanwhile(&out.into_messages().join("\n"));
             }
         }
     }
@@ -249,14 +249,14 @@ impl Keeper {
         let fleet = self.fleet().clone();
         if fleet.pxe.discovery.auto_approve {
             let out = cx.out.kept();
-            let said = new_member::automatic(&Cx { global: cx.global, out: &out }, &fleet, tried);
-            said.iter().for_each(|said| cx.out.say_meanwhile(said));
+            let reported = new_member::automatic(&Cx { global: cx.global, out: &out }, &fleet, tried);
+            reported.iter().for_each(|reported| cx.out.say_meanwhile(reported));
         }
     }
 
     /// Updates the server's data about machines. If the state cannot be read, the previous data is kept, so that
     /// installed machines still count as installed.
-    fn look(&mut self, cx: &Cx<'_>) {
+    fn inspect(&mut self, cx: &Cx<'_>) {
         // The first `apply` generates the keys, possibly at the same time. Decrypting them takes a moment.
         if self.logins.is_empty() && self.asked.is_none_or(|asked| asked.elapsed() > KEYS_AGAIN) {
             self.asked = Some(Instant::now());

@@ -12,7 +12,7 @@ use nix8s_core::restore::WayBack;
 use nix8s_core::restore::way_back;
 use nix8s_engine::execute::Limits;
 use nix8s_engine::execute::execute;
-use nix8s_engine::observe::look;
+use nix8s_engine::observe::inspect;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::state::dir::StateDir;
@@ -20,10 +20,10 @@ use nix8s_engine::state::journal::Journal;
 
 use crate::commands::Cx;
 use crate::commands::control_planes::Present;
+use crate::commands::environment;
 use crate::commands::signal;
 use crate::commands::state_dir;
 use crate::commands::systems;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::report::screen::Screen;
@@ -46,9 +46,9 @@ pub fn prepare(
 ) -> Result<Plan, CliError> {
     let history = state_dir::history(state)?;
     systems::prepare(cx, cluster, &history)?;
-    let (seen, _) = world::runtime(cx.global)?.block_on(async {
-        let world = world::environment(cx, cluster, state, Approval::default())?.world;
-        Ok::<_, CliError>(look(&world, &history).await)
+    let (seen, _) = environment::runtime(cx.global)?.block_on(async {
+        let world = environment::open(cx, cluster, state, Approval::default())?.world;
+        Ok::<_, CliError>(inspect(&world, &history).await)
     })?;
     let WayBack { prepare, switch } = way_back(cluster, &seen, first).map_err(|why| {
         let hint = match &why {
@@ -76,12 +76,12 @@ pub fn carry_out(
     state: &Arc<StateDir>,
     plan: Plan,
 ) -> Result<(), CliError> {
-    let screen = Screen::new(cx.out, world::time(cx.global));
+    let screen = Screen::new(cx.out, environment::time(cx.global));
     let mut stop = signal::stop(screen.teller())?;
     let all = plan.steps.len();
     let plan = Arc::new(plan);
-    let came = world::runtime(cx.global)?.block_on(async {
-        let world = world::environment(cx, cluster, state, Approval::default())?.world;
+    let outcome = environment::runtime(cx.global)?.block_on(async {
+        let world = environment::open(cx, cluster, state, Approval::default())?.world;
         let ports = &world.ports;
         let unwritable = |error| state_dir::unreadable(state, error);
         let mut journal =
@@ -92,10 +92,10 @@ pub fn carry_out(
         hear.hear(&Progress::CycleBegan { cycle: 1, plan: Arc::clone(&plan) });
         execute(&world, &mut journal, &plan, limits, &mut stop, &mut hear).await.map_err(unwritable)
     })?;
-    if came.done == all {
+    if outcome.done == all {
         return Ok(());
     }
-    let message = format!("only {} of {all} steps succeeded, so the backup was not restored", came.done);
+    let message = format!("only {} of {all} steps succeeded, so the backup was not restored", outcome.done);
     Err(CliError::new(ErrorKind::MachineFailed, message)
         .hint("Fix what failed, and run the same command again to continue."))
 }

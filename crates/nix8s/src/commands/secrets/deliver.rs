@@ -33,13 +33,13 @@ use crate::commands::access::output_of;
 use crate::commands::askpass;
 use crate::commands::confirmation;
 use crate::commands::confirmation::Approver;
+use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::real_time;
 use crate::commands::state_dir;
 use crate::commands::vault;
 use crate::commands::vault::Vault;
 use crate::commands::vault::VaultContent;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -84,9 +84,9 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
     if failed.is_empty() {
         return Ok(Exit::Done);
     }
-    let said = failed.iter().map(|(machine, why)| format!("{machine}: {why}")).collect();
+    let reported = failed.iter().map(|(machine, why)| format!("{machine}: {why}")).collect();
     Err(CliError::new(ErrorKind::MachineFailed, "some machines did not get their keys")
-        .said(said)
+        .with_output(reported)
         .hint("The previous keys are kept; run `nix8s secrets deliver` again to continue."))
 }
 
@@ -108,7 +108,7 @@ pub(super) fn deliver_to(
     let risk = if tokens.is_empty() { Risk::None } else { Risk::Interrupts };
     confirmation::agreed(cx.out, approver, risk, "`--yes` carries it out.")?;
     askpass::ask(cx.global)?;
-    let machines = world::machines(cx, cluster)?;
+    let machines = environment::machines(cx, cluster)?;
     // No other run may restart anything meanwhile.
     let _alone = if tokens.is_empty() {
         None
@@ -237,15 +237,15 @@ impl Round {
     /// Delivers to one machine after the other, so that a mistake does not affect all of them.
     fn carry_out(self, machines: &Machines) -> Result<Delivered, CliError> {
         real_time::wait(async {
-            let mut came = Delivered { reached: BTreeSet::new(), failed: BTreeMap::new() };
+            let mut outcome = Delivered { reached: BTreeSet::new(), failed: BTreeMap::new() };
             for given in &self.machines {
                 let name = given.machine.name.clone();
                 match deliver(machines, given).await {
-                    Ok(()) => came.reached.insert(name),
-                    Err(why) => came.failed.insert(name, why).is_some(),
+                    Ok(()) => outcome.reached.insert(name),
+                    Err(why) => outcome.failed.insert(name, why).is_some(),
                 };
             }
-            came
+            outcome
         })
     }
 }

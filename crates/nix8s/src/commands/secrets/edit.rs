@@ -150,7 +150,7 @@ fn again(cx: &Cx<'_>, wrong: &CliError) -> io::Result<bool> {
         return Ok(false);
     }
     cx.out.say(&wrong.to_string());
-    wrong.said.iter().for_each(|line| cx.out.say(&format!("  {line}")));
+    wrong.reported.iter().for_each(|line| cx.out.say(&format!("  {line}")));
     cx.out.ask("Open it again? Otherwise your changes are lost. [Y/n] ");
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer)?;

@@ -68,7 +68,7 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
             .filter(|secret| !all.values.contains_key(*secret))
             .map(|s| format!("${}", vault.variable(s)))
             .collect();
-        return if missing.is_empty() { Ok(Exit::Done) } else { Err(vault.read_only().said(missing)) };
+        return if missing.is_empty() { Ok(Exit::Done) } else { Err(vault.read_only().with_output(missing)) };
     }
     // `apply` generates secrets too, but only for recipients that the user has chosen.
     if !names_on_stdin && let Some(identity) = vault.make_identity()? {

@@ -82,23 +82,23 @@ pub(super) async fn begin(
         (code, _) if code == "200" => Ok(true),
         (code, _) if k3s::is_accepted(&code) == Some(false) => {
             let asked = output_of(machines, &k3s::accepts_token(holder, &token.text)).await;
-            let (code, said) = asked.map_err(failed)?;
+            let (code, reported) = asked.map_err(failed)?;
             match k3s::is_accepted(&code) {
                 // An earlier run was interrupted after it had changed the token.
                 Some(true) => Ok(true),
                 Some(false) => {
                     Err(failed("k3s accepts neither the new token nor the previous one".to_owned()))
                 }
-                None => Err(failed(answered(&code, &said))),
+                None => Err(failed(answered(&code, &reported))),
             }
         }
         (code, _) if code == "404" => Err(failed("this needs k3s 1.28 or newer".to_owned())),
-        (code, said) => Err(failed(answered(&code, &said))),
+        (code, reported) => Err(failed(answered(&code, &reported))),
     }
 }
 
-fn answered(code: &str, said: &str) -> String {
-    format!("k3s answered {code}: {}", said.trim())
+fn answered(code: &str, reported: &str) -> String {
+    format!("k3s answered {code}: {}", reported.trim())
 }
 
 /// Restarts each k3s that started before the new tokens were written: control planes first, one after the other, and

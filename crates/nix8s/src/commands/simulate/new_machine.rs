@@ -66,7 +66,9 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     }
     // On a real network, the boot server does this.
     if fleet.pxe.discovery.auto_approve {
-        new_member::automatic(cx, &fleet, &mut BTreeSet::new()).iter().for_each(|said| cx.out.say(said));
+        new_member::automatic(cx, &fleet, &mut BTreeSet::new())
+            .iter()
+            .for_each(|printed| cx.out.say(printed));
     }
     Ok(Exit::Done)
 }

@@ -60,7 +60,7 @@ pub struct Approved {
 }
 
 /// Shows a new machine, and the configuration file that approving it would create.
-pub async fn look(
+pub async fn show(
     State(site): State<Arc<Site>>,
     jar: CookieJar,
     Path(mac): Path<MacAddr>,
@@ -161,8 +161,8 @@ fn page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) -> Stri
                 text: draft.text,
             },
             Err(error) => {
-                let said = out.into_said();
-                Change::Wrong([error.to_string()].into_iter().chain(said).chain(error.hints).collect())
+                let reported = out.into_messages();
+                Change::Wrong([error.to_string()].into_iter().chain(reported).chain(error.hints).collect())
             }
         }
     };

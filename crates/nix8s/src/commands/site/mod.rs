@@ -192,7 +192,7 @@ fn router(site: Arc<Site>) -> Router {
         .route("/live.js", get(script))
         .route("/login", get(login_page).post(log_in))
         .route("/logout", post(log_out))
-        .route("/approve/{mac}", get(approve::look).post(approve::approve))
+        .route("/approve/{mac}", get(approve::show).post(approve::approve))
         .layer(middleware::from_fn(guarded))
         .with_state(site)
 }
@@ -219,14 +219,14 @@ async fn script() -> impl IntoResponse {
 
 /// The query parameters of `/`.
 #[derive(Deserialize)]
-struct Said {
+struct Notice {
     /// A machine that was just approved.
     approved: Option<String>,
 }
 
-async fn home(State(site): State<Arc<Site>>, jar: CookieJar, Query(said): Query<Said>) -> Response {
+async fn home(State(site): State<Arc<Site>>, jar: CookieJar, Query(reported): Query<Notice>) -> Response {
     let form = site.form(&jar);
-    let approved = said.approved;
+    let approved = reported.approved;
     work(&site, move |site, cx| Html(view::home(site, cx, reader(form.as_deref()), approved.as_deref())))
         .await
 }

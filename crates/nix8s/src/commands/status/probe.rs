@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::shown;
 use crate::commands::Cx;
+use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -25,8 +25,8 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         let overview = nix8s_engine::state::overview::read(&*state);
         overviews.extend(overview.map_err(|error| state_dir::unreadable(&state, error))?);
         let history = state_dir::history(&state)?;
-        let asked = world::runtime(cx.global)?.block_on(async {
-            let world = world::look_at(cx, &cluster, &state, Approval::default())?;
+        let asked = environment::runtime(cx.global)?.block_on(async {
+            let world = environment::read_only(cx, &cluster, &state, Approval::default())?;
             Ok(ask_gates(&world, &history).await)
         })?;
         all.push((cluster, asked));

@@ -21,11 +21,11 @@ use crate::commands::Cx;
 use crate::commands::approval::ApprovalArgs;
 use crate::commands::config::show;
 use crate::commands::doctor;
+use crate::commands::environment;
 use crate::commands::plan;
 use crate::commands::project;
 use crate::commands::sources;
 use crate::commands::state_dir;
-use crate::commands::world;
 use crate::error::CliError;
 use crate::report::findings;
 use crate::report::json as document;
@@ -85,14 +85,14 @@ fn pretty(value: &Value) -> String {
 
 fn versions(facts: &Facts) -> Value {
     let host = rustix::system::uname();
-    let said = |seen: &ProgramSeen| match seen {
+    let reported = |seen: &ProgramSeen| match seen {
         ProgramSeen::Missing => "missing".to_owned(),
         ProgramSeen::There(None) => "there".to_owned(),
         ProgramSeen::There(Some(number)) => number.to_string(),
         ProgramSeen::Failed(why) => format!("does not work: {why}"),
     };
     let programs: BTreeMap<&str, String> =
-        facts.programs.iter().map(|(program, seen)| (program.name(), said(seen))).collect();
+        facts.programs.iter().map(|(program, seen)| (program.name(), reported(seen))).collect();
     json!({
         "version": 1,
         "nix8s": env!("CARGO_PKG_VERSION"),
@@ -155,21 +155,21 @@ fn machines(
     missing: &mut Vec<String>,
 ) -> Result<Vec<Piece>, CliError> {
     let mut pieces = Vec::new();
-    for (name, looked) in &facts.machines {
-        let seen = serde_json::to_value(&looked.seen).expect("plain data");
+    for (name, probed) in &facts.machines {
+        let seen = serde_json::to_value(&probed.seen).expect("plain data");
         pieces.push(piece(format!("machines/{name}/seen.json"), pretty(&seen)));
     }
-    let answered = facts.machines.iter().filter(|(_, looked)| looked.seen.reach == Reach::Answered);
+    let answered = facts.machines.iter().filter(|(_, probed)| probed.seen.reach == Reach::Answered);
     let machines: Vec<_> = answered.filter_map(|(name, _)| cluster.machines.get(name)).collect();
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let journals = world::runtime(cx.global)?.block_on(async {
-        let world = world::look_at(cx, cluster, &state, Approval::default())?;
+    let journals = environment::runtime(cx.global)?.block_on(async {
+        let world = environment::read_only(cx, cluster, &state, Approval::default())?;
         let commands = machines.iter().map(|machine| journal::tail(machine)).collect();
         Ok(nix8s_engine::doctor::run_all(&world, commands).await)
     })?;
-    for (machine, came) in machines.iter().zip(journals) {
+    for (machine, outcome) in machines.iter().zip(journals) {
         let path = format!("machines/{}/journal.txt", machine.name);
-        match came {
+        match outcome {
             Ok(text) => pieces.push(piece(path, end(text.as_bytes()))),
             Err(why) => missing.push(format!("{path}: {why}")),
         }

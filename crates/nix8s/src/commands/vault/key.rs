@@ -90,8 +90,8 @@ mod tests {
             .unwrap();
         match std::process::Command::new("ssh-keygen").arg("-y").arg("-f").arg(&path).output() {
             Ok(output) => {
-                let said = String::from_utf8_lossy(&output.stdout);
-                assert_eq!(said.trim(), format!("{} deploy-key", public(&key).unwrap()));
+                let reported = String::from_utf8_lossy(&output.stdout);
+                assert_eq!(reported.trim(), format!("{} deploy-key", public(&key).unwrap()));
             }
             Err(_) => nix8s_lab::skipped("OpenSSH's ssh-keygen is not on the PATH"),
         }

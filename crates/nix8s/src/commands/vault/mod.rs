@@ -194,9 +194,9 @@ impl Vault {
 
     /// The error for an invalid document, with its lines.
     pub fn misunderstood(&self, wrong: &[document::Wrong]) -> CliError {
-        let said = wrong.iter().map(ToString::to_string).collect();
+        let reported = wrong.iter().map(ToString::to_string).collect();
         let message = format!("the content of {} cannot be used", self.shown);
-        CliError::new(ErrorKind::Configuration, message).said(said)
+        CliError::new(ErrorKind::Configuration, message).with_output(reported)
     }
 
     /// The public keys of all private keys; fails if a secret is not a valid key.

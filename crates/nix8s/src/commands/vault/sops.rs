@@ -60,12 +60,12 @@ fn run(command: &Command) -> Result<Redacted, CliError> {
         Why::NoRecipients => (ErrorKind::Configuration, "it has no recipient".to_owned()),
         Why::Other => (ErrorKind::ProgramFailed, format!("sops ended with {}", output.status)),
     };
-    let error = CliError::new(kind, message).said(said(why, &output));
+    let error = CliError::new(kind, message).with_output(last_errors(why, &output));
     Err(why.advice().into_iter().fold(error, CliError::hint))
 }
 
 /// The end of the program's error output.
-fn said(why: Why, output: &Output) -> Vec<String> {
+fn last_errors(why: Why, output: &Output) -> Vec<String> {
     /// Enough for sops's explanation of a failure.
     const LINES_MAX: usize = 10;
     // sops quotes plain text in the file in some of its messages, and that text may be secret.

@@ -29,7 +29,7 @@ pub fn prepare_upgrade(machine: &Machine) -> Result<(), CliError> {
     let kubectl = |verb, more: [&str; 2]| {
         let own = ["kubectl", "--kubeconfig=/etc/kubernetes/admin.conf", "--request-timeout=30s", verb];
         let object = ["--namespace=kube-system", "configmap/kubeadm-config"];
-        machine.said(&[&own[..], &object, &more].concat()).ok_or_else(|| {
+        machine.output_of(&[&own[..], &object, &more].concat()).ok_or_else(|| {
             failed(format!("kubectl could not {verb} the ConfigMap kubeadm-config in kube-system"))
         })
     };

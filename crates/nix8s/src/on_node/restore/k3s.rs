@@ -64,7 +64,7 @@ pub fn reset(machine: &Machine, snapshot: Option<&Path>) -> Result<(), CliError>
     let turn = |verb| machine.status(&["systemctl", verb, "nix8s-turn.path"]);
     turn("stop")?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
-    let unit = machine.said(&["systemctl", "cat", "k3s.service"]).unwrap_or_default();
+    let unit = machine.output_of(&["systemctl", "cat", "k3s.service"]).unwrap_or_default();
     let mut once = "[Service]\nRestart=no\n".to_owned();
     if let Some(command) = copies_to_bucket(&unit).filter(|_| snapshot.is_some()) {
         // Otherwise k3s looks for the snapshot in the bucket to which it copies its own.
@@ -93,8 +93,10 @@ pub fn reset(machine: &Machine, snapshot: Option<&Path>) -> Result<(), CliError>
     if !has_reset {
         let _ = fs::remove_file(machine.at(ROLE));
         turn("start")?;
-        let said = machine.end_of_log("k3s.service");
-        return Err(failed(format!("k3s did not reset the cluster; `journalctl -u k3s` ends with: {said}")));
+        let reported = machine.end_of_log("k3s.service");
+        return Err(failed(format!(
+            "k3s did not reset the cluster; `journalctl -u k3s` ends with: {reported}"
+        )));
     }
     machine.write(ROLE, b"write-kubeconfig-mode: \"0600\"\n").map_err(cannot)?;
     turn("start")?;
@@ -115,7 +117,7 @@ fn ends(machine: &Machine) -> bool {
     while begun.elapsed() < BEGINS {
         std::thread::sleep(Duration::from_secs(1));
         let show = ["systemctl", "show", "--property=ActiveState,Job,ExecMainStatus", "k3s.service"];
-        if let Some(status) = machine.said(&show).as_deref().and_then(exit_status) {
+        if let Some(status) = machine.output_of(&show).as_deref().and_then(exit_status) {
             return status == "0" && machine.at(HAS_RESET).exists();
         }
     }
@@ -124,8 +126,8 @@ fn ends(machine: &Machine) -> bool {
 
 /// The exit status of a unit that has started and ended. One that still waits for others, such as the network, is inactive as well, but has
 /// a job.
-fn exit_status(said: &str) -> Option<&str> {
-    let value = |name: &str| said.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+fn exit_status(reported: &str) -> Option<&str> {
+    let value = |name: &str| reported.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let waits = value("Job").is_some_and(|job| !matches!(job, "" | "0"));
     let has_ended = !waits && matches!(value("ActiveState"), Some("inactive" | "failed"));
     value("ExecMainStatus").filter(|_| has_ended)

@@ -93,9 +93,9 @@ pub fn reset(machine: &Machine) -> Result<(), CliError> {
         machine.write(MANIFEST, manifest.as_bytes()).map_err(cannot)?;
         machine.run(&["systemctl", "start", "kubelet.service"])
     };
-    let came = begin(&ordered).and_then(|()| waits(machine, ALONE));
+    let outcome = begin(&ordered).and_then(|()| waits(machine, ALONE));
     begin(&usual)?;
-    came?;
+    outcome?;
     waits(machine, ANSWERS)
 }
 
@@ -124,7 +124,7 @@ fn waits(machine: &Machine, until: &str) -> Result<(), CliError> {
     let script = format!("{ETCD}\nexport ETCDCTL_API=3\n{until}");
     let (begun, root) = (Instant::now(), machine.at("/").display().to_string());
     while begun.elapsed() < BEGINS {
-        if machine.said(&["sh", "-c", &script, "sh", &root]).is_some() {
+        if machine.output_of(&["sh", "-c", &script, "sh", &root]).is_some() {
             return Ok(());
         }
         std::thread::sleep(Duration::from_secs(2));

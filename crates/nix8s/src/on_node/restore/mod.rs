@@ -78,9 +78,9 @@ pub fn check(machine: &Machine) -> Result<Exit, CliError> {
     let restored = directory.at("restored");
     restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
     let database = restored.join("member/snap/db").display().to_string();
-    let said = machine.said(&["etcdutl", "snapshot", "status", &database, "--write-out", "json"]);
-    let said = said.ok_or_else(|| failed("etcdutl could not read the restored data"))?;
-    print!("{said}");
+    let reported = machine.output_of(&["etcdutl", "snapshot", "status", &database, "--write-out", "json"]);
+    let reported = reported.ok_or_else(|| failed("etcdutl could not read the restored data"))?;
+    print!("{reported}");
     Ok(Exit::Done)
 }
 
@@ -201,16 +201,16 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
     let kubectl = |words: &[&str]| backup::kubectl(distribution, words);
     let nodes = ["get", "nodes", "--selector=node-role.kubernetes.io/control-plane", "--output=name"];
     let begun = Instant::now();
-    let said = loop {
-        match machine.said(&words(&kubectl(&nodes))) {
-            Some(said) => break said,
+    let reported = loop {
+        match machine.output_of(&words(&kubectl(&nodes))) {
+            Some(reported) => break reported,
             None if begun.elapsed() > BEGINS => {
                 return Err(failed("the API server of the cluster did not come back"));
             }
             None => std::thread::sleep(Duration::from_secs(2)),
         }
     };
-    let others: Vec<&str> = said.lines().filter(|node| node.strip_prefix("node/") != Some(own)).collect();
+    let others: Vec<&str> = reported.lines().filter(|node| node.strip_prefix("node/") != Some(own)).collect();
     if others.is_empty() {
         return Ok(Exit::Done);
     }

@@ -12,7 +12,7 @@ pub fn dot(graph: &Graph) -> String {
     out.push_str("  node [shape=box, style=\"rounded,filled\", fontname=\"sans-serif\"];\n");
     out.push_str("  edge [fontname=\"sans-serif\", fontsize=10];\n");
     for (at, item) in graph.items.iter().enumerate() {
-        let (fill, border) = item.look.colours();
+        let (fill, border) = item.style.colours();
         let label = quoted(&format!("{}\n{}", item.title, item.note));
         if item.nodes.is_empty() {
             let _ = writeln!(out, "  i{at} [label={label}, fillcolor=\"{fill}\", color=\"{border}\"];");

@@ -24,7 +24,7 @@ pub struct Layout {
 }
 
 /// A box, or a place where an arrow crosses a layer.
-struct Place {
+struct Position {
     layer: usize,
     width: f64,
     height: f64,
@@ -35,10 +35,10 @@ struct Place {
 /// Lays out boxes of these sizes with arrows between them.
 pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
     let layers = layers(sizes.len(), edges);
-    let mut places: Vec<Place> = sizes
+    let mut places: Vec<Position> = sizes
         .iter()
         .zip(&layers)
-        .map(|((width, height), layer)| Place { layer: *layer, width: *width, height: *height, x: 0.0 })
+        .map(|((width, height), layer)| Position { layer: *layer, width: *width, height: *height, x: 0.0 })
         .collect();
     // Arrows over several layers have a place of their own in each layer between.
     let mut links = Vec::new();
@@ -47,7 +47,7 @@ pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
         let mut last = *from;
         let mut pass = vec![last];
         for layer in layers[*from] + 1..layers[*to] {
-            places.push(Place { layer, width: PASSAGE, height: 0.0, x: 0.0 });
+            places.push(Position { layer, width: PASSAGE, height: 0.0, x: 0.0 });
             links.push((last, places.len() - 1));
             last = places.len() - 1;
             pass.push(last);
@@ -120,7 +120,7 @@ fn middle(place: usize, links: &[(usize, usize)], at: &[f64], above: bool) -> f6
 }
 
 /// Moves boxes towards their neighbours, as far as the boxes next to them allow.
-fn straighten(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Place]) {
+fn straighten(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Position]) {
     for row in rows {
         let mut x = 0.0;
         for place in row {
@@ -154,12 +154,12 @@ fn straighten(rows: &[Vec<usize>], links: &[(usize, usize)], places: &mut [Place
 }
 
 /// The minimum distance between the centres of two neighbours.
-fn apart(a: &Place, b: &Place) -> f64 {
+fn apart(a: &Position, b: &Position) -> f64 {
     let gap = if a.height > 0.0 && b.height > 0.0 { GAP_X } else { GAP_PASSAGE };
     (a.width + b.width) / 2.0 + gap
 }
 
-fn finish(rows: &[Vec<usize>], places: &[Place], boxes: usize, passes: &[Vec<usize>]) -> Layout {
+fn finish(rows: &[Vec<usize>], places: &[Position], boxes: usize, passes: &[Vec<usize>]) -> Layout {
     let left = places.iter().map(|place| place.x - place.width / 2.0).fold(f64::INFINITY, f64::min);
     let right = places.iter().map(|place| place.x + place.width / 2.0).fold(f64::NEG_INFINITY, f64::max);
     let heights: Vec<f64> =
@@ -170,7 +170,7 @@ fn finish(rows: &[Vec<usize>], places: &[Place], boxes: usize, passes: &[Vec<usi
         tops.push(y);
         y += height + GAP_Y;
     }
-    let centre = |place: &Place| (place.x - left, tops[place.layer] + heights[place.layer] / 2.0);
+    let centre = |place: &Position| (place.x - left, tops[place.layer] + heights[place.layer] / 2.0);
     let corners = places[..boxes].iter().map(|place| {
         let (x, y) = centre(place);
         (x - place.width / 2.0, y - place.height / 2.0)

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::Graph;
-use super::Look;
+use super::NodeStyle;
 use super::Stroke;
 use crate::output::clean;
 
@@ -12,7 +12,7 @@ pub fn mermaid(graph: &Graph) -> String {
     let mut out = format!("---\ntitle: \"{}\"\n---\nflowchart TB\n", text(&graph.title));
     for (at, item) in graph.items.iter().enumerate() {
         let label = label(&item.title, &item.note);
-        let class = item.look.class();
+        let class = item.style.class();
         if item.nodes.is_empty() {
             let _ = writeln!(out, "  i{at}[\"{label}\"]:::{class}");
             continue;
@@ -32,9 +32,11 @@ pub fn mermaid(graph: &Graph) -> String {
             if edge.label.is_empty() { String::new() } else { format!("|\"{}\"|", text(&edge.label)) };
         let _ = writeln!(out, "  i{} {arrow}{label} i{}", edge.from, edge.to);
     }
-    for look in Look::ALL.into_iter().filter(|look| graph.items.iter().any(|item| item.look == *look)) {
-        let (fill, border) = look.colours();
-        let _ = writeln!(out, "  classDef {} fill:{fill},stroke:{border},color:#1f2328", look.class());
+    for style in
+        NodeStyle::ALL.into_iter().filter(|style| graph.items.iter().any(|item| item.style == *style))
+    {
+        let (fill, border) = style.colours();
+        let _ = writeln!(out, "  classDef {} fill:{fill},stroke:{border},color:#1f2328", style.class());
     }
     out
 }

@@ -35,7 +35,8 @@ pub struct Item {
     /// The boxes in it.
     pub nodes: Vec<Node>,
     /// Its appearance.
-    pub look: Look,
+    #[serde(rename = "look")]
+    pub style: NodeStyle,
 }
 
 /// A box inside a box.
@@ -50,7 +51,7 @@ pub struct Node {
 /// The appearance of an item, by what it represents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Look {
+pub enum NodeStyle {
     /// Anything without a colour of its own.
     Plain,
     /// Control planes.
@@ -65,7 +66,7 @@ pub enum Look {
     Erases,
 }
 
-impl Look {
+impl NodeStyle {
     /// Every appearance.
     pub const ALL: [Self; 6] =
         [Self::Plain, Self::Control, Self::Address, Self::Faint, Self::Warns, Self::Erases];

@@ -11,8 +11,8 @@ use nix8s_core::plan::Step;
 use super::Edge;
 use super::Graph;
 use super::Item;
-use super::Look;
 use super::Node;
+use super::NodeStyle;
 use super::Stroke;
 use crate::report::names::count;
 use crate::report::plan::View;
@@ -72,16 +72,16 @@ pub fn plan(view: View<'_>) -> Graph {
 }
 
 fn item((when, kind, risk, _): &Alike, steps: &[&Step]) -> Item {
-    let look = match (when, risk) {
-        (_, Risk::Erases) => Look::Erases,
-        (_, Risk::Interrupts | Risk::Removes) => Look::Warns,
-        (When::Now, Risk::None) => Look::Plain,
-        (When::Later, Risk::None) => Look::Faint,
+    let style = match (when, risk) {
+        (_, Risk::Erases) => NodeStyle::Erases,
+        (_, Risk::Interrupts | Risk::Removes) => NodeStyle::Warns,
+        (When::Now, Risk::None) => NodeStyle::Plain,
+        (When::Later, Risk::None) => NodeStyle::Faint,
     };
     let later = if *when == When::Later { "later: " } else { "" };
     if let [step] = steps {
         let note = format!("{later}{}", words::effect(&step.effect));
-        return Item { title: step.id.clone(), note, nodes: Vec::new(), look };
+        return Item { title: step.id.clone(), note, nodes: Vec::new(), style };
     }
     let first = steps.first().map(|step| words::effect(&step.effect)).unwrap_or_default();
     let same = steps.iter().all(|step| words::effect(&step.effect) == first);
@@ -91,5 +91,5 @@ fn item((when, kind, risk, _): &Alike, steps: &[&Step]) -> Item {
     };
     let note = if same { format!("{later}{first}") } else { later.trim_end_matches(": ").to_owned() };
     let title = format!("{}: {}", words::verb(*kind), count(steps.len(), "machine"));
-    Item { title, note, nodes: steps.iter().map(node).collect(), look }
+    Item { title, note, nodes: steps.iter().map(node).collect(), style }
 }

@@ -5,7 +5,7 @@ use nix8s_core::reconcile::RECONCILERS;
 use super::Edge;
 use super::Graph;
 use super::Item;
-use super::Look;
+use super::NodeStyle;
 use super::Stroke;
 
 /// Every reconciler, what it writes, and which ones read that.
@@ -18,7 +18,7 @@ pub fn reconcilers() -> Graph {
         title: row.name.to_owned(),
         note: row.does.to_owned(),
         nodes: Vec::new(),
-        look: Look::Plain,
+        style: NodeStyle::Plain,
     };
     let mut edges = Vec::new();
     for (to, row) in RECONCILERS.iter().enumerate() {

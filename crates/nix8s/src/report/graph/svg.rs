@@ -120,7 +120,7 @@ fn draw(out: &mut String, item: &Item, corner: (f64, f64), size: (f64, f64)) {
     let _ = writeln!(
         out,
         "<rect class=\"box {}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{:.1}\" height=\"{:.1}\" rx=\"7\"/>",
-        item.look.class(),
+        item.style.class(),
         size.0,
         size.1
     );

@@ -30,7 +30,7 @@ fn external_text_is_escaped() {
         title: hostile.to_owned(),
         note: hostile.to_owned(),
         nodes,
-        look: Look::Plain,
+        style: NodeStyle::Plain,
     };
     let node = Node { title: hostile.to_owned(), note: hostile.to_owned() };
     let graph = Graph {

@@ -8,8 +8,8 @@ use nix8s_core::model::Role;
 use super::Edge;
 use super::Graph;
 use super::Item;
-use super::Look;
 use super::Node;
+use super::NodeStyle;
 use super::Stroke;
 use crate::report::names::count;
 use crate::report::names::natural;
@@ -36,8 +36,10 @@ fn add(graph: &mut Graph, cluster: &Cluster) {
         (Some(vip), Some(control_planes)) => {
             let mode = serde_json::to_value(cluster.ha.mode).expect("a unit variant serialises to its name");
             let note = format!("{} · API of {}", mode.as_str().unwrap_or_default(), cluster.name);
-            let item =
-                push(graph, Item { title: vip.to_string(), note, nodes: Vec::new(), look: Look::Address });
+            let item = push(
+                graph,
+                Item { title: vip.to_string(), note, nodes: Vec::new(), style: NodeStyle::Address },
+            );
             join(graph, item, control_planes, "", Stroke::Solid);
             Some(item)
         }
@@ -73,10 +75,10 @@ fn group(graph: &mut Graph, cluster: &Cluster, role: Role) -> Option<usize> {
     if machines.is_empty() {
         return None;
     }
-    let (noun, look) = match role {
-        Role::ControlPlane => ("control plane", Look::Control),
-        Role::Worker => ("worker", Look::Plain),
-        Role::None => ("machine", Look::Faint),
+    let (noun, style) = match role {
+        Role::ControlPlane => ("control plane", NodeStyle::Control),
+        Role::Worker => ("worker", NodeStyle::Plain),
+        Role::None => ("machine", NodeStyle::Faint),
     };
     let first = &cluster.ha.first_server;
     let node = |machine: &&Machine| {
@@ -96,15 +98,15 @@ fn group(graph: &mut Graph, cluster: &Cluster, role: Role) -> Option<usize> {
     };
     let title = format!("{}: {}", cluster.name, count(machines.len(), noun));
     let nodes = machines.iter().map(node).collect();
-    Some(push(graph, Item { title, note, nodes, look }))
+    Some(push(graph, Item { title, note, nodes, style }))
 }
 
 /// One item for each provisioner, however many clusters it serves.
 fn provisioner(graph: &mut Graph, name: &str) -> usize {
-    let known = graph.items.iter().position(|item| item.look == Look::Faint && item.title == name);
+    let known = graph.items.iter().position(|item| item.style == NodeStyle::Faint && item.title == name);
     known.unwrap_or_else(|| {
         let note = "provisioner".to_owned();
-        push(graph, Item { title: name.to_owned(), note, nodes: Vec::new(), look: Look::Faint })
+        push(graph, Item { title: name.to_owned(), note, nodes: Vec::new(), style: NodeStyle::Faint })
     })
 }
 

@@ -14,7 +14,7 @@ use crate::history::ScriptFailed;
 use crate::history::ScriptHistory;
 use crate::model::MachineName;
 use crate::model::OnFailure;
-use crate::model::Place;
+use crate::model::RunsOn;
 use crate::model::Script;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
@@ -33,8 +33,8 @@ pub fn link(script: &Script, machine: Option<&MachineName>, key: &str) -> Planne
     };
     let when = script.when.to_string();
     let reason = match script.place {
-        Place::Local => Purpose::ScriptHere { when },
-        Place::Node => Purpose::ScriptOnMachine { when },
+        RunsOn::Local => Purpose::ScriptHere { when },
+        RunsOn::Node => Purpose::ScriptOnMachine { when },
     };
     (effect, reason)
 }
@@ -89,12 +89,12 @@ pub fn failed_reason(
 pub fn can_run(cx: &Machines<'_>, script: &Script, view: &MachineView<'_>) -> bool {
     let left_alone = matches!(view.situation, Situation::Skip | Situation::Paused | Situation::Away)
         || view.machine.is_some_and(|m| m.skip);
-    let reachable = script.place == Place::Local || (view.probe.is_some() && !view.history.lost);
+    let reachable = script.place == RunsOn::Local || (view.probe.is_some() && !view.history.lost);
     !left_alone && reachable && cx.is_named(view.name) && script.concerns(view.name)
 }
 
 /// The skipped machine on which a script of the cluster would have to run.
 pub fn skipped_place<'a>(cx: &Machines<'a>, script: &'a Script) -> Option<&'a MachineName> {
-    let on = script.on.as_ref().filter(|_| script.place == Place::Node)?;
+    let on = script.on.as_ref().filter(|_| script.place == RunsOn::Node)?;
     cx.cluster.machines.get(on).is_none_or(|m| m.skip).then_some(on)
 }

@@ -67,7 +67,7 @@ pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Re
     {
         return Some(reason);
     }
-    if view.history.lost && matches!(view.reach, Reach::Answered) && !view.is_other_metal() {
+    if view.history.lost && matches!(view.reach, Reach::Answered) && !view.is_other_hardware() {
         return Some(match view.history.replace {
             true => Reason::ReplacedAnswers { name },
             false => Reason::LostAnswers { name },

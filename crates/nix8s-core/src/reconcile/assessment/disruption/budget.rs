@@ -173,7 +173,7 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
             true => Reason::EveryMemberLeaves { name, cluster },
             // The control plane that would remove it may itself need the change that has to wait for the
             // removal.
-            false => Reason::NobodyTakesItOut { name },
+            false => Reason::NoControlPlaneToRemoveIt { name },
         });
     }
     let needed = majority(members);

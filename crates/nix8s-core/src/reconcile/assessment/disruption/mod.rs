@@ -176,7 +176,7 @@ fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
         | Situation::Adopt
         | Situation::NeedsErase
         | Situation::WrongSystem
-        | Situation::NotOurs
+        | Situation::Unmanaged
         | Situation::Unknown
         | Situation::Orphan
         | Situation::Join

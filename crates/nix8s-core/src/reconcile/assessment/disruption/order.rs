@@ -45,7 +45,7 @@ impl<'a> Order<'a> {
             |c: &&Candidate<'_, 'a>| c.view.name == first && c.kind == Disruption::Version && able(c);
         // A machine that is rolling back is a candidate only afterwards, and will be updated then: the system
         // that it runs now does not count.
-        let armed = || {
+        let unconfirmed = || {
             cx.views.values().find(|v| {
                 let worker =
                     v.machine.is_some_and(|m| m.role == Role::Worker && !m.skip) && cx.is_named(v.name);
@@ -62,7 +62,7 @@ impl<'a> Order<'a> {
                     v.machine.is_some_and(|m| m.role == Role::ControlPlane && !m.skip) && changes_version(v)
                 })
                 .map(|v| v.name),
-            worker_to_update: system(false).or_else(|| armed().map(|v| v.name)),
+            worker_to_update: system(false).or_else(|| unconfirmed().map(|v| v.name)),
             control_plane_to_update: system(true),
             first_to_upgrade: candidates
                 .iter()

@@ -51,6 +51,6 @@ fn comes(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
             | Situation::NeedsErase
     );
     // It uses the hardware of a member that has left since.
-    let is_freed = || view.situation == Situation::NotOurs && another_member(view, cx).is_none();
+    let is_freed = || view.situation == Situation::Unmanaged && another_member(view, cx).is_none();
     (is_coming || is_freed()) && view.node_absent()
 }

@@ -120,7 +120,7 @@ pub(super) fn system_refusal(
         let (next, wanted) = (runs.next_minor(), wanted.clone());
         return Some(Reason::StepsBetween { name, runs: runs.clone(), next, wanted });
     }
-    if let Some(why) = Rule::BadSystems.refuses(c.view.why_bad()) {
+    if let Some(why) = Rule::FailedSystems.refuses(c.view.why_bad()) {
         return Some(Reason::FailedBefore { name, why: why.to_owned() });
     }
     halted.cloned()

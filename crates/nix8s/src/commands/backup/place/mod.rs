@@ -49,8 +49,8 @@ pub fn all<'c>(cx: &Cx<'_>, cluster: &'c Cluster) -> Result<Vec<(String, BackupP
     let Backup { to, endpoint, region, .. } = &cluster.backup;
     if to.is_empty() {
         // Next to the state directory, which `reset` and `destroy` move away: no cluster can have this name.
-        let beside = state_dir::state_base(cx.global)?.join(format!("{}.backups", cluster.name));
-        return Ok(vec![(beside.display().to_string(), BackupPlace::Directory(beside))]);
+        let adjacent = state_dir::state_base(cx.global)?.join(format!("{}.backups", cluster.name));
+        return Ok(vec![(adjacent.display().to_string(), BackupPlace::Directory(adjacent))]);
     }
     let place = |place: &'c Destination| {
         let kept = match place {

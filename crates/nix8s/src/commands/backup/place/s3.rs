@@ -102,8 +102,8 @@ impl<'c> S3<'c> {
             if let Some(token) = more.take() {
                 list.with_continuation_token(token);
             }
-            let said = self.ask("list the backups in", list.sign(SIGNED).as_str(), "")?;
-            let listed = ListObjectsV2::parse_response(&said).map_err(|error| {
+            let reported = self.ask("list the backups in", list.sign(SIGNED).as_str(), "")?;
+            let listed = ListObjectsV2::parse_response(&reported).map_err(|error| {
                 let message =
                     format!("the S3 service of the bucket {} did not return a list", self.bucket.name());
                 CliError::new(ErrorKind::ProgramFailed, message)

@@ -50,10 +50,10 @@ impl S3<'_> {
     pub fn put_in_parts(&self, file: &Path, name: &str, size: u64) -> Result<(), CliError> {
         let key = self.key(name);
         let url = CreateMultipartUpload::new(&self.bucket, self.signer()?, &key).sign(SIGNED);
-        let said = self.ask(DOING, url.as_str(), "request = \"POST\"\n")?;
+        let reported = self.ask(DOING, url.as_str(), "request = \"POST\"\n")?;
         // Servers disagree on the name and the namespace of the element around it: rclone's differs from Amazon's.
-        let id = said.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
-        let (id, _) = id.ok_or_else(|| self.unclear(&said))?;
+        let id = reported.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
+        let (id, _) = id.ok_or_else(|| self.unclear(&reported))?;
         self.parts(file, &key, id, size).inspect_err(|_| {
             let url =
                 AbortMultipartUpload::new(&self.bucket, self.credentials.as_ref(), &key, id).sign(SIGNED);
@@ -79,16 +79,21 @@ impl S3<'_> {
         let all = CompleteMultipartUpload::new(&self.bucket, self.signer()?, key, id, tags);
         let url = all.sign(SIGNED);
         let more = format!("header = \"Content-Type: application/xml\"\ndata = {}\n", quoted(&all.body()));
-        let said = self.ask(DOING, url.as_str(), &more)?;
+        let reported = self.ask(DOING, url.as_str(), &more)?;
         // The answer may start before the result is known, so its status is not enough.
-        if said.contains("<CompleteMultipartUploadResult") { Ok(()) } else { Err(self.unclear(&said)) }
+        if reported.contains("<CompleteMultipartUploadResult") {
+            Ok(())
+        } else {
+            Err(self.unclear(&reported))
+        }
     }
 
-    fn unclear(&self, said: &str) -> CliError {
+    fn unclear(&self, reported: &str) -> CliError {
         let message = format!(
             "the S3 service of the bucket {} did not accept the multipart upload",
             self.bucket.name()
         );
-        CliError::new(ErrorKind::ProgramFailed, message).said(vec![said.chars().take(500).collect()])
+        CliError::new(ErrorKind::ProgramFailed, message)
+            .with_output(vec![reported.chars().take(500).collect()])
     }
 }

@@ -89,18 +89,18 @@ impl Environment {
 }
 
 /// The environment of a cluster: a simulation, or the real machines. Must be called inside the runtime.
-pub fn environment(
+pub fn open(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     state: &Arc<StateDir>,
     approval: Approval,
 ) -> Result<Environment, CliError> {
-    environment_in(cx, cluster, state, Arc::clone(state) as Arc<dyn Store>, approval)
+    open_in(cx, cluster, state, Arc::clone(state) as Arc<dyn Store>, approval)
 }
 
 /// The environment of a cluster whose events are recorded in `store`, which is about the directory of
 /// `state`. Must be called inside the runtime.
-pub fn environment_in(
+pub fn open_in(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     state: &Arc<StateDir>,
@@ -203,7 +203,7 @@ fn simulate(
 /// The environment of a cluster for commands that only read: nothing is written to its state. A simulation
 /// stays in memory, and one that does not exist yet is shown in its initial state. Must be called inside the
 /// runtime.
-pub fn look_at(
+pub fn read_only(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     state: &Arc<StateDir>,
@@ -248,12 +248,16 @@ fn through(
     simulation.new_run(&approval);
     // The checks need to know which machines the user has declared lost.
     let history = snapshot::read(&*store).map(|read| read.history).unwrap_or_default();
-    let said = marker::pending(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
+    let reported = marker::pending(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
         What::MarkedDelete { machine, lost: true, .. } => Some(machine),
         _ => None,
     });
-    let lost =
-        history.machines.iter().filter(|(_, history)| history.lost).map(|(name, _)| name.clone()).chain(said);
+    let lost = history
+        .machines
+        .iter()
+        .filter(|(_, history)| history.lost)
+        .map(|(name, _)| name.clone())
+        .chain(reported);
     simulation.with(|world| world.check.lost.extend(lost));
     World::new(Arc::clone(cluster), simulation.ports(store), ".".to_owned(), approval)
 }

@@ -15,7 +15,7 @@ use super::Ms;
 
 /// The hardware of a machine, with its state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Metal {
+pub struct Host {
     /// The machine in the configuration that it belongs to.
     pub name: MachineName,
     /// The address at which it answers.
@@ -106,7 +106,8 @@ pub enum Content {
     /// Another system, which is bootable, or other data.
     Foreign(String),
     /// The layout of nix8s, from the installation with this id.
-    Ours(String),
+    #[serde(rename = "Ours")]
+    Managed(String),
 }
 
 /// A NixOS installation on a disk.
@@ -177,14 +178,16 @@ pub struct Switch {
     pub boots: bool,
     /// Whether the new system has booted.
     #[serde(default)]
-    pub came_up: bool,
+    #[serde(rename = "came_up")]
+    pub has_booted: bool,
 }
 
 /// The state of a switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SwitchState {
     /// Unconfirmed: it will be rolled back unless a confirmation arrives.
-    Armed,
+    #[serde(rename = "Armed")]
+    Unconfirmed,
     /// Confirmed: the new system stays.
     Confirmed,
     /// Rolled back.
@@ -200,7 +203,7 @@ pub struct Health {
     pub since: Ms,
 }
 
-impl Metal {
+impl Host {
     /// Whether it is powered on and has finished booting.
     pub fn is_up(&self, now: Ms) -> bool {
         self.power && now >= self.up_at && self.os != Running::Nothing
@@ -237,7 +240,7 @@ impl Metal {
         }
         let foreign = self.disks.iter().filter(|d| !d.data).find_map(|d| match &d.content {
             Content::Foreign(os) => Some(os.clone()),
-            Content::Empty | Content::Ours(_) => None,
+            Content::Empty | Content::Managed(_) => None,
         });
         match (foreign, self.installer) {
             (Some(os), _) => Running::Foreign(os),
