@@ -211,9 +211,28 @@ pub fn refusal(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> O
     })
 }
 
+/// By how much the revision of a snapshot is raised, so that it is later than any that a client has seen. The result is the time in
+/// microseconds: with a fixed amount, revisions would go backwards when a cluster is restored for the second time.
+pub fn revision_bump(revision: i64, now: Timestamp) -> i64 {
+    /// What etcd recommends, for a machine whose clock is behind.
+    const FIXED: i64 = 1_000_000_000;
+    Some(now.as_microsecond().saturating_sub(revision)).filter(|bump| *bump > 0).unwrap_or(FIXED)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn revisions_only_grow_whichever_backup_is_restored_next() {
+        let restored = |revision: i64, minute: u32| {
+            revision + revision_bump(revision, format!("2026-12-20T23:{minute}:00Z").parse().unwrap())
+        };
+        let first = restored(5_000, 10);
+        let second = restored(first + 1_000_000, 12);
+        assert!(second > first + 2_000_000 && restored(5_000, 14) > second + 2_000_000);
+        assert!(revision_bump(second, Timestamp::UNIX_EPOCH) >= 1_000_000_000);
+    }
 
     fn prod() -> ClusterName {
         "prod".parse().unwrap()

@@ -28,6 +28,13 @@ fn runs(lab: &Lab) {
     assert_eq!(secret, "aHVudGVyMg==");
 }
 
+/// The newest revision of the cluster's objects.
+fn revision(lab: &Lab) -> u64 {
+    let list: serde_json::Value =
+        serde_json::from_str(&kubectl(lab, &["get", "--raw", "/api/v1/namespaces"])).unwrap();
+    list["metadata"]["resourceVersion"].as_str().unwrap().parse().unwrap()
+}
+
 /// Removes all files of Kubernetes from a control plane.
 const WIPE: &str = "systemctl stop k0s k3s kubelet; /run/current-system/sw/bin/k3s-killall.sh >/dev/null 2>&1; pkill -x etcd; pkill kube-
     rm -rf /var/lib/rancher/k3s/server /var/lib/k0s/etcd /var/lib/k0s/pki /var/lib/etcd/member /etc/kubernetes/pki /etc/kubernetes/*.conf /etc/kubernetes/manifests/*";
@@ -105,6 +112,7 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     }
     let plan = nix8s(lab, &["restore", "prod", "--from", "newest"], 4);
     assert!(plan.contains("Deployment later in default") && plan.contains("--confirm prod"), "{plan}");
+    let seen = revision(lab);
     for host in lab.hosts().filter(|host| host.name().contains("cp")) {
         host.run(&["sh", "-c", WIPE]);
     }
@@ -112,6 +120,7 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     println!("{printed}");
     is_well(lab, nodes, &version);
     runs(lab);
+    assert!(revision(lab) > seen + 1_000_000, "no client knows a revision of the restored cluster");
     let deployments = kubectl(lab, &["get", "deployments", "--output=name"]);
     assert_eq!(deployments.trim(), "deployment.apps/web", "{printed}");
 }

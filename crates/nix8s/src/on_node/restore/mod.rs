@@ -24,6 +24,7 @@ use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_core::tool::backup::REPLACED;
 use nix8s_core::tool::etcd_wal;
 use nix8s_engine::state::file::PRIVATE;
+use serde_json::Value;
 
 use super::backup::Directory;
 use super::failed;
@@ -59,17 +60,33 @@ fn unpacked_size(mut file: &File) -> io::Result<u64> {
     Ok(u32::from_le_bytes(size).into())
 }
 
-/// Makes clients that know later revisions notice that these are gone, so that they list everything again instead of
-/// continuing with their old state. The number is etcd's own recommendation: more than a cluster writes between a
-/// backup and its loss.
-const BUMP: [&str; 3] = ["--bump-revision", "1000000000", "--mark-compacted"];
-
-/// Restores etcd's data from a snapshot into a directory.
+/// Restores etcd's data from a snapshot into a directory. Clients that know later revisions notice that these are gone,
+/// and list everything again instead of continuing with their old state.
 fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[String]) -> Result<(), CliError> {
+    let status: Value = serde_json::from_str(&status(machine, snapshot)?).unwrap_or_default();
+    let revision =
+        status["revision"].as_i64().ok_or_else(|| failed("etcdutl reported no revision of the snapshot"))?;
+    let bump = nix8s_core::backup::revision_bump(revision, Timestamp::now()).to_string();
     let (from, into) = (snapshot.display().to_string(), into.display().to_string());
-    let how = ["etcdutl", "snapshot", "restore", &from, "--data-dir", &into];
-    let member = member.iter().map(String::as_str);
-    machine.run(&how.into_iter().chain(BUMP).chain(member).collect::<Vec<_>>())
+    let how = [
+        "etcdutl",
+        "snapshot",
+        "restore",
+        &from,
+        "--data-dir",
+        &into,
+        "--bump-revision",
+        &bump,
+        "--mark-compacted",
+    ];
+    machine.run(&how.into_iter().chain(words(member)).collect::<Vec<_>>())
+}
+
+/// The revision and the number of keys in a database of etcd, as JSON.
+fn status(machine: &Machine, database: &Path) -> Result<String, CliError> {
+    let database = database.display().to_string();
+    let status = machine.output_of(&["etcdutl", "snapshot", "status", &database, "--write-out", "json"]);
+    status.ok_or_else(|| failed("etcdutl could not read etcd's data in the backup"))
 }
 
 /// Restores the backup that was sent to this machine with etcd's own program, and prints how many keys it contains.
@@ -77,10 +94,7 @@ pub fn check(machine: &Machine) -> Result<Exit, CliError> {
     let directory = unpack(machine)?;
     let restored = directory.at("restored");
     restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
-    let database = restored.join("member/snap/db").display().to_string();
-    let reported = machine.output_of(&["etcdutl", "snapshot", "status", &database, "--write-out", "json"]);
-    let reported = reported.ok_or_else(|| failed("etcdutl could not read the restored data"))?;
-    print!("{reported}");
+    print!("{}", status(machine, &restored.join("member/snap/db"))?);
     Ok(Exit::Done)
 }
 
