@@ -32,6 +32,9 @@ pub struct Manifest {
     pub version: u32,
     /// The cluster that was backed up.
     pub cluster: ClusterName,
+    /// Its UID, which tells clusters of the same name apart; `None` if its API server did not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uid: Option<String>,
     /// The cluster's Kubernetes distribution.
     pub distribution: Distribution,
     /// The version of Kubernetes that the control plane ran.
@@ -211,6 +214,12 @@ pub fn refusal(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> O
     })
 }
 
+/// Whether a backup is of another cluster with the same name. `own` are the UIDs that are known of this one, whole or as in the names
+/// of backups: the one that it has now, and that of its last backup, which differ if it was created again to be restored.
+pub fn is_of_another(uid: Option<&str>, own: &[&str]) -> bool {
+    uid.is_some_and(|uid| !own.is_empty() && own.iter().all(|own| own.get(..UID) != uid.get(..UID)))
+}
+
 /// By how much the revision of a snapshot is raised, so that it is later than any that a client has seen. The result is the time in
 /// microseconds: with a fixed amount, revisions would go backwards when a cluster is restored for the second time.
 pub fn revision_bump(revision: i64, now: Timestamp) -> i64 {
@@ -256,6 +265,14 @@ mod tests {
             "prod-20261220T233400Z-before01.tar.gz.age",
         ];
         assert!(others.iter().all(|name| named(&prod(), name).is_none()));
+    }
+
+    #[test]
+    fn a_backup_is_of_another_cluster_if_it_has_none_of_the_known_uids() {
+        let uid = Some("1f3a9c2e-8a31-4ba8-9c38-fc1b9a1c9a35");
+        assert!(is_of_another(uid, &["00000000-8a31-4ba8-9c38-fc1b9a1c9a35", "11111111"]));
+        assert!(!is_of_another(uid, &["00000000-8a31-4ba8-9c38-fc1b9a1c9a35", "1f3a9c2e"]));
+        assert!(!is_of_another(uid, &[]) && !is_of_another(None, &["11111111"]));
     }
 
     fn made(day: u32, missed: &[&str]) -> LastBackup {

@@ -119,6 +119,7 @@ fn a_backup_that_does_not_fit_is_refused_with_the_reason() {
     let fits = Manifest {
         version: 1,
         cluster: cluster.name.clone(),
+        uid: None,
         distribution: K3s,
         kubernetes: "v1.34.1".parse().unwrap(),
         etcd: None,

@@ -1,13 +1,14 @@
 //! `nix8s restore`.
 
+mod check;
 mod earlier;
+mod preview;
 
 use std::time::Duration;
 use std::time::Instant;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
-use nix8s_core::backup;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
@@ -15,22 +16,16 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::Transition;
-use nix8s_core::model::Version;
 use nix8s_core::tool::backup::ARCHIVE;
-use nix8s_core::tool::backup::REPLACED;
-use nix8s_core::value::age;
 use nix8s_engine::real::Machines;
 
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::askpass;
-use crate::commands::backup::Opened;
 use crate::commands::backup::open;
 use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::control_planes;
-use crate::commands::control_planes::Present;
-use crate::commands::created;
 use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::project;
@@ -40,8 +35,6 @@ use crate::commands::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::report::status::date;
-use crate::report::words::sentence_list;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -68,6 +61,9 @@ pub struct RestoreArgs {
     /// A control plane that is gone for good; may be repeated
     #[arg(long, value_name = "NODE")]
     lost: Vec<String>,
+    /// Accept a backup of another cluster with this name, or from before this one was created again
+    #[arg(long)]
+    other_cluster: bool,
     /// The cluster's name again, if there is no terminal to type it on
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
@@ -75,7 +71,7 @@ pub struct RestoreArgs {
 
 /// Restores a cluster.
 pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
-    let RestoreArgs { cluster, from, on, lost, confirm } = args;
+    let RestoreArgs { cluster, from, on, lost, other_cluster, confirm } = args;
     access::refuse_simulated(cx, "restore")?;
     let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
     let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
@@ -95,11 +91,14 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
         present.iter().find(|one| one.machine.name == *usual).or(present.first())
     })?;
     let goes_back = earlier::goes_back(&cluster, &present);
-    fits(&opened, &cluster, first, goes_back)?;
+    check::fits(&opened, &cluster, first, goes_back)?;
+    if !other_cluster {
+        check::is_own(cx, &opened, &cluster, &machines, &present)?;
+    }
     if let Some(token) = &opened.held.token {
         secrets::was_rotated(cx, &cluster, token)?;
     }
-    let lines = reported(&opened, &cluster, &machines, &present, first);
+    let lines = preview::lines(&opened, &cluster, &machines, &present, first);
     confirmation::by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
     let state = state_dir::open_to_plan(cx, &cluster.name, "restore")?;
     let held = exclusive::hold(cx, &cluster, &state)?;
@@ -175,92 +174,4 @@ fn joined_since<'c>(cluster: &'c Cluster, history: &History, at: Timestamp) -> V
 fn not_sent(machine: &Machine, why: &str) -> CliError {
     let message = format!("could not copy the backup to {}: {why}", machine.name);
     CliError::new(ErrorKind::MachineFailed, message).hint("Run the same command again.")
-}
-
-/// Refuses a backup that does not fit this cluster.
-fn fits(opened: &Opened, cluster: &Cluster, first: &Present<'_>, goes_back: bool) -> Result<(), CliError> {
-    let runs = first.probe.running.as_ref().and_then(|system| system.version.clone());
-    let installed: Version = runs.filter(|_| !goes_back).unwrap_or_else(|| cluster.version.clone());
-    match backup::refusal(&opened.held.manifest, cluster, &installed) {
-        Some(why) => Err(CliError::new(
-            ErrorKind::MachineRefused,
-            format!("{} cannot be restored from {}: {why}", cluster.name, opened.name),
-        )),
-        None => Ok(()),
-    }
-}
-
-/// The planned steps, a line each.
-fn reported(
-    opened: &Opened,
-    cluster: &Cluster,
-    machines: &Machines,
-    present: &[Present<'_>],
-    first: &Present<'_>,
-) -> Vec<String> {
-    let (name, manifest, machine) = (&cluster.name, &opened.held.manifest, first.machine);
-    let mut lines = vec![format!(
-        "{name} is restored as of {}, {} ago (Kubernetes {}, from {}):",
-        date(manifest.at),
-        age(Timestamp::now(), manifest.at),
-        manifest.kubernetes,
-        manifest.machine
-    )];
-    if earlier::goes_back(cluster, present) {
-        lines.push(format!(
-            "  all machines: return to Kubernetes {}, as configured, and restart it",
-            cluster.version.minor_only()
-        ));
-    }
-    lines.push(format!("  {}: restores the cluster from the backup", machine.name));
-    let others = control_planes::names(present, &machine.name);
-    if !others.is_empty() {
-        lines.push(format!("  {}: Kubernetes is removed, then they join again", sentence_list(&others)));
-    }
-    lines.push("  workers keep their pods; the API is unavailable for some minutes".to_owned());
-    match since(machines, cluster, present, manifest.at) {
-        Some(lost) if lost.is_empty() => {
-            lines.push(
-                "No namespace, workload, service or volume claim was created since. Changes made \
-                        since are lost."
-                    .to_owned(),
-            );
-        }
-        Some(lost) => {
-            lines.push("These were created since and are lost, as are all changes:".to_owned());
-            let more = lost.len().saturating_sub(SHOWN);
-            lines.extend(lost.into_iter().take(SHOWN).map(|one| format!("  {one}")));
-            if more > 0 {
-                lines.push(format!("  and {more} more"));
-            }
-        }
-        None => lines.push(
-            "Everything created or changed since is lost. It cannot be listed: the API does \
-                            not answer."
-                .to_owned(),
-        ),
-    }
-    lines.push(format!(
-        "The current etcd data is kept on each control plane, in {REPLACED} or next to the new data."
-    ));
-    lines
-}
-
-/// How many objects are listed before the rest is only counted.
-const SHOWN: usize = 20;
-
-/// Kinds of objects whose loss users notice.
-const KINDS: &str =
-    "namespaces,deployments,statefulsets,daemonsets,cronjobs,services,ingresses,persistentvolumeclaims";
-
-/// Objects that were created after a backup; `None` if the API does not answer.
-fn since(
-    machines: &Machines,
-    cluster: &Cluster,
-    present: &[Present<'_>],
-    at: Timestamp,
-) -> Option<Vec<String>> {
-    let asked = present.iter().filter(|one| one.probe.datastore).map(|one| one.machine);
-    let all = created::objects(machines, cluster.distribution, asked, &[KINDS])?;
-    Some(all.into_iter().filter(|(created, _)| *created > at).map(|(_, object)| object).collect())
 }

@@ -118,9 +118,12 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliErr
     };
     let keys = encryption_keys(machine, wanted.distribution);
     let files = files.iter().copied().chain(keys.as_deref());
+    let print_uid = print_uid(wanted.distribution);
+    let uid = machine.output_of(&print_uid.iter().map(String::as_str).collect::<Vec<_>>());
     let manifest = Manifest {
         version: FORMAT,
         cluster: wanted.cluster.clone(),
+        uid,
         distribution: wanted.distribution,
         kubernetes: version.ok_or_else(|| {
             failed(
@@ -138,8 +141,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliErr
     let written =
         archive::hashed(io::stdout().lock(), |out| archive::write(out, &wanted.recipients, &content));
     let ((), digest) = written.map_err(|error| failed("could not write the backup").because(error))?;
-    let print_uid = print_uid(wanted.distribution);
-    if let Some(uid) = machine.output_of(&print_uid.iter().map(String::as_str).collect::<Vec<_>>()) {
+    if let Some(uid) = &manifest.uid {
         eprintln!("{UID}{uid}");
     }
     eprintln!("{DIGEST}{digest}");

@@ -17,6 +17,7 @@ use crate::error::CliError;
 use crate::error::Exit;
 pub use find::Opened;
 pub use find::open;
+pub use record::last;
 
 const EXAMPLES: &str = "\
 Examples:
