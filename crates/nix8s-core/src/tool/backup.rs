@@ -122,7 +122,7 @@ pub fn check(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "check-backup"], LONG)
 }
 
-/// The end of the log of this machine's etcd; `null` if it has none.
+/// The end of the log of this machine's etcd; `null` if it has none, or is a learner.
 pub fn etcd_end(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "etcd-end"], SHORT)
 }

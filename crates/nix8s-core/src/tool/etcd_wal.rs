@@ -5,6 +5,8 @@
 //! contains the padding's length), the record, the padding (etcd, server/storage/wal/decoder.go). A record is
 //! a protobuf with a type, a checksum and data.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -18,62 +20,92 @@ pub struct LogEnd {
 }
 
 /// Types of records (etcd, server/storage/wal/wal.go).
+const METADATA: u64 = 1;
 const ENTRY: u64 = 2;
+const STATE: u64 = 3;
 const SNAPSHOT: u64 = 5;
 
-/// The end of the log in this file; `None` if it has no entry. An incomplete record at the end was never
-/// acknowledged.
-pub fn end(mut file: &[u8]) -> Option<LogEnd> {
+/// The end of the log in this file; `None` if it has no entry.
+pub fn end(file: &[u8]) -> Option<LogEnd> {
     let mut last = None;
-    while let Some((length, rest)) = file.split_first_chunk::<8>() {
-        let field = u64::from_le_bytes(*length);
-        let (record, padding) =
-            (field & !(0xff << 56), if field >> 63 == 1 { (field >> 56) & 0x7 } else { 0 });
-        let (Ok(record), Ok(padding)) = (usize::try_from(record), usize::try_from(padding)) else { break };
-        let Some((frame, rest)) = record.checked_add(padding).and_then(|whole| rest.split_at_checked(whole))
-        else {
-            break;
+    for (kind, data) in records(file) {
+        // Both contain two numbers, in different fields: an entry its term and index, a snapshot its index and term.
+        let index = match kind {
+            ENTRY => number(data, 3),
+            SNAPSHOT => number(data, 1),
+            _ => continue,
         };
-        // Space that was allocated and not written yet is zero.
-        if record == 0 {
-            break;
-        }
-        last = match position(&frame[..record]) {
-            // An entry replaces later ones of an earlier term. A snapshot is of what was applied, which may end before the log.
-            Some((ENTRY, end)) => Some(end),
-            Some((_, end)) => last.max(Some(end)),
-            None => last,
-        };
-        file = rest;
+        let end = Some(LogEnd { term: number(data, 2), index }).filter(|end| *end != LogEnd::default());
+        // An entry replaces later ones of an earlier term. A snapshot is of what was applied, which may end before the log.
+        last = if kind == ENTRY { end.or(last) } else { last.max(end) };
     }
     last
 }
 
-/// The position in the log that a record refers to, and the type of the record.
-fn position(record: &[u8]) -> Option<(u64, LogEnd)> {
-    let (mut kind, mut data) = (0, &[][..]);
-    for (field, value) in Fields(record) {
-        match (field, value) {
-            (1, Value::Number(number)) => kind = number,
-            (3, Value::Bytes(bytes)) => data = bytes,
-            _ => {}
+/// Whether the member whose log is in these files, oldest first, has no vote yet. Such a member cannot continue alone: etcd would
+/// remove all voters, and never start again. Its own API does not say so without a quorum.
+pub fn is_learner(files: impl IntoIterator<Item = Vec<u8>>) -> bool {
+    /// The type of an entry that changes the members, and the types of such changes (etcd-io/raft, raftpb/raft.proto).
+    const CONF_CHANGE: u64 = 1;
+    const ADD_VOTER: u64 = 0;
+    const ADD_LEARNER: u64 = 3;
+    let (mut own, mut committed, mut is_learner_from) = (0, 0, BTreeMap::new());
+    for file in files {
+        for (kind, data) in records(&file) {
+            match kind {
+                METADATA => own = number(data, 1),
+                STATE => committed = committed.max(number(data, 3)),
+                SNAPSHOT if !bytes(data, 3).is_empty() => {
+                    let is_own =
+                        |(field, value)| field == 2 && matches!(value, Value::Number(id) if id == own);
+                    is_learner_from.insert(number(data, 1), Fields(bytes(data, 3)).any(is_own));
+                    committed = committed.max(number(data, 1));
+                }
+                ENTRY if number(data, 1) == CONF_CHANGE && number(bytes(data, 4), 3) == own => {
+                    if let change @ (ADD_VOTER | ADD_LEARNER) = number(bytes(data, 4), 2) {
+                        is_learner_from.insert(number(data, 3), change == ADD_LEARNER);
+                    }
+                }
+                // A log from the very beginning has no vote for it until it has reached its own entry.
+                ENTRY if number(data, 3) == 1 => drop(is_learner_from.insert(0, true)),
+                _ => {}
+            }
         }
     }
-    // Both contain two numbers, in different fields: an entry its term and index, a snapshot its index and
-    // term.
-    let (term, index) = match kind {
-        ENTRY => (2, 3),
-        SNAPSHOT => (2, 1),
-        _ => return None,
-    };
-    let number = |wanted| {
-        Fields(data).find_map(|(field, value)| match value {
-            Value::Number(number) if field == wanted => Some(number),
-            Value::Number(_) | Value::Bytes(_) => None,
-        })
-    };
-    let end = LogEnd { term: number(term).unwrap_or(0), index: number(index).unwrap_or(0) };
-    (end != LogEnd::default()).then_some((kind, end))
+    // A member that continues alone drops what was not committed.
+    is_learner_from.range(..=committed).next_back().is_some_and(|(_, is_learner)| *is_learner)
+}
+
+/// The type and the data of each record in a file. An incomplete one at the end was never acknowledged.
+fn records(mut file: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
+    std::iter::from_fn(move || {
+        let (length, rest) = file.split_first_chunk::<8>()?;
+        let field = u64::from_le_bytes(*length);
+        // Space that was allocated and not written yet is zero.
+        let length = usize::try_from(field & !(0xff << 56)).ok().filter(|length| *length > 0)?;
+        let padding = usize::try_from(if field >> 63 == 1 { (field >> 56) & 0x7 } else { 0 }).ok()?;
+        let (frame, rest) = rest.split_at_checked(length.checked_add(padding)?)?;
+        file = rest;
+        Some((number(&frame[..length], 1), bytes(&frame[..length], 3)))
+    })
+}
+
+/// A number in a protobuf message; zero if it is missing.
+fn number(message: &[u8], wanted: u64) -> u64 {
+    let found = Fields(message).find_map(|(field, value)| match value {
+        Value::Number(number) if field == wanted => Some(number),
+        Value::Number(_) | Value::Bytes(_) => None,
+    });
+    found.unwrap_or(0)
+}
+
+/// Bytes or a message in a protobuf message; empty if they are missing.
+fn bytes(message: &[u8], wanted: u64) -> &[u8] {
+    let found = Fields(message).find_map(|(field, value)| match value {
+        Value::Bytes(bytes) if field == wanted => Some(bytes),
+        Value::Number(_) | Value::Bytes(_) => None,
+    });
+    found.unwrap_or_default()
 }
 
 /// The fields of a protobuf message, up to the first one that cannot be read.
@@ -148,6 +180,22 @@ mod tests {
     }
 
     #[test]
+    fn a_member_is_a_learner_until_its_promotion_is_committed() {
+        let own = frame(&[8, 1, 26, 2, 8, 7]);
+        let change =
+            |index, kind, id| frame(&[8, 2, 26, 12, 8, 1, 16, 2, 24, index, 34, 4, 16, kind, 24, id]);
+        let commit = |index| frame(&[8, 3, 26, 2, 24, index]);
+        let added = [own.clone(), change(1, 0, 6), change(5, 3, 7), commit(5)].concat();
+        assert!(is_learner([added.clone()]) && is_learner([[own.clone(), change(1, 0, 6)].concat()]));
+        assert!(!is_learner([[own.clone(), change(1, 0, 7), commit(1)].concat()]));
+        assert!(is_learner([added.clone(), [own.clone(), change(9, 0, 7)].concat()]));
+        assert!(!is_learner([added, [own.clone(), change(9, 0, 7), commit(9)].concat()]));
+        let snapshot = |voter, learner| frame(&[8, 5, 26, 10, 8, 100, 16, 4, 26, 4, 8, voter, 16, learner]);
+        assert!(is_learner([[own.clone(), snapshot(6, 7)].concat()]));
+        assert!(!is_learner([[own, snapshot(7, 6)].concat()]));
+    }
+
+    #[test]
     fn a_higher_term_is_newer_whatever_the_index() {
         assert!(LogEnd { term: 3, index: 8 } > LogEnd { term: 2, index: 900 });
     }
@@ -155,7 +203,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn any_bytes_are_read_without_a_panic(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..256)) {
-            let _ = end(&bytes);
+            let _ = (end(&bytes), is_learner([bytes]));
         }
     }
 }

@@ -71,18 +71,16 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
         )));
     }
     let mut ends: Vec<(LogEnd, &Present<'_>)> = Vec::new();
-    // etcd cannot continue with a learner alone.
-    let members = || present.iter().flat_map(|one| one.probe.etcd.iter().flatten());
-    let is_learner = |name: &str| members().any(|member| member.learner && member.name == name);
-    for one in present.iter().filter(|one| one.probe.datastore && !is_learner(one.machine.name.as_str())) {
+    for one in present.iter().filter(|one| one.probe.datastore) {
         let reported = control_planes::done(&machines, &backup::etcd_end(one.machine), &one.machine.name)?;
         ends.extend(serde_json::from_str::<Option<LogEnd>>(&reported).ok().flatten().map(|end| (end, one)));
     }
     // If several logs have the same end, the first machine by name is chosen.
     let newest = ends.iter().rev().max_by_key(|(end, _)| *end).map(|(_, one)| *one);
-    let first = control_planes::chosen(&present, on.as_deref(), || newest)?;
-    if !first.probe.datastore {
-        let message = format!("{} has no data of {name}", first.machine.name);
+    let first = control_planes::chosen(&present, on.as_deref(), || newest.or(present.first()))?;
+    if ends.iter().all(|(_, one)| one.machine.name != first.machine.name) {
+        let message =
+            format!("{} has no data of {name}, or had not finished joining etcd", first.machine.name);
         return Err(CliError::new(ErrorKind::MachineRefused, message)
             .hint(format!("`nix8s restore {name} --from newest` restores a backup.")));
     }

@@ -6,6 +6,7 @@ use std::fs;
 use nix8s_core::model::Distribution;
 use nix8s_core::tool::on_node::ETCD;
 
+use super::ALONE;
 use super::put_authorities;
 use super::put_encryption_keys;
 use super::restore_etcd;
@@ -66,7 +67,7 @@ etcd=$1/var/lib/k0s/bin/etcd
   --listen-peer-urls=https://127.0.0.1:2380 --client-cert-auth --peer-client-cert-auth \
   --trusted-ca-file="$pki/ca.crt" --cert-file="$pki/server.crt" --key-file="$pki/server.key" \
   --peer-trusted-ca-file="$pki/ca.crt" --peer-cert-file="$pki/peer.crt" --peer-key-file="$pki/peer.key" >&2 &
-until etcd_find "$1" && [ "$(etcd_ctl member list | wc -l)" = 1 ] && etcd_ctl endpoint health >&2; do
+until is_alone "$1"; do
   kill -0 $! || exit 1
   sleep 1
 done
@@ -76,7 +77,8 @@ wait $! || true"#;
 /// Makes this machine the only member of etcd, and starts k0s.
 pub fn reset(machine: &Machine, name: &str) -> Result<(), CliError> {
     machine.run(&["systemctl", "stop", "k0s.service"])?;
-    let (script, root) = (format!("{ETCD}{FORGET}"), machine.at("/").display().to_string());
+    let (script, root) =
+        (format!("{ETCD}is_alone() {{ {ALONE}; }}{FORGET}"), machine.at("/").display().to_string());
     let forgot = machine.run(&["timeout", "600", "sh", "-c", &script, "sh", &root, name]);
     // k0s is started again even if that failed.
     go_on(machine)?;

@@ -9,6 +9,7 @@ use std::time::Instant;
 use nix8s_core::model::Distribution;
 use nix8s_core::tool::on_node::ETCD;
 
+use super::ALONE;
 use super::BEGINS;
 use super::put_authorities;
 use super::put_encryption_keys;
@@ -111,10 +112,6 @@ fn end_pod(machine: &Machine, program: &str, signal: &str) -> Result<(), CliErro
 
 /// The flag, as a line of the manifest.
 const FORGET: &str = "- --force-new-cluster";
-
-/// Exits with 0 when etcd has one member, which answers; the first argument is the machine's root.
-const ALONE: &str =
-    r#"etcd_find "$1" && [ "$(etcd_ctl member list | wc -l)" = 1 ] && etcd_ctl endpoint health"#;
 
 /// Exits with 0 when etcd answers, and the one with the flag has ended.
 const ANSWERS: &str =

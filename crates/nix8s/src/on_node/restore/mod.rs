@@ -180,7 +180,7 @@ pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<Exit, 
     kubernetes::clean(machine, distribution)
 }
 
-/// Prints the end of the log of this machine's etcd.
+/// Prints the end of the log of this machine's etcd; `null` if it has none that a cluster could continue with.
 pub fn end(machine: &Machine) -> Result<Exit, CliError> {
     let directories = ROWS.iter().map(|row| row.etcd_data);
     let logs = directories.map(|data| machine.at(data).join("member/wal")).find(|logs| logs.is_dir());
@@ -193,6 +193,7 @@ pub fn end(machine: &Machine) -> Result<Exit, CliError> {
     // Their names are numbered.
     files.sort();
     let end = files.iter().rev().find_map(|path| etcd_wal::end(&fs::read(path).ok()?));
+    let end = end.filter(|_| !etcd_wal::is_learner(files.iter().filter_map(|path| fs::read(path).ok())));
     println!("{}", serde_json::to_string(&end).expect("plain data"));
     Ok(Exit::Done)
 }
@@ -206,6 +207,11 @@ pub fn go_on_alone(machine: &Machine, distribution: Distribution, name: &str) ->
     }
     forget_others(machine, distribution, name)
 }
+
+/// A command of the shell that succeeds when etcd has one voter, which answers; `$1` is the machine's root. It removes learners,
+/// which etcd before 3.5.25 and 3.6.6 keeps (etcd-io/etcd#20896), and which would keep other members from joining.
+const ALONE: &str = r#"etcd_find "$1" && [ "$(etcd_ctl member list | grep -vc ', true$')" = 1 ] && etcd_ctl endpoint health >&2 &&
+  for id in $(etcd_ctl member list | sed -n 's/,.*, true$//p'); do etcd_ctl member remove "$id" >&2; done"#;
 
 /// How long restarting a cluster may take: etcd and the API server start during that time.
 const BEGINS: Duration = Duration::from_secs(600);
