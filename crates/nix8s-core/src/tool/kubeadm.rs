@@ -34,8 +34,16 @@ pub fn init(machine: &Machine) -> Command {
 /// Uploads the control plane certificates, encrypted with a new key, which it prints as its last line; they
 /// expire after 2 h.
 pub fn upload_certs(via: &Machine) -> Command {
-    Command::on(via, ["kubeadm", "init", "phase", "upload-certs", "--upload-certs"], LONG)
+    Command::on(via, ["sh", "-c", UPLOAD_CERTS], LONG)
 }
+
+/// The script of [`upload_certs`]. A `nix8s recover` that was interrupted may have left its flag in etcd's manifest: with it, this member
+/// would leave the one that joins now at its next start.
+pub const UPLOAD_CERTS: &str = r#"etcd=/etc/kubernetes/manifests/etcd.yaml
+if grep -qs -- --force-new-cluster "$etcd"; then
+  grep -v -- --force-new-cluster "$etcd" >"${etcd%/*}/.etcd.yaml" && mv "${etcd%/*}/.etcd.yaml" "$etcd" || exit
+fi
+exec kubeadm init phase upload-certs --upload-certs"#;
 
 /// Reads the key that [`upload_certs`] printed.
 ///

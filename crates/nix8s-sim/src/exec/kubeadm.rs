@@ -37,7 +37,7 @@ impl SimExec {
                 "/etc/kubernetes/kubeadm.yaml",
                 "--skip-token-print",
             ] => self.init(to).await,
-            ["kubeadm", "init", "phase", "upload-certs", "--upload-certs"] => {
+            ["sh", "-c", nix8s_core::tool::kubeadm::UPLOAD_CERTS] => {
                 self.effect(to, (2, 5), certificates).await
             }
             ["kubeadm", "token", "create", "--ttl", "10m", "--print-join-command"] => {
