@@ -8,11 +8,15 @@ use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::Distribution;
+use nix8s_core::model::Ha;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
+use nix8s_core::tool::Command;
+use nix8s_core::tool::SHORT;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::on_node;
 use nix8s_engine::real::Machines;
@@ -137,6 +141,25 @@ pub fn chosen<'p, 'c>(
     })
 }
 
+/// Fails if a cluster of kubeadm could not start on this control plane: without a virtual address, all its programs ask the API at the
+/// address of the first control plane.
+pub fn has_the_endpoint(cluster: &Cluster, machines: &Machines, machine: &Machine) -> Result<(), CliError> {
+    let Ha { first_server, vip, endpoint, .. } = &cluster.ha;
+    let is_fixed = cluster.distribution == Distribution::Kubeadm && vip.is_none() && endpoint.is_none();
+    let ip = cluster.machines.get(first_server).and_then(|first| first.ip);
+    let Some(ip) = ip.filter(|_| is_fixed && machine.name != *first_server) else { return Ok(()) };
+    let show = Command::on(machine, ["ip", "-oneline", "address", "show", "to", &ip.to_string()], SHORT);
+    if !done(machines, &show, &machine.name)?.trim().is_empty() {
+        return Ok(());
+    }
+    let name = &machine.name;
+    let message =
+        format!("{} cannot start on {name}: its API is at {ip}, the address of {first_server}", cluster.name);
+    Err(CliError::new(ErrorKind::MachineRefused, message).hint(format!(
+        "Add `--on {first_server}`. If that machine is gone for good, give {name} this address too (`ip address add`) until you have replaced it."
+    )))
+}
+
 /// Stops all control planes but one, and removes their state: they join again.
 pub fn set_others_aside(
     cx: &Cx<'_>,
@@ -180,11 +203,7 @@ pub fn forget_others(
 }
 
 /// Runs a command on a control plane that must succeed.
-pub fn done(
-    machines: &Machines,
-    command: &nix8s_core::tool::Command,
-    name: &MachineName,
-) -> Result<String, CliError> {
+pub fn done(machines: &Machines, command: &Command, name: &MachineName) -> Result<String, CliError> {
     let outcome = real_time::wait(output_of(machines, command))?;
     outcome.map(|(reported, _)| reported).map_err(|reported| {
         let (before, why) = last_error(&reported);

@@ -85,6 +85,7 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
             .hint(format!("`nix8s restore {name} --from newest` restores a backup.")));
     }
     let machine = first.machine;
+    control_planes::has_the_endpoint(&cluster, &machines, machine)?;
     let others = control_planes::names(&present, &machine.name);
     let mut lines = vec![format!("etcd of {name} continues with the data of {} alone:", machine.name)];
     lines.extend(ends.iter().map(|(end, one)| {

@@ -92,6 +92,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     })?;
     let goes_back = earlier::goes_back(&cluster, &present);
     check::fits(&opened, &cluster, first, goes_back)?;
+    control_planes::has_the_endpoint(&cluster, &machines, first.machine)?;
     if !other_cluster {
         check::is_own(cx, &opened, &cluster, &machines, &present)?;
     }
