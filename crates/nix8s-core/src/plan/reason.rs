@@ -73,9 +73,9 @@ sentences! {
     [Silent] HoldsOnlyCopy { name: MachineName, cluster: String }
         "{name} does not answer, and has the only copy of the cluster's data: start it again. If it is gone for good, restore a backup \
          (`nix8s restore {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
-    [Silent] HoldsMajority { name: MachineName, cluster: String }
-        "{name} does not answer, and etcd has no quorum without it: start one of the missing control planes. If they are all gone for good, \
-         `nix8s recover {cluster}` continues with the data of the others";
+    [Silent] HoldsMajority { name: MachineName, left: usize, all: usize, cluster: String }
+        "{name} does not answer, and etcd has lost its quorum ({left} of {all} members): start the missing control planes. If they are gone for \
+         good, `nix8s recover {cluster}` continues with the data of the others";
     [Silent] LeavesAndIsSilent { name: MachineName }
         "{name} is to be removed, and does not answer: start it so that it can be cleaned, or, if it is gone for good, run `nix8s node \
          delete --lost {name}`";

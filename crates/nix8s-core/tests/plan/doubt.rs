@@ -446,11 +446,11 @@ fn encryption_of_secrets_is_not_changed_on_several_servers() {
 fn silent_control_planes_that_break_the_majority_are_reported_together() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
     world.silence("cp2");
-    assert!(!world.planned().contains("no majority"), "{}", world.planned());
+    assert!(!world.planned().contains("lost its quorum"), "{}", world.planned());
     world.silence("cp3");
     world.seen.api = Known::Unknown;
     let plan = world.planned();
-    assert_eq!(plan.matches("etcd has no quorum without it").count(), 2, "{plan}");
+    assert_eq!(plan.matches("etcd has lost its quorum (1 of 3 members)").count(), 2, "{plan}");
 }
 
 #[test]

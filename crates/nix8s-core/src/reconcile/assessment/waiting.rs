@@ -92,8 +92,8 @@ fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if is_last_copy(view, cx) {
         return Reason::HoldsOnlyCopy { name, cluster };
     }
-    if has_lost_majority(view, cx) {
-        return Reason::HoldsMajority { name, cluster };
+    if let Some((left, all)) = lost_majority(view, cx) {
+        return Reason::HoldsMajority { name, left, all, cluster };
     }
     let seconds = view.history.silent_since.map(|since| cx.now.duration_since(since));
     let seconds = seconds.filter(|silence| *silence >= WORTH_SAYING).map(|silence| silence.as_secs());
@@ -149,12 +149,13 @@ fn is_not_started(cx: &Machines<'_>) -> bool {
     cx.api.is_none() && !cx.views.values().any(has_begun)
 }
 
-/// Whether so many control planes are silent, including this one, that the others have no majority.
-fn has_lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
+/// How many control planes answer, and how many there are, if this one is silent and the others have no majority.
+fn lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
     let servers = cx.views.values().filter(|view| view.joined_as_control_plane());
     let (silent, others): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
         servers.partition(|view| view.probe.is_none());
-    cx.api.is_none() && view.joined_as_control_plane() && silent.len() > 1 && silent.len() >= others.len()
+    let is_lost = cx.api.is_none() && view.joined_as_control_plane() && silent.len() >= others.len();
+    is_lost.then_some((others.len(), silent.len() + others.len()))
 }
 
 /// Whether it is the only control plane that the cluster ever had, and no other machine answers in its place.
