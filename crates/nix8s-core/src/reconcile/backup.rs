@@ -2,17 +2,19 @@
 //! the last successful check is too old.
 
 use jiff::SignedDuration;
+use jiff::Timestamp;
 
 use super::assessment::context::PlanContext;
 use super::builder::PlanBuilder;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
+use crate::model::Transition;
+use crate::model::Version;
 use crate::plan::Age;
 use crate::plan::Purpose;
 
-/// How old the newest backup may be before an upgrade or a removal. A rollout over several control planes
-/// makes one backup, not one for each.
+/// How old the newest backup may be before an upgrade or a removal.
 const FRESH: SignedDuration = SignedDuration::from_hours(1);
 
 /// Plans a backup if the newest one is older than `backup.schedule` allows, or else a check if `backup.check`
@@ -55,13 +57,33 @@ fn check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.step(Risk::None, Effect::CheckBackup, reason);
 }
 
-/// Plans a backup before the change that `what` describes, unless the newest one is recent. Returns whether the
-/// change has to wait for it.
-pub(super) fn comes_first(cx: &PlanContext<'_>, what: Purpose, out: &mut PlanBuilder<'_, '_>) -> bool {
-    let is_fresh = cx.seen.backup.made.is_some_and(|last| cx.now.duration_since(last) < FRESH);
-    // An upgrade can wait for a place that is away. The removal of a failed control plane cannot.
-    let is_incomplete = cx.seen.backup.is_incomplete && what == Purpose::BackupBeforeUpgrade;
-    cx.cluster.backup.is_on && (!is_fresh || is_incomplete) && take(cx, what, out)
+/// Plans a backup before a control plane leaves, unless the newest one is recent. Returns whether the removal has to wait for it. It does
+/// not wait for a place that is away: the control plane may have failed.
+pub(super) fn comes_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
+    cx.cluster.backup.is_on && fresh(cx).is_none() && take(cx, Purpose::BackupBeforeRemoval, out)
+}
+
+/// Plans a backup before the first control plane gets a version, unless there is a recent one of the cluster as it is. Returns whether the
+/// upgrade has to wait for it. A backup in the middle of a rollout would be the newest, and not lead back.
+pub(super) fn comes_before_upgrade(
+    cx: &PlanContext<'_>,
+    to: &Version,
+    out: &mut PlanBuilder<'_, '_>,
+) -> bool {
+    // kubeadm upgrades its components before the system.
+    let has_begun = cx.control_planes().filter_map(|view| view.probe).any(|probe| {
+        let runs = probe.running.as_ref().and_then(|system| system.version.as_ref());
+        runs == Some(to) || probe.components.as_ref() == Some(to)
+    });
+    let updates = cx.control_planes().filter_map(|view| view.history.transitions.get(&Transition::Update));
+    let updated = updates.map(|updates| updates.last).max();
+    let is_there = fresh(cx).is_some_and(|made| Some(made) >= updated) && !cx.seen.backup.is_incomplete;
+    cx.cluster.backup.is_on && !has_begun && !is_there && take(cx, Purpose::BackupBeforeUpgrade, out)
+}
+
+/// When the newest backup was made, if that was recently.
+fn fresh(cx: &PlanContext<'_>) -> Option<Timestamp> {
+    cx.seen.backup.made.filter(|last| cx.now.duration_since(*last) < FRESH)
 }
 
 /// Plans a backup, if there is a control plane to take it from. If it failed recently, the steps after it

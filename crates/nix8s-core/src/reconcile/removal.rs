@@ -61,7 +61,7 @@ fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
     };
     let Some(mut links) = depart(cx, view, why, out) else { return };
     let leaves_etcd = links.iter().any(|(effect, _)| matches!(effect, Effect::LeaveEtcd { .. }));
-    if leaves_etcd && super::backup::comes_first(cx, Purpose::BackupBeforeRemoval, out) {
+    if leaves_etcd && super::backup::comes_before_removal(cx, out) {
         return;
     }
     let risk = if links.is_empty() && cx.is_data_gone() { Risk::None } else { Risk::Removes };

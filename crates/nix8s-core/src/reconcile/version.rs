@@ -5,7 +5,6 @@ use super::assessment::context::PlanContext;
 use super::assessment::disruption::Disruption;
 use super::assessment::machines::Machines;
 use super::builder::PlanBuilder;
-use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
@@ -22,7 +21,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         };
         if Rule::CopyBeforeDrain.allows(super::system::copied(cx, view, wanted, out)) {
             if view.is_control_plane_node()
-                && super::backup::comes_first(cx, Purpose::BackupBeforeUpgrade, out)
+                && wanted.version.as_ref().is_some_and(|to| super::backup::comes_before_upgrade(cx, to, out))
             {
                 continue;
             }

@@ -7,9 +7,11 @@ use jiff::SignedDuration;
 use nix8s_core::backup::Manifest;
 use nix8s_core::backup::refusal;
 use nix8s_core::effect::EffectKind;
+use nix8s_core::history::Occurrences;
 use nix8s_core::model::Backup;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
+use nix8s_core::model::Transition;
 use nix8s_core::restore::NoWayBack;
 use nix8s_core::restore::way_back;
 
@@ -51,6 +53,12 @@ fn control_planes_are_upgraded_after_a_backup_and_workers_need_none() {
     assert_eq!(planned(&world), (false, true));
     world.seen.backup.is_incomplete = true;
     assert_eq!(planned(&world), (true, false));
+    // The newest backup is from before the previous upgrade.
+    world.seen.backup.is_incomplete = false;
+    world.seen.backup.made = Some(world.now - SignedDuration::from_mins(20));
+    let last = world.now - SignedDuration::from_mins(10);
+    world.history("cp3").transitions.insert(Transition::Update, Occurrences { count: 1, last });
+    assert_eq!(planned(&world), (true, false));
     // Without `backup` in the configuration no step waits for one.
     world.seen.backup.made = None;
     world.cluster.backup = Backup::default();
@@ -61,6 +69,19 @@ fn control_planes_are_upgraded_after_a_backup_and_workers_need_none() {
     world.new_kernel();
     world.copy_all();
     assert_eq!(planned(&world), (false, true));
+}
+
+#[test]
+fn no_backup_is_made_in_the_middle_of_an_upgrade() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+    world.cluster.backup = Backup { is_on: true, ..Backup::default() };
+    world.cluster.version = "v1.34.3".parse().unwrap();
+    world.evaluate("a");
+    world.copy_all();
+    world.seen.backup.made = Some(world.now - hours(2));
+    assert!(planned(&world).0);
+    world.probe("cp1").running.as_mut().unwrap().version = Some("v1.34.3".parse().unwrap());
+    assert!(!planned(&world).0, "{}", world.planned());
 }
 
 #[test]
