@@ -212,6 +212,9 @@ sentences! {
     [Earlier] EtcdVersionIsUnknown { name: MachineName, other: MachineName }
         "{name} waits: Kubernetes 1.34 has etcd 3.6, which needs 3.5.26 or later on every member first, and {other} did not report its \
          version. It has to answer, and `skip` must not be set for it";
+    [Quorum] FullMemberIsNeeded { name: MachineName }
+        "etcd is full and read-only, and {name} is not defragmented while its vote is needed: repair the other control planes, or accept some \
+         seconds without the API, and compact and defragment by hand (`nix8s on-node etcdctl` on each control plane)";
     [Unknown] EtcdIsUnknown { name: MachineName } "{name} waits: no control plane could report the state of etcd";
     [Unknown] VoteIsUnknown { name: MachineName }
         "{name} is not restarted: etcd may need its vote, and no control plane could report the state of etcd";

@@ -10,6 +10,7 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::observed::EtcdData;
 use crate::plan::Purpose;
+use crate::plan::Reason;
 use crate::tool::etcd;
 
 /// Less unused space than this is not worth a member that does not answer while it is defragmented.
@@ -34,7 +35,17 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         if !is_full && (unused < WORTH_IT_BYTES || unused < size / 2 || !has_room) {
             continue;
         }
-        if restarts::vote_needed(cx, view).is_some() || heal::other_control_plane(cx, view, out).is_some() {
+        if let Some(why) = restarts::vote_needed(cx, view) {
+            if is_full {
+                let is_degraded = matches!(why, Reason::VoteIsNeeded { voters: 3.., .. });
+                out.wait(
+                    Some(view.name),
+                    if is_degraded { Reason::FullMemberIsNeeded { name: view.name.clone() } } else { why },
+                );
+            }
+            continue;
+        }
+        if heal::other_control_plane(cx, view, out).is_some() {
             continue;
         }
         let effect = Effect::Defragment { machine: view.name.clone() };

@@ -21,9 +21,10 @@ pub fn remove_member(via: &Machine, member_id: &str) -> Command {
     etcdctl(via, ["member", "remove", member_id])
 }
 
-/// Reports the state of every member's database.
-pub fn status(via: &Machine) -> Command {
-    etcdctl(via, ["endpoint", "status", "--cluster", "--write-out=json"])
+/// Reports the state of this member's database. `--cluster` would fail if one member is away, and ask the local one each time with k0s,
+/// whose members all advertise 127.0.0.1.
+pub fn status(machine: &Machine) -> Command {
+    etcdctl(machine, ["endpoint", "status", "--write-out=json"])
 }
 
 /// Removes all revisions up to this one, and waits until their space is free. It fails if they were removed before.

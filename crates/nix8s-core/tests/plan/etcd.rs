@@ -308,6 +308,9 @@ fn of_full_members_those_that_gain_by_it_are_defragmented_first() {
     world.probe("cp2").etcd_data = data(2048, 99, true);
     world.probe("cp3").etcd_data = data(2048, 99, true);
     assert!(world.planned().contains("defragment:cp2"), "{}", world.planned());
+    world.unhealthy("cp3");
+    let why = Some(Reason::FullMemberIsNeeded { name: name("cp2") });
+    assert!(world.plan().waits.iter().any(|wait| wait.reason == why), "{}", world.planned());
 }
 
 #[test]

@@ -194,21 +194,21 @@ pub async fn restart(world: &World, name: &MachineName, voted: bool, renew: bool
 /// first, and the last member that gains by it clears the alarm.
 pub async fn defragment(world: &World, name: &MachineName) -> StepResult {
     let machine = machine(world, name)?;
-    let observation = async || {
+    let databases = async || {
         let status = run(world, "asking etcd for the size of its databases", &etcd::status(machine)).await?;
         etcd::databases(&status.stdout).map_err(|error| transient(error.to_string()))
     };
-    let before = observation().await?;
+    let before = databases().await?;
     if before.is_full {
         // It fails if there is nothing to remove.
         let _ = world.exec(&etcd::compact(machine, before.revision)).await;
     }
     run(world, "defragmenting etcd", &etcd::defragment(machine)).await?;
-    if !before.is_full || observation().await?.is_fragmented {
+    if !before.is_full || is_another_fragmented(world, name).await {
         return Ok(None);
     }
     run(world, "letting etcd accept writes again", &etcd::disarm(machine)).await?;
-    if observation().await?.is_full {
+    if databases().await?.is_full {
         let settings = world.cluster.distribution.row().etcd_arguments;
         return Err(transient(format!(
             "etcd is read-only: its database is full even without earlier revisions. Delete objects that are not needed, or \
@@ -216,6 +216,17 @@ pub async fn defragment(world: &World, name: &MachineName) -> StepResult {
         )));
     }
     Ok(None)
+}
+
+/// Whether another member that answers would gain room by being defragmented.
+async fn is_another_fragmented(world: &World, name: &MachineName) -> bool {
+    for other in world.cluster.managed_control_planes().filter(|other| other.name != *name) {
+        let status = world.exec(&etcd::status(other)).await;
+        if status.is_ok_and(|status| etcd::databases(&status.stdout).is_ok_and(|it| it.is_fragmented)) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Why an etcd member is not restarted, by its own report (`own`), or else by that of another control plane.
