@@ -184,7 +184,7 @@ pub struct Probe {
     /// When the first certificate expires that nix8s renews here: those of kubeadm's control planes, and all of k3s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificates_end: Option<Timestamp>,
-    /// When the certificate expires with which a kubelet of kubeadm logs in. It renews that itself while it runs.
+    /// When the certificate expires with which a kubelet of kubeadm or k0s logs in. It renews that itself while it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kubelet_end: Option<Timestamp>,
     /// When the certificate authority of the cluster expires.

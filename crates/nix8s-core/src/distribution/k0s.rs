@@ -27,5 +27,5 @@ pub(super) const ROW: DistributionRow = DistributionRow {
     is_one_program: true,
     accepts_swap: true,
     taints_control_planes: false,
-    renews_expired_kubelet: true,
+    renews_expired_kubelet: false,
 };

@@ -61,6 +61,12 @@ pub fn restart(machine: &Machine) -> Command {
     Command::on(machine, ["systemctl", "restart", "k0s.service"], super::RESTART)
 }
 
+/// Restarts k0s so that its kubelet gets new certificates. A worker needs a token for that, a control plane has its own keys.
+pub fn log_in_again(machine: &Machine, token: Option<Redacted>) -> Command {
+    let command = Command::on(machine, ["nix8s", "on-node", "k0s", "log-in-again"], super::RESTART);
+    command.reading(token.unwrap_or_else(|| Redacted::new("")))
+}
+
 /// Known error messages of k0s.
 pub const MESSAGES: &[ErrorMessage] = &[transient(
     "failed to get k0s status",

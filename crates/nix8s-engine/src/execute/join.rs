@@ -8,6 +8,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Probe;
+use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::journal;
@@ -169,11 +170,16 @@ async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -
     if role == Role::ControlPlane {
         remove_unstarted_members(world, via).await?;
     }
-    let doing = format!("making a join token on {}", via.name);
-    let output = run(world, &doing, &k0s::make_token(via, role)).await?;
-    let token = k0s::token(&output.stdout).map_err(|error| transient(error.to_string()))?;
+    let token = token_of_k0s(world, via, role).await?;
     run(world, "telling k0s to join", &k0s::join(machine, token)).await?;
     Ok(())
+}
+
+/// Has a control plane of k0s make a join token.
+pub async fn token_of_k0s(world: &World, via: &Machine, role: Role) -> Result<Redacted, Failure> {
+    let doing = format!("making a join token on {}", via.name);
+    let output = run(world, &doing, &k0s::make_token(via, role)).await?;
+    k0s::token(&output.stdout).map_err(|error| transient(error.to_string()))
 }
 
 /// Why k3s or k0s on a machine does not join, if it reports a reason.

@@ -17,6 +17,7 @@ use nix8s_core::model::Version;
 use nix8s_core::observed::EtcdMember;
 use nix8s_core::observed::is_needed;
 use nix8s_core::observed::votes;
+use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::k0s;
 use nix8s_core::tool::k3s;
@@ -172,22 +173,37 @@ pub async fn restart(world: &World, name: &MachineName, voted: bool, renew: bool
         let why = format!("not restarted: {why}");
         return if renew { Err(transient(why)) } else { Ok(Some(why)) };
     }
+    let is_expired = probe.kubelet_end.is_some_and(|end| end <= world.ports.clock.now());
     let command = match world.cluster.distribution {
         Distribution::K3s if renew => k3s::renew(machine),
         Distribution::K3s => k3s::restart(machine),
         Distribution::Kubeadm if renew && machine.role == Role::ControlPlane => kubeadm::renew(machine),
         Distribution::Kubeadm => kubeadm::restart(machine),
-        // The restart renews them as well.
+        Distribution::K0s if machine.role == Role::Worker && (is_expired || renew) => {
+            k0s::log_in_again(machine, Some(worker_token(world).await?))
+        }
+        Distribution::K0s if is_expired => k0s::log_in_again(machine, None),
+        // The restart renews those of a control plane.
         Distribution::K0s => k0s::restart(machine),
     };
     let doing = if renew { "renewing its certificates" } else { "restarting its kubelet" };
     run(world, doing, &command).await?;
-    let is_expired = probe.kubelet_end.is_some_and(|end| end <= world.ports.clock.now());
-    if world.cluster.distribution.row().renews_expired_kubelet || !(is_expired || renew) {
-        return Ok(None);
+    if world.cluster.distribution == Distribution::Kubeadm && (is_expired || renew) {
+        renew_certificate(world, machine).await?;
     }
-    renew_certificate(world, machine).await?;
     Ok(is_expired.then(|| "the certificate of its kubelet had expired, and is renewed".to_owned()))
+}
+
+/// A join token of k0s for a worker, from the first control plane that makes one.
+async fn worker_token(world: &World) -> Result<Redacted, Failure> {
+    let mut failure = transient("no control plane can make a token for its kubelet");
+    for via in world.cluster.managed_control_planes() {
+        match super::join::token_of_k0s(world, via, Role::Worker).await {
+            Ok(token) => return Ok(token),
+            Err(why) => failure = why,
+        }
+    }
+    Err(failure)
 }
 
 /// Defragments an etcd member, which does not answer for some seconds. If the database is full, earlier revisions are removed

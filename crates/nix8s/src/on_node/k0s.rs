@@ -1,5 +1,8 @@
 //! Controls k0s on this machine: what it does when it starts.
 
+use std::fs;
+use std::io;
+
 use clap::ValueEnum;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k0s::ROLE_FILE;
@@ -19,6 +22,8 @@ pub enum Turn {
     Join,
     /// Go on in the cluster that it is in.
     Stay,
+    /// Stay, and get new certificates for the kubelet.
+    LogInAgain,
 }
 
 /// Starts k0s as the first member of a new cluster.
@@ -38,6 +43,30 @@ pub fn join(machine: &Machine, token: &Redacted) -> Result<Exit, CliError> {
 /// Makes k0s continue with its existing data whenever it starts.
 pub fn stay(machine: &Machine) -> Result<Exit, CliError> {
     write(machine, ROLE_FILE, "stay\n").map(|()| Exit::Done)
+}
+
+/// Restarts k0s so that its kubelet asks for new certificates: with this token, which is empty on a control plane.
+pub fn log_in_again(machine: &Machine, token: &Redacted) -> Result<Exit, CliError> {
+    machine.run(&["systemctl", "stop", "k0s.service"])?;
+    if !token.expose().is_empty() {
+        write(machine, TOKEN_FILE, token.expose())?;
+    }
+    forget_kubelet(machine)?;
+    machine.run(&["systemctl", "start", "k0s.service"]).map(|()| Exit::Done)
+}
+
+/// Makes k0s ask for new certificates for its kubelet, which it does only without this kubeconfig (k0s, pkg/component/worker/utils.go). The
+/// certificate to log in with stays until it is replaced, so that the next run notices an expired one if this one is interrupted.
+pub fn forget_kubelet(machine: &Machine) -> Result<(), CliError> {
+    for path in ["/var/lib/kubelet/pki/kubelet-server-current.pem", "/var/lib/k0s/kubelet.conf"] {
+        match fs::remove_file(machine.at(path)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(failed(format!("could not remove {path}")).because(error));
+            }
+            Ok(()) | Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 fn write(machine: &Machine, path: &str, text: &str) -> Result<(), CliError> {

@@ -262,6 +262,7 @@ pub fn run(args: &OnNodeArgs) -> Result<Exit, CliError> {
         Verb::K0s { turn: k0s::Turn::Begin } => k0s::begin(&machine),
         Verb::K0s { turn: k0s::Turn::Join } => k0s::join(&machine, &stdin()?.into()),
         Verb::K0s { turn: k0s::Turn::Stay } => k0s::stay(&machine),
+        Verb::K0s { turn: k0s::Turn::LogInAgain } => k0s::log_in_again(&machine, &stdin()?.into()),
         Verb::K3sAuthorities { alone } => authority::k3s::change(&machine, goal(*alone)),
         Verb::KubeadmAuthorities { verb } => match verb {
             KubeadmAuthorities::Next { alone } => authority::kubeadm::next(&machine, goal(*alone)),

@@ -6,6 +6,7 @@ use nix8s_lab::Lab;
 
 use crate::real::install;
 use crate::real::is_well;
+use crate::real::nix8s;
 use crate::real::pods_reach_each_other;
 use crate::recovery::comes_back_from_a_backup;
 use crate::recovery::comes_back_from_one_member;
@@ -31,4 +32,26 @@ fn three_control_planes_and_a_worker_of_k0s() {
     pods_reach_each_other(&lab, nodes.len());
     comes_back_from_a_backup(&lab, &nodes, Distribution::K0s);
     comes_back_from_one_member(&lab, &nodes, Distribution::K0s);
+}
+
+/// k0s does not replace the expired certificate of a kubelet by itself.
+#[test]
+#[ignore = "needs k0s: docs/lab.md"]
+fn machines_of_k0s_that_were_switched_off_for_a_year_come_back() {
+    const EXPIRED: &str = r#"set -eu; cd /var/lib/k0s/pki
+        openssl req -new -newkey rsa:2048 -nodes -keyout /tmp/key -subj "/O=system:nodes/CN=system:node:$1" |
+          openssl x509 -req -CA ca.crt -CAkey ca.key -days 0
+        cat /tmp/key"#;
+    let Some(lab) = with_k0s(&["cp1", "w1"]) else { return };
+    install(&lab, Distribution::K0s);
+    for host in lab.hosts() {
+        let made = lab.host("cp1").run(&["sh", "-c", EXPIRED, "sh", &format!("prod-{}", host.name())]);
+        assert_eq!(made.code, 0, "{}", made.stderr);
+        let take = "systemctl stop k0s; printf %s \"$1\" > /var/lib/kubelet/pki/kubelet-client-current.pem";
+        assert_eq!(host.run(&["sh", "-c", take, "sh", &made.stdout]).code, 0);
+    }
+    lab.hosts().for_each(|host| host.reboot());
+    let printed = nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(printed.matches("the certificate of its kubelet had expired").count(), 2, "{printed}");
+    is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K0s.on_nodes(FIRST));
 }

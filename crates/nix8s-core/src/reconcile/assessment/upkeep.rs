@@ -22,7 +22,7 @@ pub fn why_not(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     (refusal.cause() == Cause::GivenUp).then_some(refusal.reason)
 }
 
-/// When the first certificate that nix8s has to renew on a machine expires. With kubeadm, that of its kubelet is one of them
+/// When the first certificate that nix8s has to renew on a machine expires. With kubeadm and k0s, that of its kubelet is one of them
 /// once it has expired: the kubelet renews it earlier if it runs. The API server reports such a node as Ready for a while if it
 /// was off itself.
 pub fn certificates_end(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Timestamp> {

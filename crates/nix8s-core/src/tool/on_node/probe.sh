@@ -189,9 +189,9 @@ done
 for f in etc/kubernetes/pki/ca var/lib/rancher/k3s/server/tls/server-ca var/lib/k0s/pki/ca; do
   [ ! -r "$root/$f.crt" ] || show authority "$root/$f.crt"
 done
-# kubeadm: with what the kubelet logs in. Its private key is in the same file.
+# kubeadm and k0s: with what the kubelet logs in. Its private key is in the same file.
 kubelet=$root/var/lib/kubelet/pki/kubelet-client-current.pem
-if [ -r "$kubelet" ] && [ -e "$root/etc/kubernetes/kubelet.conf" ]; then
+if [ -r "$kubelet" ] && { [ -e "$root/etc/kubernetes/kubelet.conf" ] || [ -e "$root/var/lib/nix8s/k0s" ]; }; then
   section kubelet-certificate
   sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$kubelet" | lines
 fi
