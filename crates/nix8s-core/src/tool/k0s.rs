@@ -4,6 +4,7 @@ use super::Command;
 use super::NotUnderstood;
 use super::error_message::ErrorMessage;
 use super::error_message::transient;
+use crate::authority::Trust;
 use crate::model::Machine;
 use crate::model::Role;
 use crate::redacted::Redacted;
@@ -65,6 +66,60 @@ pub fn restart(machine: &Machine) -> Command {
 pub fn log_in_again(machine: &Machine, token: Option<Redacted>) -> Command {
     let command = Command::on(machine, ["nix8s", "on-node", "k0s", "log-in-again"], super::RESTART);
     command.reading(token.unwrap_or_else(|| Redacted::new("")))
+}
+
+/// Prints the certificate of the authority that a machine uses: a control plane has it in a file, a worker in its kubeconfig.
+pub fn authorities(machine: &Machine) -> Command {
+    let script = match machine.role {
+        Role::ControlPlane => "cat /var/lib/k0s/pki/ca.crt",
+        Role::Worker | Role::None => {
+            "sed -n 's/.*certificate-authority-data: //p' /var/lib/k0s/kubelet.conf | base64 -d"
+        }
+    };
+    Command::on(machine, ["sh", "-c", script], super::SHORT)
+}
+
+/// On control planes, until every machine uses them: the next authorities, with their keys.
+pub const NEXT_AUTHORITIES: &str = "/var/lib/nix8s/k0s-authorities.json";
+
+/// Prints new authorities.
+pub fn make_authorities(via: &Machine) -> Command {
+    Command::on(via, ["nix8s", "on-node", "k0s-authorities"], super::SHORT)
+}
+
+/// Prints [`NEXT_AUTHORITIES`]; nothing if no rotation has begun.
+pub fn sent_authorities(machine: &Machine) -> Command {
+    Command::on(machine, ["sh", "-c", r#"[ ! -e "$0" ] || cat "$0""#, NEXT_AUTHORITIES], super::SHORT)
+}
+
+/// What a machine trusts once it has these next authorities.
+pub fn trust_in(next: &str) -> Option<Trust> {
+    Trust::of(serde_json::from_str::<serde_json::Value>(next).ok()?["ca.crt"].as_str()?)
+}
+
+/// Stops k0s on a control plane, and puts [`NEXT_AUTHORITIES`] in place.
+pub fn take_authorities(machine: &Machine) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART)
+}
+
+/// Starts k0s. With `Start::Begun` it does not wait, which a control plane cannot before the others have started.
+pub fn start(machine: &Machine, until: Start) -> Command {
+    let flag = (until == Start::Begun).then_some("--no-block");
+    Command::on(machine, ["systemctl", "start", "k0s.service"].into_iter().chain(flag), super::RESTART)
+}
+
+/// When [`start`] returns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Start {
+    /// At once.
+    Begun,
+    /// When its kubelet has logged in.
+    LoggedIn,
+}
+
+/// Removes [`NEXT_AUTHORITIES`].
+pub fn end_rotation(machine: &Machine) -> Command {
+    Command::on(machine, ["rm", "-f", NEXT_AUTHORITIES], super::SHORT)
 }
 
 /// Known error messages of k0s.

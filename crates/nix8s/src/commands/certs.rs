@@ -1,6 +1,8 @@
 //! `nix8s certs`.
 
+mod k0s;
 mod rotate;
+pub mod trust;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;

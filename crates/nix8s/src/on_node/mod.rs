@@ -170,6 +170,13 @@ enum Verb {
         /// Whether it initialises the cluster, joins it or stays in it
         turn: k0s::Turn,
     },
+    /// Prints new certificate authorities for k0s
+    #[command(after_help = EXAMPLES)]
+    K0sAuthorities {
+        /// Stop k0s and put those in place that were sent here, instead
+        #[arg(long)]
+        take: bool,
+    },
     /// Changes the certificate authorities that every k3s of the cluster takes over when it starts
     #[command(after_help = EXAMPLES)]
     K3sAuthorities {
@@ -263,6 +270,8 @@ pub fn run(args: &OnNodeArgs) -> Result<Exit, CliError> {
         Verb::K0s { turn: k0s::Turn::Join } => k0s::join(&machine, &stdin()?.into()),
         Verb::K0s { turn: k0s::Turn::Stay } => k0s::stay(&machine),
         Verb::K0s { turn: k0s::Turn::LogInAgain } => k0s::log_in_again(&machine, &stdin()?.into()),
+        Verb::K0sAuthorities { take: false } => authority::k0s::next(),
+        Verb::K0sAuthorities { take: true } => authority::k0s::take(&machine),
         Verb::K3sAuthorities { alone } => authority::k3s::change(&machine, goal(*alone)),
         Verb::KubeadmAuthorities { verb } => match verb {
             KubeadmAuthorities::Next { alone } => authority::kubeadm::next(&machine, goal(*alone)),

@@ -19,7 +19,7 @@ use crate::small::without;
 
 const HOSTS: [&str; 4] = ["cp1", "cp2", "cp3", "w1"];
 
-const ROTATE: [&str; 5] = ["certs", "rotate", "prod", "--confirm", "prod"];
+pub const ROTATE: [&str; 5] = ["certs", "rotate", "prod", "--confirm", "prod"];
 
 const FINISH: [&str; 6] = ["certs", "rotate", "prod", "--finish", "--confirm", "prod"];
 

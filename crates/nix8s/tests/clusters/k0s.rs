@@ -4,6 +4,8 @@ use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 
+use crate::authorities::ROTATE;
+use crate::real::command;
 use crate::real::install;
 use crate::real::is_well;
 use crate::real::nix8s;
@@ -54,4 +56,28 @@ fn machines_of_k0s_that_were_switched_off_for_a_year_come_back() {
     let printed = nix8s(&lab, &["apply", "--yes"], 0);
     assert_eq!(printed.matches("the certificate of its kubelet had expired").count(), 2, "{printed}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K0s.on_nodes(FIRST));
+}
+
+#[test]
+#[ignore = "needs k0s: docs/lab.md"]
+fn no_machine_is_left_behind_when_authorities_of_k0s_are_replaced() {
+    const NODES: [&str; 4] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
+    let Some(lab) = with_k0s(&["cp1", "cp2", "cp3", "w1"]) else { return };
+    install(&lab, Distribution::K0s);
+    let former = lab.host("cp1").sh("cat /var/lib/k0s/pki/ca.crt");
+    assert!(nix8s(&lab, &["certs", "rotate", "prod"], 4).contains("the API is unavailable"));
+
+    // nix8s is killed when the first control plane has the new ones.
+    let mut interrupted = command(&lab, &ROTATE).spawn().unwrap();
+    while lab.host("cp1").sh("cat /var/lib/k0s/pki/ca.crt") == former {
+        assert_eq!(interrupted.try_wait().unwrap(), None);
+    }
+    interrupted.kill().unwrap();
+    interrupted.wait().unwrap();
+    let new = lab.host("cp1").sh("cat /var/lib/k0s/pki/ca.crt");
+    println!("{}", nix8s(&lab, &ROTATE, 0));
+    is_well(&lab, &NODES, &Distribution::K0s.on_nodes(FIRST));
+    assert_eq!(lab.host("cp3").sh("cat /var/lib/k0s/pki/ca.crt"), new);
+    pods_reach_each_other(&lab, NODES.len());
+    assert!(nix8s(&lab, &["certs", "rotate", "prod", "--finish"], 0).contains("nothing to finish"));
 }

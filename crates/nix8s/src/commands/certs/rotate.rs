@@ -1,31 +1,24 @@
 //! `nix8s certs rotate`.
 
-use std::sync::Arc;
-
 use clap_complete::engine::ArgValueCandidates;
-use jiff::Timestamp;
 use nix8s_core::authority;
 use nix8s_core::authority::Goal;
 use nix8s_core::authority::Rotation;
 use nix8s_core::authority::Seen;
-use nix8s_core::authority::Trust;
-use nix8s_core::event::What;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
-use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::tool::Command;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubeadm;
 use nix8s_core::tool::on_node;
 use nix8s_engine::real::Machines;
-use nix8s_engine::state::dir::StateDir;
 
+use super::k0s;
+use super::trust;
 use crate::commands::Cx;
 use crate::commands::access;
-use crate::commands::access::output_of;
 use crate::commands::askpass;
 use crate::commands::complete;
 use crate::commands::confirmation;
@@ -34,9 +27,7 @@ use crate::commands::created;
 use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::kubeconfig;
-use crate::commands::node::again;
 use crate::commands::project;
-use crate::commands::real_time;
 use crate::commands::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -48,7 +39,8 @@ Examples:
   nix8s certs rotate prod             the old ones stay trusted
   nix8s certs rotate prod --finish    only the new ones are trusted
 
-Between the two, distribute new kubeconfigs, and restart pods that use the API and read its certificate authority only once.";
+Between the two, distribute new kubeconfigs, and restart pods that use the API and read its certificate authority only once. k0s gets new \
+authorities in one step, without --finish, and its API is unavailable for some minutes.";
 
 /// Replace the certificate authorities of a cluster
 #[derive(Debug, clap::Args)]
@@ -71,17 +63,14 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "certs rotate")?;
     let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
     let name = &cluster.name;
-    if cluster.distribution == Distribution::K0s {
-        let message = format!("nix8s can replace the authorities of k3s and kubeadm, but {name} runs k0s");
-        return Err(CliError::new(ErrorKind::Usage, message).hint(
-            "By hand: https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/. `nix8s certs renew` renews all other certificates.",
-        ));
-    }
     askpass::ask(cx.global)?;
     let machines = environment::machines(cx, &cluster)?;
     let history = state_dir::history(&*state_dir::open_to_read(cx, name)?)?;
     control_planes::none_is_left_out(&cluster, &history, None)?;
     let goal = if *finish { Goal::NewAlone } else { Goal::New };
+    if cluster.distribution == Distribution::K0s {
+        return k0s::rotate(cx, &cluster, &machines, &history, goal, confirm.as_deref());
+    }
     let left = || left(&cluster, &machines, &history, goal);
     let Rotation { changes, follow } = left()?;
     if !changes && follow.is_empty() {
@@ -102,7 +91,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         Distribution::K3s | Distribution::K0s if changes => change(cx, &cluster, &machines, goal)?,
         Distribution::K3s | Distribution::K0s => {}
     }
-    let exit = bring_along(cx, &cluster, &state, &follow);
+    let exit = trust::bring_along(cx, &cluster, &state, &follow);
     if matches!(exit, Ok(Exit::Interrupted)) {
         return exit;
     }
@@ -117,32 +106,6 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     publish(&cluster, &machines)?;
     kubeconfig::renew(cx, &cluster, &state)?;
     cx.out.say(&ended(&cluster, goal));
-    exit
-}
-
-/// Restarts machines in a rollout, so that they use the cluster's current authorities. Control planes are first,
-/// because a worker gets the authorities from them when it starts.
-fn bring_along(
-    cx: &Cx<'_>,
-    cluster: &Arc<Cluster>,
-    state: &Arc<StateDir>,
-    follow: &[MachineName],
-) -> Result<Exit, CliError> {
-    let mut exit = Ok(Exit::Done);
-    for role in [Role::ControlPlane, Role::Worker] {
-        let is_next = |name: &&MachineName| cluster.machines.get(*name).is_some_and(|is| is.role == role);
-        let next = follow.iter().filter(is_next).cloned();
-        let orders: Vec<What> = next.map(|machine| What::Renew { machine }).collect();
-        if orders.is_empty() {
-            continue;
-        }
-        again::note(state, Timestamp::now(), "certs rotate", orders)?;
-        // A machine that does not answer does not block the others.
-        exit = control_planes::follow(cx, cluster, state, &[]);
-        if matches!(exit, Ok(Exit::Interrupted)) {
-            break;
-        }
-    }
     exit
 }
 
@@ -186,7 +149,7 @@ fn publish(cluster: &Cluster, machines: &Machines) -> Result<(), CliError> {
 fn answering(cluster: &Cluster, machines: &Machines) -> Result<Vec<MachineName>, CliError> {
     let mut names = Vec::new();
     for machine in cluster.control_planes() {
-        if real_time::wait(output_of(machines, &authorities(cluster, machine)))?.is_ok() {
+        if trust::of(cluster, machines, machine)?.is_some() {
             names.push(machine.name.clone());
         }
     }
@@ -195,14 +158,6 @@ fn answering(cluster: &Cluster, machines: &Machines) -> Result<Vec<MachineName>,
 
 fn none_answers(cluster: &Cluster) -> CliError {
     CliError::new(ErrorKind::MachineFailed, format!("no control plane of {} answers", cluster.name))
-}
-
-/// Prints the authorities that a machine uses.
-fn authorities(cluster: &Cluster, machine: &Machine) -> Command {
-    match cluster.distribution {
-        Distribution::Kubeadm => kubeadm::authorities(machine),
-        Distribution::K3s | Distribution::K0s => k3s::authorities(machine),
-    }
 }
 
 /// Changes the authorities of k3s on the first control plane that answers.
@@ -217,9 +172,8 @@ fn change(cx: &Cx<'_>, cluster: &Cluster, machines: &Machines, goal: Goal) -> Re
 /// The remaining steps, according to the machines.
 fn left(cluster: &Cluster, machines: &Machines, history: &History, goal: Goal) -> Result<Rotation, CliError> {
     let (mut control_planes, mut workers) = (Seen::new(), Seen::new());
-    for machine in cluster.machines.values().filter(|machine| is_member(history, &machine.name)) {
-        let outcome = real_time::wait(output_of(machines, &authorities(cluster, machine)))?;
-        let trust = outcome.ok().and_then(|(text, _)| Trust::of(&text));
+    for machine in cluster.machines.values().filter(|machine| trust::is_member(history, &machine.name)) {
+        let trust = trust::of(cluster, machines, machine)?;
         let seen = if machine.role == Role::ControlPlane { &mut control_planes } else { &mut workers };
         seen.insert(machine.name.clone(), trust);
     }
@@ -231,14 +185,6 @@ fn left(cluster: &Cluster, machines: &Machines, history: &History, goal: Goal) -
             cluster.name
         ))
     })
-}
-
-/// Whether a machine is a member: others have no authority yet, and get the current one when they join.
-fn is_member(history: &History, name: &MachineName) -> bool {
-    history
-        .machines
-        .get(name)
-        .is_some_and(|history| history.joined.is_some() && !history.removed && !history.lost)
 }
 
 /// The planned steps, a line each.

@@ -102,19 +102,24 @@ pub fn successor(certificate: &str, key: &Redacted, name: &str) -> Result<Author
     let public = before.subject_public_key_info.subject_public_key.raw_bytes();
     let random = SystemRandom::new();
     let signer = Key::read(key, public, &random)?;
-    let document = EcdsaKeyPair::generate_pkcs8(&ECDSA, &random).map_err(|_| NotMade::Random)?;
-    let own = EcdsaKeyPair::from_pkcs8(&ECDSA, document.as_ref(), &random).map_err(|_| NotMade::Random)?;
-    let (public, own) = (own.public_key().as_ref().to_vec(), Key::Ecdsa(ECDSA_SHA256, own));
+    let (own, key) = Key::generate(&random)?;
     let name: Name = format!("CN={name}@{}", Timestamp::now().as_second()).parse()?;
     let id = before.get::<SubjectKeyIdentifier>()?.map(|(_, id)| id);
     let former = Issuer { name: &before.subject, key: &signer, id };
     let itself = Issuer { name: &name, key: &own, id: None };
-    let text = pem::encode_string("PRIVATE KEY", LineEnding::LF, document.as_ref());
     Ok(Authority {
-        vouched: certified(&name, &public, &former, &random)?,
-        own: certified(&name, &public, &itself, &random)?,
-        key: Redacted::new(text.map_err(der::Error::from)?),
+        vouched: certified(&name, own.public(), &former, &random)?,
+        own: certified(&name, own.public(), &itself, &random)?,
+        key,
     })
+}
+
+/// Creates an authority with exactly this name that has no link to another one: its certificate and its key, in PEM.
+pub fn unrelated(name: &str) -> Result<(String, Redacted), NotMade> {
+    let random = SystemRandom::new();
+    let (own, key) = Key::generate(&random)?;
+    let name: Name = format!("CN={name}").parse()?;
+    Ok((certified(&name, own.public(), &Issuer { name: &name, key: &own, id: None }, &random)?, key))
 }
 
 /// After a rotation: the authority's certificate that does not depend on the previous authority.
@@ -135,6 +140,15 @@ enum Key {
 }
 
 impl Key {
+    /// A new key, and its PEM.
+    fn generate(random: &SystemRandom) -> Result<(Self, Redacted), NotMade> {
+        let document = EcdsaKeyPair::generate_pkcs8(&ECDSA, random).map_err(|_| NotMade::Random)?;
+        let pair =
+            EcdsaKeyPair::from_pkcs8(&ECDSA, document.as_ref(), random).map_err(|_| NotMade::Random)?;
+        let text = pem::encode_string("PRIVATE KEY", LineEnding::LF, document.as_ref());
+        Ok((Self::Ecdsa(ECDSA_SHA256, pair), Redacted::new(text.map_err(der::Error::from)?)))
+    }
+
     /// The key in a PEM file of k3s or kubeadm (SEC 1, PKCS #1) or of this module (PKCS #8).
     fn read(key: &Redacted, public: &[u8], random: &SystemRandom) -> Result<Self, NotMade> {
         let (label, document) = pem::decode_vec(key.expose().as_bytes()).map_err(|_| NotMade::Key)?;
