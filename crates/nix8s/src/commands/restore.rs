@@ -4,11 +4,13 @@ mod check;
 mod earlier;
 mod preview;
 
+use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
+use nix8s_core::event::What;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Distribution;
@@ -18,16 +20,20 @@ use nix8s_core::model::Role;
 use nix8s_core::model::Transition;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_engine::real::Machines;
+use nix8s_engine::state::dir::StateDir;
 
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::askpass;
 use crate::commands::backup::open;
+use crate::commands::certs::trust;
 use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::environment;
 use crate::commands::exclusive;
+use crate::commands::kubeconfig;
+use crate::commands::node::again;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::secrets;
@@ -135,6 +141,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     // Their keys and certificates are those of later. They join again.
     let later = joined_since(&cluster, &history, opened.held.manifest.at);
     control_planes::forget_others(&cluster, &machines, machine, later)?;
+    spread_authorities(cx, &there, &machines, &state, machine)?;
     if let Some(token) = &opened.held.token {
         // The next command takes the lock itself.
         drop((held, state));
@@ -143,6 +150,22 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
         return control_planes::follow(cx, &cluster, &state, lost);
     }
     control_planes::follow(cx, &cluster, &state, lost)
+}
+
+/// Has workers that trust other authorities than the restored control plane get those in the following `apply`: the backup is from before a
+/// rotation, or the cluster was created again.
+fn spread_authorities(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    machines: &Machines,
+    state: &Arc<StateDir>,
+    restored: &Machine,
+) -> Result<(), CliError> {
+    let Some(trust) = trust::of(cluster, machines, restored)? else { return Ok(()) };
+    let workers = trust::workers_without(&trust, cluster, machines, &state_dir::history(state)?)?;
+    let orders = workers.into_iter().map(|machine| What::Renew { machine });
+    again::note(state, Timestamp::now(), "restore", orders.collect())?;
+    kubeconfig::renew(cx, cluster, state)
 }
 
 /// Waits until the Node of a restored control plane has the address of its machine: in the backup it has that of the machine before.

@@ -15,6 +15,7 @@ use crate::real::install;
 use crate::real::is_well;
 use crate::real::kubectl;
 use crate::real::nix8s;
+use crate::real::pods_reach_each_other;
 use crate::small::without;
 
 const HOSTS: [&str; 4] = ["cp1", "cp2", "cp3", "w1"];
@@ -88,6 +89,7 @@ fn authorities_are_replaced(distribution: Distribution) {
     nix8s(&lab, &["kubeconfig", "--merge"], 0);
     fs::copy(lab.home().join(".kube/config"), lab.home().join("earlier")).unwrap();
     let former = trusted(&lab, "cp1");
+    nix8s(&lab, &["backup", "now"], 0);
     assert_eq!(former.len(), 1, "{former:?}");
     let printed = nix8s(&lab, &["certs", "rotate", "prod"], 4);
     assert!(printed.contains("The former ones stay trusted"), "{printed}");
@@ -116,6 +118,12 @@ fn authorities_are_replaced(distribution: Distribution) {
     assert!(works(&lab, ".kube/config") && !works(&lab, "earlier"));
     kubectl(&lab, &["create", "deployment", "web", "--image=lab/web:1"]);
     kubectl(&lab, &["rollout", "status", "deployment/web", "--timeout=120s"]);
+
+    // A backup from before the rotation brings the former ones back, on workers too.
+    println!("{}", nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0));
+    is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], &distribution.version(FIRST));
+    assert!(HOSTS.iter().all(|host| trusted(&lab, host) == former) && works(&lab, ".kube/config"));
+    pods_reach_each_other(&lab, HOSTS.len());
 }
 
 /// Every certificate of the cluster has expired, those of the kubelets included, which renew theirs only while they run.
