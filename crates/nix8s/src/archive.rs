@@ -100,6 +100,8 @@ pub struct BackupContent {
     pub etcd: u64,
     /// k3s: the server token at the time of the backup, which the data is encrypted with.
     pub token: Option<Redacted>,
+    /// kubeadm and k0s: the user's file with the keys of encrypted objects, as a JSON map by path.
+    pub keys: Option<Redacted>,
 }
 
 /// Reads a decrypted backup from start to end, and checks that it is complete.
@@ -109,11 +111,12 @@ pub struct BackupContent {
 pub fn read(plain: impl Read) -> io::Result<BackupContent> {
     let wrong = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
     let (mut manifest, mut configuration, mut etcd, mut token) = (None, Value::Null, None, None);
+    let mut keys = None;
     let mut tar = tar::Archive::new(GzDecoder::new(plain));
     for entry in tar.entries()? {
         let mut entry = entry?;
         let size = entry.size();
-        match entry.path()?.to_str() {
+        match entry.path()?.into_owned().to_str() {
             Some(MANIFEST) => manifest = Some(serde_json::from_reader(&mut entry)?),
             Some(CONFIGURATION) => configuration = serde_json::from_reader(&mut entry)?,
             Some(ETCD) => {
@@ -127,6 +130,11 @@ pub fn read(plain: impl Read) -> io::Result<BackupContent> {
                 entry.read_to_string(&mut text)?;
                 token = Some(Redacted::new(text));
             }
+            Some(name) if name.starts_with(FILES) && is_file_of_keys(name) => {
+                let (path, mut text) = (name[FILES.len()..].to_owned(), String::new());
+                entry.read_to_string(&mut text)?;
+                keys = Some(Redacted::new(serde_json::json!({ path: text }).to_string()));
+            }
             _ => {}
         }
     }
@@ -135,9 +143,16 @@ pub fn read(plain: impl Read) -> io::Result<BackupContent> {
     io::copy(&mut rest, &mut io::sink())?;
     io::copy(rest.get_mut(), &mut io::sink())?;
     match (manifest, etcd) {
-        (Some(manifest), Some(etcd)) => Ok(BackupContent { manifest, configuration, etcd, token }),
+        (Some(manifest), Some(etcd)) => Ok(BackupContent { manifest, configuration, etcd, token, keys }),
         _ => Err(wrong("it is no backup of nix8s: there is no backup.json or no etcd.db in it")),
     }
+}
+
+/// Whether a file in a backup of kubeadm or k0s has the keys of encrypted objects: all others are authorities, or the key of service accounts.
+pub fn is_file_of_keys(path: &str) -> bool {
+    !Path::new(path)
+        .extension()
+        .is_some_and(|ending| ["crt", "key", "pub"].iter().any(|known| ending == *known))
 }
 
 /// Whether a snapshot ends with the SHA-256 of the bytes before it, as etcd writes it.

@@ -16,6 +16,7 @@ use crate::model::ClusterName;
 use crate::model::Distribution;
 use crate::model::Machine;
 use crate::model::MachineName;
+use crate::redacted::Redacted;
 
 /// Enough for some gigabytes over a slow connection.
 const LONG: Duration = Duration::from_secs(3600);
@@ -120,6 +121,17 @@ pub fn addresses(machine: &Machine, distribution: Distribution) -> Command {
 /// Restores [`ARCHIVE`] into a temporary directory, and prints how many keys it contains.
 pub fn check(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "check-backup"], LONG)
+}
+
+/// Fails if a control plane has one of these files, a JSON map by path, without all its keys of encrypted objects, and prints a
+/// digest of its keys otherwise.
+pub fn check_keys(machine: &Machine, files: Redacted) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "encryption-keys", "--check"], SHORT).reading(files)
+}
+
+/// Gives a control plane those of these files that it does not have.
+pub fn put_keys(machine: &Machine, files: Redacted) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "encryption-keys"], SHORT).reading(files)
 }
 
 /// The end of the log of this machine's etcd; `null` if it has none, or is a learner.

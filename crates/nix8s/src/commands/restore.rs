@@ -18,6 +18,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::model::Transition;
+use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_engine::real::Machines;
 use nix8s_engine::state::dir::StateDir;
@@ -105,6 +106,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     if let Some(token) = &opened.held.token {
         secrets::was_rotated(cx, &cluster, token)?;
     }
+    check::has_its_keys(&opened, &machines, &present)?;
     let lines = preview::lines(&opened, &cluster, &machines, &present, first);
     confirmation::by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
     let state = state_dir::open_to_plan(cx, &cluster.name, "restore")?;
@@ -123,7 +125,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     // removes it there.
     if present.iter().any(|one| one.probe.datastore) {
         send()?;
-        control_planes::done(&machines, &nix8s_core::tool::backup::check(machine), &machine.name)?;
+        control_planes::done(&machines, &backup::check(machine), &machine.name)?;
     }
     send()?;
     control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
@@ -132,11 +134,12 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
         earlier::carry_out(cx, &there, &state, switches)?;
     }
     cx.out.say(&format!("{}: restoring the cluster from the backup", machine.name));
-    control_planes::done(
-        &machines,
-        &nix8s_core::tool::backup::restore(machine, cluster.distribution),
-        &machine.name,
-    )?;
+    control_planes::done(&machines, &backup::restore(machine, cluster.distribution), &machine.name)?;
+    if let Some(keys) = &opened.held.keys {
+        for other in present.iter().map(|one| one.machine) {
+            control_planes::done(&machines, &backup::put_keys(other, keys.clone()), &other.name)?;
+        }
+    }
     has_its_address(&machines, cluster.distribution, machine);
     // Their keys and certificates are those of later. They join again.
     let later = joined_since(&cluster, &history, opened.held.manifest.at);
@@ -173,7 +176,7 @@ fn has_its_address(machines: &Machines, distribution: Distribution, machine: &Ma
     const WAIT: Duration = Duration::from_secs(120);
     let Some(ip) = machine.ip.map(|ip| ip.to_string()) else { return };
     let begun = Instant::now();
-    let asks = nix8s_core::tool::backup::addresses(machine, distribution);
+    let asks = backup::addresses(machine, distribution);
     // After that, `apply` says what is wrong.
     while begun.elapsed() < WAIT {
         let reported = control_planes::done(machines, &asks, &machine.name).unwrap_or_default();

@@ -149,7 +149,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliErr
 }
 
 /// The file with the keys by which the API server encrypts objects in etcd, if it does. k3s keeps its own in etcd.
-fn encryption_keys(machine: &Machine, distribution: Distribution) -> Option<String> {
+pub fn encryption_keys(machine: &Machine, distribution: Distribution) -> Option<String> {
     const FLAG: &str = "encryption-provider-config";
     let read = |path: &str| fs::read_to_string(machine.at(path)).ok();
     match distribution {

@@ -135,6 +135,13 @@ enum Verb {
     /// Begins the cluster again from the backup that was sent here
     #[command(after_help = EXAMPLES)]
     Restore(Again),
+    /// Writes the files with the keys of encrypted objects, from stdin, if they are missing
+    #[command(after_help = EXAMPLES)]
+    EncryptionKeys {
+        /// Only check that existing files have these keys
+        #[arg(long)]
+        check: bool,
+    },
     /// Where the log of this machine's etcd ends
     #[command(after_help = EXAMPLES)]
     EtcdEnd,
@@ -261,6 +268,10 @@ pub fn run(args: &OnNodeArgs) -> Result<Exit, CliError> {
         Verb::BackUp => backup::back_up(&machine, &from_stdin("an order for a backup")?),
         Verb::CheckBackup => restore::check(&machine),
         Verb::Restore(Again { distribution, node }) => restore::restore(&machine, *distribution, node),
+        Verb::EncryptionKeys { check: true } => {
+            restore::keys::check(&machine, &from_stdin("a map of files")?)
+        }
+        Verb::EncryptionKeys { check: false } => restore::keys::put(&machine, &from_stdin("a map of files")?),
         Verb::EtcdEnd => restore::end(&machine),
         Verb::GoOnAlone(Again { distribution, node }) => restore::go_on_alone(&machine, *distribution, node),
         Verb::Kubeadm { of, arguments } => kubeadm::kubeadm(&machine, of.as_ref(), arguments),

@@ -1,10 +1,13 @@
 //! Refuses a backup that a cluster cannot be restored from, before anything is changed.
 
+use std::collections::BTreeSet;
+
 use nix8s_core::backup;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Version;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::SHORT;
+use nix8s_core::tool::backup::check_keys;
 use nix8s_core::tool::backup::print_uid;
 use nix8s_engine::real::Machines;
 
@@ -61,4 +64,18 @@ pub fn is_own(
     Err(CliError::new(ErrorKind::MachineRefused, message).hint(format!(
         "`nix8s backup list` shows others. If {name} was created again to take that cluster's place, add `--other-cluster`."
     )))
+}
+
+/// Refuses to restore encrypted objects that some control plane could not read.
+pub fn has_its_keys(opened: &Opened, machines: &Machines, present: &[Present<'_>]) -> Result<(), CliError> {
+    let Some(keys) = &opened.held.keys else { return Ok(()) };
+    let digests = present.iter().map(|Present { machine, .. }| {
+        control_planes::done(machines, &check_keys(machine, keys.clone()), &machine.name)
+    });
+    if digests.collect::<Result<BTreeSet<_>, _>>()?.len() == 1 {
+        return Ok(());
+    }
+    let message = "the control planes would have different keys for encrypted objects";
+    Err(CliError::new(ErrorKind::MachineRefused, message)
+        .hint("Copy the newest file of `encryption-provider-config` to all of them."))
 }

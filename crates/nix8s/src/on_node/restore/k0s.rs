@@ -8,7 +8,6 @@ use nix8s_core::tool::on_node::ETCD;
 
 use super::ALONE;
 use super::put_authorities;
-use super::put_encryption_keys;
 use super::restore_etcd;
 use super::set_aside;
 use crate::archive;
@@ -22,7 +21,7 @@ use crate::on_node::machine::Machine;
 pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), CliError> {
     set_aside(machine, Distribution::K0s)?;
     put_authorities(machine, directory, "/var/lib/k0s/pki")?;
-    put_encryption_keys(machine, directory)?;
+    super::keys::put_unpacked(machine, directory)?;
     let (name, address) = member(machine)?;
     let host = if address.contains(':') { format!("[{address}]") } else { address };
     let url = format!("https://{host}:2380");

@@ -12,7 +12,6 @@ use nix8s_core::tool::on_node::ETCD;
 use super::ALONE;
 use super::BEGINS;
 use super::put_authorities;
-use super::put_encryption_keys;
 use super::restore_etcd;
 use super::set_aside;
 use crate::archive;
@@ -27,7 +26,7 @@ use crate::on_node::machine::Machine;
 pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), CliError> {
     set_aside(machine, Distribution::Kubeadm)?;
     put_authorities(machine, directory, "/etc/kubernetes/pki")?;
-    put_encryption_keys(machine, directory)?;
+    super::keys::put_unpacked(machine, directory)?;
     let (name, url) = member(machine)?;
     let member = [
         format!("--name={name}"),

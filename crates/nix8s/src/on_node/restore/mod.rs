@@ -2,6 +2,7 @@
 
 mod k0s;
 mod k3s;
+pub mod keys;
 mod kubeadm;
 
 use std::fs;
@@ -131,27 +132,6 @@ fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Resul
     Ok(())
 }
 
-/// Puts the keys of encrypted objects where the API server expects them, on a machine that has none there.
-fn put_encryption_keys(machine: &Machine, directory: &Directory) -> Result<(), CliError> {
-    let cannot = |error: io::Error| failed("could not restore the keys of encrypted objects").because(error);
-    let root = directory.at(archive::FILES);
-    let mut next = vec![root.clone()];
-    while let Some(path) = next.pop() {
-        if path.is_dir() {
-            next.extend(
-                fs::read_dir(&path).map_err(cannot)?.filter_map(Result::ok).map(|entry| entry.path()),
-            );
-            continue;
-        }
-        let name = format!("/{}", path.strip_prefix(&root).unwrap_or(&path).display());
-        // What is in the Nix store comes with the system, and the authorities are there by now.
-        if !name.starts_with("/nix/store/") && !machine.at(&name).exists() {
-            machine.write(&name, &fs::read(&path).map_err(cannot)?).map_err(cannot)?;
-        }
-    }
-    Ok(())
-}
-
 /// Moves files away that will be replaced: until the cluster works again, they may be the only copy. Each time gets its
 /// own directory, which nix8s never removes.
 fn keep(machine: &Machine, paths: &[PathBuf]) -> Result<(), CliError> {
@@ -176,7 +156,11 @@ pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<Exit, 
         Distribution::K3s => machine.run(&["systemctl", "stop", "k3s.service"])?,
         Distribution::K0s => machine.run(&["systemctl", "stop", "k0s.service"])?,
     }
-    keep(machine, &[machine.at(distribution.row().etcd_data).join("member")])?;
+    // Cleaning would delete the keys without which the kept data cannot be read.
+    let keys = super::backup::encryption_keys(machine, distribution)
+        .filter(|path| path.starts_with("/etc/kubernetes/pki/") || path.starts_with("/var/lib/k0s/"));
+    let data = machine.at(distribution.row().etcd_data).join("member");
+    keep(machine, &keys.map(|path| machine.at(&path)).into_iter().chain([data]).collect::<Vec<_>>())?;
     kubernetes::clean(machine, distribution)
 }
 
@@ -243,30 +227,4 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
 
 fn words(argv: &[String]) -> Vec<&str> {
     argv.iter().map(String::as_str).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::fs::PermissionsExt;
-
-    use super::*;
-
-    #[test]
-    fn keys_of_encrypted_objects_return_among_the_authorities_and_are_private() {
-        let root = tempfile::tempdir().unwrap();
-        let machine = Machine::new(root.path().to_owned());
-        let directory = Directory::new(&machine, UNPACKED).unwrap();
-        let files = [("etcd/ca.crt", PUBLIC), ("keys.yaml", PRIVATE), ("encryption/keys.yaml", PRIVATE)];
-        for (name, _) in files {
-            let path = directory.at(archive::FILES).join("pki").join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, name).unwrap();
-        }
-        put_authorities(&machine, &directory, "/pki").unwrap();
-        put_encryption_keys(&machine, &directory).unwrap();
-        for (name, mode) in files {
-            let restored = fs::metadata(machine.at("/pki").join(name)).unwrap();
-            assert_eq!(restored.permissions().mode() & 0o777, mode, "{name}");
-        }
-    }
 }

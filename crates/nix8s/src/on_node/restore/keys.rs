@@ -1,0 +1,136 @@
+//! The user's file with the keys by which the API server of kubeadm or k0s encrypts objects. Without them, restored Secrets cannot be read.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::os::unix::fs::DirBuilderExt;
+
+use nix8s_core::digest;
+use nix8s_core::model::Distribution;
+
+use crate::archive;
+use crate::error::CliError;
+use crate::error::Exit;
+use crate::on_node::backup::Directory;
+use crate::on_node::backup::encryption_keys;
+use crate::on_node::failed;
+use crate::on_node::machine::Machine;
+
+/// The content of such files in a backup, by their paths.
+pub type Files = BTreeMap<String, String>;
+
+/// Fails if this machine has a file without all keys in these: they were replaced since the backup. Otherwise it prints the digest of the
+/// keys that it will have after the restore, which have to be the same on all control planes.
+pub fn check(machine: &Machine, files: &Files) -> Result<Exit, CliError> {
+    // The path changes with the content if the file is in the Nix store.
+    let configured =
+        [Distribution::Kubeadm, Distribution::K0s].into_iter().find_map(|it| encryption_keys(machine, it));
+    for (path, then) in files {
+        let path = configured.as_ref().unwrap_or(path);
+        let now = fs::read_to_string(machine.at(path)).unwrap_or_else(|_| then.clone());
+        if !secrets(then).all(|secret| now.contains(secret)) {
+            return Err(failed(format!(
+                "{path} does not have all keys that the backup is encrypted with. Add them from the same file in the backup \
+                 (`age -d -i KEY FILE | tar xz`)"
+            )));
+        }
+        println!(
+            "{}",
+            digest::of(secrets(&now).collect::<BTreeSet<_>>().into_iter().collect::<String>().as_bytes())
+        );
+    }
+    Ok(Exit::Done)
+}
+
+/// The values of `secret` in an EncryptionConfiguration, which may be YAML or JSON.
+fn secrets(text: &str) -> impl Iterator<Item = &str> {
+    let words = || {
+        text.split(|c: char| !c.is_ascii_alphanumeric() && !"+/=".contains(c)).filter(|word| !word.is_empty())
+    };
+    words().zip(words().skip(1)).filter(|(key, _)| *key == "secret").map(|(_, value)| value)
+}
+
+/// Writes those of these files that this machine does not have.
+pub fn put(machine: &Machine, files: &Files) -> Result<Exit, CliError> {
+    // What is in the Nix store comes with the system.
+    for (path, text) in files.iter().filter(|(path, _)| !path.starts_with("/nix/store/")) {
+        let at = machine.at(path);
+        let Some(directory) = at.parent().filter(|_| !at.exists()) else { continue };
+        let made = fs::DirBuilder::new().recursive(true).mode(0o755).create(directory);
+        made.and_then(|()| machine.write(path, text.as_bytes()))
+            .map_err(|error| failed(format!("could not write {path}")).because(error))?;
+        // The API server of k0s has a user of its own. With kubeadm there is none, and it runs as root.
+        let _ = machine.output_of(&["chown", "kube-apiserver", &at.display().to_string()]);
+    }
+    Ok(Exit::Done)
+}
+
+/// Writes the files of an unpacked backup that this machine does not have. Its authorities have to be in place.
+pub fn put_unpacked(machine: &Machine, directory: &Directory) -> Result<(), CliError> {
+    let cannot = |error: io::Error| failed("could not restore the keys of encrypted objects").because(error);
+    let root = directory.at(archive::FILES);
+    let (mut next, mut files) = (vec![root.clone()], Files::new());
+    while let Some(path) = next.pop() {
+        if path.is_dir() {
+            next.extend(
+                fs::read_dir(&path).map_err(cannot)?.filter_map(Result::ok).map(|entry| entry.path()),
+            );
+        } else {
+            let name = format!("/{}", path.strip_prefix(&root).unwrap_or(&path).display());
+            files.insert(name, fs::read_to_string(&path).map_err(cannot)?);
+        }
+    }
+    // One next to the authorities has been written with them, but only for root.
+    for path in
+        files.keys().filter(|path| archive::is_file_of_keys(path) && path.starts_with("/var/lib/k0s/pki/"))
+    {
+        let _ = fs::remove_file(machine.at(path));
+    }
+    put(machine, &files).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::super::PRIVATE;
+    use super::super::PUBLIC;
+    use super::super::UNPACKED;
+    use super::super::put_authorities;
+    use super::*;
+
+    #[test]
+    fn keys_of_encrypted_objects_return_among_the_authorities_and_are_private() {
+        let root = tempfile::tempdir().unwrap();
+        let machine = Machine::new(root.path().to_owned());
+        let directory = Directory::new(&machine, UNPACKED).unwrap();
+        let files = [("etcd/ca.crt", PUBLIC), ("keys.yaml", PRIVATE), ("encryption/keys.yaml", PRIVATE)];
+        for (name, _) in files {
+            let path = directory.at(archive::FILES).join("pki").join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, name).unwrap();
+        }
+        put_authorities(&machine, &directory, "/pki").unwrap();
+        put_unpacked(&machine, &directory).unwrap();
+        for (name, mode) in files {
+            let restored = fs::metadata(machine.at("/pki").join(name)).unwrap();
+            assert_eq!(restored.permissions().mode() & 0o777, mode, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_file_with_newer_keys_stays_and_has_to_keep_those_of_the_backup() {
+        let root = tempfile::tempdir().unwrap();
+        let machine = Machine::new(root.path().to_owned());
+        let then = Files::from([("/keys".to_owned(), "keys:\n- name: a\n  secret: b2xk+/==\n".to_owned())]);
+        assert!(check(&machine, &then).is_ok());
+        let both = r#"{"keys": [{"secret": "bmV3"}, {"secret": "b2xk+/=="}]}"#;
+        fs::write(machine.at("/keys"), both).unwrap();
+        assert!(check(&machine, &then).is_ok() && put(&machine, &then).is_ok());
+        assert_eq!(fs::read_to_string(machine.at("/keys")).unwrap(), both);
+        fs::write(machine.at("/keys"), "keys: [{ secret: bmV3 }]").unwrap();
+        let why = check(&machine, &then).unwrap_err().to_string();
+        assert!(why.contains("/keys does not have all keys") && !why.contains("b2xk"), "{why}");
+    }
+}
