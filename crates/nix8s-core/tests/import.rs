@@ -359,7 +359,7 @@ fn machines_keep_the_names_that_a_running_cluster_knows_them_by() {
     }
 }
 
-/// Every imported setting ends up in the fleet, in a problem, or in a wait for a later version. None is
+/// Every imported setting ends up in the fleet, in a problem, or is blocked until a later version. None is
 /// accepted and ignored.
 #[test]
 fn every_imported_key_is_used_or_reported() {

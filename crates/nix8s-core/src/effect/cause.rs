@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde::Serialize;
 
-/// The causes of waits.
+/// Why a step is blocked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
@@ -77,7 +77,7 @@ pub enum Cause {
     Pause,
 }
 
-/// What resolves a wait.
+/// What unblocks a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ResolvedBy {
@@ -92,7 +92,7 @@ pub enum ResolvedBy {
 }
 
 impl Cause {
-    /// What resolves a wait with this cause.
+    /// What unblocks a step with this cause.
     pub fn ends(self) -> ResolvedBy {
         match self {
             Self::LaterVersion

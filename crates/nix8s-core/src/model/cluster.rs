@@ -71,7 +71,7 @@ pub struct Cluster {
     pub terraform: Option<Terraform>,
     /// The user's scripts, phases and reconcilers.
     pub bootstrap: Bootstrap,
-    /// Configured features that this version of nix8s only validates; each becomes a Wait in the plan.
+    /// Configured features that this version of nix8s only validates; each becomes a `Wait` in the plan.
     pub later: Vec<Unimplemented>,
     /// Every member, by the name of its machine.
     pub machines: BTreeMap<MachineName, Arc<Machine>>,

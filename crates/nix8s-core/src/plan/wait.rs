@@ -19,7 +19,7 @@ pub struct Wait {
     pub text: String,
     /// When planning again can help, if time alone resolves it.
     pub until: Option<Timestamp>,
-    /// The reason for programs, with its names and numbers. A wait that is read from disk has none.
+    /// The reason for programs, with its names and numbers. A `Wait` that is read from disk has none.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
 }

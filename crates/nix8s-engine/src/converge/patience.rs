@@ -64,7 +64,7 @@ pub(super) fn patience(waits: &[Wait], interval: Duration, patience: Duration) -
     longest
 }
 
-/// Whether such a wait may end without the user: machines boot, networks recover. The others need the user,
+/// Whether this may be resolved without the user: machines boot, networks recover. The others need the user,
 /// and `apply` does not wait for that.
 fn resolves_itself(cause: Cause) -> bool {
     match cause {

@@ -282,7 +282,7 @@ pub fn ending(end: &End) -> &'static str {
     }
 }
 
-/// The rule that causes such a wait, if there is one.
+/// The rule that blocks steps with this cause, if there is one.
 pub fn rule(cause: Cause) -> Option<Rule> {
     match cause {
         Cause::Unknown => Some(Rule::UnknownIsNotAbsent),

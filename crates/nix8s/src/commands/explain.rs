@@ -20,17 +20,17 @@ Examples:
   nix8s explain                    all topics
   nix8s explain N8S-0030           a code, as `validate` prints it
   nix8s explain rule 4             a rule that no plan may break
-  nix8s explain not-ready          why something waits
+  nix8s explain not-ready          why a step is blocked
   nix8s explain joined             a stage of a machine
   nix8s explain ha.vip             a key of the configuration
   nix8s explain exit 4             an exit code";
 
-/// Explain a code, a rule, a wait, a stage, an exit code or a key of the configuration; needs neither network nor configuration
+/// Explain a code, a rule, a blocked step, a stage, an exit code or a key of the configuration; needs neither network nor configuration
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExplainArgs {
     /// What to explain; without it, everything that can be explained is listed
-    #[arg(value_name = "CODE|RULE|WAIT|STAGE|EXIT|KEY", num_args = 0.., add = ArgValueCandidates::new(complete::pages))]
+    #[arg(value_name = "CODE|RULE|CAUSE|STAGE|EXIT|KEY", num_args = 0.., add = ArgValueCandidates::new(complete::pages))]
     what: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The pages of `nix8s explain`: one for each code, rule, wait, stage, exit code and key, available offline.
+//! The pages of `nix8s explain`: one for each code, rule, cause, stage, exit code and key, available offline.
 
 mod defaults;
 mod example;
@@ -36,7 +36,7 @@ pub enum PageKind {
     Error,
     /// A rule that no plan may break.
     Rule,
-    /// The cause of a wait.
+    /// A reason why a step is blocked.
     Wait,
     /// A stage of a machine's life.
     Stage,
@@ -57,7 +57,7 @@ impl PageKind {
             Self::Code => "Problems of the configuration",
             Self::Error => "Errors that end a command",
             Self::Rule => "Rules that no plan may break",
-            Self::Wait => "Waits",
+            Self::Wait => "Why a step is blocked",
             Self::Stage => "Stages of a machine's life",
             Self::Exit => "Exit codes",
             Self::Key => "Keys of the configuration",

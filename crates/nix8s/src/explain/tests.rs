@@ -1,4 +1,4 @@
-//! Every code, rule, wait, stage and exit code has a page, and the examples produce the codes that their pages
+//! Every code, rule, cause, stage and exit code has a page, and the examples produce the codes that their pages
 //! describe.
 
 use std::collections::BTreeSet;

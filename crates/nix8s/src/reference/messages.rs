@@ -1,4 +1,4 @@
-//! docs/reference/messages.md: the pages of `nix8s explain` for problems, errors and waits.
+//! docs/reference/messages.md: the pages of `nix8s explain` for problems, errors and blocked steps.
 
 use std::fmt::Write;
 
@@ -18,12 +18,12 @@ use crate::explain::all;
 pub fn page() -> String {
     let mut out = format!(
         "# Messages\n\n{MADE}\n\nThere are [problems of a configuration](#problems), [errors of commands](#errors) and \
-         [reasons for waiting](#waits). In examples, lines with `-` are wrong, or what you see, and those with `+` are the fix.\n"
+         [blocked steps](#blocked-steps). In examples, lines with `-` are wrong, or what you see, and those with `+` are the fix.\n"
     );
     let sections = [
         ("Problems", PROBLEMS.to_owned(), PageKind::Code),
         ("Errors", ERRORS.to_owned(), PageKind::Error),
-        ("Waits", waits(), PageKind::Wait),
+        ("Blocked steps", waits(), PageKind::Wait),
     ];
     for (title, introduction, kind) in sections {
         write!(out, "\n## {title}\n\n{introduction}\n").expect("a text can be written to");
@@ -38,9 +38,9 @@ const PROBLEMS: &str = "`nix8s validate` prints these with the place, the key an
 const ERRORS: &str = "A command that fails prints one line, `error[N8S-0214]: ...`, and below it what came back and what to \
                       try. Each code belongs to one [exit code](commands.md#exit-codes).";
 
-/// The introduction to waits, with a table of their causes.
+/// The introduction to blocked steps, with a table of their causes.
 fn waits() -> String {
-    let mut out = "What is wanted and cannot be done now is a [wait](../plan.md#waits) in the plan.\n\n\
+    let mut out = "The plan lists what cannot be done now as [blocked](../plan.md#blocked-steps).\n\n\
                    | cause | meaning | ends |\n|---|---|---|"
         .to_owned();
     for page in all().iter().filter(|page| page.kind == PageKind::Wait) {

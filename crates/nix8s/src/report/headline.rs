@@ -147,7 +147,7 @@ fn waiting(view: View<'_>) -> String {
     // A machine that was just installed is booting: the rest follows by itself.
     let boots = |wait: &Wait| matches!(wait.reason, Some(Reason::FirstStart { .. }));
     let is_booting = view.plan.waits.iter().any(boots);
-    // Whether the plan itself ends a wait.
+    // Whether the plan itself resolves what blocks a step.
     let follows = |wait: &Wait| {
         let machine = wait.machine.as_ref();
         let is_silent = matches!(wait.cause, Cause::Silent | Cause::NotThereYet) && machine.is_some();

@@ -1,4 +1,4 @@
-//! The plan of a cluster as text: the steps now, the following steps, and the waits. Long groups are folded.
+//! The plan of a cluster as text: the steps now, the following steps, and what is blocked. Long groups are folded.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -67,7 +67,7 @@ pub fn body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
         forecast(out, view, detail, paint);
     }
     if !view.plan.waits.is_empty() {
-        let _ = writeln!(out, "\n  {}", paint.bold("waits"));
+        let _ = writeln!(out, "\n  {}", paint.bold("blocked"));
         for line in waits::lines(&view.plan.waits, detail, paint) {
             let _ = writeln!(out, "    {line}");
         }
@@ -328,7 +328,7 @@ mod tests {
           after that (forecast)
             + join 2 workers: w1, w2
 
-          waits
+          blocked
             not-there-yet  w2: no answer from 10.0.0.3 yet: boot it into an installer
 
         + touches nothing that runs   ~ interrupts   - removes   ! erases

@@ -1,4 +1,4 @@
-//! The last observation of a cluster: a headline, its machines, the errors, and the waits.
+//! The last observation of a cluster: a headline, its machines, the errors, and what is blocked.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -75,7 +75,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
         }
     }
     if !overview.waits.is_empty() {
-        let _ = writeln!(out, "\n  {}", paint.bold("waits"));
+        let _ = writeln!(out, "\n  {}", paint.bold("blocked"));
     }
     for line in waits::lines(&overview.waits, detail, paint) {
         let _ = writeln!(out, "    {line}");

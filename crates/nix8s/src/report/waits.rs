@@ -1,4 +1,4 @@
-//! Waits as text: machines that wait for the same thing share a line.
+//! What is blocked, as text: machines that wait for the same thing share a line.
 
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::ResolvedBy;
@@ -38,7 +38,7 @@ pub fn lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String> {
         if before < SENTENCES_MAX || detail == Detail::Verbose {
             lines.push(format!("{}  {}", name(group.cause, width, paint), sentence(group)));
         } else if groups.get(at + 1).is_none_or(|next| next.cause != group.cause) {
-            let rest = count(before + 1 - SENTENCES_MAX, "more wait");
+            let rest = count(before + 1 - SENTENCES_MAX, "more reason");
             lines.push(format!("{}  and {rest} (-v shows all)", name(group.cause, width, paint)));
         }
     }
@@ -94,7 +94,7 @@ pub fn cause_in_json(cause: Cause) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// A wait with its machine, as a sentence without the full stop.
+/// Why a machine is blocked, with its name, as a sentence without the full stop.
 pub fn sentence_of(wait: &Wait) -> String {
     sentence(&group(wait))
 }
@@ -188,7 +188,7 @@ mod tests {
             .collect();
         let shown = lines(&waits, Detail::Normal, Paint::PLAIN);
         assert_eq!(shown.len(), 9);
-        assert_eq!(shown[8], "silent  and 12 more waits (-v shows all)");
+        assert_eq!(shown[8], "silent  and 12 more reasons (-v shows all)");
         assert_eq!(in_short(waits.iter()), "w1 does not answer for 1s, and 19 like it");
     }
 }

@@ -141,7 +141,7 @@ fn text(
         line("failed", format!("{} ({}x): {}", error.step.as_str(), error.count, error.message));
     }
     for wait in waits {
-        line("waits", waits::sentence_of(wait));
+        line("blocked", waits::sentence_of(wait));
     }
     let head = paint.bold(&found.machine);
     let mut text = format!("{head}\n{out}");

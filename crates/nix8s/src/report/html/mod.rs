@@ -142,7 +142,7 @@ fn cards(overview: &Overview, runs: &[Run]) -> Markup {
     html! {
         div.cards {
             (card(format!("{} of {}", thousands(ready), thousands(all)), "machines ready".to_owned(), if ready == all { "good" } else { "warn" }))
-            (card(thousands(overview.waits.len()), noun(overview.waits.len(), "wait", "waits"), if urgent { "warn" } else { "" }))
+            (card(thousands(overview.waits.len()), noun(overview.waits.len(), "reason for waiting", "reasons for waiting"), if urgent { "warn" } else { "" }))
             (card(thousands(count), noun(count, "run", "runs"), ""))
             (card(thousands(done), noun(done, "step done", "steps done"), ""))
             (card(thousands(failed), noun(failed, "step failed", "steps failed"), if failed == 0 { "" } else { "bad" }))
@@ -180,7 +180,7 @@ fn legend() -> Markup {
             span { i.failed {} "failed" }
             span { i.unknown {} "not known: the run ended first" }
             span { i style="height:5px;vertical-align:.15rem;background:var(--bad)" {} "seen: silent, or not Ready" }
-            span { i style="height:4px;vertical-align:.5rem;background:var(--warn);opacity:.6" {} "waits" }
+            span { i style="height:4px;vertical-align:.5rem;background:var(--warn);opacity:.6" {} "waiting" }
             span { i style="width:2px;background:var(--soft)" {} "seen or asked" }
         }
     }

@@ -68,7 +68,7 @@ pub fn waits(overview: &Overview) -> Markup {
             }
         }
         @if reported.len() > LIST_MAX {
-            p.soft { "and " (count(reported.len() - LIST_MAX, "more wait")) }
+            p.soft { "and " (count(reported.len() - LIST_MAX, "more reason")) }
         }
     }
 }
