@@ -78,7 +78,7 @@ clusters:
       version: latest
 
     members:
-      # The design's complete node (its section 5.10): LVM, encryption, bonds and VLANs.
+      # The complete node of cozystack-bootstrap: LVM, encryption, bonds and VLANs.
       cp1:
         node: control-plane-nvme
         provisioner: nixos-anywhere
@@ -91,7 +91,7 @@ clusters:
             etcd: /dev/nvme0n1
             data: [/dev/sdb]
           bootSize: 1G
-          # No swap: the kubelet of kubeadm clusters does not start with it, and the design switched it off again.
+          # No swap: the kubelet of kubeadm clusters does not start with it, and that tool switched it off again.
           swapSize: none
           encryption:
             enable: true
@@ -109,7 +109,7 @@ clusters:
           vlans:
             management: { id: 100, interface: bond0, addresses: [10.0.100.10/24] }
             storage: { id: 200, interface: bond0, addresses: [10.0.200.10/24] }
-            # 10.0.30.10: the design's 10.0.300.10 is no address.
+            # 10.0.30.10: that tool's 10.0.300.10 is not an address.
             kubernetes: { id: 300, interface: bond0, addresses: [10.0.30.10/24] }
         extensions:
           drbd: { enable: true }

@@ -48,7 +48,7 @@ clusters:
         install: { disk: /dev/sda }
 
       # Machines that have a system keep their disks. How these are laid out only they know: `nix8s node hardware legacy-node`
-      # writes it down, if it is not said here.
+      # writes it down, if it is not configured here.
       legacy-node:
         node: worker
         provisioner: nixos-rebuild

@@ -19,7 +19,7 @@ let
       };
   };
   parts = builtins.attrValues modules;
-  # Modules of v0.6 that the program has replaced; it reads the same configuration.
+  # Modules of nix8s 0.6 that the program has replaced; it reads the same configuration.
   older = builtins.listToAttrs (
     map
       (name: {

@@ -2,7 +2,7 @@
 {
   nixpkgs,
   disko,
-  # The program, by system; null if it cannot be built here.
+  # The program, by system; null if it cannot be built on this computer.
   package ? null,
 }:
 let

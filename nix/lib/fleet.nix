@@ -67,7 +67,7 @@ let
   vrrpId =
     name: lib.max 1 (lib.fromHexString (builtins.substring 0 2 (builtins.hashString "sha256" name)));
 
-  # Null: nothing is said, which is something else than an empty map or list.
+  # Null: nothing is configured, which differs from an empty map or list.
   machineDefaults =
     lib.recursiveUpdate
       (removeAttrs defaults.machine [

@@ -76,7 +76,7 @@ let
     ]
     ++ map user node.nixosModules;
 
-  # A machine with the names that v0.6 used for roles.
+  # A machine with the names that nix8s 0.6 used for roles.
   asBefore =
     node:
     node
@@ -111,7 +111,7 @@ rec {
     {
       specialArgs = {
         inherit fleet cluster node;
-        # The arguments that v0.6 passed to modules, with their old names.
+        # The arguments that nix8s 0.6 passed to modules, with their old names.
         nix8s = {
           inherit node;
           nodeConfig = node;

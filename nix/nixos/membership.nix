@@ -34,7 +34,7 @@ let
         jq = mkOption {
           type = types.lines;
           example = ".hosts[] | .name";
-          description = "A jq program: of the membership, with the machine's own name in `$machine`, it makes texts, one a line.";
+          description = "A jq program that turns the membership into strings, one for each line. `$machine` is the machine's own name.";
         };
         append = mkOption {
           type = types.listOf types.path;

@@ -79,7 +79,7 @@
         server2 = { node = "server"; ip = "192.168.1.12"; install.disk = "/dev/disk/by-id/nvme-example-2"; };
         server3 = { node = "server"; ip = "192.168.1.13"; install.disk = "/dev/disk/by-id/nvme-example-3"; };
         worker1 = { node = "worker"; ip = "192.168.1.21"; install.disk = "/dev/disk/by-id/nvme-example-4"; };
-        # Everything that a template says may be said differently here.
+        # Every setting of a template can be overridden here.
         worker2 = {
           node = "worker";
           ip = "192.168.1.22";

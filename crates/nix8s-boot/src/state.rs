@@ -139,7 +139,7 @@ impl State {
             ip: None,
             machine: self.fleet.machines.get(&mac).map(|known| known.name.clone()),
             asked: "its installer".to_owned(),
-            got: "no word out".to_owned(),
+            got: "no report to the server".to_owned(),
             why: format!("it has not reported for {timeout} minutes: look at its console"),
         };
         self.tokens.late(now).into_iter().map(news).collect()

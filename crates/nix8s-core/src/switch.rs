@@ -1,6 +1,6 @@
 //! The state machine of a switch with automatic rollback (rule 12).
 //!
-//! The rollback is armed before anything is activated: from then on a timer restores the previous system,
+//! The rollback is set up before anything is activated: from then on a timer restores the previous system,
 //! unless a new connection confirms the switch with its nonce. A system becomes the default for booting only
 //! after it was confirmed, so that a machine which loses power or does not come up boots the previous system.
 //! A system that needs a reboot is started for one boot only ([`crate::tool::boot_loader`]).
@@ -127,7 +127,7 @@ pub enum Activated {
     No(String),
 }
 
-/// Interprets the exit status of `switch-to-configuration`; `said` are its last lines.
+/// Interprets the exit status of `switch-to-configuration`; `reported` are its last lines.
 pub fn activated(status: i32, reported: &str) -> Activated {
     let no =
         |why: String| Activated::No(if reported.is_empty() { why } else { format!("{why}: {reported}") });
@@ -157,7 +157,7 @@ pub enum Confirmed {
     Unknown,
 }
 
-/// Decides about a confirmation: it needs the nonce of the armed switch, and the new system must be running.
+/// Decides about a confirmation: it needs the nonce of the unconfirmed switch, and the new system must be running.
 pub fn confirmed(
     unconfirmed: Option<&PendingSwitch>,
     ended: Option<&SwitchResult>,
@@ -188,7 +188,7 @@ pub fn only_lacks_confirmation(unconfirmed: &PendingSwitch, running: &StorePath)
     is_done && unconfirmed.to == *running
 }
 
-/// What a machine does that has booted while a switch was armed.
+/// What a machine does that has booted while a switch was unconfirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AfterBoot {
     /// It has not rebooted since. This is also called during activations, including that of a rollback,
@@ -200,7 +200,7 @@ pub enum AfterBoot {
     WentBack,
 }
 
-/// Decides what a boot means for an armed switch.
+/// Decides what a boot means for an unconfirmed switch.
 pub fn after_boot(unconfirmed: &PendingSwitch, running: &StorePath, boot: &str) -> AfterBoot {
     match (unconfirmed.boot == boot, unconfirmed.to == *running) {
         (true, _) => AfterBoot::Nothing,

@@ -37,7 +37,7 @@ fn diagnosed(document: &str) -> (String, Vec<Diagnostic>) {
 fn check(name: &str) {
     let path = directory().join(format!("{name}.txt"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let (document, wanted) = text.split_once(MARK).expect("a case holds a document and what is said");
+    let (document, wanted) = text.split_once(MARK).expect("a case holds a document and its messages");
     let (printed, _) = diagnosed(document);
     if std::env::var_os("NIX8S_UPDATE").is_some() {
         std::fs::write(&path, format!("{document}{MARK}{printed}")).expect("the case can be written");
@@ -213,7 +213,7 @@ fn every_code_in_the_table_has_a_case() {
     for name in CASES {
         let text =
             std::fs::read_to_string(directory().join(format!("{name}.txt"))).expect("the case is there");
-        let (document, _) = text.split_once(MARK).expect("a case holds a document and what is said");
+        let (document, _) = text.split_once(MARK).expect("a case holds a document and its messages");
         seen.extend(diagnosed(document).1.iter().map(|d| d.code));
     }
     let table: BTreeSet<&str> = nix8s_core::syntax::code::ALL.iter().map(|code| code.id).collect();

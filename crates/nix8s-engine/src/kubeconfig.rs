@@ -75,7 +75,7 @@ pub fn prepared(fetched: &str, server: &str, name: &str) -> Result<String, NotUs
     }))
 }
 
-/// The user's kubeconfig with the entries of `ours`: they replace entries of the same names, or are appended. The
+/// The user's kubeconfig with the entries of `managed`: they replace entries of the same names, or are appended. The
 /// current context is kept, if there is one.
 ///
 /// # Errors
@@ -110,7 +110,7 @@ pub fn merged(theirs: &str, managed: &str) -> Result<String, NotUsable> {
     write(&all)
 }
 
-/// The user's kubeconfig without the entries of `ours`; `None` if it does not hold all of them unchanged: an entry with
+/// The user's kubeconfig without the entries of `managed`; `None` if it does not hold all of them unchanged: an entry with
 /// the same name and other content is not managed by nix8s.
 ///
 /// # Errors

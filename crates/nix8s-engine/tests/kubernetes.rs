@@ -203,7 +203,7 @@ fn one_computer_at_a_time_has_the_lease() {
     // The same state directory, after its computer got another name.
     assert_eq!(at.port("claim renamed/2"), managed);
     assert_eq!(at.port("release renamed/2"), "Ok(())");
-    assert_eq!(at.port("claim renamed/2"), managed, "nobody else had it");
+    assert_eq!(at.port("claim renamed/2"), managed, "no other run had it");
     assert_eq!(at.port("release renamed/2"), "Ok(())");
     assert_eq!(at.port("claim here/1"), after_another);
 }
@@ -300,7 +300,7 @@ fn metadata_is_set_kept_and_removed() {
     );
     assert_eq!(at.port("taints w1"), r#"Ok(Some({"gpu=yes:NoSchedule"}))"#);
 
-    // A value of ours that a user changed is set back. Values of other users stay.
+    // A value of nix8s that a user changed is set back. Values of other users stay.
     at.server.ask("PATCH", &path, r#"{ "metadata": { "labels": { "tier": "wrong" } } }"#).unwrap();
     assert_eq!(set(&[("tier", Some("a"))], first, &[], &[]), "Ok(())");
     assert_eq!(at.get(&path)["metadata"]["labels"]["tier"], "a");

@@ -83,7 +83,7 @@ impl Cluster<'_> {
         panic!("{path} is not {filter}: {last}\n{}", self.logs());
     }
 
-    /// Whether a text matches a jq filter.
+    /// Whether a string matches a jq filter.
     fn is_so(&self, text: &str, filter: &str) -> bool {
         let mut jq = std::process::Command::new("jq");
         let mut jq = self.lab.operator(jq.args(["--exit-status", filter]));

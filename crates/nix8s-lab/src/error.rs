@@ -35,7 +35,7 @@ pub enum LabError {
         reported: String,
     },
     /// A host did not boot.
-    #[error("{host} did not come up within {seconds} s; its console said:\n{console}")]
+    #[error("{host} did not come up within {seconds} s; its console printed:\n{console}")]
     NotUp {
         /// The name of the host.
         host: String,

@@ -17,7 +17,7 @@ type Fault = (&'static str, fn(&Host<'_>), &'static str);
 const FAULTS: &[Fault] = &[
     ("cut", |host| host.cut(), "pull the network cable"),
     ("reconnect", |host| host.reconnect(), "put it back"),
-    ("freeze", |host| host.freeze(), "everything on it stands still"),
+    ("freeze", |host| host.freeze(), "everything on it is suspended"),
     ("thaw", |host| host.thaw(), "and goes on"),
     ("reboot", |host| host.reboot(), "as its operator would"),
     ("crash", |host| host.crash(), "the power goes, and comes back"),

@@ -260,7 +260,7 @@ pub fn clean(text: &str) -> String {
 const BOTH: [&str; 10] =
     ["apply", "destroy", "discover", "events", "node", "plan", "rehearse", "report", "reset", "status"];
 
-/// Changes the commands in a text for simulated machines: `nix8s apply` becomes `nix8s apply --simulate`.
+/// Changes the commands in a string for simulated machines: `nix8s apply` becomes `nix8s apply --simulate`.
 fn simulated(text: &str) -> Cow<'_, str> {
     if !text.contains("`nix8s ") {
         return text.into();

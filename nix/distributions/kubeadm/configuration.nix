@@ -101,7 +101,7 @@ in
       internal = true;
       readOnly = true;
       type = lib.types.attrsOf lib.types.str;
-      description = "Texts of the files in /etc/kubernetes, and what of them is the kubelet's.";
+      description = "Contents of the files in /etc/kubernetes, and what of them is the kubelet's.";
     };
   };
 

@@ -94,13 +94,13 @@ let
       ]).nix8s;
 in
 {
-  "v0.6: a flake gives its machines" =
+  "nix8s 0.6: a flake gives its machines" =
     t.equal (builtins.attrNames dev.nix8sBuilds.dev."v1.31.0+k3s1")
       [
         "dev-agent"
         "dev-server"
       ];
-  "v0.6: modules are given what they were" =
+  "nix8s 0.6: modules are given what they were" =
     t.equal dev.nixosConfigurations.dev-server.config.environment.etc.given.text "dev server server 1 192.168.1.10 agent server agent 1";
   "names of images are made of the machine's" = t.holds "one is missing" (
     lib.all (name: dev.nixosConfigurations ? ${name}) [
@@ -138,7 +138,7 @@ in
       "c-m";
   "the user's modules have the last word" =
     t.equal dev.nixosConfigurations.dev-agent.config.networking.domain "of.the.user";
-  "what a text names is in the flake's folder" =
+  "what a string names is in the flake's folder" =
     let
       as-it-is = flake [
         minimal

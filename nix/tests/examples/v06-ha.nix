@@ -1,4 +1,4 @@
-# The example of v0.6 for production: three servers, agents with GPUs, and agents with disks for storage.
+# The example of nix8s 0.6 for production: three servers, agents with GPUs, and agents with disks for storage.
 {
   nodes = {
     server-nvme = {

@@ -1,4 +1,4 @@
-# The example of v0.6 for Lima virtual machines.
+# The example of nix8s 0.6 for Lima virtual machines.
 {
   nodes.lima-node.install.disk = "/dev/vda";
 

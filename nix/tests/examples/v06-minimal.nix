@@ -1,4 +1,4 @@
-# The minimal example of v0.6: one server and one agent.
+# The minimal example of nix8s 0.6: one server and one agent.
 {
   nodes.standard = {
     network.mac = "aa:bb:cc:dd:ee:01";

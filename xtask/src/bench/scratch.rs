@@ -71,7 +71,7 @@ impl Scratch {
     pub fn forget(&self, state: &str) {
         let state = self.state(state);
         if state.exists() {
-            fs::remove_dir_all(state).expect("the state is ours");
+            fs::remove_dir_all(state).expect("the benchmark made the state");
         }
     }
 

@@ -19,7 +19,7 @@ const NIX: Room = Room {
     least: 1 << 30,
     // Several systems, and the files that are needed to build them.
     enough: 10 << 30,
-    advice: "Systems are built here: `nix-collect-garbage -d`.",
+    advice: "Systems are built on this computer: `nix-collect-garbage -d`.",
 };
 
 const ELSEWHERE: Room = Room {
@@ -69,7 +69,7 @@ fn space(facts: &Facts) -> Vec<Finding> {
         return missing;
     }
     let free: Vec<String> = facts.space.iter().map(|s| format!("{} in {}", bytes(s.free), s.path)).collect();
-    vec![Finding::ok(Check::Space, format!("there is enough disk space here: {}", listed(free)))]
+    vec![Finding::ok(Check::Space, format!("there is enough disk space on this computer: {}", listed(free)))]
 }
 
 fn secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {

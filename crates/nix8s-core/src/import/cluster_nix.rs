@@ -131,7 +131,7 @@ fn fixed(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) {
         "no gateway: its own is of another network"
     };
     let message = format!(
-        "is in other files of that design, and was taken from there: disk /dev/sda with 10G for the system and a \
+        "is in other files of the NICO flake, and was taken from there: disk /dev/sda with 10G for the system and a \
          thin pool on the rest, interface eth0 with /24, {gateway}, DNS 8.8.8.8"
     );
     let help = "look at nodes.metal, and name disks by /dev/disk/by-id/…, before the first apply";

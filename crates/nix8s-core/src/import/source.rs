@@ -73,7 +73,7 @@ impl Source {
         Ok(Self { root, notes: Vec::new(), empty })
     }
 
-    /// The error for a document that is in another format than the user said.
+    /// The error for a document that is in another format than the user named.
     pub fn is_of(&self, is: Design, reported: Design) -> Diagnostic {
         let (is, reported) = (is.as_str(), reported.as_str());
         Diagnostic {

@@ -1,5 +1,5 @@
 //! Conditions, as Kubernetes defines them (`metav1.Condition`) and Cluster API uses them: always with a reason, with the
-//! generation that they are about, and `Unknown` from the first look on.
+//! generation that they are about, and `Unknown` from the first observation on.
 
 use jiff::Timestamp;
 use schemars::JsonSchema;

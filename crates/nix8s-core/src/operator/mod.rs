@@ -135,7 +135,7 @@ impl Metadata {
     }
 }
 
-/// An object: what is wanted, and what was last said of it.
+/// An object: what is wanted, and its last status.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, bound(deserialize = "S: Deserialize<'de> + Default, T: Deserialize<'de> + Default"))]
 pub struct Resource<S, T> {
@@ -143,7 +143,7 @@ pub struct Resource<S, T> {
     pub metadata: Metadata,
     /// What is wanted.
     pub spec: S,
-    /// What was last said of it.
+    /// Its last reported status.
     pub status: T,
 }
 

@@ -208,7 +208,7 @@ fn structural(schema: &mut Value) {
     }
 }
 
-/// Whether a value is a structural schema, as far as that can be said without an API server.
+/// Whether a value is a structural schema, as far as that can be checked without an API server.
 #[cfg(test)]
 fn complaints(schema: &serde_json::Map<String, Value>, path: &str, all: &mut Vec<String>) {
     const KNOWN: &[&str] = &[

@@ -162,7 +162,7 @@ pub fn document(
     convert::accepted(document, name)
 }
 
-/// What is said of a configuration now. `has` is the commit that the machine has, or its system.
+/// The current status of a configuration. `has` is the commit that the machine has, or its system.
 pub fn status(
     configuration: &NixosConfiguration,
     seen: &ClusterSeen,

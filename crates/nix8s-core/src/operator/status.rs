@@ -1,4 +1,4 @@
-//! What is said of a cluster, and in `machine` of a machine: conditions, numbers, and the plan in short.
+//! The status of a cluster, and in `machine` that of a machine: conditions, numbers, and the plan in short.
 
 mod machine;
 
@@ -34,7 +34,7 @@ pub struct ClusterSeen {
     pub refusals: Vec<Refusal>,
     /// The last plan; `None` if there is none yet.
     pub plan: Option<Plan>,
-    /// The stage of each machine at the last look.
+    /// The stage of each machine at the last observation.
     pub stages: BTreeMap<String, Stage>,
     /// Why nothing is done, although the resources are in order.
     pub trouble: Option<String>,
@@ -47,7 +47,7 @@ pub struct ClusterSeen {
 /// How many lines of a plan a status holds.
 const LINES_MAX: usize = 20;
 
-/// What is said of a cluster now.
+/// The current status of a cluster.
 pub fn cluster(
     cluster: &KubernetesCluster,
     claim: &Claim,
@@ -65,7 +65,7 @@ pub fn cluster(
     if seen.has_kubeconfig {
         status.kubeconfig_secret = Some(format!("{}-kubeconfig", cluster.metadata.name));
     }
-    // Until the first look, what was said before is as good as anything.
+    // Until the first observation, the previous status is the best that is known.
     if seen.plan.is_some() || before.control_plane.is_none() {
         let [control, data] =
             [&claim.control_planes, &claim.workers].map(|chosen| count(chosen, &seen.stages));

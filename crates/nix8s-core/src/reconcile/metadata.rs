@@ -70,7 +70,7 @@ fn noted(wanted: &NodeMeta) -> String {
         annotations: wanted.annotations.keys().cloned().collect(),
         taints: wanted.taints.clone(),
     };
-    serde_json::to_string(&managed).expect("three lists of texts")
+    serde_json::to_string(&managed).expect("three lists of strings")
 }
 
 /// The changes that a Node needs, if it needs any. `note` is what will be noted on it.

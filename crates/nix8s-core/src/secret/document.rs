@@ -83,7 +83,7 @@ pub fn write(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted {
 }
 
 fn quoted(text: &str) -> String {
-    serde_json::to_string(text).expect("a text is JSON")
+    serde_json::to_string(text).expect("a string is JSON")
 }
 
 /// Writes strings with several lines as literal blocks, others in quotes.

@@ -160,7 +160,7 @@ pub fn renew(machine: &Machine) -> Command {
 }
 
 /// The file with the authorities that a control plane takes when its certificates are renewed: names below
-/// `/etc/kubernetes/pki`, and texts.
+/// `/etc/kubernetes/pki`, and their contents.
 pub const NEXT_AUTHORITIES: &str = "/var/lib/nix8s/authorities.json";
 
 /// While a control plane takes other authorities: the certificate of the former one.

@@ -226,7 +226,7 @@ pub fn listed(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnderst
             "Broken" => VmState::Broken,
             _ => VmState::Stopped,
         };
-        // Machines with other names are none of ours.
+        // Machines with other names are not managed by nix8s.
         if let Ok(name) = name.parse() {
             all.insert(name, state);
         }

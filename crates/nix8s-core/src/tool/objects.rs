@@ -48,6 +48,6 @@ pub struct PrintedSet {
 /// # Errors
 /// If it has another format; the error does not quote it, because it may contain secrets.
 pub fn printed(stdout: &str) -> Result<Printed, NotUnderstood> {
-    let wrong = |_| NotUnderstood { program: "nix8s objects", why: "it is no list of objects".to_owned() };
+    let wrong = |_| NotUnderstood { program: "nix8s objects", why: "it is not a list of objects".to_owned() };
     serde_json::from_str(stdout).map_err(wrong)
 }

@@ -45,7 +45,7 @@ pub enum PortState {
 
 /// Runs the checks.
 pub fn ask(knocks: &Knocks) -> Command {
-    let text = serde_json::to_string(knocks).expect("two lists of texts");
+    let text = serde_json::to_string(knocks).expect("two lists of strings");
     Command::here(["nix8s", "-o", "json", "doctor", "--knock"], SHORT).reading(text)
 }
 

@@ -83,7 +83,7 @@ struct Printed {
 pub fn print_files(files: &BTreeMap<String, File>) -> Redacted {
     let printed = |file: &File| Printed { mode: file.mode, text: file.text.expose().to_owned() };
     let all: BTreeMap<&String, Printed> = files.iter().map(|(path, file)| (path, printed(file))).collect();
-    serde_json::to_string(&all).expect("texts and numbers").into()
+    serde_json::to_string(&all).expect("strings and numbers").into()
 }
 
 /// Parses the output of [`files`].
@@ -92,7 +92,7 @@ pub fn print_files(files: &BTreeMap<String, File>) -> Redacted {
 /// If it has another format; the error does not quote it, because it may contain secrets.
 pub fn files_printed(stdout: &Redacted) -> Result<BTreeMap<String, File>, NotUnderstood> {
     let wrong =
-        |_| NotUnderstood { program: "nix8s secrets files", why: "it is no list of files".to_owned() };
+        |_| NotUnderstood { program: "nix8s secrets files", why: "it is not a list of files".to_owned() };
     let all: BTreeMap<String, Printed> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
     Ok(all.into_iter().map(|(path, file)| (path, File { text: file.text.into(), mode: file.mode })).collect())
 }
@@ -110,7 +110,7 @@ pub fn logins(cluster: &ClusterName) -> Command {
 /// The output of [`logins`].
 pub fn print_logins(keys: &[Redacted]) -> Redacted {
     let all: Vec<&str> = keys.iter().map(Redacted::expose).collect();
-    serde_json::to_string(&all).expect("texts").into()
+    serde_json::to_string(&all).expect("strings").into()
 }
 
 /// Parses the output of [`logins`].
@@ -119,7 +119,7 @@ pub fn print_logins(keys: &[Redacted]) -> Redacted {
 /// If it has another format; the error does not quote it, because it may contain secrets.
 pub fn logins_printed(stdout: &Redacted) -> Result<Vec<Redacted>, NotUnderstood> {
     let wrong =
-        |_| NotUnderstood { program: "nix8s secrets logins", why: "it is no list of keys".to_owned() };
+        |_| NotUnderstood { program: "nix8s secrets logins", why: "it is not a list of keys".to_owned() };
     let all: Vec<String> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
     Ok(all.into_iter().map(Redacted::from).collect())
 }
@@ -141,7 +141,7 @@ pub fn created(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Comm
 /// The output of [`first_boot`].
 pub fn print_first_boot(texts: &BTreeMap<MachineName, Redacted>) -> Redacted {
     let all: BTreeMap<&MachineName, &str> = texts.iter().map(|(name, text)| (name, text.expose())).collect();
-    serde_json::to_string(&all).expect("texts").into()
+    serde_json::to_string(&all).expect("strings").into()
 }
 
 /// Parses the output of [`first_boot`].
@@ -149,8 +149,10 @@ pub fn print_first_boot(texts: &BTreeMap<MachineName, Redacted>) -> Redacted {
 /// # Errors
 /// If it has another format; the error does not quote it, because it contains secrets.
 pub fn first_boot_printed(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redacted>, NotUnderstood> {
-    let wrong =
-        |_| NotUnderstood { program: "nix8s secrets first-boot", why: "it is no list of texts".to_owned() };
+    let wrong = |_| NotUnderstood {
+        program: "nix8s secrets first-boot",
+        why: "it is not a map of strings".to_owned(),
+    };
     let all: BTreeMap<MachineName, String> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
     Ok(all.into_iter().map(|(name, text)| (name, text.into())).collect())
 }

@@ -36,7 +36,7 @@ pub fn decrypt(places: &Places, file: &str) -> Command {
     Command::here(argv, SHORT)
 }
 
-/// Encrypts a text as the content of a file with this name, and prints it. Recipients that are given override
+/// Encrypts a string as the content of a file with this name, and prints it. Recipients that are given override
 /// the rules in `.sops.yaml`.
 pub fn encrypt(places: &Places, file: &str, recipients: &[String], plain: Redacted) -> Command {
     let mut argv = places.begin();
@@ -50,7 +50,7 @@ pub fn encrypt(places: &Places, file: &str, recipients: &[String], plain: Redact
     Command::here(argv, SHORT).reading(plain)
 }
 
-/// Whether a text is a YAML file that was encrypted by sops: it has the top-level key `sops`.
+/// Whether a string is a YAML file that was encrypted by sops: it has the top-level key `sops`.
 pub fn is_encrypted(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("sops:") || line.starts_with("\"sops\":"))
 }

@@ -47,7 +47,7 @@ fn created_by(mut world: World, provisioner: Provisioner) -> World {
     world
 }
 
-/// What is said and done about virtual machines.
+/// What is reported and planned for virtual machines.
 fn about(world: &World) -> String {
     let plan = world.planned();
     let of = ["-machine", "Terraform", "virtual machine", "Lima"];

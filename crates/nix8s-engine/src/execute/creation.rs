@@ -86,7 +86,7 @@ pub async fn apply(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> 
     if recorded(world)?.planned.as_ref().is_none_or(|plan| plan.digest != digest) {
         return Err(transient("Terraform's plan has changed since it was checked"));
     }
-    // On record before they exist: what is there after a failure is ours.
+    // On record before they exist: what exists after a failure is managed by nix8s.
     change(world, |record| {
         record.planned = None;
         record.ordered.extend(new.iter().cloned());

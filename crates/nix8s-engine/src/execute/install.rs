@@ -146,7 +146,10 @@ async fn built(
             "a machine can build only the system for {}, and it needs {version} first",
             cluster.version
         );
-        return Err(hint(transient(message), "wait until the cluster has that version, or build here"));
+        return Err(hint(
+            transient(message),
+            "wait until the cluster has that version, or build on this computer",
+        ));
     }
     let mut paths = Vec::new();
     for part in nixos_anywhere::attributes(&cluster.anywhere) {

@@ -61,8 +61,8 @@ pub async fn clean(world: &World, name: &MachineName) -> StepResult {
 
 /// Deletes the Node object with the planned uid, and no other with its name.
 ///
-/// k3s keeps a deleted control plane listed until its controllers have removed their finalizers. Without the wait, the
-/// next look would take it for a member.
+/// k3s keeps a deleted control plane listed until its controllers have removed their finalizers. Without waiting, the
+/// next observation would take it for a member.
 pub async fn delete_node(world: &World, name: &MachineName, uid: &str) -> StepResult {
     let result = world.kube(REQUEST, world.ports.kube.delete_node(name, uid)).await;
     result.map_err(|e| from_kube("deleting the node", &e))?;

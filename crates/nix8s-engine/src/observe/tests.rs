@@ -162,7 +162,7 @@ async fn a_node_counts_as_joined_only_if_its_machine_has_our_mark() {
     let cases: [Case; 4] = [
         ("it joined", vec![known.clone()], Some(probe("w1")), vec![joined("u1")]),
         ("it joined again", vec![known.clone(), joined("u0")], Some(probe("w1")), vec![joined("u1")]),
-        ("not ours", vec![], Some(unmarked), vec![]),
+        ("unmanaged", vec![], Some(unmarked), vec![]),
         ("silent", vec![known.clone(), joined("u0")], None, vec![What::LostSight { machine: name("w1") }]),
     ];
     for (case, before, probe, expected) in cases {

@@ -108,7 +108,7 @@ impl Election {
                     (held.0, renewed) = (lease, asked);
                     continue;
                 }
-                // A request without an answer may have changed the version: the Lease is still ours if it says so.
+                // A request without an answer may have changed the version: this process still holds the Lease if it is named there.
                 Err(kube::Error::Api(status)) if status.code == 409 => {
                     match in_period(self.api.get(&self.name)).await {
                         Ok(lease) if self.is_mine(&lease) => {

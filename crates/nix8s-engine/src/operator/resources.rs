@@ -79,7 +79,7 @@ pub enum Change {
     Failed(String),
 }
 
-/// An object that something is said about.
+/// An object that something is reported about.
 #[derive(Debug, Clone, Copy)]
 pub struct About<'a> {
     /// Its kind.

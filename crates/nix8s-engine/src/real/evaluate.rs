@@ -80,7 +80,7 @@ pub async fn run(here: &Processes, state: &Path, what: &Evaluates) -> Result<Out
     let outcome = printed(&systems);
     if flake.is_some() {
         kept.outputs.insert(what.output.clone(), systems);
-        let bytes = serde_json::to_vec(&kept).expect("maps of texts");
+        let bytes = serde_json::to_vec(&kept).expect("maps of strings");
         // Without the file, the next observation only takes longer.
         let _ = file::replace(&[(place, &bytes)], Durability::PageCache);
     }
@@ -88,7 +88,7 @@ pub async fn run(here: &Processes, state: &Path, what: &Evaluates) -> Result<Out
 }
 
 fn printed(systems: &BTreeMap<MachineName, Value>) -> Output {
-    let stdout = serde_json::to_string(systems).expect("maps of texts");
+    let stdout = serde_json::to_string(systems).expect("maps of strings");
     Output { status: 0, stdout, stderr: String::new() }
 }
 

@@ -37,7 +37,7 @@ pub(super) struct Left {
 }
 
 impl Left {
-    /// A pipe: the program's end, ours, and what is unread between them.
+    /// A pipe: the program's end, that of nix8s, and what is unread between them.
     pub(super) fn pipe() -> io::Result<(Stdio, ChildStdin, Self)> {
         let (end, managed) = io::pipe()?;
         let theirs = Stdio::from(end.try_clone()?);

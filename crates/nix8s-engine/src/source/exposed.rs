@@ -49,7 +49,7 @@ pub fn key_files(document: &serde_json::Value) -> Vec<&str> {
     }
 }
 
-/// Whether a text holds a private key of OpenSSH, OpenSSL, PuTTY or age, or the kubeconfig of one.
+/// Whether a string holds a private key of OpenSSH, OpenSSL, PuTTY or age, or the kubeconfig of one.
 pub fn is_key(text: &str) -> bool {
     text.lines().map(str::trim).any(|line| {
         line.starts_with("-----BEGIN ") && line.ends_with("PRIVATE KEY-----")

@@ -333,7 +333,7 @@ fn unread(path: &Path, shown: &Path, source: io::Error) -> SourceError {
     SourceError::Read { name: shown.display().to_string(), source }
 }
 
-/// Whether a text is empty except for comments.
+/// Whether a string is empty except for comments.
 fn says_nothing(bytes: &[u8]) -> bool {
     text::decode(bytes).is_ok_and(|text| {
         text.split(['\n', '\r'])

@@ -188,7 +188,7 @@ fn read(
         return Ok(None);
     }
     let Some(bytes) = store.read(&layout::delete(name))? else { return Ok(None) };
-    // The older design and users create an empty file; an unreadable one does not confirm that the machine is lost.
+    // cozystack-bootstrap and users create an empty file; an unreadable one does not confirm that the machine is lost.
     let Delete { lost, replace } =
         serde_json::from_slice(&bytes).unwrap_or(Delete { lost: false, replace: false });
     if replace {

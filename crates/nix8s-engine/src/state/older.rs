@@ -1,4 +1,4 @@
-//! Reads the state directory of an older design, without writing to it.
+//! Reads the state directory of cozystack-bootstrap, without writing to it.
 
 use std::fs;
 use std::io;

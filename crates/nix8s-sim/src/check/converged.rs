@@ -188,7 +188,7 @@ fn has_only_copy(world: &World, name: Option<&MachineName>) -> bool {
 /// What about a machine differs from the configuration.
 fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bool) -> Option<String> {
     let name = &machine.name;
-    let Some(host) = world.hosts.get(name) else { return Some("there is no such metal".to_owned()) };
+    let Some(host) = world.hosts.get(name) else { return Some("there is no such host".to_owned()) };
     let Some(kind) = world.system_of(name, &world.fleet.version) else {
         return Some("it has no system".to_owned());
     };

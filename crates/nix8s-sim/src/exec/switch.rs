@@ -117,7 +117,7 @@ fn begin(
         return complained(1, format!("error: {path} is not on this machine"));
     }
     if host.switch.as_ref().is_some_and(|s| s.state == SwitchState::Unconfirmed) {
-        return complained(1, "error: another switch is armed and not confirmed yet");
+        return complained(1, "error: another switch is not confirmed yet");
     }
     let reboots = world.needs_reboot(name, path, reboot);
     let parts = |p: &StorePath| world.systems.get(p).map(|k| k.system.parts.kubernetes.clone());
@@ -134,7 +134,7 @@ fn set_boot(world: &mut World, name: &MachineName, path: &StorePath) -> Output {
         return complained(1, format!("error: {path} is not on this machine"));
     }
     if host.switch.as_ref().is_some_and(|s| s.state == SwitchState::Unconfirmed) {
-        return complained(1, "error: another switch is armed and not confirmed yet");
+        return complained(1, "error: another switch is not confirmed yet");
     }
     world.check_switch(name, path, false);
     world.set_boot(name, path);

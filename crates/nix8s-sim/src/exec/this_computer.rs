@@ -121,7 +121,7 @@ impl SimExec {
                 match serde_json::from_str::<Knocks>(stdin(command)) {
                     Ok(knocks) => self
                         .shared
-                        .with(|w| prints(serde_json::to_string(&knock(w, &knocks)).expect("texts"))),
+                        .with(|w| prints(serde_json::to_string(&knock(w, &knocks)).expect("strings"))),
                     Err(e) => complained(64, format!("error: not a list of names and ports: {e}")),
                 }
             }

@@ -355,7 +355,7 @@ impl Life {
             return Ok(());
         }
         for what in &whats {
-            self.say(|| format!("somebody: {what:?}"));
+            self.say(|| format!("a person: {what:?}"));
             if let What::Retry { machine } = what {
                 self.sim.with(|w| w.retry(machine));
             }

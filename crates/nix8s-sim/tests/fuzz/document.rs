@@ -1,4 +1,4 @@
-//! Documents: every text is either read or refused with problems that have positions in it.
+//! Documents: every string is either read or refused with problems that have positions in it.
 
 use nix8s_core::input::At;
 use nix8s_core::input::Source;

@@ -1,4 +1,4 @@
-//! Makes small changes to texts and trees that parsers and checks must tolerate.
+//! Makes small changes to strings and trees that parsers and checks must tolerate.
 
 use nix8s_sim::random::Random;
 use serde_json::Value;
@@ -94,7 +94,7 @@ fn odd_value(random: &mut Random) -> Value {
     random.pick(&all).cloned().unwrap()
 }
 
-/// A text with one to eight changes; pieces of `other` may be inserted.
+/// A string with one to eight changes; pieces of `other` may be inserted.
 pub fn bytes(random: &mut Random, text: &[u8], other: &[u8]) -> Vec<u8> {
     let mut out = text.to_vec();
     for _ in 0..random.between(1, 8) {

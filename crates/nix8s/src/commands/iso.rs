@@ -100,7 +100,7 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
     let Verb::Build(args) = &args.verb;
     access::refuse_simulated(cx, "iso build")?;
     let found = Installs::named(&project::fleet(cx)?, &args.node)?;
-    // A disk that cannot be used is said before the image is built, which takes minutes.
+    // A disk that cannot be used is reported before the image is built, which takes minutes.
     if let Some(device) = &args.write {
         fits(device, 0)?;
     }

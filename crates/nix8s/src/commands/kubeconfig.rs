@@ -218,7 +218,7 @@ fn users_own() -> Result<PathBuf, CliError> {
     })
 }
 
-/// Merges `ours` into the user's file; `kept` is the kubeconfig that was fetched before.
+/// Merges `managed` into the user's file; `kept` is the kubeconfig that was fetched before.
 fn merge_into(
     cx: &Cx<'_>,
     cluster: &Cluster,

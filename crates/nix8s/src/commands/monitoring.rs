@@ -295,7 +295,7 @@ mod tests {
 
     use super::*;
 
-    /// The names of our metrics in a text.
+    /// The names of our metrics in a string.
     fn names(text: &str) -> BTreeSet<&str> {
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         words

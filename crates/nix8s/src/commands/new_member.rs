@@ -232,7 +232,7 @@ fn accepted(
         }
     }
     let (loaded, all) =
-        last.expect("a text with a disk of the machine is taken, or the configuration is wrong");
+        last.expect("a file with a disk of the machine is accepted, or the configuration is wrong");
     let wrong = project::accept(cx, loaded.fleet, loaded.diagnostics, &all).map(|_| ());
     let message = format!("{} would not become a member of {}", wanted.name, wanted.cluster.name);
     Err(wrong.err().unwrap_or_else(|| CliError::new(ErrorKind::Configuration, message)))

@@ -288,7 +288,7 @@ fn releases(document: &mut serde_json::Value, history: &History, dir: &Path) -> 
     if kept == before {
         return Ok(());
     }
-    let bytes = serde_json::to_vec_pretty(&kept).expect("a map of texts");
+    let bytes = serde_json::to_vec_pretty(&kept).expect("a map of strings");
     let made = dir.parent().map_or(Ok(()), fs::create_dir_all);
     let written = made.and_then(|()| file::replace(&[(place.clone(), &bytes)], Durability::Fsync));
     written.map_err(|error| failed(format!("could not write {}", place.display()), error))

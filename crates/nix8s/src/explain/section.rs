@@ -16,7 +16,7 @@ pub struct Section {
     pub example: Option<Example>,
 }
 
-/// Every section of a text by its id.
+/// Every section of a file by its id.
 pub fn parse(text: &'static str) -> BTreeMap<&'static str, Section> {
     let named = |(heading, lines): (&'static str, Vec<&'static str>)| {
         let (id, title) = split(heading);

@@ -349,7 +349,7 @@ pub fn confirm(machine: &Machine, nonce: &str) -> Result<Exit, CliError> {
     let (unconfirmed, ended) = (record::pending_switch(machine)?, record::ended(machine)?);
     match switch::confirmed(unconfirmed.as_ref(), ended.as_ref(), nonce, &machine.running()?) {
         Confirmed::Now => {
-            let unconfirmed = unconfirmed.expect("only a switch that is armed is confirmed now");
+            let unconfirmed = unconfirmed.expect("only an unconfirmed switch can be confirmed");
             if !unconfirmed.test {
                 // If this is interrupted, the rollback restores the previous default.
                 record::arm(

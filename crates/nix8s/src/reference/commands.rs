@@ -29,7 +29,7 @@ pub fn page() -> String {
 fn one(out: &mut String, command: &Command, above: &str) {
     let name = format!("{above} {}", command.get_name());
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
-    write!(out, "\n## {name}\n\n{about}.\n").expect("a text can be written to");
+    write!(out, "\n## {name}\n\n{about}.\n").expect("a string can be written to");
     if command.has_subcommands() {
         for below in command.get_subcommands().filter(|below| !below.is_hide_set()) {
             one(out, below, &name);
@@ -49,7 +49,7 @@ fn one(out: &mut String, command: &Command, above: &str) {
         table(out, &own);
     }
     if let Some(help) = command.get_after_help() {
-        write!(out, "\n```text\n{}\n```\n", help.to_string().trim_end()).expect("a text can be written to");
+        write!(out, "\n```text\n{}\n```\n", help.to_string().trim_end()).expect("a string can be written to");
     }
 }
 
@@ -58,7 +58,7 @@ fn table(out: &mut String, args: &[&Arg]) {
     for arg in args {
         let what = cell(&arg.get_help().map(ToString::to_string).unwrap_or_default());
         writeln!(out, "| `{}` | {what}{} |", cell(&spelling(arg)), more(arg))
-            .expect("a text can be written to");
+            .expect("a string can be written to");
     }
 }
 
@@ -87,16 +87,17 @@ fn more(arg: &Arg) -> String {
         Vec::new()
     };
     if !words.is_empty() {
-        write!(out, "; one of {}", words.join(", ")).expect("a text can be written to");
+        write!(out, "; one of {}", words.join(", ")).expect("a string can be written to");
     }
     let defaults = arg.get_default_values();
     if arg.get_action().takes_values() && !defaults.is_empty() {
         let defaults: Vec<String> =
             defaults.iter().map(|word| format!("`{}`", word.to_string_lossy())).collect();
-        write!(out, "; by default {}", defaults.join(", ")).expect("a text can be written to");
+        write!(out, "; by default {}", defaults.join(", ")).expect("a string can be written to");
     }
     if let Some(variable) = arg.get_env() {
-        write!(out, "; or the variable `{}`", variable.to_string_lossy()).expect("a text can be written to");
+        write!(out, "; or the variable `{}`", variable.to_string_lossy())
+            .expect("a string can be written to");
     }
     out
 }

@@ -84,7 +84,7 @@ pub fn page() -> String {
     let mut out = format!(
         "# Keys of the configuration\n\n{MADE} How documents are put together is explained in \
          [configuration](../configuration.md); [examples/every-key.yaml](../../examples/every-key.yaml) shows every key \
-         in its place.\n\n`*` stands for a name that you choose, `[]` for each item of a list. A default is what holds \
+         in its place.\n\n`*` is a name that you choose, `[]` each item of a list. A default is what holds \
          where neither the document nor a template says anything. Where none is given, its sentence says what holds, or \
          nothing is set. *Later* means: read and \
          checked now, carried out by a later version, and until then listed in the plan. Keys that begin with `x-` are \
@@ -95,9 +95,9 @@ pub fn page() -> String {
         rows().into_iter().partition(|(_, known)| !matches!(known.key.note, Note::Older(_)));
     for begins in ORDER {
         let part = PARTS.iter().find(|part| part.begins == *begins).expect("a test holds the order");
-        write!(out, "\n## {}\n\n", part.title).expect("a text can be written to");
+        write!(out, "\n## {}\n\n", part.title).expect("a string can be written to");
         if !part.stands.is_empty() {
-            write!(out, "{}\n\n", part.stands).expect("a text can be written to");
+            write!(out, "{}\n\n", part.stands).expect("a string can be written to");
         }
         out.push_str("| key | value | default | what it is |\n|---|---|---|---|\n");
         for (name, known) in now.iter().filter(|(name, _)| part_of(name) == part.begins) {
@@ -142,7 +142,7 @@ fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath,
         Note::Now | Note::Older(_) => {}
     }
     writeln!(out, "| `{}` | {} | {default} | {} |", cell(name), cell(&kind), cell(&what))
-        .expect("a text can be written to");
+        .expect("a string can be written to");
 }
 
 fn spellings(out: &mut String, older: &[Row]) {
@@ -152,7 +152,7 @@ fn spellings(out: &mut String, older: &[Row]) {
     );
     for (name, known) in older {
         if let Note::Older(now) = known.key.note {
-            writeln!(out, "| `{}` | `{}` |", cell(name), cell(now)).expect("a text can be written to");
+            writeln!(out, "| `{}` | `{}` |", cell(name), cell(now)).expect("a string can be written to");
         }
     }
 }

@@ -26,7 +26,7 @@ pub fn page() -> String {
         ("Blocked steps", waits(), PageKind::Wait),
     ];
     for (title, introduction, kind) in sections {
-        write!(out, "\n## {title}\n\n{introduction}\n").expect("a text can be written to");
+        write!(out, "\n## {title}\n\n{introduction}\n").expect("a string can be written to");
         all().iter().filter(|page| page.kind == kind).for_each(|page| one(&mut out, page));
     }
     out
@@ -46,7 +46,7 @@ fn waits() -> String {
     for page in all().iter().filter(|page| page.kind == PageKind::Wait) {
         let [.., ends] = page.text.as_slice() else { continue };
         write!(out, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capital(&page.title))
-            .expect("a text can be written to");
+            .expect("a string can be written to");
     }
     out
 }
@@ -54,15 +54,15 @@ fn waits() -> String {
 fn one(out: &mut String, page: &Page) {
     let title = capital(page.title.trim_end_matches('.'));
     // The heading is only the id, so that links to it keep working when the title changes.
-    write!(out, "\n### {}\n\n**{title}.**", page.id).expect("a text can be written to");
+    write!(out, "\n### {}\n\n**{title}.**", page.id).expect("a string can be written to");
     for (index, paragraph) in page.text.iter().enumerate() {
         let gap = if index == 0 { " " } else { "\n\n" };
-        write!(out, "{gap}{}", prose(paragraph)).expect("a text can be written to");
+        write!(out, "{gap}{}", prose(paragraph)).expect("a string can be written to");
     }
     out.push('\n');
     if let Some(example) = &page.example {
         let lines = lines(example);
-        write!(out, "\n```diff\n{}\n```\n", lines.join("\n")).expect("a text can be written to");
+        write!(out, "\n```diff\n{}\n```\n", lines.join("\n")).expect("a string can be written to");
     }
 }
 

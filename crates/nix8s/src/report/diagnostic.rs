@@ -316,7 +316,7 @@ fn excerpt(out: &mut String, number: u32, column: usize, line: &str, paint: Pain
     let _ = writeln!(out, " {gutter} {bar} {indent}{}", paint.red(carets));
 }
 
-/// The word at the start of a text: a quoted string, or everything up to the end of the key or value.
+/// The word at the start of a string: a quoted string, or everything up to the end of the key or value.
 fn token(text: &str) -> &str {
     let mut chars = text.char_indices();
     let end = match chars.next() {

@@ -2,7 +2,7 @@
 
 use crate::output::clean;
 
-/// Escapes a text for use between tags and in quoted attributes.
+/// Escapes a string for use between tags and in quoted attributes.
 pub fn escape(text: &str) -> String {
     let text = clean(text);
     let mut out = String::with_capacity(text.len());

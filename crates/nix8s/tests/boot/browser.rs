@@ -93,12 +93,12 @@ impl Browser {
         self.ask("document.body.innerText").as_str().unwrap().to_owned()
     }
 
-    /// Waits until the page contains a text. The page is not reloaded.
+    /// Waits until the page contains a string. The page is not reloaded.
     pub fn wait_for(&mut self, text: &str) {
         self.wait_until(&format!("document.body.innerText.includes({text:?})"));
     }
 
-    /// Waits until the table row that starts with this name contains a text.
+    /// Waits until the table row that starts with this name contains a string.
     pub fn wait_for_state(&mut self, name: &str, state: &str) {
         let is_it = format!("row.cells[0].innerText === {name:?} && row.innerText.includes({state:?})");
         self.wait_until(&format!("[...document.querySelectorAll('tr')].some((row) => {is_it})"));

@@ -36,7 +36,7 @@ provisioning:
     discovery: { rules: [{ match: { memoryGb: ">= 16" }, assign: storage }] }
 "#;
 
-/// A text from a machine that would run a script if it were not escaped.
+/// A string from a machine that would run a script if it were not escaped.
 const HOSTILE: &str = "<img src=x onerror=document.title=1>";
 
 /// A project with a running boot server.

@@ -10,7 +10,7 @@ use crate::project::SMALL;
 
 /// A problem of a machine or a cluster.
 struct Trouble {
-    /// The commands that cause it. `yaml` before a line replaces a text in the configuration; `fails` expects an error.
+    /// The commands that cause it. `yaml` before a line replaces a string in the configuration; `fails` expects an error.
     story: &'static [&'static str],
     /// The command that reports it.
     reported_by: &'static str,
@@ -129,7 +129,7 @@ fn reported(project: &Project, trouble: &Trouble, by: &str) -> Option<String> {
     Some([&lines[at..=at], &hints.copied().collect::<Vec<_>>()].concat().join("\n"))
 }
 
-/// The commands that a text recommends, each once.
+/// The commands that a string recommends, each once.
 fn recommended(text: &str) -> Vec<String> {
     let quoted = text.split('`').skip(1).step_by(2);
     let commands = quoted.filter_map(|quoted| quoted.strip_prefix("nix8s "));

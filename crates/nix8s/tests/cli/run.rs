@@ -79,7 +79,7 @@ fn read_until(stderr: &mut BufReader<ChildStderr>, what: &str) -> String {
     let mut printed = String::new();
     while !printed.contains(what) {
         printed.clear();
-        assert_ne!(stderr.read_line(&mut printed).unwrap(), 0, "it never said {what:?}");
+        assert_ne!(stderr.read_line(&mut printed).unwrap(), 0, "it never printed {what:?}");
     }
     printed
 }

@@ -382,7 +382,7 @@ fn a_sops_that_is_missing_fails_or_does_not_encrypt_is_reported() {
     let ran = desk.run(&["secrets", "generate"]);
     match ran.code {
         5 => assert!(ran.stderr.contains("sops is not installed"), "{}", ran.all()),
-        _ => nix8s_lab::skipped("there is a sops on the PATH: what is said without one is not tested"),
+        _ => nix8s_lab::skipped("there is a sops on the PATH: the message without one is not tested"),
     }
     desk.program("sops", "#!/bin/sh\ncat\nprintf 'sops: {}\\n'\n");
     let ran = desk.run(&["secrets", "generate"]);

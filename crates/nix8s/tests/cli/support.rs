@@ -12,7 +12,7 @@ use crate::project::Project;
 use crate::project::Ran;
 use crate::project::SMALL;
 
-/// Texts that could be in a journal, an error message or a configuration. `PLANTED` is in each secret part.
+/// Strings that could be in a journal, an error message or a configuration. `PLANTED` is in each secret part.
 const PLANTED: &[&str] = &[
     "-----BEGIN RSA PRIVATE KEY-----\nPLANTEDaAAAAAAAAAAAA\nPLANTEDbBBBBBBBBBBBB\n-----END RSA PRIVATE KEY-----",
     "joins with K1090af90af90af90af90af90af90af90af90af90af90af90af90af90af90af90af::server:PLANTEDc",
@@ -87,7 +87,7 @@ fn project(identity: &Identity) -> Project {
     project
 }
 
-/// Puts texts into every source of a bundle.
+/// Puts strings into every source of a bundle.
 fn plant(project: &Project, texts: &[String]) {
     let mut journal = "2026-01-01 k3s[1]: a harmless line\n".to_owned();
     for line in texts.iter().flat_map(|text| text.lines()) {

@@ -46,7 +46,7 @@ fn checks_before_a_switch_are_shell_and_need_no_programs() {
         assert!(read.status.success(), "{name}: {read:?}");
     }
 
-    let check = checks["mirror"]["nix8s"].as_str().expect("a text");
+    let check = checks["mirror"]["nix8s"].as_str().expect("a string");
     let running = "/proc/sys/kernel/osrelease";
     assert!(check.contains(running), "{check}");
     let directory = tempfile::tempdir().expect("a directory");

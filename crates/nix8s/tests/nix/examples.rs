@@ -112,7 +112,7 @@ fn every_example_makes_systems_with_the_facts_that_are_kept() {
     // The facts are for one nixpkgs: other releases have other units and flags.
     let header = format!(
         "Of nixpkgs {}; CONTRIBUTING.md says how this is written.",
-        printed["release"].as_str().expect("a text")
+        printed["release"].as_str().expect("a string")
     );
     let overwrite = std::env::var("SNAPSHOTS").is_ok_and(|value| value == "overwrite");
     let mut machines = 0;
@@ -125,7 +125,7 @@ fn every_example_makes_systems_with_the_facts_that_are_kept() {
         }
         let stem = example.rsplit_once('.').map_or(example.as_str(), |(stem, _)| stem);
         let file = PathBuf::from(format!("{ROOT}/nix/tests/facts/{stem}.txt"));
-        let facts = format!("{header}\n\n{}", of["facts"].as_str().expect("a text"));
+        let facts = format!("{header}\n\n{}", of["facts"].as_str().expect("a string"));
         if overwrite {
             std::fs::write(&file, facts).expect("it can be written");
             continue;
@@ -141,7 +141,7 @@ fn every_example_makes_systems_with_the_facts_that_are_kept() {
     assert!(differs.is_empty(), "{}", differs.join("\n"));
 }
 
-/// The lines that are only in one of the two texts.
+/// The lines that are only in one of the two strings.
 pub(super) fn difference(kept: &str, now: &str) -> String {
     let gone =
         kept.lines().filter(|line| !now.lines().any(|other| other == *line)).map(|line| format!("- {line}"));

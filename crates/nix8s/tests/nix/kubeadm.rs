@@ -122,7 +122,7 @@ fn kubeadm_accepts_what_it_is_given() {
     ];
     for (cluster, files) in clusters.as_object().expect("a map") {
         for (name, text) in files.as_object().expect("a map") {
-            let text = text.as_str().expect("a text");
+            let text = text.as_str().expect("a string");
             let text = match name.as_str() {
                 "kubeadm-join.json" => kubeadm::join_configuration(&join, Some(text)).expect("it is JSON"),
                 // It is a part of kubeadm.yaml.
@@ -158,7 +158,7 @@ fn snapshots_are_made_whichever_loopback_etcd_listens_on() {
     let directory = tempfile::tempdir().expect("a directory");
     let (root, kept) = (directory.path().join("root"), directory.path().join("kept"));
     let Some(script) = evaluate(&json!({ "folder": kept }), SNAPSHOT) else { return };
-    let script = script.as_str().expect("a text");
+    let script = script.as_str().expect("a string");
     let find = format!("etcd_find {}", root.display());
     assert!(script.contains("etcd_find \"\""), "{script}");
     let keys = root.join("etc/kubernetes/pki/etcd");
@@ -167,7 +167,7 @@ fn snapshots_are_made_whichever_loopback_etcd_listens_on() {
     let program = |name: &str, text: &str| {
         let at = directory.path().join(name);
         std::fs::write(&at, format!("#!/bin/sh\n{text}\n")).expect("it can be written");
-        std::fs::set_permissions(&at, PermissionsExt::from_mode(0o755)).expect("it is ours");
+        std::fs::set_permissions(&at, PermissionsExt::from_mode(0o755)).expect("the test made the file");
     };
     program("curl", "for url; do :; done; case $url in \"https://$LISTENS/\"*) ;; *) exit 7 ;; esac");
     program("etcdctl", "for file; do :; done; echo \"$1\" >\"$file\"");

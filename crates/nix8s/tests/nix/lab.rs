@@ -44,7 +44,7 @@ fn hosts_of_the_lab_run_the_units_of_nixos() {
     let Some(texts) = evaluate(&settings, EXPRESSION) else { return };
     let overwrite = std::env::var("SNAPSHOTS").is_ok_and(|value| value == "overwrite");
     for (distribution, text) in texts.as_object().expect("a map") {
-        let text = text.as_str().expect("a text");
+        let text = text.as_str().expect("a string");
         let file = format!("{ROOT}/crates/nix8s-lab/src/toy/{distribution}.txt");
         if overwrite {
             std::fs::write(&file, text).expect("it can be written");

@@ -206,12 +206,15 @@ fn every_assertion_fires() {
     assert!(wanted.len() > 40, "{}", wanted.len());
     let mut printed = Vec::new();
     for (case, messages) in fired.as_object().expect("a map") {
-        let messages =
-            messages.as_array().expect("a list").iter().map(|text| text.as_str().expect("a text").to_owned());
+        let messages = messages
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|text| text.as_str().expect("a string").to_owned());
         let messages = messages.collect::<Vec<_>>();
         assert!(
             without_case(&wanted, &messages).len() < wanted.len(),
-            "{case}: nothing of ours: {messages:?}"
+            "{case}: no assertion of nix8s: {messages:?}"
         );
         printed.extend(messages);
     }

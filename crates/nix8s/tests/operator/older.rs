@@ -24,7 +24,7 @@ const ALL: &str = "/apis/nio.homystack.com/v1alpha1/namespaces/default/machines"
 
 /// What an operator costs.
 struct Cost {
-    /// Until every machine is said to answer.
+    /// Waits until the status of every machine shows that it answers.
     first: Duration,
     /// In MiB.
     memory: u64,

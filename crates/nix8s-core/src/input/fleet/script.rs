@@ -243,7 +243,7 @@ fn body(tree: &Tree) -> Option<Body> {
 }
 
 fn digest_of(body: &Body, deps: &BTreeSet<String>) -> String {
-    digest::of(serde_json::to_string(&(body, deps)).expect("texts are JSON").as_bytes())
+    digest::of(serde_json::to_string(&(body, deps)).expect("strings are JSON").as_bytes())
 }
 
 /// Sorts scripts by phase and dependencies, else in the order of the document. Cycles have been reported.

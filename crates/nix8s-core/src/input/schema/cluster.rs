@@ -34,7 +34,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("pki", PKI, "Your own certificate authority for the cluster. Not supported yet: it is refused."),
         key("members", Kind::Named(&form::LABEL, &MEMBER), "The machines of the cluster, by a name that is unique in it."),
         key("provisioner", Kind::Words(provision::NAMES, &[]), "How the machines of this cluster are installed. By default the only entry of `provisioning`; if there are several, nixos-anywhere."),
-        key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built: on this computer (`local`), on the machine (`remote`), or wherever the architecture fits (`auto`). For updates of installed machines, `remote` comes later."),
+        key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built: on this computer (`local`), on the machine (`remote`), or wherever the architecture fits (`auto`). For updates of installed machines, `remote` is not implemented yet."),
         key("upgrade", UPGRADE, "How changes are rolled out to the machines."),
         key("gates", GATES, "Health checks that a machine must pass after a change, before the next one is changed."),
         key("etcd", ETCD, "The cluster's datastore."),
@@ -158,7 +158,7 @@ const SCRIPT_CHECK: Kind = Kind::Table(&[&[
 
 const PROMQL_CHECK: Kind = Kind::Table(&[&[
     key("url", Kind::Text(&form::URL), "The URL of Prometheus."),
-    key("query", Kind::Text(&form::PROSE), "A query whose result is one number. `$NODE` stands for the machine's name."),
+    key("query", Kind::Text(&form::PROSE), "A query whose result is one number. `$NODE` is replaced by the machine's name."),
     key("below", Kind::Number(f64::MIN, f64::MAX), "The result must be below this number."),
     key("above", Kind::Number(f64::MIN, f64::MAX), "The result must be above this number."),
 ]]);
@@ -168,7 +168,7 @@ pub const BACKUP: Kind = Kind::Table(&[&[
     key("schedule", Kind::Text(&form::SCHEDULE), "How old the newest backup may become before another one is made."),
     key("check", Kind::Text(&form::HOURS), "How old the last good check may become before the newest backup is checked again, as `nix8s backup check` does."),
     key_or("keep", Kind::Int(1, 10_000), "14", "How many backups are kept in each place."),
-    key("to", Kind::Either(&[Kind::Text(&form::BACKUPS), Kind::List(&Kind::Text(&form::BACKUPS))]), "Where backups are stored, in one place or several: a directory, `ssh://USER@HOST/DIRECTORY` or `s3://BUCKET/FOLDER`. By default a directory next to the cluster's state."),
+    key("to", Kind::Either(&[Kind::Text(&form::BACKUPS), Kind::List(&Kind::Text(&form::BACKUPS))]), "Where backups are stored, in one place or several: a directory, `ssh://USER@HOST/DIRECTORY` or `s3://BUCKET/PREFIX`. By default a directory next to the cluster's state."),
     key("endpoint", Kind::Text(&form::URL), "The address of the S3 service, if it is not Amazon's."),
     key_or("region", Kind::Text(&form::PLAIN), "us-east-1", "The region of the S3 service."),
 ]]);

@@ -199,7 +199,7 @@ fn merge_key(merged: &Tree, path: &Path<'_>) -> String {
     let is_map = |entry: &&Entry| matches!(entry.tree.value, Value::Map(_));
     let whole =
         merged.entries().iter().find(is_map).map(|entry| {
-            format!("; an alias can stand for a whole value, as in {}: *{}", entry.key, entry.key)
+            format!("; an alias can replace a whole value, as in {}: *{}", entry.key, entry.key)
         });
     match keys.as_slice() {
         [] => format!("{why}: write out what it means"),

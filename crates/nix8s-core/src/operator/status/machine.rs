@@ -1,4 +1,4 @@
-//! What is said of a machine: whether it answers, what it reports, and what it has.
+//! The status of a machine: whether it answers, what it reports, and what it has.
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -36,7 +36,7 @@ pub struct MachineObservation<'a> {
     pub is_released: bool,
 }
 
-/// What is said of a machine now.
+/// The current status of a machine.
 pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Timestamp) -> MachineStatus {
     let before = &machine.status;
     let mut status = MachineStatus { claimed_by: observation.cluster.map(str::to_owned), ..before.clone() };
@@ -69,7 +69,7 @@ pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Tim
         Reach::Refused | Reach::TimedOut | Reach::Unknown => {
             let is_recent = observation.answered.is_some_and(|at| now.duration_since(at) < GRACE);
             if is_recent && before.discoverable {
-                // Nothing is said until it has been silent for a while.
+                // Nothing is reported until it has been silent for a while.
                 return MachineStatus { conditions: before.conditions.clone(), ..status };
             }
             finding(Truth::Unknown, "NoAnswer", "It does not answer over SSH.")

@@ -106,7 +106,7 @@ impl Cloud {
             "resource": { *resource: { "machine": machine } },
             "output": { "machines": { "value": addresses } },
         });
-        serde_json::to_string_pretty(&file).expect("texts")
+        serde_json::to_string_pretty(&file).expect("strings")
     }
 
     /// A block for each value of a setting, which may be one or a list.

@@ -36,7 +36,7 @@ The configuration goes to stdout; what could not be converted is listed on stder
 #[command(after_help = EXAMPLES)]
 pub struct ImportArgs {
     /// Format of the configuration
-    #[arg(long, value_name = "DESIGN", value_enum)]
+    #[arg(long, value_name = "FORMAT", value_enum)]
     from: From,
     /// A JSON file, or `-` for stdin; a Nix file or a directory, which need nix
     path: PathBuf,

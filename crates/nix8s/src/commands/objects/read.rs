@@ -3,7 +3,7 @@
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
 
-/// Every object in a text.
+/// Every object in a string.
 ///
 /// # Errors
 /// When it is not valid YAML.

@@ -107,7 +107,7 @@ pub fn unread(path: &Path, why: &io::Error) -> String {
     format!("{} could not be read: {why}", path.display())
 }
 
-/// Parses the objects in a text.
+/// Parses the objects in a string.
 pub fn text(name: &str, content: &str) -> Result<Vec<Value>, String> {
     read::objects(content).map_err(|why| format!("{name} is not YAML: {why}"))
 }

@@ -75,7 +75,7 @@ pub fn is_of(child: &NixosConfiguration, cluster: &str) -> bool {
     child.metadata.labels.get(CLUSTER_LABEL).is_some_and(|owner| owner == cluster)
 }
 
-/// What is said of the configuration of a machine: the commit that it has, once it has it.
+/// The status of the configuration of a machine: the commit that it has, once it has it.
 pub fn status(child: &NixosConfiguration, has: Option<&str>, now: Timestamp) -> NixosConfigurationStatus {
     let before = &child.status;
     let mut status = before.clone();

@@ -83,7 +83,7 @@ impl Repository {
         self.run(directory, &arguments, ASK).map(drop)
     }
 
-    /// A file in `folder` as it is in the commit that is checked out, whatever was written over it.
+    /// A file in `directory` as it is in the commit that is checked out, whatever was written over it.
     ///
     /// # Errors
     /// When there is none.
@@ -91,7 +91,7 @@ impl Repository {
         self.run(directory, &["show", &format!("HEAD:./{name}")], ASK)
     }
 
-    /// Makes `folder` hold exactly the files of a commit. Returns whether it did not before.
+    /// Makes `directory` hold exactly the files of a commit. Returns whether it did not before.
     ///
     /// # Errors
     /// When the commit cannot be had, or files cannot be written.
@@ -249,7 +249,7 @@ fn quoted(path: &Path) -> String {
     ssh::shell([path.display().to_string()])
 }
 
-/// What a program said when it ended; `None`: it took too long, and was stopped with everything that it had started.
+/// What a program had printed when it ended; `None`: it took too long, and was stopped with everything that it had started.
 fn wait(mut child: Child, limit: Duration) -> io::Result<Option<(bool, String, String)>> {
     let read = |mut from: Box<dyn Read + Send>| {
         std::thread::spawn(move || {

@@ -35,7 +35,7 @@ pub struct Order {
     pub keys: BTreeMap<String, Redacted>,
 }
 
-/// How machines answered at the last look.
+/// How machines answered at the last probe.
 #[derive(Debug, Clone, Default)]
 pub struct Seen {
     pub at: Timestamp,

@@ -26,7 +26,7 @@ use super::secrets::SETTLED_AGE;
 /// What is kept, and how it is to be.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Order {
-    /// The object: what is wanted, and not what was said of it.
+    /// The object: its spec, without its status.
     pub wanted: Wanted,
     /// Its machines.
     pub machines: BTreeMap<String, Machine>,
@@ -80,7 +80,7 @@ impl Order {
 /// What is known of a cluster that is kept.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// The stage of each machine at the last look.
+    /// The stage of each machine at the last observation.
     pub stages: BTreeMap<String, Stage>,
     /// The system of each machine.
     pub systems: BTreeMap<String, String>,
@@ -92,7 +92,7 @@ pub struct Report {
     pub refusals: Vec<Refusal>,
     /// The commit that all machines have, if the configuration is from a repository.
     pub commit: Option<String>,
-    /// Whether the order has changed since the machines were last looked at.
+    /// Whether the order has changed since the machines were last observationed at.
     pub is_outdated: bool,
     /// Words that approve nothing.
     pub unknown_approvals: Vec<String>,

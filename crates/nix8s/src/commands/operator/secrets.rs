@@ -123,6 +123,6 @@ mod tests {
         let is_read = |number| secrets.get(&key(number), SETTLED_AGE, later).is_none();
         assert_eq!([0, 1, 2].map(is_read), [false, true, true]);
         secrets.begin(later + SETTLED_AGE);
-        assert_eq!(secrets.last(&key(0)), None, "nobody wanted it");
+        assert_eq!(secrets.last(&key(0)), None, "it was not asked for");
     }
 }

@@ -35,7 +35,7 @@ pub struct FirstBootArgs {
     created: bool,
 }
 
-/// Prints the texts, or accepts the host keys in them.
+/// Prints the first-boot data of machines, or accepts the host keys in it.
 pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
     super::for_programs(cx, "first-boot")?;
     let mut names = String::new();
@@ -60,7 +60,7 @@ pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
     let mut shown = BTreeMap::new();
     for name in names {
         let secret = Secret::HostKey(name.clone());
-        // A machine that has left keeps the data that it was created with, whatever is said here.
+        // A machine that has left keeps the data that it was created with, whatever is printed here.
         let Some(own) = all.values.get(&secret) else {
             texts.insert(name, Redacted::new(""));
             continue;

@@ -22,12 +22,12 @@ use crate::error::ErrorKind;
 /// The first line of such a file.
 const BEGIN: &str = "-----BEGIN AGE ENCRYPTED FILE-----";
 
-/// Whether a text is such a file.
+/// Whether a string is such a file.
 pub fn is_encrypted(text: &str) -> bool {
     text.trim_start().starts_with(BEGIN)
 }
 
-/// Encrypts a text for these recipients.
+/// Encrypts a string for these recipients.
 pub fn encrypt(plain: &Redacted, recipients: &[String]) -> Result<String, CliError> {
     let keys: Vec<x25519::Recipient> =
         recipients.iter().map(|text| recipient(text)).collect::<Result<_, _>>()?;

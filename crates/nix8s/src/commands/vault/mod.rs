@@ -146,7 +146,7 @@ impl Vault {
         all.into_iter().filter_map(|(secret, text)| Some((secret, text.clone()?))).collect()
     }
 
-    /// The error for a text that is encrypted neither by age nor by sops.
+    /// The error for a string that is encrypted neither by age nor by sops.
     fn neither(&self, text: &str) -> CliError {
         let restore = "Restore the file from Git or from a copy. Only if there is none, move it away: `nix8s \
                        secrets generate` then creates new secrets.";

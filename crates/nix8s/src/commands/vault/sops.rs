@@ -19,7 +19,7 @@ pub fn decrypt(path: &Path, places: &Places) -> Result<Redacted, CliError> {
     run(&sops::decrypt(places, &path.display().to_string()))
 }
 
-/// Encrypts a text for a file with this name.
+/// Encrypts a string for a file with this name.
 pub fn encrypt(
     path: &Path,
     places: &Places,

@@ -205,7 +205,7 @@ fn hardware(found: &AcceptedReport) -> Markup {
     }
 }
 
-/// A text as added lines of a diff.
+/// A string as added lines of a diff.
 fn added(text: &str) -> Markup {
     html! { pre.diff { @for line in text.lines() { ins { "+ " (clean(line)) } } } }
 }
