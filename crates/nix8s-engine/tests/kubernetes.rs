@@ -157,7 +157,7 @@ fn a_cordon_belongs_to_the_user_who_made_it() {
     assert_eq!(at.port("node w2"), "Ok(None)");
 
     assert_eq!(at.port("cordon w1 run-1"), "Ok(())");
-    assert_eq!(at.port("node w1"), "Ok(Some((false, Ours)))");
+    assert_eq!(at.port("node w1"), "Ok(Some((false, Managed)))");
     assert_eq!(at.get(&format!("{NODES}/w1"))["metadata"]["annotations"]["nix8s.io/cordoned-by"], "run-1");
     assert_eq!(at.port("uncordon w1"), "Ok(())");
     let node = at.get(&format!("{NODES}/w1"));
@@ -185,7 +185,8 @@ fn one_computer_at_a_time_has_the_lease() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(server) = lab.api_server_or_skip() else { return };
     let at = Cluster { lab: &lab, server };
-    let (managed, after_another) = ("Ok(Ours { after_another: false })", "Ok(Ours { after_another: true })");
+    let (managed, after_another) =
+        ("Ok(ByThisRun { after_another: false })", "Ok(ByThisRun { after_another: true })");
     let version = || {
         let lease = at.get("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/nix8s");
         lease["metadata"]["resourceVersion"].as_str().unwrap().to_owned()
