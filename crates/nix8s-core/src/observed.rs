@@ -300,7 +300,7 @@ fn has_booted() -> bool {
 /// A NixOS system: its store path and its parts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct System {
-    /// `config.system.build.toplevel`.
+    /// The system's store path: `config.system.build.toplevel`.
     pub path: StorePath,
     /// Digests of its parts.
     pub parts: Parts,
@@ -418,9 +418,9 @@ pub struct NodeSeen {
     pub version: Version,
     /// Whether it has the control-plane role label.
     pub control_plane: bool,
-    /// `metadata.labels`.
+    /// The node's labels.
     pub labels: BTreeMap<String, String>,
-    /// `metadata.annotations`.
+    /// The node's annotations.
     pub annotations: BTreeMap<String, String>,
     /// `spec.taints` as `key=value:Effect` or `key:Effect`, without those that Kubernetes itself manages.
     pub taints: BTreeSet<String>,

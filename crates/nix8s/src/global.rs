@@ -53,7 +53,7 @@ pub struct Global {
     pub identity: Option<PathBuf>,
 }
 
-/// `--faults`.
+/// The faults of a simulation, for `--faults`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Faults {
     /// Everything works.

@@ -39,7 +39,7 @@ fn is_variable(text: &str) -> bool {
     !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
 }
 
-/// `scheme://user:password@host`.
+/// Whether a string contains a URL with a password, such as `scheme://user:password@host`.
 fn has_credentials(text: &str) -> bool {
     text.split("://").skip(1).any(|rest| {
         let end =

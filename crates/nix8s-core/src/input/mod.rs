@@ -44,9 +44,9 @@ pub enum At {
     Document,
     /// All of it, as Nix printed it. Its lines and columns are not those of any file that the user wrote.
     Flake,
-    /// `nodes.<name>`.
+    /// The source is one template, at `nodes.<name>`.
     Node(String),
-    /// `clusters.<name>`.
+    /// The source is one cluster, at `clusters.<name>`.
     Cluster(String),
     /// A top-level key, for example `policy`.
     Key(String),

@@ -216,7 +216,7 @@ impl Upgrade {
     }
 }
 
-/// `upgrade.strategy`.
+/// How a change is rolled out to machines: `upgrade.strategy`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Strategy {

@@ -18,7 +18,7 @@ pub struct ReconcilerSettings {
     pub concurrency: Concurrency,
 }
 
-/// `reconciler.concurrency`.
+/// How much runs at once: `reconciler.concurrency`.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct Concurrency {
     /// How many machines are observed at once. This limits sockets on this computer: OpenSSH's MaxStartups is

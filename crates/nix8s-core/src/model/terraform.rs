@@ -36,7 +36,7 @@ pub struct Terraform {
     pub files: TerraformFiles,
 }
 
-/// `provisioning.terraform.binary`.
+/// The program that creates machines: `provisioning.terraform.binary`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TerraformProgram {

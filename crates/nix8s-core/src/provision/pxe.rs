@@ -14,7 +14,7 @@ use crate::setting::later;
 use crate::setting::ROLE;
 use crate::setting::older;
 
-/// `provisioning.pxe`.
+/// The keys of network boot, at `provisioning.pxe`.
 pub const PXE: Kind = Kind::Table(ROW.settings);
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {

@@ -3,7 +3,7 @@
 /// A kind of problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Code {
-    /// `N8S-0123`.
+    /// The code as it is printed, such as `N8S-0123`.
     pub id: &'static str,
     /// A short title.
     pub title: &'static str,

@@ -29,14 +29,14 @@ use crate::port::Store;
 /// The version of the format of every export.
 const SCHEMA: u32 = 1;
 
-/// `nodes/<node>/config.json`.
+/// A machine's configuration, as stored in `nodes/<node>/config.json`.
 #[derive(Serialize, Deserialize)]
 struct Config<M> {
     schema: u32,
     machine: M,
 }
 
-/// `desired/<node>.json`.
+/// The desired state of a machine, as stored in `desired/<node>.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Desired<'a> {
     schema: u32,
@@ -75,7 +75,7 @@ pub struct NodeState {
     pub version: Version,
 }
 
-/// `k8s/members/<node>`.
+/// A machine's membership, as stored in `k8s/members/<node>`.
 #[derive(Serialize, Deserialize)]
 struct Member {
     schema: u32,

@@ -145,7 +145,7 @@ impl SimExec {
         })
     }
 
-    /// `FLAKE#nix8sSystems.CLUSTER."VERSION"`.
+    /// Simulates the evaluation of `FLAKE#nix8sSystems.CLUSTER."VERSION"`.
     async fn evaluate(&self, attribute: &str) -> Output {
         self.take("evaluate", (5, 20)).await;
         let Some(version) = version_in(attribute) else {
@@ -157,7 +157,7 @@ impl SimExec {
         }
     }
 
-    /// `FLAKE#nix8sBuilds.CLUSTER."VERSION".MACHINE`.
+    /// Simulates the build of `FLAKE#nix8sBuilds.CLUSTER."VERSION".MACHINE`.
     async fn build(&self, attribute: &str) -> Output {
         let kind = self.shared.with(|w| system_in(w, attribute));
         let Some(kind) = kind else {

@@ -139,9 +139,9 @@ pub struct Common {
 pub enum Key {
     /// [`World::common`], without the parts that have keys of their own.
     Common,
-    /// [`Common::count`].
+    /// The counter of random draws, ids and timers: [`Common::count`].
     Count,
-    /// [`Common::secrets`].
+    /// The secrets that exist: [`Common::secrets`].
     Secrets,
     /// One of [`Common::built`].
     Built(StorePath),

@@ -25,7 +25,7 @@ use super::system::Poison;
 /// A Node object.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// `metadata.uid`.
+    /// The node's `metadata.uid`.
     pub uid: String,
     /// Its address, as its kubelet reported it.
     #[serde(default)]
@@ -37,9 +37,9 @@ pub struct Node {
     pub lacks_network: bool,
     /// `spec.unschedulable`, and since when.
     pub unschedulable: Option<Ms>,
-    /// `metadata.annotations`.
+    /// The node's annotations.
     pub annotations: BTreeMap<String, String>,
-    /// `metadata.labels`.
+    /// The node's labels.
     pub labels: BTreeMap<String, String>,
     /// Taints, without those that Kubernetes manages.
     pub taints: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! `nix8s apply`.
+//! `nix8s apply`: shows the plan, asks for approval, and changes machines until they are as configured.
 
 mod several;
 

@@ -1,4 +1,4 @@
-//! `nix8s completions`.
+//! `nix8s completions`: prints a completion script for a shell.
 
 use clap::ValueEnum;
 use clap_complete::env::Shells;

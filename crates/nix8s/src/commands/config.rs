@@ -1,4 +1,4 @@
-//! `nix8s config`.
+//! `nix8s config`: shows, imports and exports the configuration.
 
 mod earlier;
 mod export;

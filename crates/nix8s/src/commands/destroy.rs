@@ -1,4 +1,4 @@
-//! `nix8s destroy`.
+//! `nix8s destroy`: removes Kubernetes from all machines of a cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `nix8s discover`.
+//! `nix8s discover`: lists machines that booted over the network and are not configured.
 
 use nix8s_boot::server::AcceptedReport;
 use nix8s_core::discovery;

@@ -1,4 +1,4 @@
-//! `nix8s events`.
+//! `nix8s events`: shows the event log of a cluster.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! `nix8s exec`.
+//! `nix8s exec`: runs a command on several machines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub struct ExecArgs {
     command: Vec<String>,
 }
 
-/// `--role`.
+/// The roles by which `--role` selects machines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Which {
     /// API server and etcd

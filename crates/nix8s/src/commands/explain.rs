@@ -1,4 +1,4 @@
-//! `nix8s explain`.
+//! `nix8s explain`: prints the page of a code, rule, cause, stage, exit code or key.
 
 use clap_complete::engine::ArgValueCandidates;
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! `nix8s graph`.
+//! `nix8s graph`: draws the fleet, a plan, or the reconcilers.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -48,7 +48,7 @@ pub struct GraphArgs {
     out: Option<PathBuf>,
 }
 
-/// `--of`.
+/// What `--of` can draw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Subject {
     /// Clusters, their machines, and how these reach the API
@@ -59,7 +59,7 @@ enum Subject {
     Plan,
 }
 
-/// `--format`.
+/// The formats of a drawing, for `--format`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Drawing {
     /// A drawing that browsers show, in light and dark

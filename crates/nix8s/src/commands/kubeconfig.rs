@@ -1,4 +1,4 @@
-//! `nix8s kubeconfig`.
+//! `nix8s kubeconfig`: fetches the kubeconfig of a cluster.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! `nix8s logs`.
+//! `nix8s logs`: shows the journal of a machine.
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Role;

@@ -1,4 +1,4 @@
-//! `nix8s man`.
+//! `nix8s man`: prints or writes the man pages.
 
 use std::io;
 use std::path::Path;

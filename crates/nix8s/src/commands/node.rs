@@ -1,4 +1,4 @@
-//! `nix8s node`.
+//! `nix8s node`: shows, pauses, removes, replaces or reinstalls machines.
 
 pub mod again;
 mod approve;

@@ -1,4 +1,4 @@
-//! `nix8s plan`.
+//! `nix8s plan`: shows the changes that `apply` would make.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `nix8s rehearse`.
+//! `nix8s rehearse`: runs `apply` many times in simulation, with faults.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

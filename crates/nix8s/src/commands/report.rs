@@ -1,4 +1,4 @@
-//! `nix8s report`.
+//! `nix8s report`: creates an HTML page about a cluster.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! `nix8s reset`.
+//! `nix8s reset`: moves the recorded state of a cluster aside.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `nix8s run`.
+//! `nix8s run`: keeps a cluster as configured until it is stopped.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

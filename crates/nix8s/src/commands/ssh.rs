@@ -1,4 +1,4 @@
-//! `nix8s ssh`.
+//! `nix8s ssh`: logs in to a machine.
 
 use std::io::IsTerminal;
 

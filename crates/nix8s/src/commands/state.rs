@@ -1,4 +1,4 @@
-//! `nix8s state`.
+//! `nix8s state`: imports the state of another tool, or hands a cluster over to the operator.
 
 use std::path::Path;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! `nix8s validate`.
+//! `nix8s validate`: shows every problem in the configuration.
 
 use nix8s_core::input;
 use nix8s_core::model::Fleet;

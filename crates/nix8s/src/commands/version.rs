@@ -1,4 +1,4 @@
-//! `nix8s version`.
+//! `nix8s version`: prints the version of nix8s.
 
 use serde_json::json;
 

@@ -21,6 +21,7 @@ use crate::report::plan::View;
 use crate::report::waits;
 use crate::report::words::sentence_list;
 
+/// The first line of a plan, for example
 /// `prod: 5 steps now and 31 to follow: installs 5 machines, initialises the cluster and joins 4. Erases 5 machines.`
 pub fn of(view: View<'_>, paint: Paint) -> String {
     let name = paint.bold(&view.cluster.name);

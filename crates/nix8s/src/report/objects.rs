@@ -95,7 +95,7 @@ pub fn lines(effect: &Effect, detail: Detail, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// `spec.replicas: 2 → 3 (set by kubectl-edit)`.
+/// One changed field, for example `spec.replicas: 2 → 3 (set by kubectl-edit)`.
 fn one(field: &FieldChange) -> String {
     let FieldChange { path, from, to, by } = field;
     let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "not set".to_owned());

@@ -172,6 +172,7 @@ fn reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<St
     all.iter().map(line).collect()
 }
 
+/// The first line of a status, for example
 /// `prod: k3s v1.34.1, 3 control planes and 12 workers: 14 ready, 1 error. Looked at …`
 fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String {
     let is_there = |machine: &&MachineOverview| machine.stage != Stage::Gone;

@@ -42,7 +42,7 @@ struct Links<'t> {
     bonds: &'t [Entry],
     vlans: &'t [Entry],
     cards: &'t [Entry],
-    /// `network.interface`.
+    /// The interface that `network.interface` names.
     named: Option<String>,
     /// Whether the machine has a MAC address of its own.
     has_mac: bool,

@@ -9,7 +9,7 @@ use super::script::SCRIPT_TABLE;
 
 const SCRIPTS: Kind = Kind::Named(&form::PLAIN, &SCRIPT_TABLE);
 
-/// `bootstrap`.
+/// The keys of `bootstrap`: phases, and the user's own reconcilers.
 pub const BOOTSTRAP: Kind = Kind::Table(&[&[
     key("phases", Kind::Named(&form::PLAIN, &PHASE), "Phases: barriers in the life of a cluster, in the order of their numbers."),
     key("activationScripts", SCRIPTS, "Scripts that run after all phases, by name."),
@@ -22,7 +22,7 @@ const PHASE: Kind = Kind::Table(&[&[
     key("activationScripts", SCRIPTS, "Scripts of the phase, by name."),
 ]]);
 
-/// `bootstrap.reconcilers.*`.
+/// The keys of one of the user's reconcilers, at `bootstrap.reconcilers.*`.
 pub const RECONCILER: Kind = Kind::Table(&[&[
     key_or("enable", Kind::Flag, "true", "Run this program."),
     key("after", Kind::List(&Kind::Text(&form::PLAIN)), "Reconcilers, yours or built-in, that must have finished once."),

@@ -1,4 +1,4 @@
-//! `clusters.<name>`.
+//! The keys of a cluster, at `clusters.<name>`.
 
 use crate::setting::form;
 use crate::setting::Kind;
@@ -68,7 +68,7 @@ pub const MEMBER: Kind = Kind::Table(&[
 /// One network, or one IPv4 and one IPv6 network.
 const CIDRS: Kind = Kind::Either(&[Kind::Text(&form::CIDRS), Kind::List(&Kind::Text(&form::CIDR))]);
 
-/// `network`.
+/// The keys of a cluster's `network`.
 pub const NETWORK: Kind = Kind::Table(&[&[
     key_or("podCidr", CIDRS, "10.42.0.0/16", "The network for the addresses of pods."),
     key_or("serviceCidr", CIDRS, "10.43.0.0/16", "The network for the addresses of services."),
@@ -117,7 +117,7 @@ const PKI: Kind = Kind::Table(&[&[
     key("caKey", Kind::Text(&form::FILE), "The private key of your authority."),
 ]]);
 
-/// `upgrade`.
+/// The keys of `upgrade`: how changes are rolled out.
 pub const UPGRADE: Kind = Kind::Table(&[&[
     key_or("strategy", Kind::Words(&["rolling", "parallel"], &[]), "rolling", "With rolling, as many workers at once as maxUnavailable allows; with parallel, all of them, whatever it says."),
     key_or("maxUnavailable", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "1", "How many workers may be down at once (rule 5): a number, or a percentage such as 25%, rounded down, but at least one."),
@@ -134,7 +134,7 @@ pub const UPGRADE: Kind = Kind::Table(&[&[
     older("healthCheckTimeout", Kind::Text(&form::MINUTES), "gates.timeout"),
 ]]);
 
-/// `gates`.
+/// The keys of `gates`: the health checks after a change.
 pub const GATES: Kind = Kind::Table(&[&[
     key_or("ready", Kind::Flag, "true", "The Node must be Ready."),
     key("units", WORDS, "systemd units that must be active."),
@@ -163,7 +163,7 @@ const PROMQL_CHECK: Kind = Kind::Table(&[&[
     key("above", Kind::Number(f64::MIN, f64::MAX), "The result must be above this number."),
 ]]);
 
-/// `backup`.
+/// The keys of `backup`: when and where a cluster is backed up.
 pub const BACKUP: Kind = Kind::Table(&[&[
     key("schedule", Kind::Text(&form::SCHEDULE), "How old the newest backup may become before another one is made."),
     key("check", Kind::Text(&form::HOURS), "How old the last good check may become before the newest backup is checked again, as `nix8s backup check` does."),

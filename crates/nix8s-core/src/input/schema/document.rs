@@ -24,7 +24,7 @@ pub const DOCUMENT: Kind = Kind::Table(&[&[
 /// Steps that run at once in a lane. More than the machines of any lane would have no effect.
 const LANE: Kind = Kind::Int(1, 1000);
 
-/// `reconciler`.
+/// The keys of `reconciler`: how the loop runs.
 pub const RECONCILER: Kind = Kind::Table(&[&[
     key_or("interval", Kind::Text(&form::DURATION), "30s", "How often `nix8s run` checks the machines. While a machine boots, it checks more often."),
     key_or("timeout", Kind::Text(&form::MINUTES), "1h", "How long `nix8s apply` tries before it gives up."),
@@ -39,7 +39,7 @@ const CONCURRENCY: Kind = Kind::Table(&[&[
     key_or("join", LANE, "8", "How many machines join at once; control planes always join one by one."),
 ]]);
 
-/// `policy`.
+/// The keys of `policy`: what nix8s may do without asking.
 pub const POLICY: Kind = Kind::Table(&[&[
     key_or("interrupt", Kind::Flag, "true", "Restart services, drain and reboot machines without asking."),
     key_or("remove", Kind::Flag, "false", "Remove machines from the cluster without asking."),

@@ -69,7 +69,7 @@ const ADDRESSES: Kind = Kind::List(&Kind::Text(&form::ADDRESS));
 const VIA: Key = key("via", Kind::Text(&form::IP), "The address of the router.");
 const ROUTES: Kind = Kind::List(&Kind::Table(&[&[key("to", Kind::Text(&form::CIDR), "The destination network."), VIA]]));
 
-/// `network`.
+/// The keys of a machine's `network`.
 const NETWORK: Kind = Kind::Table(&[&[
     key("mac", Kind::Text(&form::MAC), "The MAC address. Needed to recognise the machine when it boots over the network."),
     key("interface", Kind::Text(&form::INTERFACE), "The interface with the machine's address."),
@@ -118,7 +118,7 @@ const BOND_MODES: &[&str] = &["balance-rr", "active-backup", "balance-xor", "bro
 
 const DEVICES: Kind = Kind::List(&Kind::Text(&form::DEVICE));
 
-/// `install`.
+/// The keys of `install`: how a machine's disks are laid out.
 pub const INSTALL: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Let nix8s partition the disks. `false` for machines that are installed by hand."),
     key("disk", Kind::Text(&form::DEVICE), "The system disk, the same as `disks.main`. An installation erases it."),
@@ -137,7 +137,7 @@ const DISKS: Kind = Kind::Table(&[&[
     key("data", DEVICES, "Disks for data. They are only erased with `--erase NODE:all`."),
 ]]);
 
-/// `install.filesystem`.
+/// The keys of `install.filesystem`: the type and options of file systems.
 pub const FILESYSTEM: Kind = Kind::Table(&[&[
     key_or("type", Kind::Words(&["ext4", "xfs", "btrfs"], &[]), "ext4", "The type of the root file system."),
     key("options", WORDS, "Mount options of the root file system."),
@@ -161,7 +161,7 @@ const LINSTOR: Kind = Kind::Table(&[&[
     key("partitionFromRoot", Kind::Either(&[Kind::Flag, Kind::Text(&form::SIZE)]), "Use a partition of the system disk, of this size."),
 ]]);
 
-/// `extensions`.
+/// The keys of `extensions`: optional features of a machine.
 const EXTENSIONS: Kind = Kind::Table(&[&[
     key("drbd", DRBD, "DRBD: replicated block devices."),
     key("gpu", Kind::Table(&[GPU]), "Drivers for a GPU."),
@@ -199,7 +199,7 @@ pub const SSH: Kind = Kind::Table(&[
     &[key("hostKey", Kind::Text(&form::PUBLIC_KEY), "The machine's SSH host key, if you know it already.")],
 ]);
 
-/// `kubernetes`.
+/// The keys of `kubernetes`: settings of a machine's node.
 const KUBERNETES: Kind = Kind::Table(&[&[
     key("labels", Kind::Named(&form::LABEL_KEY, &Kind::Text(&form::LABEL_VALUE)), "Labels of the Node. nix8s removes its own labels when they are removed here."),
     key("taints", Kind::List(&Kind::Text(&form::TAINT)), "Taints of the Node."),

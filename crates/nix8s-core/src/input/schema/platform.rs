@@ -6,7 +6,7 @@ use crate::setting::key;
 use crate::setting::key_or;
 use crate::setting::older;
 
-/// `cozystack`.
+/// The keys of a cluster's `cozystack`.
 pub const COZYSTACK: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Install Cozystack."),
     key_or("version", Kind::Text(&form::RELEASE_VERSION), "latest", "The release of Cozystack. `latest`: the newest one that this version of nix8s supports."),
@@ -28,20 +28,20 @@ const NETWORKS: Kind = Kind::Table(&[&[
     older("podGateway", Kind::Text(&form::IP), "nothing: it is the first address of podCidr"),
 ]]);
 
-/// `linstor`.
+/// The keys of a cluster's `linstor`.
 pub const LINSTOR: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Configure LINSTOR, which Piraeus runs in the cluster."),
     key("storage", STORAGE_POOL, "The storage pool on each machine."),
 ]]);
 
-/// `linstor.storage`.
+/// The keys of LINSTOR's storage pool, at `linstor.storage`.
 pub const STORAGE_POOL: Kind = Kind::Table(&[&[
     key_or("poolName", Kind::Text(&form::LABEL), "data", "The pool's name."),
     key_or("type", Kind::Words(&["lvm", "lvmthin", "zfs", "zfsthin"], &[]), "lvm", "The kind of storage pool. All but `lvm` can make snapshots."),
     key_or("copies", Kind::Int(1, 16), "3", "How many machines have a copy of each volume of the StorageClass `replicated`."),
 ]]);
 
-/// `metallb`.
+/// The keys of a cluster's `metallb`.
 pub const METALLB: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Use MetalLB for Services of type LoadBalancer, instead of the load balancer of k3s."),
     key("addresses", Kind::List(&Kind::Text(&form::IP_POOL)), "Networks or ranges of addresses for Services."),
@@ -56,7 +56,7 @@ const PEER: Kind = Kind::Table(&[&[
     key("myAsn", Kind::Int(1, 4_294_967_295), "The cluster's AS number."),
 ]]);
 
-/// `helm`.
+/// The keys of `helm`: the charts that a cluster gets.
 pub const HELM: Kind = Kind::Table(&[&[
     key("repos", Kind::Named(&form::LABEL, &Kind::Text(&form::REPO)), "Chart repositories, by name."),
     key("charts", Kind::Named(&form::LABEL, &CHART), "Charts to install, by the name of the release."),
@@ -64,7 +64,7 @@ pub const HELM: Kind = Kind::Table(&[&[
     older("autoDeployOnBootstrap", Kind::Flag, "nothing: charts come when the cluster is there"),
 ]]);
 
-/// `helm.charts.*`.
+/// The keys of one chart, at `helm.charts.*`.
 pub const CHART: Kind = Kind::Table(&[&[
     key("chart", Kind::Text(&form::CHART), "The chart: REPOSITORY/NAME, an `oci://` address, or a directory or archive such as ./charts/web."),
     key("version", Kind::Text(&form::RELEASE_VERSION), "The version of the chart. Required for charts that are downloaded."),
@@ -80,14 +80,14 @@ pub const CHART: Kind = Kind::Table(&[&[
     key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
 ]]);
 
-/// `manifests`.
+/// The keys of `manifests`: the objects that a cluster gets.
 pub const MANIFESTS: Kind = Kind::Table(&[&[
     key("resources", Kind::Named(&form::LABEL, &MANIFEST), "Manifests, by a name of your choice."),
     key("order", Kind::List(&Kind::Text(&form::LABEL)), "Manifests to apply first, in this order. The others follow by name."),
     older("autoApplyOnBootstrap", Kind::Flag, "nothing: manifests come when the cluster is there"),
 ]]);
 
-/// `manifests.resources.*`.
+/// The keys of one manifest, at `manifests.resources.*`.
 pub const MANIFEST: Kind = Kind::Table(&[&[
     key("file", Kind::Text(&form::FILE), "A file with objects."),
     key("dir", Kind::Text(&form::FILE), "A directory with files of objects."),

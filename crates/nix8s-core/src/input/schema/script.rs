@@ -44,8 +44,8 @@ pub const SCRIPT: &[Key] = &[
     older("supportsDryRun", Kind::Flag, "nothing: a dry run runs no scripts"),
 ];
 
-/// `scripts[]`.
+/// The keys of one item of `scripts`.
 pub const SCRIPT_TABLE: Kind = Kind::Table(&[SCRIPT]);
 
-/// `scripts`.
+/// The list `scripts` of a cluster or member.
 pub const SCRIPTS: Kind = Kind::List(&SCRIPT_TABLE);

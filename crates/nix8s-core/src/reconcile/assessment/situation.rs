@@ -21,7 +21,7 @@ pub enum Situation {
     Leave,
     /// A tombstone: removed, and still in the configuration.
     Away,
-    /// `skip`.
+    /// The configuration sets `skip` for the machine.
     Skip,
     /// `node drain`: the user is working on it.
     Paused,

@@ -1,4 +1,4 @@
-//! `nix8s config export`.
+//! `nix8s config export`: converts the configuration to another format.
 
 use std::path::PathBuf;
 
@@ -51,7 +51,7 @@ pub struct ExportArgs {
     write: Option<PathBuf>,
 }
 
-/// `--to`.
+/// The formats that `--to` accepts.
 #[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
 enum To {
     /// One YAML file.

@@ -1,4 +1,4 @@
-//! `nix8s config import`.
+//! `nix8s config import`: converts the configuration of another tool.
 
 use std::path::PathBuf;
 
@@ -45,7 +45,7 @@ pub struct ImportArgs {
     write: Option<PathBuf>,
 }
 
-/// `--from`.
+/// The formats that `--from` accepts.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum From {
     /// clusterConfig of cozystack-bootstrap, for kubeadm.

@@ -1,4 +1,4 @@
-//! `nix8s config schema`.
+//! `nix8s config schema`: prints the JSON Schema of the configuration.
 
 use nix8s_core::input::schema::json_schema::json_schema;
 

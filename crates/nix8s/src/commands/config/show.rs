@@ -1,4 +1,4 @@
-//! `nix8s config show`.
+//! `nix8s config show`: prints the resolved configuration.
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::input;

@@ -1,4 +1,4 @@
-//! `nix8s doctor`.
+//! `nix8s doctor`: checks this computer and the machines for problems.
 
 mod reachability;
 mod this_computer;

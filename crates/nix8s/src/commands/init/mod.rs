@@ -1,4 +1,4 @@
-//! `nix8s init`.
+//! `nix8s init`: creates a project.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -37,7 +37,7 @@ pub struct InitArgs {
     format: Form,
 }
 
-/// `--format`.
+/// The formats of a new project, for `--format`.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum Form {
     /// One YAML file

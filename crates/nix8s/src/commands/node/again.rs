@@ -59,7 +59,7 @@ pub struct RebuildArgs {
     action: Option<How>,
 }
 
-/// `--action`.
+/// The ways to activate a system, for `--action`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum How {
     /// It runs now, and after every restart

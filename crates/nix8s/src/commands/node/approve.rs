@@ -1,4 +1,4 @@
-//! `nix8s node approve`.
+//! `nix8s node approve`: adds a discovered machine to the configuration.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! `nix8s node hardware`.
+//! `nix8s node hardware`: writes a NixOS module with the hardware of machines.
 
 use std::fs;
 use std::io;

@@ -1,4 +1,4 @@
-//! `nix8s node show`.
+//! `nix8s node show`: shows everything that is known about a machine.
 
 use std::fmt::Write;
 
@@ -43,7 +43,7 @@ pub struct ShowArgs {
     node: String,
 }
 
-/// `nodes/<node>/config.json`.
+/// A machine's configuration, as stored in `nodes/<node>/config.json`.
 #[derive(Deserialize)]
 struct Configured {
     machine: Machine,

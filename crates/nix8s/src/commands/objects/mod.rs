@@ -1,4 +1,4 @@
-//! `nix8s objects`.
+//! `nix8s objects`: prints the Kubernetes objects of the configuration.
 
 mod chart;
 mod read;

@@ -1,4 +1,4 @@
-//! `nix8s operator manifests`.
+//! `nix8s operator manifests`: prints the manifests that install the operator.
 
 use nix8s_core::operator::manifests;
 use nix8s_core::operator::manifests::Settings;

@@ -1,4 +1,4 @@
-//! `nix8s operator`.
+//! `nix8s operator`: manages clusters from resources in another cluster.
 
 mod approvals;
 mod chart;

@@ -1,4 +1,4 @@
-//! `nix8s operator run`.
+//! `nix8s operator run`: manages the clusters of some namespaces until it is stopped.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;

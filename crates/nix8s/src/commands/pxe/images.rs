@@ -1,4 +1,4 @@
-//! `nix8s pxe images`.
+//! `nix8s pxe images`: builds the images that machines boot over the network.
 
 use std::path::Path;
 

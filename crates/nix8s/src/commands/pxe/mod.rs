@@ -1,4 +1,4 @@
-//! `nix8s pxe`.
+//! `nix8s pxe`: boots machines over the network.
 
 pub mod asked;
 mod images;

@@ -1,4 +1,4 @@
-//! `nix8s pxe serve`.
+//! `nix8s pxe serve`: answers machines that boot over the network.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! `nix8s pxe settings`.
+//! `nix8s pxe settings`: prints settings for another DHCP server.
 
 use std::path::PathBuf;
 
@@ -38,7 +38,7 @@ pub struct SettingsArgs {
 enum DhcpServer {
     /// dnsmasq, which many routers run
     Dnsmasq,
-    /// Kea
+    /// Kea, the successor of ISC dhcpd
     Kea,
     /// ISC dhcpd
     Isc,

@@ -1,4 +1,4 @@
-//! `nix8s secrets check`.
+//! `nix8s secrets check`: lists which secrets exist and which are missing.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! `nix8s secrets generate`.
+//! `nix8s secrets generate`: generates missing secrets.
 
 use std::collections::BTreeSet;
 use std::io::Read;

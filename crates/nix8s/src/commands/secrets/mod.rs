@@ -1,4 +1,4 @@
-//! `nix8s secrets`.
+//! `nix8s secrets`: manages the secrets of a cluster.
 
 mod check;
 mod deliver;

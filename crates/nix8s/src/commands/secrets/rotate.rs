@@ -1,4 +1,4 @@
-//! `nix8s secrets rotate`.
+//! `nix8s secrets rotate`: generates new values for secrets.
 
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan;

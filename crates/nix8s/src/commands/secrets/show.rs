@@ -1,4 +1,4 @@
-//! `nix8s secrets show`.
+//! `nix8s secrets show`: shows the names, public keys or values of secrets.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;

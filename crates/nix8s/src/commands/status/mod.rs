@@ -1,4 +1,4 @@
-//! `nix8s status`.
+//! `nix8s status`: shows machines with their stages, failures, and reasons for waiting.
 
 mod probe;
 mod watch;

@@ -1,4 +1,4 @@
-//! `nix8s status --watch`.
+//! `nix8s status --watch`: keeps showing the status as it changes.
 
 use std::io;
 use std::io::IsTerminal;

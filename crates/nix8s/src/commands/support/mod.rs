@@ -1,4 +1,4 @@
-//! `nix8s support`.
+//! `nix8s support`: collects diagnostics of a cluster in one encrypted file.
 
 mod bundle;
 mod collect;
