@@ -1,6 +1,6 @@
 # Configurations that are refused, several of them for more than one reason: together they trigger every
 # assertion of nix8s, which crates/nix8s/tests/nix/refusals.rs compares with the sources. Each is the argument
-# `said` of the harness.
+# `given` of the harness.
 let
   system = "/dev/disk/by-id/nvme-system";
   member = member: { inherit member; };
@@ -50,7 +50,7 @@ in
     extensions.linstor.partitionFromRoot = true;
   };
 
-  "a pool beside the thin pool" = member {
+  "a pool next to the thin pool" = member {
     install.profile = "thin";
     extensions.linstor.partitionFromRoot = true;
   };
@@ -75,7 +75,7 @@ in
     };
   };
 
-  "nothing to start from, and nobody who has the address" = member {
+  "nothing to start from, and no machine that has the address" = member {
     install.enable = false;
     network = {
       dhcp = false;
@@ -112,7 +112,7 @@ in
     };
   };
 
-  "several cards, and nobody who says which" = member {
+  "several cards, and none is selected" = member {
     network = {
       mac = "aa:bb:cc:dd:ee:01";
       interfaces.eno2.dhcp = true;
@@ -236,7 +236,7 @@ in
     };
   };
 
-  "a sshd that lets nobody in" = member {
+  "an sshd that refuses every login" = member {
     provisioner = "lima";
     nixos.services.openssh.settings = {
       PermitRootLogin = "no";
@@ -249,7 +249,7 @@ in
     users.alice.sudo = "password";
   };
 
-  "a password that nobody has" = member {
+  "a password that is not set" = member {
     ssh = {
       user = "deploy";
       sudo = "password";
@@ -261,7 +261,7 @@ in
     provisioning.iso.files."/etc/motd" = "./motd";
   };
 
-  "BGP without anybody to speak to" = {
+  "BGP without a peer" = {
     cluster.metallb = {
       enable = true;
       mode = "bgp";

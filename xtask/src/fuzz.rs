@@ -4,7 +4,7 @@
 use std::process::Command;
 use std::process::ExitCode;
 
-/// All targets: each is a file with that name in `crates/nix8s-sim/tests/fuzz`.
+/// All targets: each is a file with that name, and one test, in `crates/nix8s-sim/tests/fuzz`.
 const TARGETS: &[&str] = &["corpus", "document", "import", "log", "state"];
 
 const USAGE: &str = "\
@@ -45,10 +45,10 @@ fn fuzz(target: &str, executions: &str, first: &str) -> bool {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let build =
         ["test", "--quiet", "--release", "--locked", "--package", "nix8s-sim", "--test", "fuzz", "--"];
-    let name = format!("{target}::{target}");
+    let module = format!("{target}::");
     let status = Command::new(cargo)
         .args(build)
-        .args([name.as_str(), "--exact", "--nocapture"])
+        .args([module.as_str(), "--nocapture"])
         .env("NIX8S_FUZZ_EXECUTIONS", executions)
         .env("NIX8S_FUZZ_FIRST", first)
         .status();
@@ -67,12 +67,12 @@ mod tests {
     use crate::repository::Repository;
 
     #[test]
-    fn every_target_has_its_file() {
+    fn every_target_has_its_file_with_one_test() {
         let repository = Repository::read();
         for target in TARGETS {
             let path = format!("crates/nix8s-sim/tests/fuzz/{target}.rs");
             let file = repository.file(&path).expect("the target's file");
-            assert!(file.text.contains(&format!("fn {target}()")), "{path} has no test of that name");
+            assert_eq!(file.text.matches("#[test]").count(), 1, "{path}");
         }
     }
 }

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn scripts_are_as_expected() {
+    fn scripts_ask_the_server_boot_linux_or_continue_with_the_disk() {
         let mac = "52:54:00:12:34:56".parse().unwrap();
         assert_snapshot!(first(server()));
         assert_snapshot!(linux(

@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn rule_12_only_the_nonce_of_the_armed_switch_confirms_it() {
+    fn rule_12_only_the_nonce_of_the_unconfirmed_switch_confirms_it() {
         let live = pending_switch(Way::Live);
         let is = |unconfirmed: Option<&PendingSwitch>,
                   ended: Option<&SwitchResult>,

@@ -118,7 +118,7 @@ fn wrong(change: impl FnOnce(&mut Facts)) -> String {
 }
 
 #[test]
-fn all_is_well() {
+fn a_healthy_cluster_passes_every_check_without_advice() {
     let cluster = cluster(YAML);
     let findings = examine(&cluster, &well(&cluster));
     assert!(findings.iter().all(|finding| finding.verdict == Verdict::Ok && finding.advice.is_none()));
@@ -163,7 +163,7 @@ fn only_programs_that_this_configuration_uses_are_needed() {
 }
 
 #[test]
-fn machines_that_do_not_answer() {
+fn a_machine_that_does_not_answer_is_a_finding() {
     let printed = |reach| wrong(|facts| drop(facts.machines.insert(name("prod-w1"), probed(reach))));
     let fingerprint = || "SHA256:abc".to_owned();
     assert_snapshot!(
@@ -243,7 +243,7 @@ fn a_disk_that_is_nearly_full_is_a_finding() {
 }
 
 #[test]
-fn a_program_that_nixos_cannot_start() {
+fn a_program_that_nixos_cannot_start_is_a_finding() {
     assert_snapshot!(wrong(|facts| facts.fits_machines = false));
 }
 
@@ -289,7 +289,7 @@ fn a_missing_secret_is_a_finding() {
 }
 
 #[test]
-fn the_way_to_the_api_server() {
+fn an_api_server_that_cannot_be_reached_is_a_finding() {
     let doors = |doors: &[(&str, PortState)], change: fn(&mut Facts)| {
         wrong(|facts| {
             let Ok(knocked) = &mut facts.knocked else { panic!() };

@@ -288,7 +288,7 @@ fn deprecated_keys_mean_the_same_as_the_current_ones() {
 }
 
 #[test]
-fn x_18_what_comes_later_is_said_once_per_feature() {
+fn x_18_what_is_not_implemented_is_reported_once_per_feature() {
     let text = "
 nodes: { n: { install: { disk: /dev/disk/by-id/a } } }
 provisioning: { nixos-anywhere: {} }

@@ -63,7 +63,7 @@ cases! {
     a_vip_needs_a_network_of_lima_that_this_computer_reaches
     a_cluster_of_both_versions_of_ip
     a_cluster_that_runs_no_pods_is_a_warning
-    versions_that_are_not_offered_are_told
+    versions_that_are_not_offered_are_reported
     a_cluster_without_version_is_a_warning
     a_comment_of_another_language_is_named
     a_string_with_two_slashes_is_not_blamed_for_a_later_error
@@ -88,7 +88,7 @@ cases! {
     a_vip_that_is_a_machines_address_is_refused
     addresses_inside_the_dhcp_range_are_a_warning
     addresses_that_cannot_work_are_refused
-    addresses_that_stand_for_no_machine_are_refused
+    addresses_that_mean_no_machine_are_refused
     addresses_of_two_clusters_are_refused
     addresses_in_another_order_than_networks_are_refused
     a_machine_that_is_reached_at_an_address_that_it_loses_is_a_warning
@@ -118,17 +118,17 @@ cases! {
     flags_that_nix8s_sets_are_refused
     install_together_with_disko_is_refused
     kernel_disk_names_on_machines_with_several_disks_are_a_warning
-    keys_on_another_level_are_told_where_they_belong
-    keys_that_stand_twice_are_refused
+    keys_on_another_level_get_a_hint_where_they_belong
+    duplicate_keys_are_refused
     kinds_of_values_are_checked
     layouts_that_lack_something_are_refused
-    leave_to_erase_by_policy_alone_is_a_warning
+    approval_to_erase_by_policy_alone_is_a_warning
     machines_without_provisioner_are_refused
     machines_without_role_address_disk_or_provisioner_are_refused
     merge_keys_of_yaml_1_1_are_explained
-    lines_of_files_are_told_from_public_keys
-    machines_that_stand_elsewhere_are_told_where_they_belong
-    settings_among_names_are_told_where_they_belong
+    lines_of_files_are_not_taken_for_public_keys
+    misplaced_machines_get_a_hint_where_they_belong
+    settings_among_names_get_a_hint_where_they_belong
     names_that_are_no_dns_labels_are_refused
     network_boot_without_mac_address_is_refused
     numbers_in_quotes_are_numbers
@@ -152,7 +152,7 @@ cases! {
     logins_that_lock_nix8s_out_are_refused
     layouts_that_cannot_be_made_are_refused
     settings_that_a_distribution_cannot_have_are_refused
-    settings_of_scripts_without_effect_are_told
+    settings_of_scripts_without_effect_are_reported
     settings_without_effect_are_a_warning
     components_that_k3s_does_not_bring_are_a_warning
     several_control_planes_without_vip_are_a_warning
@@ -181,7 +181,7 @@ cases! {
     workers_without_control_plane_are_refused
     x_09_the_first_server_has_one_meaning_wherever_it_is_set
     what_k0s_cannot_have_is_refused
-    x_18_settings_that_nobody_reads_are_refused
+    x_18_settings_that_nothing_reads_are_refused
     x_30_a_cluster_of_machines_outside_kubernetes_is_in_order
     x_30_a_cluster_without_members_is_a_warning
     x_30_a_document_without_clusters_is_a_warning

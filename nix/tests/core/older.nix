@@ -83,7 +83,7 @@ in
     t.contains (services "w").nix8s-machines-key.script "-machine-ssh-key /var/lib/nix8s";
   "cluster.nix: the operator's token is the cluster's" =
     t.contains (turn "b") "-join-token /var/lib/nix8s";
-  "cluster.nix: NixOS gives activation scripts up, and there are none of ours" =
+  "cluster.nix: NixOS gives activation scripts up, and nix8s has none" =
     t.equal
       (builtins.filter (lib.hasPrefix "nix8s") (
         builtins.attrNames injected.nixosConfigurations.b.config.system.activationScripts
@@ -94,7 +94,7 @@ in
   "cluster.nix: the first control plane joins the others when its data is lost" =
     t.contains (services "b").k3s.preStart ''say "server: https://$server:6443"'';
   "cluster.nix: the others join" = t.contains (turn "a") ''say "server: https://10.0.0.11:6443"'';
-  "cluster.nix: what lies in the store is said to" =
+  "cluster.nix: secrets that are copied to the store cause a warning" =
     t.equal (builtins.length (builtins.filter (lib.hasInfix "copied to the Nix store") injected.nixosConfigurations.w.config.warnings)) 2;
   "cluster.nix: a machine that was cleaned up has the key and no token" =
     t.equal

@@ -111,7 +111,7 @@ in
       "dev-iso"
     ]
   );
-  "what nobody sets is not in the document" =
+  "what is not set is not in the document" =
     t.equal (builtins.attrNames dev.nix8s.clusters.dev.members.agent)
       [
         "ip"
@@ -124,7 +124,7 @@ in
     "quiet"
   ];
   "keys of others pass" = t.equal dev.nix8s.nodes.standard.x-rack.row 1;
-  "keys of others pass beside the first keys too" = t.equal dev.nix8s.x-rows [ 1 ];
+  "keys of others pass next to the first keys too" = t.equal dev.nix8s.x-rows [ 1 ];
   "keys of others pass in documents" =
     t.equal (t.nix8s.fromDocument { x-rows = [ 1 ]; } { }).nix8s.x-rows
       [ 1 ];
@@ -138,7 +138,7 @@ in
       "c-m";
   "the user's modules have the last word" =
     t.equal dev.nixosConfigurations.dev-agent.config.networking.domain "of.the.user";
-  "what a string names is in the flake's folder" =
+  "what a string names is in the flake's directory" =
     let
       as-it-is = flake [
         minimal

@@ -31,7 +31,7 @@ in
   "a machine that has settings for its packages has a set of its own" =
     t.holds "it has the shared one"
       ((options { member.nixos.nixpkgs.config.allowUnfree = true; }).nixpkgs.pkgs.highestPrio != 900);
-  "a machine with a GPU of NVIDIA has a set of its own, whoever switches it on" =
+  "a machine with a GPU of NVIDIA has a set of its own, wherever that is switched on" =
     let
       gpu.nix8s.extensions.gpu.enable = true;
       own =
@@ -66,7 +66,7 @@ in
         nixosModules = [ { nix8s.extensions.gpu.enable = false; } ];
       })
     ];
-  "an unfree driver may be in packages that nobody else made" =
+  "an unfree driver may be in packages that nix8s made itself" =
     let
       # Evaluated alone, because some replacements for nixpkgs define the packages themselves.
       decided =

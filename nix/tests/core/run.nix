@@ -65,7 +65,7 @@ in
       "User=deploy"
     ]
   ) [ ];
-  "machines boot from nowhere unless that is said" = t.holds "they do" (
+  "machines boot from nowhere unless that is configured" = t.holds "they do" (
     !(keeps.systemd.services ? nix8s-lab-boot)
   );
   "each cluster has state of its own" =

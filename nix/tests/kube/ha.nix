@@ -107,7 +107,7 @@ in
     (t.contains (asks "kubeadm") "https://kubernetes:6443/readyz")
     (t.lacks (asks "kubeadm") "--key")
   ];
-  "HAProxy asks where it is told without a login" =
+  "HAProxy checks a path that answers without a login" =
     let
       of = distribution: t.config (ha distribution { mode = "haproxy"; });
       servers = distribution: (of distribution).nix8s.membership.files."haproxy.cfg".jq;
@@ -169,7 +169,7 @@ in
     in
     t.equal worker.services.keepalived.enable false;
 
-  "d_14: HAProxy listens beside the API server" = all [
+  "d_14: HAProxy listens next to the API server" = all [
     (t.contains (t.config haproxy).nix8s.membership.files."haproxy.cfg".jq "bind :::8443 v4v6")
     (t.equal (builtins.elem 8443 (t.config haproxy).networking.firewall.allowedTCPPorts) true)
     (t.equal (t.config haproxy).services.keepalived.enable true)
@@ -198,7 +198,7 @@ in
       (t.contains service.serviceConfig.ExecStart "-f /etc/haproxy.cfg -f /run/nix8s/membership/haproxy.cfg")
       (t.lacks (t.config haproxy).services.haproxy.config "10.0.0.")
     ];
-  "another port is refused where nothing stands before the API" = all (
+  "another port is refused where nothing is in front of the API" = all (
     map
       (
         mode:

@@ -185,7 +185,7 @@ in
       (t.contains text ''[ "a|^/dev/mapper/nix8s-pv$|", "r|^/dev/mapper/.*|", "r|^/dev/drbd'')
       (t.contains text ''"r|^/dev/dm-.*|" ]'')
     ];
-  "X-26: MetalLB's speakers reach each other, and BGP has somebody to speak to" =
+  "X-26: MetalLB's speakers reach each other, and BGP has a peer" =
     let
       metallb = more: {
         cluster.metallb = {
@@ -201,7 +201,7 @@ in
       (t.equal (t.config (metallb { })).nix8s.k3s.settings.disable [ "servicelb" ])
       (t.refuses (metallb { mode = "bgp"; }) "clusters.c.metallb.peers: ")
     ];
-  "x_08: Cozystack needs nobody to name the first server" = t.evaluates (cozystack "k3s");
+  "x_08: Cozystack works without a named first server" = t.evaluates (cozystack "k3s");
   "Cozystack's networks must be the cluster's" = all [
     (t.refuses (lib.recursiveUpdate (cozystack "k3s") {
       cluster.cozystack.network.podCidr = "10.9.0.0/16";

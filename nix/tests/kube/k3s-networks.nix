@@ -33,7 +33,7 @@ in
       ])
     ];
 
-  "the port of VXLAN is the members' alone, whoever they are" =
+  "the port of VXLAN is the members' alone, whichever they are" =
     let
       config = t.config known;
       service = config.systemd.services.nix8s-vxlan;

@@ -7,7 +7,7 @@ let
   all = builtins.foldl' (found: next: if found != null then found else next) null;
 in
 {
-  "a server waits until it is said whether it begins or joins" = all [
+  "a server waits until nix8s decides whether it begins or joins" = all [
     (t.contains (unit { }) "ConditionPathExists=/var/lib/nix8s/k3s.yaml")
     (t.contains (unit { }) "--config /var/lib/nix8s/k3s.yaml")
     (t.lacks (unit { }) "--cluster-init")
@@ -88,7 +88,7 @@ in
         ];
       }) [ ])
     ];
-  "workers are told all that agents know" =
+  "workers get every setting that agents know" =
     let
       said = {
         docker = true;
@@ -164,14 +164,14 @@ in
         "--etcd"
       ]
   );
-  "x_18: settings in k3s's own form hold before ours, and flags come last" = all [
+  "x_18: settings in k3s's own form hold before those of nix8s, and flags come last" = all [
     (t.contains (unit {
       cluster.k3s.config.cluster-cidr = "10.9.0.0/16";
     }) "--cluster-cidr=10.9.0.0/16")
     (t.lacks (unit { cluster.k3s.config.cluster-cidr = "10.9.0.0/16"; }) "10.42.0.0/16")
     (t.contains (unit { cluster.k3s.extraArgs.server = [ "--v=4" ]; }) "--v=4")
   ];
-  "lists in k3s's own form add to ours, and of two values theirs is the last" =
+  "lists in k3s's own form add to those of nix8s, and of two values theirs is the last" =
     let
       cozystack = unit {
         cluster = {

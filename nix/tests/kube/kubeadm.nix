@@ -168,7 +168,7 @@ in
       "kubelet.json"
     ])
   ];
-  "registration has labels that a kubelet may set, and taints beside kubeadm's own" =
+  "registration has labels that a kubelet may set, and taints in addition to kubeadm's own" =
     let
       registration =
         (documents {
@@ -245,7 +245,7 @@ in
     })) [ ])
   ];
 
-  "the runtime has systemd's cgroups and folders that DaemonSets write to" =
+  "the runtime has systemd's cgroups and directories that DaemonSets write to" =
     let
       cri = (config { }).virtualisation.containerd.settings.plugins."io.containerd.grpc.v1.cri";
     in
@@ -303,7 +303,7 @@ in
       "mv /etc/kubernetes/.kubeadm.yaml /etc/kubernetes/kubeadm.yaml"
     )
   ];
-  "what makes etcd's folder ready waits for its disk" =
+  "what makes etcd's directory ready waits for its disk" =
     let
       waits = said: (config said).systemd.services.nix8s-kubeadm.unitConfig.RequiresMountsFor or null;
     in
@@ -319,7 +319,7 @@ in
     )
     (t.equal ((config { }).systemd.timers ? nix8s-etcd-snapshot) false)
   ];
-  "the RuntimeClass of GPUs is there whoever has one, as with k3s" = all [
+  "the RuntimeClass of GPUs exists whichever machine has one, as with k3s" = all [
     (t.contains (config { }).systemd.services.nix8s-runtimes.script
       "kubectl create --filename=/nix/store/"
     )

@@ -29,7 +29,7 @@ in
     (t.equal (config "k0s" "calico").nix8s.k0s.spec.network.provider "custom")
     (t.holds "no provider is named" (!((config "k0s" null).nix8s.k0s.spec.network ? provider)))
   ];
-  "a network finds the folders of plugins" = all (
+  "a network finds the directories of plugins" = all (
     map
       (distribution: t.holds distribution ((config distribution "cilium").systemd.services ? nix8s-cni))
       [

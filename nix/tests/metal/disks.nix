@@ -106,7 +106,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       (t.equal (labels with') (labels without))
     ];
 
-  "X-01: LINSTOR's partition is beside the root file system" =
+  "X-01: LINSTOR's partition is next to the root file system" =
     let
       devices = laidOut {
         member.extensions.linstor.partitionFromRoot = "200G";
@@ -204,7 +204,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       (t.equal config.disko.devices.disk.main.content.partitions.swap.size "8G")
       (t.equal (map (swap: swap.device) config.swapDevices) [ "/dev/disk/by-partlabel/nix8s-swap" ])
     ];
-  "X-23: no swap where none is said" = t.equal (map (swap: swap.device)
+  "X-23: no swap where none is configured" = t.equal (map (swap: swap.device)
     (t.config (install {
       swapSize = "none";
     })).swapDevices
@@ -276,7 +276,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
         disks.etcd = other;
       })).systemd.services.k3s.unitConfig.RequiresMountsFor
       [ "/var/lib/rancher/k3s/server/db" ];
-  "disks/etcd's disk on a worker is told of" = t.warns {
+  "disks/etcd's disk on a worker causes a warning" = t.warns {
     member.role = "worker";
     member.install.disks.etcd = other;
     members.cp = {
@@ -339,7 +339,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
   "disks/encryption needs a key" = t.refuses (install {
     encryption.enable = true;
   }) "install.encryption.keyFile: encrypted disks need a key file";
-  "disks/names of the kernel are told of" = t.warns (install {
+  "disks/names of the kernel cause a warning" = t.warns (install {
     disk = "/dev/sda";
   }) "install.disks: /dev/sda may be another disk";
   "disks/names that stay are not" = t.holds "no warning" (
@@ -436,7 +436,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       }).disko.devices.disk.main.content.partitions.root.size
       "10G";
 
-  "disks/the list and the folder are one" =
+  "disks/the list and the directory agree" =
     let
       folder = ../../disko;
       files = builtins.filter (

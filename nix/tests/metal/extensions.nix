@@ -37,7 +37,7 @@ in
       (t.equal config.services.drbd.enable false)
       (t.equal (builtins.attrNames config.disko.devices.disk) [ "main" ])
     ];
-  "extensions/drbd beside another" = t.refuses (lib.recursiveUpdate drbd {
+  "extensions/drbd next to another is refused" = t.refuses (lib.recursiveUpdate drbd {
     member.nixos.services.drbd = {
       enable = true;
       config = "";
@@ -58,8 +58,8 @@ in
       (t.equal config.services.xserver.videoDrivers [ "nvidia" ])
       (t.equal config.hardware.nvidia.open true)
       (t.contains (lib.getName config.hardware.nvidia.package) "beta")
-      (t.holds "containers are told of it" config.hardware.nvidia-container-toolkit.enable)
-      (t.holds "k3s is told how they come to it" (template != ""))
+      (t.holds "containers can use it" config.hardware.nvidia-container-toolkit.enable)
+      (t.holds "k3s has a template for containerd" (template != ""))
       (t.equal config.services.xserver.enable false)
     ];
   "extensions/a GPU of NVIDIA, for containers of kubeadm" =
@@ -258,7 +258,7 @@ in
       )
     ];
 
-  "extensions/nothing of it where nothing is said" =
+  "extensions/nothing of it where nothing is configured" =
     let
       config = t.config { };
     in
@@ -277,7 +277,7 @@ in
       }).services.prometheus.exporters.node.enable
       true;
 
-  "extensions/the list and the folder are one" =
+  "extensions/the list and the directory agree" =
     let
       folder = ../../extensions;
     in

@@ -16,7 +16,7 @@ let
   refused = config: map (a: a.message) (builtins.filter (a: !a.assertion) config.assertions);
 in
 {
-  "hardware/a machine that somebody else has installed starts as it did" =
+  "hardware/a machine that nix8s has not installed starts as it did" =
     let
       config = found installed;
       inherit (config) fileSystems;
@@ -44,7 +44,7 @@ in
       config = found (lib.recursiveUpdate installed { member.hardware.cpu.updateMicrocode = false; });
     in
     t.equal config.hardware.cpu.intel.updateMicrocode false;
-  "hardware/nothing is read where it is switched off, or the folder is another one" = first (
+  "hardware/nothing is read where it is switched off, or the directory is another one" = first (
     map (said: t.holds "it is not read" (refused (found (installed // folder said)) != [ ])) [
       false
       "./elsewhere"

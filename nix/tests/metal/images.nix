@@ -77,7 +77,7 @@ let
     "password"
   ];
 in
-each "X-07: nobody gets in without a key" (
+each "X-07: there is no login without a key" (
   config:
   let
     inherit (config.services.openssh) settings;
@@ -269,7 +269,7 @@ each "X-07: nobody gets in without a key" (
   "images/without nix8s nothing is run" = t.holds "no unit" (
     !((of "installer" { }).systemd.services ? nix8s-discover)
   );
-  "images/the list and the folder are one" =
+  "images/the list and the directory agree" =
     let
       folder = ../../provisioners;
     in

@@ -73,7 +73,7 @@ lib.concatMapAttrs (profile: plain: {
         lib.splitString "# filesystem " create
       )) ''[ "$type" != "$format" ]'' "mkfs.ext4")
     ];
-  "kept/the volume of data disks is not formatted anew" =
+  "kept/the volume of data disks is not formatted again" =
     let
       create = (data { profile = "lvm"; }).disko.devices.lvm_vg.nix8sdata._create;
     in
@@ -202,7 +202,7 @@ lib.concatMapAttrs (profile: plain: {
     ];
   }) [ ];
 
-  "alone/an older installation on a disk that nobody named stops this one" =
+  "alone/an older installation on a disk that is not configured stops this one" =
     let
       create = name: said: (data said).disko.devices.disk.${name}._create;
       simple = create "main" { };

@@ -9,7 +9,7 @@ let
   };
 in
 {
-  "machine/systemd-boot, where nothing is said" =
+  "machine/systemd-boot, where nothing is configured" =
     let
       inherit ((t.config { }).boot) loader;
     in
@@ -259,7 +259,7 @@ in
   "machine/the state version that is recorded" =
     t.equal (t.config { member.stateVersion = "23.11"; }).system.stateVersion
       "23.11";
-  "machine/no state version is told of" = t.warns {
+  "machine/a missing state version causes a warning" = t.warns {
     member.stateVersion = null;
   } "clusters.c.members.m.stateVersion: not set";
   "machine/the profile minimal" =

@@ -29,7 +29,7 @@ let
   };
 in
 {
-  "network/DHCP on whatever is hardware, where nothing is said" =
+  "network/DHCP on whatever is hardware, where nothing is configured" =
     let
       text = main { };
     in
@@ -39,7 +39,7 @@ in
       (t.contains text "DHCP=yes")
       # The DHCP server recognised the installer by this identifier.
       (t.contains text "ClientIdentifier=mac")
-      (t.holds "no DHCP client beside networkd" (
+      (t.holds "no DHCP client in addition to networkd" (
         !(t.config { }).networking.dhcpcd.enable || !(t.config { }).networking.useDHCP
       ))
     ];
@@ -100,7 +100,7 @@ in
       (t.contains text "UseGateway=false")
       (t.contains text "Gateway=10.0.0.1")
     ];
-  "network/nobody says which interface" =
+  "network/no interface is configured" =
     t.refuses (network { dhcp = false; })
       "clusters.c.members.m.network: 10.0.0.11 is a static address, and no interface is configured for it";
   "network/no address at all" = t.refuses {
@@ -145,7 +145,7 @@ in
       (t.contains made "TransmitHashPolicy=layer3+4")
       (t.contains made "MinLinks=1")
     ];
-  "network/the only bond, where no interface is said" = t.contains (main (network {
+  "network/the only bond, where no interface is configured" = t.contains (main (network {
     bonds.bond0 = bond;
   })) "Name=bond0";
   "network/DHCP by MAC address over a bond and over a VLAN, too" =
@@ -308,7 +308,7 @@ in
   "network/a VLAN on the interface with the MAC address" = t.contains (main (
     network (static // { vlans.storage.id = 200; })
   )) "VLAN=storage";
-  "network/a VLAN that has the machine's address lies on the only bond, or on the interface with the MAC address" =
+  "network/a VLAN that has the machine's address is on the only bond, or on the interface with the MAC address" =
     let
       vlan = {
         interface = "vlan100";

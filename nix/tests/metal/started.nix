@@ -54,7 +54,7 @@ in
       (t.equal (nodes { } { nixos.boot.zfs.devNodes = "/dev"; }) "/dev")
     ];
 
-  "started/etcd's folder is closed once its disk is there" =
+  "started/etcd's directory is closed once its disk is there" =
     let
       on =
         distribution:

@@ -14,7 +14,7 @@ let
   };
 in
 {
-  "users/root by key alone, where nothing is said" =
+  "users/root by key alone, where nothing is configured" =
     let
       inherit ((t.config { }).services) openssh;
     in
@@ -47,7 +47,7 @@ in
         key
         "ssh-ed25519 BBBB other"
       ];
-  "users/somebody else than root" =
+  "users/another user than root" =
     let
       config = t.config ops;
     in
@@ -69,13 +69,13 @@ in
         "ops"
       ])
     ];
-  "users/somebody who is not root and cannot become it" = t.refuses {
+  "users/a user who is not root and cannot become it" = t.refuses {
     member.ssh.user = "ops";
   } "clusters.c.members.m.ssh.sudo: ops is not root and cannot become root";
   "users/root that may not log in" = t.refuses {
     member.ssh.rootLogin = "no";
   } "clusters.c.members.m.ssh.rootLogin: root may not log in, and nix8s logs in as root here";
-  "users/a password that nobody has" = t.refuses {
+  "users/a password that is not set" = t.refuses {
     member.ssh = {
       user = "ops";
       sudo = "password";

@@ -220,7 +220,7 @@ fn a_machine_that_runs_for_long_boots_its_disk_again() {
 }
 
 #[test]
-fn offers_that_nobody_takes_are_explained() {
+fn offers_that_are_not_taken_are_explained() {
     let mut state = state(DhcpMode::Proxy);
     let mut ask = |kind: MessageType, options: &[(u8, &[u8])]| {
         let options = options.iter().map(|(number, value)| (*number, value.to_vec())).collect();

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_wait_asks_for_is_what_grants_it() {
+    fn the_approval_that_a_blocked_step_asks_for_unblocks_it() {
         let name: MachineName = "w3".parse().unwrap();
         let wait = Wait::new(Some(name.clone()), Reason::RemovalNeedsApproval { name: name.clone() }, None);
         let (approval, _) = granted(&asked(&wait).unwrap());

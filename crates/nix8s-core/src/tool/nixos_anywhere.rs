@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn no_flag_of_the_users_is_also_ours() {
+    fn no_flag_of_the_user_is_also_set_by_nix8s() {
         let twice: Vec<&str> = TAKES
             .iter()
             .map(|(flag, _)| *flag)
@@ -424,7 +424,7 @@ mod tests {
     /// nixos-anywhere sets `StrictHostKeyChecking=no` before any option that it is given, and the first value
     /// counts.
     #[test]
-    fn n_24_the_ssh_that_nixos_anywhere_finds_verifies_host_keys_before_anything_else_is_said() {
+    fn n_24_the_ssh_that_nixos_anywhere_finds_verifies_host_keys_whatever_options_follow() {
         let command = command("ssh: { jump: me@gate }", "");
         assert_snapshot!(command.files["bin/ssh"].text.expose(), @r#"
         #!/bin/sh

@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_are_texts_or_objects() {
+    fn addresses_are_strings_or_objects() {
         let stdout =
             r#"{"a":"192.0.2.1","b":{"ip":"192.0.2.2/24","host":"gate","port":2222},"c":"","d":null}"#;
         let found = addresses(stdout).unwrap();

@@ -81,7 +81,7 @@ fn exist(world: &mut World, names: &[&str]) {
 }
 
 #[test]
-fn terraform_is_asked_first_and_then_does_what_it_said() {
+fn terraform_is_asked_first_and_then_does_what_it_planned() {
     let mut world = created_by(blank(K3s, &["cp1", "w1", "w2"]), Provisioner::Terraform);
     ["w1", "w2"].into_iter().for_each(|name| world.silence(name));
     assert_snapshot!(about(&world), @r"

@@ -96,7 +96,7 @@ fn rule_1_unknown_is_not_absent() {
 }
 
 #[test]
-fn rule_2_never_erased_twice() {
+fn rule_2_a_machine_is_not_erased_again_without_a_new_approval() {
     let mut world = ready(K3s, &FIVE);
     let again = install(&mut world, "w1");
     assert_eq!(broken(&world, vec![again.clone()]), [Rule::NeverErasedTwice]);
@@ -108,7 +108,7 @@ fn rule_2_never_erased_twice() {
 }
 
 #[test]
-fn rule_3_initialised_once() {
+fn rule_3_a_cluster_is_initialised_only_once() {
     let world = ready(K3s, &FIVE);
     assert_eq!(broken(&world, vec![Effect::Init { machine: name("cp1") }]), [Rule::InitialisedOnce]);
     let mut world = blank(K3s, &FIVE);
@@ -180,7 +180,7 @@ fn rule_5_workers_stay_available() {
 }
 
 #[test]
-fn rule_6_copied_before_drained() {
+fn rule_6_a_system_is_copied_before_its_machine_is_drained() {
     let mut world = ready(K3s, &FIVE);
     world.new_kernel();
     let mut effects = drain("w1");
@@ -204,7 +204,7 @@ fn rules_7_and_16_failed_systems_stop_the_rollout_and_are_not_repeated() {
 }
 
 #[test]
-fn rule_8_order() {
+fn rule_8_a_switch_or_join_out_of_order_is_refused() {
     let mut world = ready(K3s, &FIVE);
     world.new_kernel();
     world.copy_all();
@@ -244,7 +244,7 @@ fn rule_14_nix8s_only_uncordons_what_it_cordoned() {
 }
 
 #[test]
-fn rule_17_few_machines_at_a_time() {
+fn rule_17_no_more_machines_are_affected_than_approved() {
     let mut world = ready(K3s, &FIVE);
     world.approval.max_affected = Some(0);
     assert_eq!(broken(&world, drain("w1")), [Rule::BlastRadius]);

@@ -22,7 +22,7 @@ fn about_w1(world: &World) -> String {
 }
 
 #[test]
-fn row_3_skip() {
+fn row_3_a_skipped_machine_is_left_alone() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.machine("w1").skip = true;
     world.silence("w1");
@@ -30,7 +30,7 @@ fn row_3_skip() {
 }
 
 #[test]
-fn row_4_another_host_key() {
+fn row_4_another_host_key_blocks_the_machine() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     let reach = Reach::WrongKey { fingerprint: "SHA256:abc".to_owned() };
     world.seen.machines.insert(name("w1"), MachineSeen { reach, probe: None });
@@ -38,14 +38,14 @@ fn row_4_another_host_key() {
 }
 
 #[test]
-fn row_6_silent_and_provisioned() {
+fn row_6_an_installed_machine_that_does_not_answer_is_reported_as_silent() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.silence("w1");
     assert_snapshot!(about_w1(&world), @"- Silent: w1 has not answered at 10.0.0.2 for 10m: start it or repair its network; if it is gone for good, run `nix8s node delete --lost w1`");
 }
 
 #[test]
-fn row_7_silent_and_new() {
+fn row_7_a_new_machine_that_does_not_answer_is_waited_for() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     world.seen.machines.insert(name("w1"), MachineSeen { reach: Reach::Refused, probe: None });
     assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: boot any Linux with SSH on it, for example a NixOS installer, reachable at its address");
@@ -163,7 +163,7 @@ fn row_9_another_system_needs_approval() {
 }
 
 #[test]
-fn row_10_another_identity() {
+fn row_10_a_machine_with_another_identity_is_not_erased_even_with_approval() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.probe("w1").hardware.uuid = "uuid-other".to_owned();
     assert_snapshot!(about_w1(&world), @"- NotOurMachine: w1 is not the machine that was installed: another machine answers: its UUID is uuid-other, w1 had uuid-w1. If it was replaced: `nix8s node replace w1`");

@@ -177,7 +177,7 @@ fn node(cluster: &Cluster, machine: &Machine) -> NodeSeen {
 }
 
 #[test]
-fn corpus() {
+fn every_valid_configuration_gets_a_plan_that_passes_its_check() {
     let target = Corpus { cases: seeds::cases(), planned: AtomicU64::new(0) };
     driver::run("corpus", &target);
     let planned = target.planned.into_inner();

@@ -55,6 +55,6 @@ impl Target for Document {
 }
 
 #[test]
-fn document() {
+fn every_document_is_read_or_refused_with_positions() {
     driver::run("document", &Document { seeds: seeds::documents() });
 }

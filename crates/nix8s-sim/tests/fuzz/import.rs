@@ -44,6 +44,6 @@ impl Target for Import {
 }
 
 #[test]
-fn import() {
+fn every_document_of_another_tool_is_converted_or_refused() {
     driver::run("import", &Import { documents: seeds::earlier() });
 }

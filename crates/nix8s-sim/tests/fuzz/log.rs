@@ -120,6 +120,6 @@ fn goes_on(bytes: &[u8], events: &[Event]) {
 }
 
 #[test]
-fn log() {
+fn a_damaged_event_log_opens_or_is_refused_with_the_line() {
     driver::run("log", &Log);
 }

@@ -130,7 +130,7 @@ fn converged(cluster: &Arc<Cluster>) -> Arc<Memory> {
 }
 
 #[test]
-fn state() {
+fn a_damaged_state_file_never_stops_a_run() {
     let (cluster, good) = left_behind();
     assert!(good.iter().any(|(path, _)| path == layout::OVERVIEW), "{:?}", good.iter().map(|(p, _)| p));
     driver::run("state", &State { cluster, good });

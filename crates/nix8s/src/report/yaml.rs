@@ -163,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_are_nested_and_texts_quoted_where_needed() {
+    fn values_are_nested_and_strings_quoted_where_needed() {
         let value = json!({
             "ip": "10.0.0.1", "on": true, "no": "no", "list": [1, {"a": "x y", "b": []}, []], "odd": ["1.34", "1e3", "2026-01-01", "0x1", "512M"], "empty": {}, "unset": null, "path": "/dev/sda"
         });
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn documents_have_the_order_of_the_reference_and_texts_of_several_lines_as_such() {
+    fn documents_have_the_order_of_the_reference_and_strings_of_several_lines_as_such() {
         let value = json!({
             "provisioning": { "manual": {} },
             "nodes": { "b": { "install": { "profile": "lvm", "disk": "/dev/sda" }, "role": "worker", "extends": "a" } },

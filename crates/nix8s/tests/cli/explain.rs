@@ -9,7 +9,7 @@ fn empty() -> Project {
 }
 
 #[test]
-fn a_code_a_rule_a_wait_an_exit_code_and_a_key_have_pages() {
+fn a_code_a_rule_a_cause_an_exit_code_and_a_key_have_pages() {
     let project = empty();
     let pages = [
         &["N8S-0030"][..],

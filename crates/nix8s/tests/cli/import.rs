@@ -30,7 +30,7 @@ fn an_imported_configuration_is_printed_and_what_is_lost_is_listed() {
 }
 
 #[test]
-fn the_full_example_of_the_kubeadm_design_becomes_a_configuration_of_today() {
+fn the_full_example_of_cozystack_bootstrap_becomes_a_configuration_of_today() {
     let (project, file) = project("cluster-config/full.json");
     insta::assert_snapshot!(project.run(&["config", "import", "--from", "cluster-config", &file]).all());
 }
@@ -72,7 +72,7 @@ fn the_list_is_also_printed_as_json() {
 }
 
 #[test]
-fn c_16_hostile_names_are_errors_of_the_result_and_stay_texts() {
+fn c_16_hostile_names_are_errors_of_the_result_and_stay_strings() {
     let (project, _) = project("cluster-nix/ha.json");
     let hostile =
         br#"{"name": "x", "vip": "$(id)", "controlPlane": [{"name": "a\"; b = ${x}", "ip": "10.0.0.1"}]}"#;

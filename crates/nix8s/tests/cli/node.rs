@@ -86,7 +86,7 @@ fn a_deleted_machine_is_removed_stays_away_and_can_join_again() {
 }
 
 #[test]
-fn a_machine_that_could_not_be_cordoned_is_not_said_to_be() {
+fn a_machine_that_could_not_be_cordoned_is_not_reported_as_cordoned() {
     let ran = Project::new(SMALL).run(&["node", "drain", "w1", "--simulate"]);
     assert_eq!(ran.code, 1, "{}", ran.all());
     assert!(ran.stderr.contains("No pod was evicted."), "{}", ran.all());

@@ -95,7 +95,7 @@ fn a_mark_is_seen_by_the_next_probe_and_is_on_the_boot_partition_too() {
 }
 
 #[test]
-fn a_disk_is_ours_by_its_partitions() {
+fn a_managed_disk_is_recognised_by_its_partitions() {
     let project = Project::new("");
     project.disk();
     let root = project.path().display().to_string();

@@ -195,7 +195,7 @@ fn real_machines_need_nix_and_the_refusal_says_how_to_simulate() {
 }
 
 #[test]
-fn what_cannot_be_simulated_is_not_said_to_be() {
+fn what_cannot_be_simulated_is_not_reported_as_simulated() {
     let ran = Project::new(SMALL).run(&["update"]);
     assert_eq!(ran.code, 5, "{}", ran.all());
     assert!(!ran.stderr.contains("--simulate"), "{}", ran.all());

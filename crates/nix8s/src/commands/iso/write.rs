@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_takes_no_more_is_said_with_how_far_it_came() {
+    fn a_full_disk_is_reported_with_how_much_was_written() {
         let directory = tempfile::tempdir().unwrap();
         let image = directory.path().join("image");
         std::fs::write(&image, [1; 1000]).unwrap();

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_read_as_kubectl_reads_them() {
+    fn manifests_are_read_as_kubectl_reads_them() {
         let text = "# a comment\n---\nkind: A\nmode: 0644\n---\n---\nkind: List\nitems: [{ kind: B }, { kind: C }]\n";
         let read = objects(text).unwrap();
         assert_eq!(

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn c_14_numbers_are_those_of_now_however_often_somebody_asks() {
+    fn c_14_numbers_are_current_however_often_they_are_scraped() {
         let mut known = BTreeMap::<String, Known>::new();
         let cluster = json!({ "metadata": { "name": "prod" }, "spec": {}, "status": { "phase": "Ready" } });
         let clusters = &mut known.entry("default".to_owned()).or_default().clusters;

@@ -95,7 +95,7 @@ fn a_run_in_progress_does_not_count_as_killed() {
 }
 
 #[test]
-fn a_wait_lasts_until_it_ends_or_its_run_does() {
+fn a_step_is_blocked_until_that_is_resolved_or_its_run_ends() {
     let machine = Some("w1".parse().unwrap());
     let began = |cause| What::WaitBegan { machine: machine.clone(), cause, text: "no answer".to_owned() };
     let ended = What::WaitEnded { machine: machine.clone(), cause: Cause::Silent, took_ms: 20_000 };

@@ -77,7 +77,7 @@ fn shown(message: &str) -> String {
 }
 
 #[test]
-fn the_page_tells_how_it_stands_what_waits_and_what_happened() {
+fn the_page_shows_the_state_what_is_blocked_and_what_happened() {
     // The style sheet is checked in a browser, not here.
     let text = shown("the disk is full").replace(style::STYLE, "…").replace("><", ">\n<");
     insta::assert_snapshot!(text);
