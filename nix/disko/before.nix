@@ -11,7 +11,7 @@ let
 
   inherit (parts) stops;
 
-  isOurs = install != null && disko == null && install.disks.main != null;
+  isManaged = install != null && disko == null && install.disks.main != null;
   # The second disk of a mirror is erased together with the first.
   data = lib.filterAttrs (name: disk: !disk.destroy && name != "second") config.disko.devices.disk;
   devices = map (disk: disk.device) (builtins.attrValues data);
@@ -46,7 +46,7 @@ let
   '';
 
   # All scripts that erase begin with one of these, whatever names disko gives them.
-  first = lib.mkOption { apply = script: lib.optionalString isOurs looks + script; };
+  first = lib.mkOption { apply = script: lib.optionalString isManaged looks + script; };
 in
 {
   options.disko.devices = lib.mkOption {

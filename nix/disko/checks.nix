@@ -18,10 +18,10 @@ let
   };
 
   share = if extensions.linstor == null then false else extensions.linstor.partitionFromRoot or false;
-  isOurs = install != null && disko == null && disks.main != null;
+  isManaged = install != null && disko == null && disks.main != null;
   isBlank = size: size == null || size == "rest" || size == "none";
 
-  ours =
+  managed =
     optional (disks.main != null) disks.main ++ optional (disks.etcd != null) disks.etcd ++ disks.data;
   customs =
     if disko == null then
@@ -34,7 +34,7 @@ let
     "extensions.linstor.disks" = if linstor == null then [ ] else linstor.disks or [ ];
     "extensions.drbd.devices" = extensions.drbd.devices;
   };
-  laidOut = (if install == null then [ ] else ours) ++ customs;
+  laidOut = (if install == null then [ ] else managed) ++ customs;
 
   # The kernel numbers disks in the order in which they answer.
   isKernelName = device: builtins.match "/dev/(sd|nvme|vd|hd|xvd|mmcblk)[^/]*" device != null;
@@ -97,7 +97,7 @@ in
       ) bare
     )
     ++ [
-      (refuse (share != false && !isOurs)
+      (refuse (share != false && !isManaged)
         "extensions.linstor.partitionFromRoot: nix8s does not partition this disk. Create a partition yourself, and set extensions.linstor.disks to it."
       )
     ]
@@ -110,14 +110,14 @@ in
       )
     ]
     ++ lib.optionals (install != null && disko != null) [
-      (refuse (ours != [ ]) "install.disks: disko already describes the disks. Remove one of the two.")
+      (refuse (managed != [ ]) "install.disks: disko already describes the disks. Remove one of the two.")
       (refuse (
         !isBlank install.swapSize
       ) "install.swapSize: disko describes the disks. Configure swap there.")
       (refuse (!isBlank install.rootSize) "install.rootSize: disko describes the disks. Set it there.")
       (refuse install.encryption.enable "install.encryption: disko describes the disks. Use its type luks, with passwordFile = \"/run/nix8s-disk.key\".")
     ]
-    ++ lib.optionals isOurs [
+    ++ lib.optionals isManaged [
       (refuse (
         profile == "custom"
       ) "install.profile: custom needs your own disk layout. Set it under disko.")
@@ -164,16 +164,16 @@ in
     let
       # The only disk of a virtual machine has one name.
       isAlone =
-        builtins.length ours == 1
+        builtins.length managed == 1
         && builtins.elem node.provisioner [
           "lima"
           "terraform"
         ];
-      byKernel = builtins.filter isKernelName (if isOurs && !isAlone then ours else [ ]);
+      byKernel = builtins.filter isKernelName (if isManaged && !isAlone then managed else [ ]);
     in
     optional (byKernel != [ ])
       "${path}.install.disks: ${lib.concatStringsSep ", " byKernel} may be another disk after the next boot. Use names under /dev/disk/by-id/."
     ++
-      optional (isOurs && disks.etcd != null && node.role != "control-plane")
+      optional (isManaged && disks.etcd != null && node.role != "control-plane")
         "${path}.install.disks.etcd: ${disks.etcd} is prepared for etcd, but this machine is not a control plane";
 }

@@ -11,12 +11,12 @@ let
   inherit (config.nix8s) install disko;
   inherit (lib) mkDefault mkIf mkMerge;
 
-  isOurs = install != null && disko == null && install.disks.main != null;
+  isManaged = install != null && disko == null && install.disks.main != null;
   loader =
     if node.boot.loader != null then
       node.boot.loader
     else if
-      isOurs
+      isManaged
       && builtins.elem install.profile [
         "raid"
         "thin"
@@ -24,7 +24,7 @@ let
     then
       "grub"
     # Users who install a machine themselves also configure its boot loader.
-    else if isOurs || disko != null then
+    else if isManaged || disko != null then
       "systemd-boot"
     else
       null;
@@ -67,7 +67,7 @@ in
         # Every firmware finds it, even after the disk was moved to another machine.
         efiInstallAsRemovable = mkDefault true;
         # disko adds the disks that have a BIOS boot partition.
-        device = mkIf (isOurs || disko != null) (mkDefault "nodev");
+        device = mkIf (isManaged || disko != null) (mkDefault "nodev");
       };
     })
   ];

@@ -61,7 +61,7 @@ lib.mkIf (parts.is "lvm") {
         type = "lvm_vg";
         lvs.data = {
           size = "100%FREE";
-          content = parts.keeping (parts.beside "/var/lib/nix8s-data");
+          content = parts.keeping (parts.optionalMount "/var/lib/nix8s-data");
         };
       };
     };

@@ -49,7 +49,7 @@ rec {
 
   # A disk that an installation keeps. disko would write a partition table over a file system without one, and
   # would treat the first partition of another layout as its own.
-  kept = device: unlessOurs: partitions: {
+  kept = device: unlessManaged: partitions: {
     type = "disk";
     inherit device;
     destroy = false;
@@ -58,7 +58,7 @@ rec {
         ${emptied device}
       fi
       ${stops.unlessAlone}
-      ${unlessOurs}
+      ${unlessManaged}
     '';
     content = gpt partitions;
   };
@@ -187,7 +187,7 @@ rec {
   var = filesystem install.filesystem.type "/var" install.filesystem.options;
 
   # Mounts in addition to the system, which may be missing without preventing a boot.
-  beside =
+  optionalMount =
     mountpoint:
     filesystem install.filesystem.type mountpoint (
       install.filesystem.options
@@ -254,7 +254,7 @@ rec {
         )
       ) disks
     );
-  mounted = index: beside "/var/lib/nix8s-data/${toString index}";
+  mounted = index: optionalMount "/var/lib/nix8s-data/${toString index}";
 
   # Whether this machine uses the profile.
   is = profile: config.nix8s.install != null && install.profile == profile && main != null;

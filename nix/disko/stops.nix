@@ -217,28 +217,28 @@ rec {
           fi
         '';
     in
-    unlessOurs devices.disk.${name}.device {
+    unlessManaged devices.disk.${name}.device {
       labels = lib.unique (labels ++ [ "nix8s-*" ]);
       each = concatMapStrings holds partitions;
-      isOurs = ''[ "$ours" = ${escapeShellArg all} ]'';
+      isManaged = ''[ "$ours" = ${escapeShellArg all} ]'';
     };
 
   # The same for the second disk of a mirror, which is erased with the first: its only partitions of nix8s are
   # those of such a disk. Swap may have been added or removed since.
   unlessHalf =
     device:
-    unlessOurs device {
+    unlessManaged device {
       labels = [ "nix8s-*" ];
       each = "";
-      isOurs = "{ printf '%s\\n' $ours | grep -q ':nix8s-root2$' && ! printf '%s\\n' $ours | grep -qvE ':nix8s-(bios|ESP|swap|root)2$'; }";
+      isManaged = "{ printf '%s\\n' $ours | grep -q ':nix8s-root2$' && ! printf '%s\\n' $ours | grep -qvE ':nix8s-(bios|ESP|swap|root)2$'; }";
     };
 
-  unlessOurs =
+  unlessManaged =
     device:
     {
       labels,
       each,
-      isOurs,
+      isManaged,
     }:
     ''
       failed=2
@@ -254,7 +254,7 @@ rec {
           case $label in ${lib.concatStringsSep " | " labels}) ours="$ours $number:$label" ;; esac
           ${each}
         done
-        if ! ${isOurs}; then
+        if ! ${isManaged}; then
           ${stop "${device} holds something else than what nix8s would put there (of nix8s it has:\${ours:- nothing}). It is not erased here: list data disks in the order in which they were laid out, take the disk out of install.disks.data, or ${giveUp}"}
         fi
       fi

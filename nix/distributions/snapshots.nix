@@ -10,7 +10,7 @@ let
   inherit (cluster.etcd) snapshot;
   path = "clusters.${cluster.name}.etcd.snapshot";
   every = import ./interval.nix { inherit lib; };
-  folder = if snapshot.dir == null then "/var/lib/nix8s/etcd-snapshots" else snapshot.dir;
+  directory = if snapshot.dir == null then "/var/lib/nix8s/etcd-snapshots" else snapshot.dir;
   # A file that exists once the machine is a member.
   key =
     {
@@ -39,8 +39,8 @@ in
         echo "etcd does not answer on this machine" >&2
         exit 1
       }
-      mkdir -p ${lib.escapeShellArg folder}
-      cd ${lib.escapeShellArg folder}
+      mkdir -p ${lib.escapeShellArg directory}
+      cd ${lib.escapeShellArg directory}
       name=etcd-$(date --utc +%Y%m%dT%H%M%SZ).db
       etcd_ctl snapshot save ".$name"
       mv ".$name" "$name"
@@ -62,7 +62,7 @@ in
   assertions = [
     {
       assertion = snapshot.s3 == null;
-      message = "${path}.s3: nix8s copies snapshots to a bucket with k3s only. Remove it, and copy ${folder} with another tool.";
+      message = "${path}.s3: nix8s copies snapshots to a bucket with k3s only. Remove it, and copy ${directory} with another tool.";
     }
   ];
 }

@@ -42,7 +42,7 @@ let
   };
   # The API server on the same machine, whose certificate is valid for this address. The address of the
   # Service does not work without kube-proxy, or before there is a pod network.
-  beside = {
+  localApiServer = {
     KUBERNETES_SERVICE_HOST = "127.0.0.1";
     KUBERNETES_SERVICE_PORT = "6443";
   };
@@ -135,7 +135,7 @@ let
                   env =
                     variables (
                       environment
-                      // beside
+                      // localApiServer
                       // lib.optionalAttrs (cluster.ha.interface != null) { vip_interface = cluster.ha.interface; }
                     )
                     ++ [

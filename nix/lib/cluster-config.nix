@@ -62,36 +62,36 @@ let
   ];
 
   settings =
-    said:
+    configured:
     let
-      nixos = said.nixos or { };
-      extensions = lib.recursiveUpdate (moved inExtensions (said.extensions or { })) (
+      nixos = configured.nixos or { };
+      extensions = lib.recursiveUpdate (moved inExtensions (configured.extensions or { })) (
         moved inExtensions (nixos.cozystack.extensions or { })
       );
       options = removeAttrs nixos [ "cozystack" ];
     in
-    builtins.foldl' lib.recursiveUpdate (moved inMachine said) [
-      (disko (said.disko or { }))
+    builtins.foldl' lib.recursiveUpdate (moved inMachine configured) [
+      (disko (configured.disko or { }))
       (disko (nixos.cozystack.disko or { }))
       (lib.optionalAttrs (extensions != { }) { inherit extensions; })
       (lib.optionalAttrs (options != { }) { nixos = options; })
-      (lib.optionalAttrs (said ? modules) { nixosModules = said.modules; })
+      (lib.optionalAttrs (configured ? modules) { nixosModules = configured.modules; })
     ];
 
   template =
-    _: said:
-    settings said
-    // lib.optionalAttrs ((said.extends or null) != null) { extends = label said.extends; };
+    _: configured:
+    settings configured
+    // lib.optionalAttrs ((configured.extends or null) != null) { extends = label configured.extends; };
 
   member =
-    kind: name: said:
-    settings said
+    kind: name: configured:
+    settings configured
     // {
       name = label name;
       provisioner = kind;
-      ip = said.ip or "auto";
+      ip = configured.ip or "auto";
     }
-    // lib.optionalAttrs (said ? configuration) { node = label said.configuration; };
+    // lib.optionalAttrs (configured ? configuration) { node = label configured.configuration; };
 
   labelled = lib.mapAttrs' (name: lib.nameValuePair (label name));
   provisioners = config.provisioners or { };
@@ -105,7 +105,9 @@ in
     // {
       distribution = "kubeadm";
       members = labelled (
-        lib.concatMapAttrs (kind: said: lib.mapAttrs (member kind) (said.nodes or { })) provisioners
+        lib.concatMapAttrs (
+          kind: configured: lib.mapAttrs (member kind) (configured.nodes or { })
+        ) provisioners
       );
     }
     // lib.optionalAttrs (enabled != null) {
@@ -117,5 +119,7 @@ in
       }
       // cluster.cozystack or { };
     };
-  provisioning = lib.mapAttrs (_: said: moved inLogin (said.defaults or { })) provisioners;
+  provisioning = lib.mapAttrs (
+    _: configured: moved inLogin (configured.defaults or { })
+  ) provisioners;
 }

@@ -27,14 +27,14 @@ let
   ];
 
   disko =
-    said:
-    if said ? rawConfig then
-      { disko.devices = said.rawConfig; }
+    configured:
+    if configured ? rawConfig then
+      { disko.devices = configured.rawConfig; }
     else
       let
-        laid = moved inDisko said;
-        root = said.partitions.root or null;
-        options = said.filesystems.root.options or null;
+        laid = moved inDisko configured;
+        root = configured.partitions.root or null;
+        options = configured.filesystems.root.options or null;
         isZfs = (laid.install.filesystem.type or null) == "zfs";
         install =
           (

@@ -11,14 +11,14 @@
 }:
 let
   file = import (dir + "/cluster.nix");
-  said =
+  configured =
     if builtins.isFunction file then
       throw "cluster.nix: it is a function, which nix8s cannot call because it does not know the arguments. Write the result instead: { name = …; controlPlane = [ … ]; workers = [ … ]; }"
     else
       file;
-  cluster = said.name or "cluster";
-  controlPlanes = said.controlPlane or [ ];
-  machines = controlPlanes ++ (said.workers or [ ]);
+  cluster = configured.name or "cluster";
+  controlPlanes = configured.controlPlane or [ ];
+  machines = controlPlanes ++ (configured.workers or [ ]);
   # The hard-coded gateway, if machines are in its network.
   isAtGateway =
     machines != [ ] && lib.all (machine: lib.hasPrefix "192.168.1." (machine.ip or "")) machines;
@@ -53,13 +53,13 @@ in
     distribution = "k3s";
     provisioner = "nixos-anywhere";
     members = lib.listToAttrs (
-      map (member "control-plane") controlPlanes ++ map (member "worker") (said.workers or [ ])
+      map (member "control-plane") controlPlanes ++ map (member "worker") (configured.workers or [ ])
     );
   }
   // {
     ha =
-      lib.optionalAttrs (said ? vip) {
-        inherit (said) vip;
+      lib.optionalAttrs (configured ? vip) {
+        inherit (configured) vip;
         mode = "keepalived";
         interface = network.interface or "eth0";
         # The hard-coded id, which running clusters use.

@@ -22,15 +22,15 @@ let
     }).config.nix8s;
 
   outputs =
-    root: said:
+    root: args:
     let
       all = systems {
         inherit root;
-        inherit (said) document;
-        modulesFor = said.nixosModulesFor;
+        inherit (args) document;
+        modulesFor = args.nixosModulesFor;
       };
     in
-    removeAttrs all [ "fleet" ] // { nix8s = plain said.document; };
+    removeAttrs all [ "fleet" ] // { nix8s = plain args.document; };
   clusterNix = import ./cluster-nix.nix { inherit lib; };
   clusterConfigDocument = import ./cluster-config.nix { inherit lib; };
   ofClusterConfig =
@@ -54,9 +54,9 @@ in
       clusterConfig,
       root ? null,
       ...
-    }@said:
-    if said ? nixpkgs then
-      (on said.nixpkgs).mkClusterNodes { inherit clusterConfig root; }
+    }@args:
+    if args ? nixpkgs then
+      (on args.nixpkgs).mkClusterNodes { inherit clusterConfig root; }
     else
       (ofClusterConfig root clusterConfig).nixosConfigurations;
   mkClusterPackages =
@@ -72,7 +72,7 @@ in
     { clusterConfig, pkgs }:
     let
       nix8s = lib.getExe (package pkgs.stdenv.hostPlatform.system);
-      said = pkgs.writeText "cluster-config.json" (builtins.toJSON (plain clusterConfig));
+      configFile = pkgs.writeText "cluster-config.json" (builtins.toJSON (plain clusterConfig));
     in
     {
       type = "app";
@@ -80,7 +80,7 @@ in
         pkgs.writeShellScript "bootstrap" ''
           set -eu
           mkdir -p .nix8s
-          ${nix8s} config import --from cluster-config ${said} > .nix8s/nix8s.yaml.new
+          ${nix8s} config import --from cluster-config ${configFile} > .nix8s/nix8s.yaml.new
           mv .nix8s/nix8s.yaml.new .nix8s/nix8s.yaml
           exec ${nix8s} --config .nix8s/nix8s.yaml apply "$@"
         ''
@@ -96,9 +96,9 @@ in
       dir,
       version ? lib.versions.majorMinor nixpkgs.legacyPackages.x86_64-linux.k3s.version,
       ...
-    }@said:
+    }@args:
     let
-      document = clusterNix (said // { inherit version; });
+      document = clusterNix (args // { inherit version; });
       machines = lib.concatMap (cluster: builtins.attrNames cluster.members) (
         builtins.attrValues document.clusters
       );

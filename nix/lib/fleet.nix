@@ -15,7 +15,7 @@ let
 
   # Adds defaults for missing values; maps are merged key by key.
   over =
-    defaults: said:
+    defaults: given:
     defaults
     // lib.mapAttrs (
       key: value:
@@ -25,16 +25,16 @@ let
         over defaults.${key} value
       else
         value
-    ) said;
+    ) given;
 
   # A configured feature is enabled, unless `enable` is false.
   switchedOn =
-    features: said:
-    said
+    features: given:
+    given
     // lib.mapAttrs (_: value: { enable = true; } // lib.filterAttrs (_: below: below != null) value) (
       lib.filterAttrs (
         feature: value: builtins.elem feature features && resolve.isMap value && value != { }
-      ) said
+      ) given
     );
 
   present = lib.filterAttrs (name: value: value != null && !(lib.hasPrefix "x-" name));
@@ -103,7 +103,7 @@ let
     let
       macs = lib.flatten (
         lib.mapAttrsToList (
-          cluster: said:
+          cluster: given:
           lib.mapAttrsToList (
             member: written:
             let
@@ -113,7 +113,7 @@ let
               mac = settings.network.mac or null;
             in
             lib.optional (mac != null) (lib.toLower mac)
-          ) (present (said.members or { }))
+          ) (present (given.members or { }))
         ) (present (document.clusters or { }))
       );
     in
@@ -233,15 +233,15 @@ let
     document: shared: versions: name: written:
     let
       path = "clusters.${name}";
-      said = over { } written;
-      distribution = said.distribution or defaults.cluster.distribution;
-      configured = version.read "${path}.version" (said.version or version.default);
+      given = over { } written;
+      distribution = given.distribution or defaults.cluster.distribution;
+      configured = version.read "${path}.version" (given.version or version.default);
       # The intermediate version during an upgrade, else the configured one.
       current = version.read "${path}.version" (versions.${name} or configured.text);
-      own = said.${distribution} or { };
-      vip = said.ha.vip or null;
+      own = given.${distribution} or { };
+      vip = given.ha.vip or null;
       mode =
-        said.ha.mode or (
+        given.ha.mode or (
           if vip == null then
             "none"
           else if distribution == "kubeadm" then
@@ -256,9 +256,9 @@ let
         let
           config = own.config or { };
           arguments.extraArgs.control-plane = own.extraArgs.control-plane or [ ];
-          told =
+          ofDistribution =
             if distribution == "k3s" then
-              flags.told arguments config flag
+              flags.valueOf arguments config flag
             else if distribution == "kubeadm" then
               config.networking.${networking} or config.ClusterConfiguration.networking.${networking} or null
             else
@@ -266,30 +266,30 @@ let
         in
         joined (
           if
-            builtins.elem told [
+            builtins.elem ofDistribution [
               null
               true
             ]
           then
             otherwise
           else
-            told
+            ofDistribution
         );
       podCidr = kept "cluster-cidr" "podSubnet" (
-        said.network.podCidr or defaults.cluster.network.podCidr
+        given.network.podCidr or defaults.cluster.network.podCidr
       );
       serviceCidr = kept "service-cidr" "serviceSubnet" (
-        said.network.serviceCidr or defaults.cluster.network.serviceCidr
+        given.network.serviceCidr or defaults.cluster.network.serviceCidr
       );
-      hasCozystack = said ? cozystack && said.cozystack != { } && said.cozystack.enable or true;
+      hasCozystack = given ? cozystack && given.cozystack != { } && given.cozystack.enable or true;
       # What connects pods, in a word, as Rust says it (crates/nix8s-core/src/input/fleet/network.rs).
       connects =
         let
-          cni = said.network.cni or null;
+          cni = given.network.cni or null;
           provider = own.config.spec.network.provider or "kuberouter";
           isOff = builtins.elem "network-provider" (own.disable or [ ]) || provider == "custom";
           arguments.extraArgs.control-plane = own.extraArgs.control-plane or [ ];
-          backend = flags.told arguments (own.config or { }) "flannel-backend";
+          backend = flags.valueOf arguments (own.config or { }) "flannel-backend";
         in
         if hasCozystack then
           "cozystack"
@@ -303,12 +303,12 @@ let
           "k0s-calico"
         else
           "kube-router";
-      members = present (said.members or { });
+      members = present (given.members or { });
       byName = lib.listToAttrs (
         lib.mapAttrsToList (
           member: written:
           let
-            node = machine document shared said name member written;
+            node = machine document shared given name member written;
           in
           lib.nameValuePair node.name node
         ) members
@@ -316,7 +316,7 @@ let
       controlPlanes = builtins.attrNames (lib.filterAttrs (_: node: node.role == "control-plane") byName);
       place = node: lib.lists.findFirstIndex (other: other == node.name) null controlPlanes;
       machines = lib.mapAttrs (_: node: node // { index = place node; }) byName;
-      wantedFirst = said.ha.firstServer or null;
+      wantedFirst = given.ha.firstServer or null;
       namedFirst = builtins.filter (
         other: wantedFirst != null && (other == wantedFirst || machines.${other}.member == wantedFirst)
       ) controlPlanes;
@@ -327,7 +327,7 @@ let
           builtins.head controlPlanes
         else
           null;
-      port = said.ha.port or (haPorts.${mode} or 6443);
+      port = given.ha.port or (haPorts.${mode} or 6443);
       firstIp = if firstServer == null then null else machines.${firstServer}.ip;
       address = if mode != "none" && vip != null then vip else firstIp;
       bracketed = ip: if lib.hasInfix ":" ip then "[${ip}]" else ip;
@@ -349,11 +349,11 @@ let
         etcd.snapshot.s3 = null;
         cozystack.enable = hasCozystack;
       }
-    ) (switchedOn [ "linstor" "metallb" ] (removeAttrs said [ "members" ]))
+    ) (switchedOn [ "linstor" "metallb" ] (removeAttrs given [ "members" ]))
     // {
       inherit name distribution machines;
       clusterDomain = kept "cluster-domain" "dnsDomain" (
-        said.clusterDomain or (if hasCozystack then "cozy.local" else "cluster.local")
+        given.clusterDomain or (if hasCozystack then "cozy.local" else "cluster.local")
       );
       inherit (current) minor patch;
       version = current.text;
@@ -361,16 +361,16 @@ let
       network = {
         inherit podCidr serviceCidr;
         clusterDns =
-          said.network.clusterDns or (addresses.at "${path}.network.clusterDns" 10 (first serviceCidr));
-        mesh = said.network.mesh or defaults.cluster.network.mesh;
-        cni = said.network.cni or null;
+          given.network.clusterDns or (addresses.at "${path}.network.clusterDns" 10 (first serviceCidr));
+        mesh = given.network.mesh or defaults.cluster.network.mesh;
+        cni = given.network.cni or null;
         inherit connects;
       };
       ha = {
         inherit mode port firstServer;
         vip = if mode == "none" then null else vip;
-        interface = said.ha.interface or null;
-        vrrpId = said.ha.vrrpId or (vrrpId name);
+        interface = given.ha.interface or null;
+        vrrpId = given.ha.vrrpId or (vrrpId name);
       };
       extraArgs = {
         control-plane = own.extraArgs.control-plane or [ ];

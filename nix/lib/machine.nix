@@ -31,9 +31,9 @@ let
       # The file from `nix8s node hardware`, or the user's own.
       hardware =
         let
-          said = fleet.document.provisioning.${node.provisioner}.hardwareConfig or null;
-          folder = if builtins.isString said then said else "hardware";
-          file = root + "/${folder}/${node.name}.nix";
+          given = fleet.document.provisioning.${node.provisioner}.hardwareConfig or null;
+          dir = if builtins.isString given then given else "hardware";
+          file = root + "/${dir}/${node.name}.nix";
           isLaidOut = node.disko != null || (node.install != null && node.install.disks.main != null);
           # Found by searching the text: option values are known only after all modules were evaluated, and
           # these definitions would conflict before.
@@ -41,10 +41,10 @@ let
             lib.splitString "\n" (builtins.readFile file)
           );
         in
-        if root == null || said == false || !builtins.pathExists file then
+        if root == null || given == false || !builtins.pathExists file then
           [ ]
         else if isLaidOut && hasFileSystems then
-          throw "clusters.${cluster.name}.members.${node.member}.install: nix8s partitions this machine's disks, and ${folder}/${node.name}.nix describes file systems from before. Delete that file; after the installation, `nix8s node hardware ${node.name}` writes a new one. To keep the disks as they are, set install.enable: false."
+          throw "clusters.${cluster.name}.members.${node.member}.install: nix8s partitions this machine's disks, and ${dir}/${node.name}.nix describes file systems from before. Delete that file; after the installation, `nix8s node hardware ${node.name}` writes a new one. To keep the disks as they are, set install.enable: false."
         else
           [ file ];
 
@@ -92,7 +92,7 @@ in
 rec {
   inherit modules;
 
-  system = said: nixpkgs.lib.nixosSystem (arguments said);
+  system = given: nixpkgs.lib.nixosSystem (arguments given);
 
   # The arguments for evaluating a system, for callers that do it themselves.
   arguments =
@@ -107,7 +107,7 @@ rec {
       # The inputs of the user's flake.
       inputs ? null,
       ...
-    }@said:
+    }@given:
     {
       specialArgs = {
         inherit fleet cluster node;
@@ -133,6 +133,6 @@ rec {
         { nixpkgs.hostPlatform = lib.mkDefault node.system; }
       ]
       ++ also
-      ++ (if instead == null then modules said else instead);
+      ++ (if instead == null then modules given else instead);
     };
 }

@@ -18,7 +18,7 @@ in
 }:
 let
   machine =
-    said: (import ./machine.nix { inherit nixpkgs disko lib; }).system ({ inherit inputs; } // said);
+    args: (import ./machine.nix { inherit nixpkgs disko lib; }).system ({ inherit inputs; } // args);
   wanted = fleet { inherit document; };
 
   configurations =

@@ -9,9 +9,9 @@
   ...
 }:
 let
-  said = fleet.document.provisioning.lima or { };
+  configured = fleet.document.provisioning.lima or { };
   own = node.lima or null;
-  network = (if own == null then { } else own).network or said.network or "192.168.104.0/24";
+  network = (if own == null then { } else own).network or configured.network or "192.168.104.0/24";
   # In other networks, a second card carries the cluster's traffic. nix8s gives it this address
   # (crates/nix8s-core/src/tool/lima.rs).
   digest = builtins.hashString "sha256" node.name;

@@ -12,9 +12,9 @@ let
   inherit (lib) mkOption types;
   cfg = config.nix8s.membership;
   source = "/var/lib/nix8s/membership.json";
-  folder = "/run/nix8s/membership";
+  directory = "/run/nix8s/membership";
   # Before nix8s has written the data, there are no other members.
-  nobody = builtins.toJSON {
+  noMembers = builtins.toJSON {
     hosts = [ ];
     port = cluster.ha.port;
     version = 1;
@@ -27,7 +27,7 @@ let
       options = {
         path = mkOption {
           type = types.str;
-          default = "${folder}/${name}";
+          default = "${directory}/${name}";
           readOnly = true;
           description = "Where it is. It is there from early in the boot.";
         };
@@ -52,7 +52,7 @@ let
     };
 
   render = name: file: ''
-    next=${folder}/.${name}
+    next=${directory}/.${name}
     if jq --raw-output --arg machine ${node.name} --from-file ${pkgs.writeText "${name}.jq" file.jq} <"$members" >"$next" &&
       cat /dev/null ${lib.escapeShellArgs file.append} >>"$next"; then
       if cmp --quiet "$next" ${file.path}; then
@@ -111,10 +111,10 @@ in
         UMask = "0022";
       };
       script = ''
-        mkdir -p ${folder}
+        mkdir -p ${directory}
         failed=
         members=${source}
-        if [ ! -e "$members" ]; then members=${pkgs.writeText "nobody.json" nobody}; fi
+        if [ ! -e "$members" ]; then members=${pkgs.writeText "nobody.json" noMembers}; fi
         ${lib.concatStringsSep "\n" (lib.mapAttrsToList render cfg.files)}
         [ -z "$failed" ]
       '';

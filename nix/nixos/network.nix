@@ -50,14 +50,14 @@ let
   written =
     vlan:
     let
-      said = vlans.${vlan}.interface or null;
+      given = vlans.${vlan}.interface or null;
     in
-    if said == vlan then
+    if given == vlan then
       null
-    else if said != null && bondOf said != null then
-      bondOf said
+    else if given != null && bondOf given != null then
+      bondOf given
     else
-      said;
+      given;
   unsaid = builtins.filter (vlan: written vlan == null) (builtins.attrNames vlans);
   # The default parent of other links: the link with the machine's address, or its parent if it is a VLAN
   # itself. An interface that is identified only by its MAC address is matched by that.
@@ -149,14 +149,14 @@ let
   # The configuration of a link, by name.
   link = name: bonds.${toString name} or vlans.${toString name} or interfaces.${toString name} or { };
   own = name: (link name).addresses or [ ];
-  mtu = said: optionalAttrs (said.mtu or null != null) { MTUBytes = toString said.mtu; };
+  mtu = given: optionalAttrs (given.mtu or null != null) { MTUBytes = toString given.mtu; };
   routes =
-    said:
+    given:
     map (route: {
       Destination = route.to;
       Gateway = route.via;
       GatewayOnLink = true;
-    }) (said.routes or [ ]);
+    }) (given.routes or [ ]);
   asking = builtins.filter (name: interfaces.${name}.dhcp or false == true) (
     builtins.attrNames interfaces
   );

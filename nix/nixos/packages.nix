@@ -16,9 +16,9 @@ in
 {
   nixpkgs = {
     # The default of `config` counts as a definition. Its value is not evaluated if it may be the one below.
-    pkgs = mkIf (!isUnfree && lib.all (said: said == { }) options.nixpkgs.config.definitions) (
-      lib.mkOverride 900 nixpkgs.legacyPackages.${node.system}
-    );
+    pkgs = mkIf (
+      !isUnfree && lib.all (configured: configured == { }) options.nixpkgs.config.definitions
+    ) (lib.mkOverride 900 nixpkgs.legacyPackages.${node.system});
 
     # If the user provides the package set, the user also decides which packages are allowed.
     config = mkIf (isUnfree && !options.nixpkgs.pkgs.isDefined) {

@@ -9,7 +9,7 @@
 }:
 let
   inherit (lib) mkOption types;
-  said = config.services.nix8s;
+  cfg = config.services.nix8s;
 
   cluster = {
     options = {
@@ -70,7 +70,7 @@ let
       serviceConfig = {
         Type = "notify";
         ExecStart = utils.escapeSystemdExecArgs [
-          (lib.getExe said.package)
+          (lib.getExe cfg.package)
           "pxe"
           "serve"
           "--config"
@@ -138,7 +138,7 @@ let
         Type = "notify";
         ExecStart = utils.escapeSystemdExecArgs (
           [
-            (lib.getExe said.package)
+            (lib.getExe cfg.package)
             "run"
             name
             "--config"
@@ -185,6 +185,6 @@ in
   };
 
   config.systemd.services =
-    lib.mapAttrs' service said.clusters
-    // lib.mapAttrs' boot (lib.filterAttrs (_: cluster: cluster.boot.enable) said.clusters);
+    lib.mapAttrs' service cfg.clusters
+    // lib.mapAttrs' boot (lib.filterAttrs (_: cluster: cluster.boot.enable) cfg.clusters);
 }

@@ -10,7 +10,7 @@
 let
   inherit (lib) mkDefault mkIf optional;
   inherit (node) ssh;
-  said = lib.filterAttrs (name: _: !(lib.hasPrefix "x-" name)) fleet.users;
+  configured = lib.filterAttrs (name: _: !(lib.hasPrefix "x-" name)) fleet.users;
   path = "clusters.${node.cluster}.members.${node.member}.ssh";
 
   deployer = {
@@ -33,13 +33,13 @@ let
       pattern == user || lib.hasPrefix "${user}@" pattern || builtins.match ".*[*?].*" pattern != null
     ) allowed;
 
-  keys = name: said.${name}.authorizedKeys or [ ] ++ deployer.${name}.authorizedKeys or [ ];
+  keys = name: configured.${name}.authorizedKeys or [ ] ++ deployer.${name}.authorizedKeys or [ ];
   # The more permissive of the two settings.
   sudo =
     name:
     let
       both = [
-        (said.${name}.sudo or "none")
+        (configured.${name}.sudo or "none")
         (deployer.${name}.sudo or "none")
       ];
     in
@@ -47,7 +47,7 @@ let
       "passwordless"
       "password"
     ];
-  names = builtins.attrNames (said // deployer);
+  names = builtins.attrNames (configured // deployer);
   hasPassword =
     name:
     let
@@ -90,11 +90,11 @@ in
       name:
       lib.optionalAttrs (name != "root") {
         isNormalUser = true;
-        extraGroups = said.${name}.groups or [ ] ++ optional (sudo name != "none") "wheel";
+        extraGroups = configured.${name}.groups or [ ] ++ optional (sudo name != "none") "wheel";
       }
       // {
-        hashedPasswordFile = mkIf (said.${name}.hashedPasswordFile or null != null) (
-          said.${name}.hashedPasswordFile
+        hashedPasswordFile = mkIf (configured.${name}.hashedPasswordFile or null != null) (
+          configured.${name}.hashedPasswordFile
         );
         openssh.authorizedKeys.keys = keys name;
       }

@@ -41,11 +41,11 @@ in
     description = "Clusters and their machines.";
     # `document` is the merged configuration: only the keys that were set, and those with the prefix `x-`.
     apply =
-      said:
-      said
+      configured:
+      configured
       // {
         document = lib.filterAttrs (_: value: value != null && value != { }) (
-          removeAttrs said [ "nixosModulesFor" ]
+          removeAttrs configured [ "nixosModulesFor" ]
         );
       };
   };

@@ -22,14 +22,14 @@ let
       lib.mkDefault value;
   older =
     let
-      said = config.cozystack.disko;
+      configured = config.cozystack.disko;
     in
-    if said == null then
+    if configured == null then
       { }
-    else if said ? devices then
-      { disko = said; }
+    else if configured ? devices then
+      { disko = configured; }
     else
-      (import ../lib/cluster-disko.nix { inherit lib; }).disko said;
+      (import ../lib/cluster-disko.nix { inherit lib; }).disko configured;
 in
 {
   imports = [

@@ -3,12 +3,12 @@
 { nix8sLib, ... }:
 { config, inputs, ... }:
 let
-  said = config.nix8s;
+  cfg = config.nix8s;
   # Machines use the nixpkgs that the user's flake pins, even if nix8s has another one.
   own = if inputs ? nixpkgs.lib.nixosSystem then nix8sLib.on inputs.nixpkgs else nix8sLib;
   all = own.systems {
-    inherit (said) document;
-    modulesFor = said.nixosModulesFor;
+    inherit (cfg) document;
+    modulesFor = cfg.nixosModulesFor;
     root = inputs.self;
     inherit inputs;
   };
@@ -22,6 +22,6 @@ in
       nix8sBuilds
       nix8sConfigurations
       ;
-    nix8s = nix8sLib.plain said.document;
+    nix8s = nix8sLib.plain cfg.document;
   };
 }

@@ -2,8 +2,8 @@
 { nix8sLib, package }:
 { config, self, ... }:
 let
-  said = config.nix8s;
-  inherit (nix8sLib.systems { inherit (said) document; }) fleet;
+  cfg = config.nix8s;
+  inherit (nix8sLib.systems { inherit (cfg) document; }) fleet;
 in
 {
   perSystem =
@@ -16,7 +16,7 @@ in
     let
       nix8s = package system;
       # JSON is YAML, too.
-      config-yaml = pkgs.writeText "nix8s.yaml" (builtins.toJSON (nix8sLib.plain said.document));
+      config-yaml = pkgs.writeText "nix8s.yaml" (builtins.toJSON (nix8sLib.plain cfg.document));
     in
     {
       # Not named `nix8s`, because `nix eval .#nix8s` would then return this package instead of the

@@ -16,8 +16,8 @@
 }:
 let
   name = "nix8s-${if nix8sTargets == null then node.name else cluster.name}";
-  said = fleet.document.provisioning.iso or { };
-  admin = said.admin or { };
+  configured = fleet.document.provisioning.iso or { };
+  admin = configured.admin or { };
   serial = if pkgs.stdenv.hostPlatform.isx86 then "ttyS0" else "ttyAMA0";
 
   # Paths in the configuration are relative to its directory.
@@ -31,9 +31,9 @@ let
       "${nix8sRoot + "/${path}"}";
   # Files next to the configuration, whose place has to be known.
   besides = builtins.filter (path: !lib.hasPrefix "/" path) (
-    (said.scripts.before or [ ])
-    ++ (said.scripts.after or [ ])
-    ++ builtins.attrValues (said.files or { })
+    (configured.scripts.before or [ ])
+    ++ (configured.scripts.after or [ ])
+    ++ builtins.attrValues (configured.files or { })
   );
   scripts = map (path: pkgs.writeShellScript (baseNameOf path) (builtins.readFile (file path)));
 
@@ -71,8 +71,8 @@ let
       )
     }
     APART=${lib.escapeShellArg (toString (builtins.attrNames (lib.filterAttrs isApart targets)))}
-    BEFORE=${lib.escapeShellArg (toString (scripts (said.scripts.before or [ ])))}
-    AFTER=${lib.escapeShellArg (toString (scripts (said.scripts.after or [ ])))}
+    BEFORE=${lib.escapeShellArg (toString (scripts (configured.scripts.before or [ ])))}
+    AFTER=${lib.escapeShellArg (toString (scripts (configured.scripts.after or [ ])))}
     ${builtins.readFile ./setup.sh}
   '';
   # The accounts have no password, so the console runs this program in place of a login. It asks before it erases
@@ -128,7 +128,7 @@ in
         pkgs.qrencode
       ];
       systemd.tmpfiles.rules = lib.mapAttrsToList (to: from: "L+ ${to} - - - - ${file from}") (
-        said.files or { }
+        configured.files or { }
       );
       # For machines without a screen.
       boot.kernelParams = [

@@ -18,11 +18,11 @@ let
     metal = ./metal;
   };
   files =
-    folder:
+    directory:
     lib.mapAttrs' (
       file: _:
       lib.nameValuePair (lib.removeSuffix ".nix" file) (
-        import (folder + "/${file}") {
+        import (directory + "/${file}") {
           inherit
             lib
             t
@@ -33,7 +33,7 @@ let
             ;
         }
       )
-    ) (lib.filterAttrs (file: _: lib.hasSuffix ".nix" file) (builtins.readDir folder));
+    ) (lib.filterAttrs (file: _: lib.hasSuffix ".nix" file) (builtins.readDir directory));
   of = lib.mapAttrs (_: files) groups;
   all = lib.concatMapAttrs (
     group: lib.concatMapAttrs (_: lib.mapAttrs' (name: lib.nameValuePair "${group}: ${name}"))

@@ -38,7 +38,7 @@ let
     "multipathd"
     "prometheus-node-exporter"
   ];
-  isOurs = name: builtins.elem name foreign || lib.hasPrefix "nix8s-" name;
+  isManaged = name: builtins.elem name foreign || lib.hasPrefix "nix8s-" name;
 
   unit =
     kind: name: unit:
@@ -57,7 +57,9 @@ let
   units =
     kind: all:
     lib.concatLists (
-      mapAttrsToList (unit kind) (lib.filterAttrs (name: unit: isOurs name && (unit.enable or true)) all)
+      mapAttrsToList (unit kind) (
+        lib.filterAttrs (name: unit: isManaged name && (unit.enable or true)) all
+      )
     );
 
   # Without the files of every NixOS.
@@ -81,7 +83,7 @@ let
   layout =
     path: value:
     let
-      said = lib.filterAttrs (
+      given = lib.filterAttrs (
         key: _:
         builtins.elem key [
           "destroy"
@@ -133,7 +135,7 @@ let
     in
     [
       "disks ${path}: ${
-        words (mapAttrsToList text (lib.filterAttrs (_: v: v != null && !(builtins.isAttrs v)) said))
+        words (mapAttrsToList text (lib.filterAttrs (_: v: v != null && !(builtins.isAttrs v)) given))
       }"
     ]
     ++ below;
@@ -151,7 +153,7 @@ let
     ++ units "path" config.systemd.paths
     ++ units "timer" config.systemd.timers
     ++ map (name: "file /etc/${name}") (
-      builtins.filter (name: lib.any (ours: lib.hasPrefix ours name) files) (
+      builtins.filter (name: lib.any (prefix: lib.hasPrefix prefix name) files) (
         builtins.attrNames (lib.filterAttrs (_: file: file.enable) config.environment.etc)
       )
     )

@@ -22,8 +22,8 @@ rec {
       cluster ? { },
       members ? { },
       ...
-    }@said:
-    removeAttrs said [
+    }@given:
+    removeAttrs given [
       "member"
       "cluster"
       "members"
@@ -57,8 +57,8 @@ rec {
     };
 
   # The configuration of the machine `c-m`, or of the named one.
-  config = said: named said "c-m";
-  named = said: name: (nix8s.fromDocument (document said) { }).nixosConfigurations.${name}.config;
+  config = given: named given "c-m";
+  named = given: name: (nix8s.fromDocument (document given) { }).nixosConfigurations.${name}.config;
 
   # The checks that NixOS runs before it switches to this machine's system.
   preSwitchChecks =
@@ -88,14 +88,14 @@ rec {
   # The reasons for which a system is refused: assertions, or an exception during the evaluation (whose
   # message is not visible here).
   refusals =
-    said:
+    given:
     map (assertion: assertion.message) (
-      builtins.filter (a: !a.assertion) (named said (said.machine or "c-m")).assertions
+      builtins.filter (a: !a.assertion) (named given (given.machine or "c-m")).assertions
     );
   refuses =
-    said: part:
+    given: part:
     let
-      messages = refusals said;
+      messages = refusals given;
     in
     if lib.any (lib.hasInfix part) messages then
       null
@@ -108,9 +108,9 @@ rec {
     else
       null;
   warns =
-    said: part:
+    given: part:
     let
-      inherit (config said) warnings;
+      inherit (config given) warnings;
     in
     if lib.any (lib.hasInfix part) warnings then
       null
@@ -119,7 +119,7 @@ rec {
 
   # The machine as a worker, with a control plane in its cluster.
   worker =
-    said:
+    given:
     {
       member.role = "worker";
       members.cp = {
@@ -129,7 +129,7 @@ rec {
         stateVersion = "24.11";
       };
     }
-    // said;
+    // given;
 
   # A disk in the format of disko, with a boot partition and a root file system: a custom layout of a user.
   ownDisk = device: {
@@ -161,5 +161,5 @@ rec {
 
   # Evaluates the whole system, with all assertions.
   evaluates =
-    said: if (config said).system.build.toplevel.drvPath != "" then null else "has no derivation";
+    given: if (config given).system.build.toplevel.drvPath != "" then null else "has no derivation";
 }

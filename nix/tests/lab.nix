@@ -15,7 +15,7 @@ let
     "nix8s-membership"
     "nix8s-switch"
   ];
-  isOurs =
+  isManaged =
     name:
     !(builtins.elem name elsewhere) && (builtins.elem name programs || lib.hasPrefix "nix8s-" name);
 
@@ -97,11 +97,11 @@ let
     && builtins.match "ExecStartPre=.*-activate-k3s-content" line == null;
   # On the lab's hosts all programs are in the same directories.
   line =
-    said: if lib.hasPrefix "Environment=\"PATH=" said then "Environment=\"PATH=@path@\"" else said;
+    given: if lib.hasPrefix "Environment=\"PATH=" given then "Environment=\"PATH=@path@\"" else given;
   unit =
     text:
     filled (
-      lib.concatMapStrings (said: line said + "\n") (
+      lib.concatMapStrings (given: line given + "\n") (
         builtins.filter isSaid (lib.splitString "\n" (lib.trim text))
       )
     );
@@ -141,13 +141,13 @@ let
     let
       inherit (configuration) config;
       inherit (configuration._module.specialArgs) node;
-      services = lib.filterAttrs (name: _: isOurs name) config.systemd.services;
+      services = lib.filterAttrs (name: _: isManaged name) config.systemd.services;
       named = prefix: lib.mapAttrs' (name: lib.nameValuePair "${prefix}${name}");
     in
     lib.mapAttrs (_: general config node) (
       named "units/" (
         lib.mapAttrs (_: unit': unit unit'.text) (
-          lib.filterAttrs (name: _: isOurs (lib.head (lib.splitString "." name))) config.systemd.units
+          lib.filterAttrs (name: _: isManaged (lib.head (lib.splitString "." name))) config.systemd.units
         )
       )
       // named "scripts/" (

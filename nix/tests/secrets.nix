@@ -3,7 +3,7 @@
 # to the store.
 {
   lib,
-  ours,
+  nix8sLib,
   # The available minor release of Kubernetes for kubeadm.
   kubernetes,
   # The known value, and a directory with files that contain it.
@@ -111,7 +111,7 @@ let
     x-all = secret;
   };
   outputs =
-    (ours.fromDocument (
+    (nix8sLib.fromDocument (
       document
       // {
         clusters = lib.mapAttrs (

@@ -42,7 +42,7 @@ in
     ./vxlan.nix
   ]
   # Without flannel its containerd uses the default directories, into which pod networks install themselves.
-  ++ lib.optional (flags.told cluster cluster.config "flannel-backend" == "none") ../cni.nix;
+  ++ lib.optional (flags.valueOf cluster cluster.config "flannel-backend" == "none") ../cni.nix;
 
   services.k3s = {
     enable = true;

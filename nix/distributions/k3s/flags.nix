@@ -80,18 +80,18 @@ rec {
 
   # The value of a server's flag: from the user's arguments, which come last, or else from the settings. A
   # value follows `=`, or is the next argument.
-  told =
+  valueOf =
     cluster: settings: name:
     let
       arguments = cluster.extraArgs.control-plane;
-      said = builtins.filter (at: nameOf (builtins.elemAt arguments at) == name) (
+      positions = builtins.filter (at: nameOf (builtins.elemAt arguments at) == name) (
         lib.range 0 (builtins.length arguments - 1)
       );
-      at = lib.last said;
+      at = lib.last positions;
       behind = builtins.match "[^=]*=(.*)" (builtins.elemAt arguments at);
       next = lib.optionals (at + 1 < builtins.length arguments) [ (builtins.elemAt arguments (at + 1)) ];
     in
-    if said == [ ] then
+    if positions == [ ] then
       settings.${name} or null
     else if behind != null then
       lib.head behind

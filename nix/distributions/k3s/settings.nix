@@ -35,7 +35,7 @@ let
   # Only one load balancer may assign addresses to Services: that is MetalLB, if it is configured.
   balancer = lib.optional (cluster.metallb.enable && !cluster.cozystack.enable) "servicelb";
   inherit (config.nix8s.node) ip;
-  told = config.nix8s.k3s.settings.node-ip or null;
+  nodeIp = config.nix8s.k3s.settings.node-ip or null;
   wireguard = cluster.network.mesh == "wireguard";
   # The interface with the machine's address. By default flannel uses that of the default route, which may be
   # another one.
@@ -103,7 +103,7 @@ in
     # The pod network of k3s, with backends that authenticate members by keys; for the one without, see
     # vxlan.nix.
     networking.firewall.allowedUDPPorts =
-      lib.mkIf (flags.told cluster config.nix8s.k3s.settings "flannel-backend" == "wireguard-native")
+      lib.mkIf (flags.valueOf cluster config.nix8s.k3s.settings "flannel-backend" == "wireguard-native")
         [
           51820
           51821
@@ -112,7 +112,7 @@ in
     # With the embedded registry of k3s, every machine requests images from the others, workers too.
     networking.firewall.allowedTCPPorts =
       lib.mkIf
-        (builtins.elem (flags.told cluster config.nix8s.k3s.settings "embedded-registry") [
+        (builtins.elem (flags.valueOf cluster config.nix8s.k3s.settings "embedded-registry") [
           true
           "true"
         ])
@@ -136,7 +136,7 @@ in
       }) (cluster.extraArgs.control-plane ++ cluster.extraArgs.worker)
       ++ [
         {
-          assertion = told == null || !(isBoth cluster.network.podCidr) || isBoth (toString told);
+          assertion = nodeIp == null || !(isBoth cluster.network.podCidr) || isBoth (toString nodeIp);
           message = "${path}.config.node-ip: the pod network has IPv4 and IPv6, and this is one address. Remove it, and set the member's ip to both: \"10.0.0.11,2001:db8::11\".";
         }
       ];

@@ -7,7 +7,7 @@
 }:
 let
   flags = import ./flags.nix { inherit lib; };
-  isVxlan = builtins.elem (flags.told cluster config.nix8s.k3s.settings "flannel-backend") [
+  isVxlan = builtins.elem (flags.valueOf cluster config.nix8s.k3s.settings "flannel-backend") [
     null
     "vxlan"
   ];

@@ -51,8 +51,8 @@ let
     "proxy"
     "scheduler"
   ];
-  said = removeAttrs cluster.config (builtins.attrNames kinds);
-  unknown = builtins.filter (key: !(builtins.elem key keys)) (builtins.attrNames said);
+  configured = removeAttrs cluster.config (builtins.attrNames kinds);
+  unknown = builtins.filter (key: !(builtins.elem key keys)) (builtins.attrNames configured);
   components = [
     "coredns"
     "kube-proxy"
@@ -109,7 +109,9 @@ in
     nix8s.kubeadm.documents = lib.mkMerge [
       (lib.mapAttrs (kind: _: defaults own.${kind}) kinds)
       (lib.intersectAttrs kinds cluster.config)
-      { ClusterConfiguration = lib.getAttrs (lib.subtractLists unknown (builtins.attrNames said)) said; }
+      {
+        ClusterConfiguration = lib.getAttrs (lib.subtractLists unknown (builtins.attrNames configured)) configured;
+      }
     ];
 
     nix8s.kubeadm.files = {

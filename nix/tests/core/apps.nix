@@ -24,11 +24,11 @@ let
       lib.splitString "\n" (builtins.readFile ../../../docs/reference/commands.md)
     )
   );
-  said = line: lib.removePrefix "exec /nix8s/bin/nix8s " line;
+  given = line: lib.removePrefix "exec /nix8s/bin/nix8s " line;
   # The program's reference lists its commands.
   isKnown =
     line:
-    said line == " \"$@\"" || lib.any (command: lib.hasPrefix "${command} " "${said line} ") known;
+    given line == " \"$@\"" || lib.any (command: lib.hasPrefix "${command} " "${given line} ") known;
 in
 {
   "apps/each calls a command that there is" = first [

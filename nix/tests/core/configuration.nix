@@ -56,11 +56,11 @@ let
     }
   ];
   mounted = system [ { fileSystems."/".device = "/dev/disk/by-label/root"; } ];
-  ours = (t.nix8s.fromDocument (t.document { }) { }).nixosConfigurations.c-m;
+  managed = (t.nix8s.fromDocument (t.document { }) { }).nixosConfigurations.c-m;
   outputs =
     name:
     import ../../lib/configuration.nix {
-      nixosConfigurations = { inherit laidOut mounted ours; };
+      nixosConfigurations = { inherit laidOut mounted managed; };
       inherit name;
       cluster = "site";
       machine = "web";
@@ -107,7 +107,7 @@ in
     (described "laidOut").layout != (described "mounted").layout
   );
   "a system of nix8s.lib is taken as it is" =
-    t.equal (described "ours").path ours.config.system.build.toplevel.outPath;
+    t.equal (described "managed").path managed.config.system.build.toplevel.outPath;
   "a name that is not there is refused" =
     t.throws
       (outputs "other").nix8sSystems.site."1.34".web.path;

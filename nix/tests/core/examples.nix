@@ -19,9 +19,9 @@ let
         map (count: lib.concatStringsSep "." (lib.take count parts)) (
           lib.range 1 (builtins.length parts - 1)
         );
-      folders = lib.genAttrs (lib.concatMap above all) (_: null);
+      parents = lib.genAttrs (lib.concatMap above all) (_: null);
     in
-    builtins.filter (option: !(folders ? ${option.name})) all;
+    builtins.filter (option: !(parents ? ${option.name})) all;
 
   document = leaves { inherit ((lib.evalModules { modules = [ ../../options ]; }).options) nix8s; };
   machine = leaves {

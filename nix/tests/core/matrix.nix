@@ -158,7 +158,7 @@ let
     };
   };
 
-  isOurs =
+  isManaged =
     case:
     !(builtins.elem case.disks [
       "custom"
@@ -182,7 +182,7 @@ let
       says = "m.extensions.gpu.containerRuntime: nix8s sets it up with k3s and kubeadm only";
     }
     {
-      when = isOurs case && case.swap == "yes" && lib.hasPrefix "kubeadm" case.runs;
+      when = isManaged case && case.swap == "yes" && lib.hasPrefix "kubeadm" case.runs;
       says = "m.install.swapSize: kubeadm's kubelet does not start with swap";
     }
     {
@@ -198,12 +198,12 @@ let
       says = "m.extensions.linstor.partitionFromRoot: with the profile thin, LINSTOR uses the thin pool";
     }
     {
-      when = case.extension == "linstor-share" && !(isOurs case);
+      when = case.extension == "linstor-share" && !(isManaged case);
       says = "m.extensions.linstor.partitionFromRoot: nix8s does not partition this disk";
     }
   ];
 
-  said =
+  given =
     case:
     builtins.foldl' (all: factor: lib.recursiveUpdate all factors.${factor}.${case.${factor}})
       {
@@ -218,7 +218,7 @@ let
       (
         builtins.filter (
           factor:
-          isOurs case
+          isManaged case
           || !(builtins.elem factor [
             "encryption"
             "swap"
@@ -230,18 +230,18 @@ let
     case:
     let
       wanted = map (refusal: refusal.says) (builtins.filter (refusal: refusal.when) (refusals case));
-      got = t.refusals (said case);
-      lacking = builtins.filter (says: !(lib.any (lib.hasInfix says) got)) wanted;
+      got = t.refusals (given case);
+      absent = builtins.filter (says: !(lib.any (lib.hasInfix says) got)) wanted;
       others = builtins.filter (message: !(lib.any (says: lib.hasInfix says message) wanted)) got;
     in
-    if lacking != [ ] then
-      "is not refused: ${builtins.toJSON lacking}"
+    if absent != [ ] then
+      "is not refused: ${builtins.toJSON absent}"
     else if others != [ ] then
       "is refused: ${builtins.toJSON others}"
     else if wanted != [ ] then
       null
     else
-      t.evaluates (said case);
+      t.evaluates (given case);
 
   cases = pairwise (lib.mapAttrs (_: builtins.attrNames) factors);
 in

@@ -7,7 +7,7 @@
 }:
 let
   first = checks: lib.findFirst (check: check != null) null checks;
-  options = said: (t.nix8s.fromDocument (t.document said) { }).nixosConfigurations.c-m.options;
+  options = given: (t.nix8s.fromDocument (t.document given) { }).nixosConfigurations.c-m.options;
 in
 {
   "colmena evaluates the same systems" =
@@ -35,11 +35,11 @@ in
     let
       gpu.nix8s.extensions.gpu.enable = true;
       own =
-        said:
+        given:
         first [
-          (t.evaluates said)
-          (t.equal (t.config said).services.xserver.videoDrivers [ "nvidia" ])
-          (t.holds "it has the shared one" ((options said).nixpkgs.pkgs.highestPrio != 900))
+          (t.evaluates given)
+          (t.equal (t.config given).services.xserver.videoDrivers [ "nvidia" ])
+          (t.holds "it has the shared one" ((options given).nixpkgs.pkgs.highestPrio != 900))
         ];
     in
     first [

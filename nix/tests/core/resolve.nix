@@ -1,19 +1,19 @@
 # The cases for resolution, which also test Rust.
 { lib, t, ... }:
 let
-  folder = ../../../crates/nix8s-core/tests/resolve;
+  directory = ../../../crates/nix8s-core/tests/resolve;
   resolve = import ../../lib/resolve.nix { inherit lib; };
   older = import ../../lib/older.nix { inherit lib; };
   case =
     file: _:
     let
-      case = builtins.fromJSON (builtins.readFile (folder + "/${file}"));
+      case = builtins.fromJSON (builtins.readFile (directory + "/${file}"));
       document = older case.document;
       resolved = lib.mapAttrs (
-        cluster: said:
+        cluster: given:
         lib.mapAttrs (
           member: resolve.member document.nodes "clusters.${cluster}.members.${member}"
-        ) said.members
+        ) given.members
       ) document.clusters;
       # The options refuse errors that resolution ignores.
       whole = t.nix8s.fromDocument case.document { };
@@ -28,4 +28,4 @@ let
         ]
     );
 in
-lib.mapAttrs' case (builtins.readDir folder)
+lib.mapAttrs' case (builtins.readDir directory)

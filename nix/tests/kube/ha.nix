@@ -27,7 +27,7 @@ let
   };
   keepalived = ha "k3s" { mode = "keepalived"; };
   haproxy = ha "k3s" { mode = "haproxy"; };
-  instance = said: (t.config said).services.keepalived.vrrpInstances.k8s_vip;
+  instance = given: (t.config given).services.keepalived.vrrpInstances.k8s_vip;
 in
 {
   "the vip is there without high availability of anything else by default" = all [
@@ -257,9 +257,9 @@ in
   "a machine without an address starts, and what waits for one tries again" =
     let
       tries =
-        said: unit:
+        given: unit:
         let
-          inherit ((t.config said).systemd.services.${unit}) serviceConfig wantedBy;
+          inherit ((t.config given).systemd.services.${unit}) serviceConfig wantedBy;
         in
         all [
           (t.equal wantedBy [ "multi-user.target" ])

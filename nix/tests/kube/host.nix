@@ -8,7 +8,7 @@
 }:
 let
   all = builtins.foldl' (found: next: if found != null then found else next) null;
-  ports = said: (t.config said).networking.firewall.allowedTCPPorts;
+  ports = given: (t.config given).networking.firewall.allowedTCPPorts;
   cp = {
     role = "control-plane";
     ip = "10.0.0.12";
@@ -170,7 +170,7 @@ in
     ];
   "Cozystack: the machine's own volume groups are seen where disks are encrypted" =
     let
-      said = lib.recursiveUpdate (cozystack "k3s") {
+      given = lib.recursiveUpdate (cozystack "k3s") {
         member.install = {
           profile = "lvm";
           encryption = {
@@ -179,7 +179,7 @@ in
           };
         };
       };
-      text = (t.config said).environment.etc."lvm/lvm.conf".text;
+      text = (t.config given).environment.etc."lvm/lvm.conf".text;
     in
     all [
       (t.contains text ''[ "a|^/dev/mapper/nix8s-pv$|", "r|^/dev/mapper/.*|", "r|^/dev/drbd'')

@@ -1,7 +1,7 @@
 # k3s: the networks and interfaces in its flags.
 { lib, t, ... }:
 let
-  unit = said: (t.config said).systemd.units."k3s.service".text;
+  unit = given: (t.config given).systemd.units."k3s.service".text;
   all = builtins.foldl' (found: next: if found != null then found else next) null;
   # Only one interface has its address.
   known.member.network.mac = "aa:bb:cc:dd:ee:01";
@@ -23,11 +23,11 @@ in
 
   "encryption between machines is the network's" =
     let
-      said.cluster.network.mesh = "wireguard";
+      given.cluster.network.mesh = "wireguard";
     in
     all [
-      (t.contains (unit said) "--flannel-backend=wireguard-native")
-      (t.equal (t.config said).networking.firewall.allowedUDPPorts [
+      (t.contains (unit given) "--flannel-backend=wireguard-native")
+      (t.equal (t.config given).networking.firewall.allowedUDPPorts [
         51820
         51821
       ])
@@ -55,19 +55,19 @@ in
   "the port of VXLAN stays open where packets come from other addresses, and is closed without VXLAN" =
     let
       of =
-        said:
+        given:
         let
-          config = t.config (lib.recursiveUpdate known said);
+          config = t.config (lib.recursiveUpdate known given);
         in
         {
           open = builtins.elem 8472 config.networking.firewall.allowedUDPPorts;
           membersOnly = config.systemd.services ? nix8s-vxlan;
         };
-      everybody = {
+      openToAll = {
         open = true;
         membersOnly = false;
       };
-      nobody = {
+      closed = {
         open = false;
         membersOnly = false;
       };
@@ -84,17 +84,17 @@ in
       };
     in
     all [
-      (t.equal (of { cluster.k3s.config.flannel-iface = "eno2"; }) everybody)
-      (t.equal (of { cluster.k3s.extraArgs.worker = [ "--node-external-ip=203.0.113.9" ]; }) everybody)
-      (t.equal (of (others [ "10.1.0.12/24" ])) everybody)
-      (t.equal (of { member.network.mac = null; }) everybody)
+      (t.equal (of { cluster.k3s.config.flannel-iface = "eno2"; }) openToAll)
+      (t.equal (of { cluster.k3s.extraArgs.worker = [ "--node-external-ip=203.0.113.9" ]; }) openToAll)
+      (t.equal (of (others [ "10.1.0.12/24" ])) openToAll)
+      (t.equal (of { member.network.mac = null; }) openToAll)
       (t.equal (of (others [ ])) {
         open = true;
         membersOnly = true;
       })
-      (t.equal (of { member.nixos.networking.firewall.enable = false; }) everybody)
-      (t.equal (of { cluster.network.mesh = "wireguard"; }) nobody)
-      (t.equal (of { cluster.k3s.config.flannel-backend = "none"; }) nobody)
+      (t.equal (of { member.nixos.networking.firewall.enable = false; }) openToAll)
+      (t.equal (of { cluster.network.mesh = "wireguard"; }) closed)
+      (t.equal (of { cluster.k3s.config.flannel-backend = "none"; }) closed)
     ];
   "DNS is where k3s's own words have the services" = all [
     (t.contains (unit { cluster.k3s.config.service-cidr = "10.96.0.0/16"; }) "--cluster-dns=10.96.0.10")
@@ -107,7 +107,7 @@ in
   ];
   "both versions of IP need both addresses of the machine" =
     let
-      said.cluster.k3s.config = {
+      given.cluster.k3s.config = {
         cluster-cidr = "10.42.0.0/16,fd42::/56";
         service-cidr = "10.43.0.0/16,fd43::/112";
       };
@@ -124,24 +124,24 @@ in
         "--v=2"
         "--service-cidr=10.43.0.0/16,fd43::/112"
       ];
-      both = said: lib.recursiveUpdate said { member.ip = "10.0.0.11,2001:db8::11"; };
+      both = given: lib.recursiveUpdate given { member.ip = "10.0.0.11,2001:db8::11"; };
       is =
-        said:
+        given:
         all [
-          (t.evaluates (both said))
-          (t.contains (unit (both said)) "--cluster-cidr=10.42.0.0/16,fd42::/56 \\\n --cluster-dns=10.43.0.10")
-          (t.contains (unit (both said)) "--service-cidr=10.43.0.0/16,fd43::/112")
-          (t.contains (unit (both said)) "--node-ip=10.0.0.11,2001:db8::11")
+          (t.evaluates (both given))
+          (t.contains (unit (both given)) "--cluster-cidr=10.42.0.0/16,fd42::/56 \\\n --cluster-dns=10.43.0.10")
+          (t.contains (unit (both given)) "--service-cidr=10.43.0.0/16,fd43::/112")
+          (t.contains (unit (both given)) "--node-ip=10.0.0.11,2001:db8::11")
           # k3s finds the other one itself.
-          (t.lacks (unit said) "--node-ip")
+          (t.lacks (unit given) "--node-ip")
         ];
     in
     all [
-      (is said)
+      (is given)
       (is network)
       (is flags)
       (t.lacks (unit flags) "--cluster-cidr \\")
-      (t.refuses (lib.recursiveUpdate said {
+      (t.refuses (lib.recursiveUpdate given {
         cluster.k3s.config.node-ip = "10.0.0.11";
       }) "clusters.c.k3s.config.node-ip: the pod network has IPv4 and IPv6")
       (t.contains

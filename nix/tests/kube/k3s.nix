@@ -1,9 +1,9 @@
 # k3s: the unit, its flags, its package, and what is refused.
 { lib, t, ... }:
 let
-  unit = said: (t.config said).systemd.units."k3s.service".text;
+  unit = given: (t.config given).systemd.units."k3s.service".text;
   inherit (t) worker;
-  agent = said: (t.config (worker said)).systemd.units."k3s.service".text;
+  agent = given: (t.config (worker given)).systemd.units."k3s.service".text;
   all = builtins.foldl' (found: next: if found != null then found else next) null;
 in
 {
@@ -27,7 +27,7 @@ in
   ];
   "x_06: secrets of the document are in no unit, script or file" =
     let
-      said.cluster = {
+      given.cluster = {
         ha = {
           vip = "10.0.0.5";
           mode = "haproxy";
@@ -42,7 +42,7 @@ in
           secretKey = "known-secret-key";
         };
       };
-      config = t.config said;
+      config = t.config given;
       texts = attribute: set: map (one: one.${attribute}) (builtins.attrValues set);
     in
     t.lacks (builtins.toJSON [
@@ -90,16 +90,16 @@ in
     ];
   "workers get every setting that agents know" =
     let
-      said = {
+      given = {
         docker = true;
         enable-pprof = true;
         image-credential-provider-bin-dir = "/bin-of-it";
         image-credential-provider-config = "/config-of-it";
         image-service-endpoint = "/socket-of-it";
       };
-      text = agent { cluster.k3s.config = said; };
+      text = agent { cluster.k3s.config = given; };
     in
-    all (lib.mapAttrsToList (name: _: t.contains text "--${name}") said);
+    all (lib.mapAttrsToList (name: _: t.contains text "--${name}") given);
   "x_20: workers have the agents' token and no other" = all [
     (t.contains (agent { }) "--token-file /var/lib/nix8s/secrets/agent-token")
     (t.lacks (agent { }) "secrets/token")
@@ -211,7 +211,7 @@ in
     ];
   "with a pod network of one's own, k3s looks for it where it installs itself" =
     let
-      said = {
+      given = {
         config.cluster.k3s.config.flannel-backend = "none";
         flag.cluster.k3s.extraArgs.control-plane = [ "--flannel-backend=none" ];
         words.cluster.k3s.extraArgs.control-plane = [
@@ -219,17 +219,17 @@ in
           "none"
         ];
         worker = worker { cluster.k3s.config.flannel-backend = "none"; };
-        ours = { };
+        default = { };
       };
       has =
-        said:
+        given:
         let
-          config = t.config said;
+          config = t.config given;
           interfaces = config.networking.firewall.trustedInterfaces;
         in
         {
           plugins = config.systemd.services ? nix8s-cni;
-          folder = config.systemd.tmpfiles.settings.nix8s ? "/opt/cni/bin";
+          directory = config.systemd.tmpfiles.settings.nix8s ? "/opt/cni/bin";
           trusted = map (name: builtins.elem name interfaces) [
             "cilium_host"
             "vxlan.calico"
@@ -239,7 +239,7 @@ in
         };
       own = {
         plugins = true;
-        folder = true;
+        directory = true;
         trusted = [
           true
           true
@@ -249,13 +249,13 @@ in
       };
     in
     all [
-      (t.equal (has said.config) own)
-      (t.equal (has said.flag) own)
-      (t.equal (has said.words) own)
-      (t.equal (has said.worker) own)
-      (t.equal (has said.ours) {
+      (t.equal (has given.config) own)
+      (t.equal (has given.flag) own)
+      (t.equal (has given.words) own)
+      (t.equal (has given.worker) own)
+      (t.equal (has given.default) {
         plugins = false;
-        folder = false;
+        directory = false;
         trusted = [
           false
           false
@@ -266,7 +266,7 @@ in
     ];
   "machines give each other images where k3s's own registry is on" =
     let
-      ports = said: (t.config (worker said)).networking.firewall.allowedTCPPorts;
+      ports = given: (t.config (worker given)).networking.firewall.allowedTCPPorts;
     in
     all [
       (t.equal (ports { cluster.k3s.config.embedded-registry = true; }) [
@@ -301,7 +301,7 @@ in
 
   "labels and taints are for registration, and no flags" =
     let
-      said.member.kubernetes = {
+      given.member.kubernetes = {
         labels = {
           "example.com/pool" = "general";
           "node-role.kubernetes.io/worker" = "";
@@ -311,14 +311,14 @@ in
       };
     in
     all [
-      (t.equal (builtins.fromJSON (t.config said).environment.etc."nix8s/k3s-registration.yaml".text) {
+      (t.equal (builtins.fromJSON (t.config given).environment.etc."nix8s/k3s-registration.yaml".text) {
         node-label = [
           "example.com/pool=general"
           "topology.kubernetes.io/zone=a"
         ];
         node-taint = [ "x=y:NoSchedule" ];
       })
-      (t.equal (unit said) (unit { }))
+      (t.equal (unit given) (unit { }))
     ];
 
   "x_23: swap is there as the layout has it" = t.equal (
@@ -355,7 +355,7 @@ in
     ];
   "keys of a bucket are not in the system" =
     let
-      said.cluster.etcd.snapshot.s3 = {
+      given.cluster.etcd.snapshot.s3 = {
         endpoint = "s3.example.com";
         bucket = "etcd";
         accessKey = "the-access-key";
@@ -370,9 +370,9 @@ in
     all [
       # An unknown flag would keep k3s from starting.
       ((if knowsRetention then t.contains else t.lacks) (unit keeps) "--etcd-s3-retention=20")
-      (t.contains (unit said) "--etcd-s3-bucket=etcd")
-      (t.contains (unit said) "EnvironmentFile=-/var/lib/nix8s/secrets/etcd-s3.env")
-      (t.lacks (unit said) "the-")
-      (t.warns said "clusters.c.etcd.snapshot.s3: accessKey and secretKey")
+      (t.contains (unit given) "--etcd-s3-bucket=etcd")
+      (t.contains (unit given) "EnvironmentFile=-/var/lib/nix8s/secrets/etcd-s3.env")
+      (t.lacks (unit given) "the-")
+      (t.warns given "clusters.c.etcd.snapshot.s3: accessKey and secretKey")
     ];
 }

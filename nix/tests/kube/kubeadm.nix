@@ -11,25 +11,25 @@ let
   minor = lib.versions.majorMinor version;
   other = "v${minor}.99";
   with' =
-    said:
-    said
+    given:
+    given
     // {
       cluster = {
         distribution = "kubeadm";
       }
-      // said.cluster or { };
+      // given.cluster or { };
     };
-  config = said: t.config (with' said);
+  config = given: t.config (with' given);
   all = builtins.foldl' (found: next: if found != null then found else next) null;
   # Strings may refer to files in the store.
   read = text: builtins.fromJSON (builtins.unsafeDiscardStringContext text);
   documents =
-    said:
+    given:
     lib.listToAttrs (
       map (text: rec {
         value = read text;
         name = value.kind;
-      }) (lib.splitString "\n---\n" (config said).nix8s.kubeadm.files."kubeadm.yaml")
+      }) (lib.splitString "\n---\n" (config given).nix8s.kubeadm.files."kubeadm.yaml")
     );
   # A version, and a package for it.
   packaged = version: {
@@ -41,9 +41,9 @@ let
       name = "kubernetes";
     };
   };
-  join = said: read (config said).nix8s.kubeadm.files."kubeadm-join.json";
+  join = given: read (config given).nix8s.kubeadm.files."kubeadm-join.json";
   inherit (t) worker;
-  refuses = said: t.refuses (with' said);
+  refuses = given: t.refuses (with' given);
 in
 {
   "d_12: the version is pinned, as the document or the package has it" = all [
@@ -91,8 +91,8 @@ in
   "x_18: etcd comes to 3.5.26 before Kubernetes 1.34 brings another one" =
     let
       directory =
-        version: said:
-        (documents { cluster = lib.recursiveUpdate (packaged version) said; })
+        version: given:
+        (documents { cluster = lib.recursiveUpdate (packaged version) given; })
         .InitConfiguration.patches.directory or null;
       # The wrapper for `kubeadm` on control planes.
       program =
@@ -287,7 +287,7 @@ in
     ];
   "a new kubelet is started once the API server is not older" =
     let
-      script = said: (config said).systemd.services.nix8s-kubelet.script;
+      script = given: (config given).systemd.services.nix8s-kubelet.script;
     in
     all [
       (t.contains (script { }) ''"$api" -lt 32'')
@@ -305,7 +305,7 @@ in
   ];
   "what makes etcd's directory ready waits for its disk" =
     let
-      waits = said: (config said).systemd.services.nix8s-kubeadm.unitConfig.RequiresMountsFor or null;
+      waits = given: (config given).systemd.services.nix8s-kubeadm.unitConfig.RequiresMountsFor or null;
     in
     all [
       (t.equal (waits { }) "/var/lib/etcd")
@@ -330,7 +330,7 @@ in
   ];
   "an empty list of taints lets control planes run pods" =
     let
-      registered = said: (config said).nix8s.kubeadm.documents.InitConfiguration.nodeRegistration;
+      registered = given: (config given).nix8s.kubeadm.documents.InitConfiguration.nodeRegistration;
       open = registered { member.kubernetes.taints = [ ]; };
     in
     all [
@@ -343,17 +343,17 @@ in
         podSubnet = "10.244.0.0/16,fd42::/56";
         serviceSubnet = "10.96.0.0/12,fd43::/112";
       };
-      said = {
+      given = {
         member.ip = "10.0.0.11,2001:db8::11";
         cluster.kubeadm.config.ClusterConfiguration.networking = networks;
       };
-      documents = (config said).nix8s.kubeadm.documents;
+      documents = (config given).nix8s.kubeadm.documents;
     in
     all [
-      (t.evaluates (with' said))
+      (t.evaluates (with' given))
       (t.equal (removeAttrs documents.ClusterConfiguration.networking [ "dnsDomain" ]) networks)
       (t.equal documents.KubeletConfiguration.clusterDNS [ "10.96.0.10" ])
       (t.equal documents.InitConfiguration.localAPIEndpoint.advertiseAddress "10.0.0.11")
-      (t.equal (config said).nix8s.system.foundation.podCidr networks.podSubnet)
+      (t.equal (config given).nix8s.system.foundation.podCidr networks.podSubnet)
     ];
 }

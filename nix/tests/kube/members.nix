@@ -13,9 +13,9 @@ in
       };
       # With replaced packages, the derivation of a system may not contain the text of its units.
       system =
-        said: members:
+        given: members:
         let
-          config = t.config (said // { inherit members; });
+          config = t.config (given // { inherit members; });
         in
         builtins.hashString "sha256" (
           builtins.unsafeDiscardStringContext (
@@ -28,12 +28,12 @@ in
           )
         );
       same =
-        said:
-        t.equal (system said {
+        given:
+        t.equal (system given {
           # A name that sorts before the others, so that their positions change.
           a = other "control-plane" "10.0.0.9";
           w = other "worker" "10.0.0.21";
-        }) (system said { });
+        }) (system given { });
       ha =
         distribution: mode:
         same {

@@ -7,7 +7,7 @@
 }:
 let
   all = builtins.foldl' (found: next: if found != null then found else next) null;
-  unit = said: (t.config said).systemd.units."k3s.service".text;
+  unit = given: (t.config given).systemd.units."k3s.service".text;
   # Cases use the versions in this nixpkgs.
   packages = nixpkgs.legacyPackages.x86_64-linux;
   minor = lib.versions.majorMinor packages.k3s.version;
@@ -16,9 +16,9 @@ let
 
   # From a nixpkgs with 1.35 and 1.36; an earlier one had 1.34.
   chosen =
-    distribution: said:
+    distribution: given:
     let
-      wanted = said.version or said.minor;
+      wanted = given.version or given.minor;
     in
     import ../../distributions/package.nix
       {
@@ -55,7 +55,7 @@ let
           version = wanted;
           configured = wanted;
         }
-        // said;
+        // given;
       };
   refused = of: map (a: a.message) (builtins.filter (a: !a.assertion) of.assertions);
 in

@@ -17,7 +17,7 @@ let
     etcd-optimized.disks.etcd = other;
     thin = { };
   };
-  laidOut = said: (t.config said).disko.devices;
+  laidOut = given: (t.config given).disko.devices;
   partitions = devices: name: builtins.attrNames devices.disk.${name}.content.partitions;
   labels =
     devices:
@@ -37,13 +37,13 @@ in
 each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
   profile: more:
   let
-    said = install (more // { inherit profile; });
-    config = t.config said;
+    given = install (more // { inherit profile; });
+    config = t.config given;
     devices = config.disko.devices;
     parts = devices.disk.main.content.partitions;
   in
   first [
-    (t.evaluates said)
+    (t.evaluates given)
     (t.holds "the script that lays it out" (config.system.build.diskoScript.drvPath != ""))
     (t.equal parts.bios.type "EF02")
     (t.equal parts.ESP.type "EF00")
@@ -58,8 +58,8 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
 // each "D-09: encryption reaches every file system of a profile" (
   profile: more:
   let
-    said = install (more // { inherit profile encryption; });
-    config = t.config said;
+    given = install (more // { inherit profile encryption; });
+    config = t.config given;
     devices = config.disko.devices;
     luks = config.boot.initrd.luks.devices;
     # The content of a partition, or of an array of partitions, without LUKS.
@@ -77,7 +77,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
     );
   in
   first [
-    (t.evaluates said)
+    (t.evaluates given)
     (t.equal (map (partition: partition.label) (builtins.filter bare all)) [ ])
     (t.equal (lib.mapAttrsToList (_: array: array.content.type) devices.mdadm) (
       lib.optional (profile == "raid") "luks"
@@ -259,11 +259,11 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
 
   "disks/etcd's disk is where the distribution keeps etcd" =
     let
-      said = {
+      given = {
         member.install.disks.etcd = other;
         cluster.distribution = "kubeadm";
       };
-      config = t.config said;
+      config = t.config given;
     in
     first [
       (t.holds "/var/lib/etcd" (config.fileSystems ? "/var/lib/etcd"))
@@ -438,7 +438,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
 
   "disks/the list and the directory agree" =
     let
-      folder = ../../disko;
+      directory = ../../disko;
       files = builtins.filter (
         name:
         !(builtins.elem name [
@@ -446,8 +446,8 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
           "parts.nix"
           "stops.nix"
         ])
-      ) (builtins.attrNames (builtins.readDir folder));
-      module = import folder {
+      ) (builtins.attrNames (builtins.readDir directory));
+      module = import directory {
         inherit lib;
         config = { };
         cluster = { };

@@ -64,9 +64,9 @@ in
     ];
   "extensions/a GPU of NVIDIA, for containers of kubeadm" =
     let
-      said = lib.recursiveUpdate (gpu { }) { cluster.distribution = "kubeadm"; };
+      given = lib.recursiveUpdate (gpu { }) { cluster.distribution = "kubeadm"; };
       runtimes =
-        (t.config said)
+        (t.config given)
         .virtualisation.containerd.settings.plugins."io.containerd.grpc.v1.cri".containerd.runtimes;
     in
     first [
@@ -175,7 +175,7 @@ in
     ];
   "extensions/multipathd starts where multipath is on" =
     let
-      starts = said: (t.config said).systemd.services.multipathd.wantedBy or [ ];
+      starts = given: (t.config given).systemd.services.multipathd.wantedBy or [ ];
       on.services.multipath = {
         enable = true;
         pathGroups = [ ];
@@ -279,9 +279,9 @@ in
 
   "extensions/the list and the directory agree" =
     let
-      folder = ../../extensions;
+      directory = ../../extensions;
     in
-    t.equal (map baseNameOf (import folder).imports) (
-      builtins.filter (name: name != "default.nix") (builtins.attrNames (builtins.readDir folder))
+    t.equal (map baseNameOf (import directory).imports) (
+      builtins.filter (name: name != "default.nix") (builtins.attrNames (builtins.readDir directory))
     );
 }

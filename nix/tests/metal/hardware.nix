@@ -5,14 +5,14 @@ let
   first = checks: lib.findFirst (check: check != null) null checks;
   root = ../../../crates/nix8s-core/tests/found;
   found =
-    said: (t.nix8s.fromDocument (t.document said) { inherit root; }).nixosConfigurations.c-m.config;
+    given: (t.nix8s.fromDocument (t.document given) { inherit root; }).nixosConfigurations.c-m.config;
   installed = {
     member.install = {
       enable = false;
       disk = null;
     };
   };
-  folder = hardwareConfig: { provisioning.nixos-anywhere = { inherit hardwareConfig; }; };
+  directory = hardwareConfig: { provisioning.nixos-anywhere = { inherit hardwareConfig; }; };
   refused = config: map (a: a.message) (builtins.filter (a: !a.assertion) config.assertions);
 in
 {
@@ -45,7 +45,7 @@ in
     in
     t.equal config.hardware.cpu.intel.updateMicrocode false;
   "hardware/nothing is read where it is switched off, or the directory is another one" = first (
-    map (said: t.holds "it is not read" (refused (found (installed // folder said)) != [ ])) [
+    map (given: t.holds "it is not read" (refused (found (installed // directory given)) != [ ])) [
       false
       "./elsewhere"
     ]

@@ -271,7 +271,7 @@ each "X-07: there is no login without a key" (
   );
   "images/the list and the directory agree" =
     let
-      folder = ../../provisioners;
+      directory = ../../provisioners;
     in
     t.equal (map baseNameOf (builtins.attrValues images)) (
       builtins.filter (
@@ -282,6 +282,6 @@ each "X-07: there is no login without a key" (
           "image.nix"
           "netboot.nix"
         ])
-      ) (builtins.attrNames (builtins.readDir folder))
+      ) (builtins.attrNames (builtins.readDir directory))
     );
 }

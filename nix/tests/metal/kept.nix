@@ -204,7 +204,7 @@ lib.concatMapAttrs (profile: plain: {
 
   "alone/an older installation on a disk that is not configured stops this one" =
     let
-      create = name: said: (data said).disko.devices.disk.${name}._create;
+      create = name: given: (data given).disko.devices.disk.${name}._create;
       simple = create "main" { };
     in
     first [
@@ -232,7 +232,7 @@ lib.concatMapAttrs (profile: plain: {
 
   "kept/a pool with too few of its disks is not created again" =
     let
-      pool = said: (data (said // { profile = "zfs"; })).disko.devices.zpool;
+      pool = given: (data (given // { profile = "zfs"; })).disko.devices.zpool;
       create = (pool { }).nix8sdata._create;
     in
     first [
@@ -287,7 +287,8 @@ lib.concatMapAttrs (profile: plain: {
     ];
   "before/all that can stop an installation is looked at" =
     let
-      looks = said: builtins.head (lib.splitString "stopped=$?" (data said).disko.devices._legacyDestroy);
+      looks =
+        given: builtins.head (lib.splitString "stopped=$?" (data given).disko.devices._legacyDestroy);
       simple = looks { };
       sealed = looks { inherit encryption; };
       zfs = looks { profile = "zfs"; };

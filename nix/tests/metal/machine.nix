@@ -99,7 +99,7 @@ in
   "machine/the first start is noted, and the mark is where an installer looks" =
     let
       service = (t.config { }).systemd.services.nix8s-identity;
-      esps = said: (t.config said).systemd.services.nix8s-identity.environment.ESPS;
+      esps = given: (t.config given).systemd.services.nix8s-identity.environment.ESPS;
     in
     first [
       (t.equal service.wantedBy [ "multi-user.target" ])
@@ -194,7 +194,7 @@ in
 
   "machine/one that has left is what its user says of it, without Kubernetes" =
     let
-      said.member = {
+      given.member = {
         install = {
           enable = false;
           disk = null;
@@ -210,7 +210,7 @@ in
         };
         nixosModules = [ { boot.initrd.kernelModules = [ "controller" ]; } ];
       };
-      outputs = t.nix8s.fromDocument (t.document said) {
+      outputs = t.nix8s.fromDocument (t.document given) {
         modules = [ { nix8s.nixosModulesFor.c-m = [ { services.irqbalance.enable = true; } ]; } ];
       };
       is =
@@ -235,7 +235,7 @@ in
 
   "X-23: swap where the kubelet does not bear it" =
     let
-      said = {
+      given = {
         cluster.distribution = "kubeadm";
         member.install.swapSize = "8G";
       };
@@ -243,7 +243,7 @@ in
     if (import ../../distributions).kubeadm.swapAllowed or true then
       null
     else
-      t.refuses said "clusters.c.members.m.install.swapSize: kubeadm's kubelet does not start with swap";
+      t.refuses given "clusters.c.members.m.install.swapSize: kubeadm's kubelet does not start with swap";
   "X-23: swap where there is no kubelet" = t.evaluates {
     cluster.distribution = "kubeadm";
     member = {
@@ -264,15 +264,15 @@ in
   } "clusters.c.members.m.stateVersion: not set";
   "machine/the profile minimal" =
     let
-      said.member.profiles = [
+      given.member.profiles = [
         "minimal"
         "worker"
       ];
     in
     first [
-      (t.evaluates said)
-      (t.equal (t.config said).documentation.enable false)
-      (t.equal (t.config said).warnings [ ])
+      (t.evaluates given)
+      (t.equal (t.config given).documentation.enable false)
+      (t.equal (t.config given).warnings [ ])
     ];
   "machine/a profile that is not nix8s's" = t.warns {
     member.profiles = [ "storage" ];

@@ -2,8 +2,8 @@
 { lib, t, ... }:
 let
   network = network: { member = { inherit network; }; };
-  unit = said: name: (t.config said).systemd.network.units.${name}.text;
-  main = said: unit said "40-nix8s.network";
+  unit = given: name: (t.config given).systemd.network.units.${name}.text;
+  main = given: unit given "40-nix8s.network";
   first = checks: lib.findFirst (check: check != null) null checks;
   static = {
     dhcp = false;
@@ -59,18 +59,18 @@ in
     ];
   "network/a written address is the machine's where its network is written too" =
     let
-      said = {
+      given = {
         prefixLength = 25;
         gateway = "10.0.0.1";
       };
-      text = main (network (said // { interface = "eno1"; }));
+      text = main (network (given // { interface = "eno1"; }));
     in
     first [
       (t.contains text "Address=10.0.0.11/25")
       (t.contains text "DHCP=no")
-      (t.contains (main (network (said // { dhcp = true; }))) "DHCP=yes")
+      (t.contains (main (network (given // { dhcp = true; }))) "DHCP=yes")
       # Without a gateway there would be no route out of that network.
-      (t.contains (main (network (removeAttrs said [ "gateway" ]))) "DHCP=yes")
+      (t.contains (main (network (removeAttrs given [ "gateway" ]))) "DHCP=yes")
     ];
   "X-18: a static address by the name of the interface" = t.contains (main (network {
     dhcp = false;
@@ -112,7 +112,7 @@ in
 
   "network/a bond has the machine's address" =
     let
-      said = network (
+      given = network (
         removeAttrs static [ "mac" ]
         // {
           interface = "eno1";
@@ -126,19 +126,19 @@ in
           };
         }
       );
-      text = main said;
-      made = unit said "20-bond0.netdev";
+      text = main given;
+      made = unit given "20-bond0.netdev";
     in
     first [
-      (t.evaluates said)
+      (t.evaluates given)
       (t.contains text "Name=bond0")
       (t.contains text "Address=10.0.0.11/24")
       (t.contains text "Address=10.0.100.10/24")
       (t.contains text "VLAN=storage")
-      (t.contains (unit said "30-eno1.network") "Bond=bond0")
-      (t.contains (unit said "30-eno2.network") "Bond=bond0")
-      (t.contains (unit said "20-storage.netdev") "Id=200")
-      (t.contains (unit said "30-storage.network") "Address=10.0.200.10/24")
+      (t.contains (unit given "30-eno1.network") "Bond=bond0")
+      (t.contains (unit given "30-eno2.network") "Bond=bond0")
+      (t.contains (unit given "20-storage.netdev") "Id=200")
+      (t.contains (unit given "30-storage.network") "Address=10.0.200.10/24")
       (t.contains made "Mode=802.3ad")
       (t.contains made "MIIMonitorSec=50ms")
       (t.contains made "LACPTransmitRate=fast")
@@ -239,7 +239,7 @@ in
     ];
   "network/MTU and routes of the machine's own link, and of a VLAN" =
     let
-      said = network {
+      given = network {
         interface = "eno1";
         mtu = 9000;
         routes = [
@@ -255,17 +255,17 @@ in
       };
     in
     first [
-      (t.contains (main said) "MTUBytes=9000")
-      (t.contains (main said) "Destination=172.16.0.0/12\nGateway=10.0.0.2")
-      (t.contains (unit said "30-storage.network") "MTUBytes=1400")
-      (t.evaluates said)
+      (t.contains (main given) "MTUBytes=9000")
+      (t.contains (main given) "Destination=172.16.0.0/12\nGateway=10.0.0.2")
+      (t.contains (unit given "30-storage.network") "MTUBytes=1400")
+      (t.evaluates given)
     ];
   "network/a bond of nothing" = t.refuses (network {
     bonds.bond0.mode = "802.3ad";
   }) "network.bonds.bond0.interfaces: the bond has no interfaces";
   "network/the interface that a bond prefers" =
     let
-      said = network {
+      given = network {
         bonds.bond0 = {
           interfaces = [
             "eno1"
@@ -277,9 +277,9 @@ in
       };
     in
     first [
-      (t.contains (unit said "30-eno2.network") "PrimarySlave=true")
-      (t.lacks (unit said "30-eno1.network") "PrimarySlave")
-      (t.evaluates said)
+      (t.contains (unit given "30-eno2.network") "PrimarySlave=true")
+      (t.lacks (unit given "30-eno1.network") "PrimarySlave")
+      (t.evaluates given)
       (t.refuses (network {
         bonds.bond0 = bond // {
           options.primary = "eno3";
@@ -293,7 +293,7 @@ in
   }) "network.bonds.bond0.options: mimon is not an option";
   "network/a VLAN on an interface of its own" =
     let
-      said = network {
+      given = network {
         vlans.storage = {
           id = 200;
           interface = "eno9";
@@ -302,8 +302,8 @@ in
       };
     in
     first [
-      (t.contains (unit said "30-eno9.network") "VLAN=storage")
-      (t.lacks (main said) "VLAN")
+      (t.contains (unit given "30-eno9.network") "VLAN=storage")
+      (t.lacks (main given) "VLAN")
     ];
   "network/a VLAN on the interface with the MAC address" = t.contains (main (
     network (static // { vlans.storage.id = 200; })
@@ -329,17 +329,17 @@ in
       );
       link = unit onMac "30-${mac}.network";
       is =
-        said: name:
+        given: name:
         first [
-          (t.contains (main said) "Name=vlan100")
-          (t.contains (main said) "Address=10.0.0.11/24")
-          (t.lacks (main said) "VLAN=")
-          (t.contains (unit said name) "VLAN=storage\nVLAN=vlan100")
-          (t.evaluates said)
+          (t.contains (main given) "Name=vlan100")
+          (t.contains (main given) "Address=10.0.0.11/24")
+          (t.lacks (main given) "VLAN=")
+          (t.contains (unit given name) "VLAN=storage\nVLAN=vlan100")
+          (t.evaluates given)
         ];
       static =
-        said:
-        lib.recursiveUpdate said {
+        given:
+        lib.recursiveUpdate given {
           member.network = {
             dhcp = false;
             gateway = "10.0.0.1";
@@ -368,24 +368,24 @@ in
 
   "network/eth0 is a name where nothing else names" =
     let
-      said = network {
+      given = network {
         dhcp = false;
         interface = "eth0";
       };
     in
     first [
-      (t.equal (t.config said).networking.usePredictableInterfaceNames false)
-      (t.warns said "eth0: the kernel numbers interfaces")
+      (t.equal (t.config given).networking.usePredictableInterfaceNames false)
+      (t.warns given "eth0: the kernel numbers interfaces")
     ];
   "network/eth0 is there wherever the document has it" =
     let
       mac = "aa:bb:cc:dd:ee:01";
-      has = said: t.equal (t.config said).networking.usePredictableInterfaceNames false;
+      has = given: t.equal (t.config given).networking.usePredictableInterfaceNames false;
       vip = {
         vip = "10.0.0.5";
         interface = "eth0";
       };
-      k3s = said: (t.config said).systemd.units."k3s.service".text;
+      k3s = given: (t.config given).systemd.units."k3s.service".text;
       byMac = network {
         inherit mac;
         interface = "eth0";
@@ -466,7 +466,7 @@ in
     ];
   "network/the host id follows from the name" =
     let
-      id = said: (t.config said).networking.hostId;
+      id = given: (t.config given).networking.hostId;
     in
     first [
       (t.equal (id { }) (builtins.substring 0 8 (builtins.hashString "sha256" "c-m")))

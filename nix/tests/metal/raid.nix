@@ -4,7 +4,7 @@ let
   disk = "/dev/disk/by-id/nvme-system";
   other = "/dev/disk/by-id/ata-other";
   install = install: { member = { inherit install; }; };
-  laidOut = said: (t.config said).disko.devices;
+  laidOut = given: (t.config given).disko.devices;
   first = checks: lib.findFirst (check: check != null) null checks;
 in
 {

@@ -14,8 +14,8 @@ in
   "started/the start waits for encrypted disks that it could do without" =
     let
       after =
-        said:
-        (t.config (install ({ inherit encryption; } // said)))
+        given:
+        (t.config (install ({ inherit encryption; } // given)))
         .boot.initrd.systemd.services.initrd-cleanup.after;
     in
     first [
@@ -38,10 +38,10 @@ in
   "started/zfs is found on a disk without a serial number" =
     let
       nodes =
-        said: more:
+        given: more:
         (t.config {
           member = more // {
-            install = said // {
+            install = given // {
               profile = "zfs";
             };
           };
@@ -63,15 +63,15 @@ in
           cluster = { inherit distribution; };
         });
       closed =
-        distribution: folder: service:
+        distribution: directory: service:
         let
           unit = (on distribution).systemd.services.nix8s-etcd-folder;
         in
         first [
-          (t.equal unit.unitConfig.RequiresMountsFor [ folder ])
+          (t.equal unit.unitConfig.RequiresMountsFor [ directory ])
           (t.equal unit.before [ service ])
           (t.equal unit.wantedBy [ service ])
-          (t.contains unit.serviceConfig.ExecStart "chmod 0700 ${folder}")
+          (t.contains unit.serviceConfig.ExecStart "chmod 0700 ${directory}")
         ];
     in
     first [

@@ -83,7 +83,7 @@ in
   } "ssh.sudo: sudo asks for a password, and ops has none";
   "users/users of the document" =
     let
-      said = {
+      given = {
         users.ann = {
           authorizedKeys = [ key ];
           sudo = "password";
@@ -92,11 +92,11 @@ in
         };
         users.x-note = "handed on";
       };
-      config = t.config said;
+      config = t.config given;
       inherit (config.users.users) ann;
     in
     first [
-      (t.evaluates said)
+      (t.evaluates given)
       (t.equal ann.openssh.authorizedKeys.keys [ key ])
       (t.equal ann.hashedPasswordFile "/etc/secrets/ann")
       (t.equal (lib.sort lib.lessThan ann.extraGroups) [

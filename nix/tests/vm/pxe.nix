@@ -31,7 +31,7 @@ let
         { system.extraDependencies = lib.mkForce [ ]; }
       ];
     }).config.system.build;
-  folder = pkgs.symlinkJoin {
+  directory = pkgs.symlinkJoin {
     name = "nix8s-netboot";
     paths = [
       installer.netbootRamdisk
@@ -47,7 +47,7 @@ in
   testScript = ''
     machine = create_machine(
         "${lib.getExe' pkgs.qemu_test "qemu-kvm"} -m 4096 -smp 2 -nographic -boot n"
-        + " -netdev user,id=net0,tftp=${folder}/,bootfile=netboot.ipxe -device virtio-net-pci,netdev=net0",
+        + " -netdev user,id=net0,tftp=${directory}/,bootfile=netboot.ipxe -device virtio-net-pci,netdev=net0",
         name="machine",
     )
     machine.start()

@@ -20,17 +20,17 @@ use super::evaluate;
 /// The output `nix8s` of each flake.
 const OUTPUTS: &str = r#"
   let
-    flake = folder: inputs: ((import (root + "/templates/${folder}/flake.nix")).outputs inputs).nix8s;
+    flake = template: inputs: ((import (root + "/templates/${template}/flake.nix")).outputs inputs).nix8s;
     nix8s = {
-      lib = ours;
-      flakeModules = import (root + "/nix") { nix8sLib = ours; package = _: null; };
+      lib = nix8sLib;
+      flakeModules = import (root + "/nix") { inherit nix8sLib; package = _: null; };
     };
   in
-  lib.mapAttrs (name: _: (ours.fromDocument (import (root + "/nix/tests/examples/${name}")) { }).nix8s)
+  lib.mapAttrs (name: _: (nix8sLib.fromDocument (import (root + "/nix/tests/examples/${name}")) { }).nix8s)
     (builtins.readDir (root + "/nix/tests/examples"))
   // {
     "templates/flake" = flake "flake" { inherit nixpkgs flake-parts nix8s; self = { }; };
-    "templates/nico" = (ours.fromClusterNix { dir = root + "/templates/nico"; version = "1.32"; }).nix8s;
+    "templates/nico" = (nix8sLib.fromClusterNix { dir = root + "/templates/nico"; version = "1.32"; }).nix8s;
   }
 "#;
 
@@ -38,14 +38,14 @@ const OUTPUTS: &str = r#"
 const MEANINGS: &str = r#"
   let
     meaning = document:
-      let inherit (ours.systems { inherit document; }) fleet; in
+      let inherit (nix8sLib.systems { inherit document; }) fleet; in
       {
         inherit (fleet) nixpkgs users;
         # Without what says nothing about systems.
         clusters = lib.mapAttrs (_: cluster: removeAttrs cluster [ "gates" "upgrade" ]) fleet.clusters;
       };
   in
-  lib.mapAttrs (_: lib.mapAttrs (_: meaning)) said
+  lib.mapAttrs (_: lib.mapAttrs (_: meaning)) given
 "#;
 
 fn source(name: &str, at: At, bytes: Vec<u8>) -> Vec<Source> {

@@ -28,7 +28,7 @@ const EXPRESSION: &str = r#"
     facts = import (root + "/nix/tests/facts.nix") { inherit lib; };
     # The machines' own systems, and not the images that install them.
     names = document: builtins.concatMap
-      (cluster: lib.mapAttrsToList (member: said: said.name or "${cluster}-${member}") document.clusters.${cluster}.members)
+      (cluster: lib.mapAttrsToList (member: given: given.name or "${cluster}-${member}") document.clusters.${cluster}.members)
       (builtins.attrNames document.clusters);
     of = document: outputs:
       let machines = lib.getAttrs (names document) outputs.nixosConfigurations; in
@@ -39,13 +39,13 @@ const EXPRESSION: &str = r#"
             if failed == [ ] then machine.config.system.build.toplevel.drvPath else map (a: a.message) failed)
           machines;
       };
-    yaml = _: document: of document (ours.fromDocument (today document) { root = /. + said.project; });
-    nix = name: let document = import (root + "/nix/tests/examples/${name}"); in of document (ours.fromDocument document { });
-    nico = ours.fromClusterNix { dir = root + "/templates/nico"; version = "1.32"; };
+    yaml = _: document: of document (nix8sLib.fromDocument (today document) { root = /. + given.project; });
+    nix = name: let document = import (root + "/nix/tests/examples/${name}"); in of document (nix8sLib.fromDocument document { });
+    nico = nix8sLib.fromClusterNix { dir = root + "/templates/nico"; version = "1.32"; };
   in
   {
     release = lib.version;
-    examples = builtins.mapAttrs yaml said.documents
+    examples = builtins.mapAttrs yaml given.documents
       // builtins.mapAttrs (name: _: nix name) (builtins.readDir (root + "/nix/tests/examples"))
       // { "nico" = of nico.nix8s nico; };
   }

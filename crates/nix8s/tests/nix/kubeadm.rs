@@ -19,11 +19,11 @@ const FILES: &str = r#"
       type = "derivation";
       name = "kubernetes";
       outPath = "/nix/store/00000000000000000000000000000000-kubernetes";
-      inherit (said) version;
+      inherit (given) version;
     };
     cluster = {
       distribution = "kubeadm";
-      version = lib.versions.majorMinor said.version;
+      version = lib.versions.majorMinor given.version;
       kubeadm = { inherit package; };
     };
     files = more: (t.config (more // { cluster = lib.recursiveUpdate cluster (more.cluster or { }); })).nix8s.kubeadm.files;
@@ -147,7 +147,7 @@ const SNAPSHOT: &str = r#"
     t = import (root + "/nix/tests/harness.nix") { inherit nixpkgs disko lib; };
     cluster = {
       distribution = "kubeadm";
-      etcd.snapshot = { interval = "6h"; dir = said.folder; };
+      etcd.snapshot = { interval = "6h"; dir = given.directory; };
     };
   in (t.config { inherit cluster; }).systemd.services.nix8s-etcd-snapshot.script
 "#;
@@ -157,7 +157,7 @@ const SNAPSHOT: &str = r#"
 fn snapshots_are_made_whichever_loopback_etcd_listens_on() {
     let directory = tempfile::tempdir().expect("a directory");
     let (root, kept) = (directory.path().join("root"), directory.path().join("kept"));
-    let Some(script) = evaluate(&json!({ "folder": kept }), SNAPSHOT) else { return };
+    let Some(script) = evaluate(&json!({ "directory": kept }), SNAPSHOT) else { return };
     let script = script.as_str().expect("a string");
     let find = format!("etcd_find {}", root.display());
     assert!(script.contains("etcd_find \"\""), "{script}");

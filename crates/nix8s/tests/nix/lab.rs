@@ -31,11 +31,11 @@ const EXPRESSION: &str = r#"
             agent = { role = "worker"; ip = "10.80.0.212"; install.disk = "/dev/sda"; };
           };
         };
-        made = ours.fromDocument { clusters.c = lib.recursiveUpdate cluster settings; } { };
+        made = nix8sLib.fromDocument { clusters.c = lib.recursiveUpdate cluster settings; } { };
       in
       record { control-plane = made.nixosConfigurations.c-server; worker = made.nixosConfigurations.c-agent; };
   in
-  builtins.mapAttrs machines said
+  builtins.mapAttrs machines given
 "#;
 
 #[test]

@@ -50,12 +50,12 @@ fn evaluated(mut nix: Command) -> Value {
     serde_json::from_slice(&output.stdout).expect("nix prints JSON")
 }
 
-/// The command that evaluates an expression with `nixpkgs`, `lib`, `disko` and `ours` (`nix8s.lib`) in scope, and the
-/// test's data in `said`; and a directory that must exist while it runs. `None` if there is no Nix.
+/// The command that evaluates an expression with `nixpkgs`, `lib`, `disko` and `nix8sLib` (`nix8s.lib`) in scope, and the
+/// test's data in `given`; and a directory that must exist while it runs. `None` if there is no Nix.
 fn command(printed: &Value, expression: &str) -> Option<(Command, TempDir)> {
     let (Some(mut nix), Some([nixpkgs, disko, flake_parts])) = (nix(), inputs()) else { return None };
     let directory = tempfile::tempdir().expect("a directory");
-    let file = directory.path().join("said.json");
+    let file = directory.path().join("given.json");
     std::fs::write(&file, serde_json::to_vec(printed).expect("it was JSON")).expect("it can be written");
     let whole = format!(
         "let
@@ -64,8 +64,8 @@ fn command(printed: &Value, expression: &str) -> Option<(Command, TempDir)> {
            disko.nixosModules.disko = import {disko}/module.nix;
            flake-parts = (import {flake_parts}/flake.nix).outputs {{ nixpkgs-lib = nixpkgs; self = {{ }}; }};
            root = {ROOT};
-           ours = import (root + \"/nix/lib\") {{ inherit nixpkgs disko; }};
-           said = builtins.fromJSON (builtins.readFile {});
+           nix8sLib = import (root + \"/nix/lib\") {{ inherit nixpkgs disko; }};
+           given = builtins.fromJSON (builtins.readFile {});
          in {expression}",
         file.display()
     );

@@ -312,16 +312,16 @@ fn every_throw_names_a_path_and_a_reason() {
     for (document, begins) in cases {
         let expression = r#"
           let
-            of = ours.systems {
-              document = removeAttrs said [ "modulesFor" "root" ];
-              modulesFor = said.modulesFor or { };
-              root = if said ? root then /. + said.root else null;
+            of = nix8sLib.systems {
+              document = removeAttrs given [ "modulesFor" "root" ];
+              modulesFor = given.modulesFor or { };
+              root = if given ? root then /. + given.root else null;
             };
           in
-          if said ? dir then ours.fromClusterNix { dir = /. + said.dir; } else
-          if said ? own then (import (root + "/nix/lib/configuration.nix") {
+          if given ? dir then nix8sLib.fromClusterNix { dir = /. + given.dir; } else
+          if given ? own then (import (root + "/nix/lib/configuration.nix") {
             nixosConfigurations.there = { };
-            name = said.own;
+            name = given.own;
             cluster = "c";
             machine = "m";
             version = "1.32";

@@ -31,10 +31,10 @@ const MACHINES: [&str; 9] = [
 
 const EXPRESSION: &str = r#"
   import (root + "/nix/tests/secrets.nix") {
-    inherit lib ours;
-    inherit (said) secret machines;
+    inherit lib nix8sLib;
+    inherit (given) secret machines;
     kubernetes = lib.versions.majorMinor nixpkgs.legacyPackages.x86_64-linux.kubernetes.version;
-    files = /. + said.files;
+    files = /. + given.files;
   }
 "#;
 
