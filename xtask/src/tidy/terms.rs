@@ -26,8 +26,8 @@ const TERMS: &[(&str, &str)] = &[
     ("whomever", "any user, any program"),
     ("shall", "will, should"),
     ("told", "reported, printed, configured"),
-    ("stand under", "are under"),
-    ("stand here", "are possible"),
+    ("stand", "are"),
+    ("stands", "is"),
     ("lie on", "are on"),
     ("lies on", "is on"),
     ("goes astray", "is lost"),
@@ -43,13 +43,26 @@ const TERMS: &[(&str, &str)] = &[
     ("folders", "directories"),
     ("bad system", "failed system"),
     ("bad systems", "failed systems"),
+    ("armed", "unconfirmed"),
+    ("consent", "approval"),
+    ("a text", "a string"),
+    ("last look", "last observation"),
+    ("next look", "next observation"),
+    ("v0.6", "nix8s 0.6"),
+];
+
+/// Words that are not used in docs and messages. `folder` alone is a key of the configuration.
+const PROSE_TERMS: &[(&str, &str)] = &[
+    ("ours", "managed by nix8s"),
+    ("a folder", "a directory"),
+    ("the folder", "the directory"),
+    ("this folder", "this directory"),
+    ("its folder", "its directory"),
 ];
 
 /// Words that are not used in comments either. Messages may still contain them, because tests and users know
 /// their wording.
 const COMMENT_TERMS: &[(&str, &str)] = &[
-    ("stand", "are"),
-    ("stands", "is"),
     ("folder", "directory"),
     ("gate", "health check"),
     ("gates", "health checks"),
@@ -112,7 +125,7 @@ fn in_prose(file: &File) -> Vec<String> {
         let begins = if std::mem::replace(&mut continues, line.ends_with('\\')) { "\"" } else { "" };
         if is_prose { line.to_lowercase() } else { printed(&format!("{begins}{line}")) }
     };
-    complaints(&file.path, shipped, read, TERMS)
+    complaints(&file.path, shipped, read, &[TERMS, PROSE_TERMS].concat())
 }
 
 fn in_comments(file: &File) -> Vec<String> {
@@ -181,13 +194,14 @@ fn printed(line: &str) -> String {
     texts.collect::<Vec<_>>().join("\n").to_lowercase()
 }
 
-/// Whether a text contains a term as separate words, and not as code.
+/// Whether a string contains a term as separate words, and not as code.
 fn has(text: &str, term: &str) -> bool {
     let is_word = |c: Option<char>| c.is_some_and(|c| c.is_alphanumeric() || "_-{}`".contains(c));
     text.match_indices(term).any(|(at, _)| {
-        // `NODE:foreign` is code.
+        // `NODE:foreign`, `$ours` and `switch/armed.json` are code.
         let before = text[..at].chars().next_back();
-        !is_word(before) && before != Some(':') && !is_word(text[at + term.len()..].chars().next())
+        let is_code = matches!(before, Some(':' | '$' | '/'));
+        !is_word(before) && !is_code && !is_word(text[at + term.len()..].chars().next())
     })
 }
 
@@ -207,6 +221,14 @@ mod tests {
         let message = ("nix/a.nix", "# nobody\n{\n  description = \"is made anew\";\n}\n");
         assert_eq!(found.len(), 5, "{found:?}");
         assert_eq!(check(&with(&[message])).len(), 2);
+    }
+
+    #[test]
+    fn keys_paths_and_shell_variables_are_not_prose() {
+        let prose = "It is armed, and ours.\nA text stands in the folder.\n";
+        let code = "Set s3.folder, read switch/armed.json, or echo $ours.\n";
+        assert_eq!(check(&with(&[("docs/a.md", prose)])).len(), 5);
+        assert!(check(&with(&[("docs/a.md", code)])).is_empty());
     }
 
     #[test]

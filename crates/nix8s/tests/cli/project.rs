@@ -78,7 +78,7 @@ impl Project {
         }
     }
 
-    /// Creates the files that the real lsblk(8) reads for a disk: with a partition of ours, and one with LUKS that
+    /// Creates the files that the real lsblk(8) reads for a disk: with a partition of nix8s, and one with LUKS that
     /// contains ZFS.
     pub fn disk(&self) {
         let link = |to: &str, name: &str| {
