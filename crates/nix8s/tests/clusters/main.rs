@@ -6,6 +6,7 @@ mod alone;
 mod api;
 mod authorities;
 mod background;
+mod complete;
 mod created;
 mod doctor;
 mod facts;

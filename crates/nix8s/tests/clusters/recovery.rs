@@ -1,6 +1,7 @@
 //! Recovery: all control planes from a backup, and a cluster that has lost the majority of etcd.
 
 use std::io::Read;
+use std::path::Path;
 
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
@@ -21,6 +22,13 @@ use crate::real::text;
 const WEB: &str = r#"{ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": "web" }, "spec": { "replicas": 2,
     "selector": { "matchLabels": { "app": "web" } }, "template": { "metadata": { "labels": { "app": "web" } }, "spec": {
       "terminationGracePeriodSeconds": 1, "containers": [{ "name": "web", "image": "lab/web:1" }] } } } }"#;
+
+/// Creates a Deployment and a Secret.
+fn deploy(lab: &Lab) {
+    apply(lab, "web", WEB);
+    kubectl(lab, &["create", "secret", "generic", "word", "--from-literal=word=hunter2"]);
+    runs(lab);
+}
 
 fn runs(lab: &Lab) {
     kubectl(lab, &["rollout", "status", "deployment/web", "--timeout=180s"]);
@@ -66,9 +74,7 @@ fn described(lab: &Lab, bytes: &[u8], key: &str, value: &str) -> String {
 /// All control planes are lost, and the user has a backup.
 pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distribution) {
     let version = distribution.on_nodes(FIRST);
-    apply(lab, "web", WEB);
-    kubectl(lab, &["create", "secret", "generic", "word", "--from-literal=word=hunter2"]);
-    runs(lab);
+    deploy(lab);
     let made = nix8s(lab, &["backup", "now"], 0);
     assert!(made.contains("prod-") && made.contains(".backups"), "{made}");
     let checked = nix8s(lab, &["backup", "check"], 0);
@@ -152,27 +158,47 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     runs(lab);
 }
 
-fn comes_back_from_a_backup_and_from_one_member(distribution: Distribution) {
+#[test]
+#[ignore = "takes minutes: make test-features"]
+fn kubeadm_comes_back_from_one_member() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
-    let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"];
-    lab.cluster_of(distribution, FIRST, &[]);
-    install(&lab, distribution);
-    comes_back_from_a_backup(&lab, &nodes, distribution);
-    comes_back_from_one_member(&lab, &nodes, distribution);
-    let status = json(&lab, &["status", "-o", "json"]);
-    assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
+    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
+    install(&lab, Distribution::Kubeadm);
+    deploy(&lab);
+    comes_back_from_one_member(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], Distribution::Kubeadm);
 }
 
-#[test]
-#[ignore = "takes minutes: make test-features"]
-fn k3s_comes_back_from_a_backup_and_from_one_member() {
-    comes_back_from_a_backup_and_from_one_member(Distribution::K3s);
-}
+/// Starts two members of etcd on the host, and prints what `recover` learns of the second one: as a learner, and once it has a vote.
+const LEARNER: &str = r#"set -eu
+    PATH=/opt/kubernetes/programs/etcd:$PATH
+    member() {
+      etcd --name=$1 --data-dir=/tmp/$1/var/lib/etcd --initial-cluster=$3 --initial-cluster-state=$4 --log-outputs=/tmp/$1.log \
+        --listen-client-urls=http://127.0.0.1:${2}79 --advertise-client-urls=http://127.0.0.1:${2}79 \
+        --listen-peer-urls=http://127.0.0.1:${2}80 --initial-advertise-peer-urls=http://127.0.0.1:${2}80 >/dev/null 2>&1 &
+    }
+    # A write that the second member has applied is in its log, with what was committed before.
+    end() {
+      etcdctl put key $1 >/dev/null
+      until [ "$(etcdctl --endpoints=127.0.0.1:2479 get key --consistency=s --print-value-only 2>/dev/null)" = $1 ]; do sleep 0.2; done
+      etcdctl put key next >/dev/null
+      /usr/local/sbin/nix8s on-node --root /tmp/b etcd-end
+    }
+    member a 23 a=http://127.0.0.1:2380 new
+    until etcdctl member add b --learner --peer-urls=http://127.0.0.1:2480 >/dev/null 2>&1; do sleep 0.2; done
+    member b 24 a=http://127.0.0.1:2380,b=http://127.0.0.1:2480 existing
+    end learner
+    until etcdctl member promote $(etcdctl member list | sed -n 's/,.*, true$//p') >/dev/null 2>&1; do sleep 0.2; done
+    end voter
+    pkill -KILL -x etcd"#;
 
 #[test]
-#[ignore = "takes minutes: make test-features"]
-fn kubeadm_comes_back_from_a_backup_and_from_one_member() {
-    comes_back_from_a_backup_and_from_one_member(Distribution::Kubeadm);
+fn a_learner_of_etcd_is_no_member_to_continue_with() {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
+    let host = lab.host("cp1");
+    host.put(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/sbin/nix8s");
+    let ran = host.run(&["timeout", "300", "sh", "-c", LEARNER]);
+    let ends: Vec<&str> = ran.stdout.lines().collect();
+    assert!(matches!(ends[..], ["null", voter] if voter.contains("index")), "{ends:?}: {}", ran.stderr);
 }
 
 /// An upgrade is taken back: the machines return to the release before it, and the cluster to its state of that time.
@@ -183,9 +209,7 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
     let [before, after] = [VERSIONS[0], VERSIONS[1]].map(|version| distribution.version(version));
     lab.cluster_of(distribution, VERSIONS[0], &[]);
     install(&lab, distribution);
-    apply(&lab, "web", WEB);
-    kubectl(&lab, &["create", "secret", "generic", "word", "--from-literal=word=hunter2"]);
-    runs(&lab);
+    deploy(&lab);
     nix8s(&lab, &["backup", "now"], 0);
 
     edit(&lab, |configuration| configuration.replace(before.as_str(), &after));
@@ -220,6 +244,7 @@ fn an_upgrade_of_kubeadm_is_taken_back() {
 
 /// The machine of the only control plane is gone, and another one takes its place. The worker keeps its pods meanwhile.
 #[test]
+#[ignore = "takes minutes: make test-features"]
 fn a_cluster_returns_on_a_new_machine() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "w1"]) else { return };
     lab.cluster(&[]);
@@ -229,9 +254,7 @@ fn a_cluster_returns_on_a_new_machine() {
         members.map(|line| format!("{line}\n")).collect()
     });
     install(&lab, Distribution::K3s);
-    apply(&lab, "web", WEB);
-    kubectl(&lab, &["create", "secret", "generic", "word", "--from-literal=word=hunter2"]);
-    runs(&lab);
+    deploy(&lab);
     nix8s(&lab, &["backup", "now"], 0);
 
     lab.host("cp1").power_off();

@@ -1,4 +1,4 @@
-//! The whole process on real hosts: from installers to a Ready cluster, and then its failures.
+//! Rollouts on real hosts, and failures of small clusters.
 
 use std::fs;
 use std::io::BufRead;
@@ -15,11 +15,9 @@ use crate::background::Apply;
 use crate::real::WELL;
 use crate::real::apply;
 use crate::real::command;
-use crate::real::is_well;
 use crate::real::json;
 use crate::real::kubectl;
 use crate::real::nix8s;
-use crate::real::pods_reach_each_other;
 use crate::real::secrets;
 use crate::real::text;
 
@@ -30,29 +28,6 @@ const UP: &str = r#""activation": "ip link set eth0 up""#;
 fn project(lab: &Lab) {
     lab.cluster(&[("w1", UP)]);
     secrets(lab);
-}
-
-/// A new user's first steps: from installers to a cluster.
-#[test]
-fn three_control_planes_and_two_workers() {
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1", "w2"]) else {
-        return;
-    };
-    let kubernetes = lab.kubernetes();
-    project(&lab);
-    let plan = nix8s(&lab, &["plan"], 0);
-    assert!(plan.contains("install:prod-w1"), "{plan}");
-    nix8s(&lab, &["apply", "--yes"], 0);
-    let all = r#" == ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"]"#;
-    kubernetes.wait_until("/api/v1/nodes", &format!("{WELL}{all}"));
-    let status = json(&lab, &["status", "-o", "json"]);
-    let machines = status["clusters"][0]["machines"].as_object().unwrap();
-    assert!(machines.values().all(|machine| machine["stage"] == "ready"), "{status}");
-    let again = nix8s(&lab, &["apply", "--yes"], 0);
-    assert!(again.contains("prod is as configured: nothing was done."), "{again}");
-    let nodes = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"];
-    is_well(&lab, &nodes, &Distribution::K3s.version(FIRST));
-    pods_reach_each_other(&lab, nodes.len());
 }
 
 /// Updates the kernel of every machine, while a budget blocks the eviction of a pod. nix8s is killed during that drain.

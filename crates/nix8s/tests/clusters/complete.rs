@@ -1,0 +1,52 @@
+//! Three control planes and two workers of each distribution: from installers to a cluster, and back from the loss of control planes.
+//!
+//! These take longest, so they begin first, by the name of this file.
+
+use nix8s_lab::Distribution;
+use nix8s_lab::FIRST;
+use nix8s_lab::Lab;
+
+use crate::kubeadm::certificates_are_renewed_one_after_the_other;
+use crate::real::install;
+use crate::real::is_well;
+use crate::real::json;
+use crate::real::nix8s;
+use crate::real::pods_reach_each_other;
+use crate::real::secrets;
+use crate::recovery::comes_back_from_a_backup;
+use crate::recovery::comes_back_from_one_member;
+
+const HOSTS: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
+const NODES: [&str; 5] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"];
+
+#[test]
+fn k3s_is_installed_and_comes_back_from_a_backup_and_from_one_member() {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
+    lab.cluster(&[]);
+    secrets(&lab);
+    let plan = nix8s(&lab, &["plan"], 0);
+    assert!(plan.contains("install:prod-w1"), "{plan}");
+    nix8s(&lab, &["apply", "--yes"], 0);
+    let status = json(&lab, &["status", "-o", "json"]);
+    let machines = status["clusters"][0]["machines"].as_object().unwrap();
+    assert!(machines.values().all(|machine| machine["stage"] == "ready"), "{status}");
+    let again = nix8s(&lab, &["apply", "--yes"], 0);
+    assert!(again.contains("prod is as configured: nothing was done."), "{again}");
+    is_well(&lab, &NODES, &Distribution::K3s.version(FIRST));
+    pods_reach_each_other(&lab, NODES.len());
+    comes_back_from_a_backup(&lab, &NODES, Distribution::K3s);
+    comes_back_from_one_member(&lab, &NODES, Distribution::K3s);
+    let status = json(&lab, &["status", "-o", "json"]);
+    assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
+}
+
+#[test]
+fn kubeadm_is_installed_renews_its_certificates_and_comes_back_from_a_backup() {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
+    lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
+    install(&lab, Distribution::Kubeadm);
+    is_well(&lab, &NODES, &Distribution::Kubeadm.version(FIRST));
+    pods_reach_each_other(&lab, NODES.len());
+    certificates_are_renewed_one_after_the_other(&lab);
+    comes_back_from_a_backup(&lab, &NODES, Distribution::Kubeadm);
+}
