@@ -29,8 +29,8 @@ let
       lib.mapAttrs (_: defaults) value
     else
       lib.mkDefault value;
-  said = cluster.config.spec or { };
-  isExternal = (said.api.externalAddress or null) != null;
+  configured = cluster.config.spec or { };
+  isExternal = (configured.api.externalAddress or null) != null;
 
   own = {
     network = {
@@ -84,10 +84,10 @@ let
     ++ builtins.filter (profile: !isDefault profile) profiles;
   };
 
-  profiles = said.workerProfiles or [ ];
+  profiles = configured.workerProfiles or [ ];
   isDefault = profile: profile.name or null == "default";
 
-  isSaid = key: lib.hasAttrByPath (lib.splitString "." key) said;
+  isConfigured = key: lib.hasAttrByPath (lib.splitString "." key) configured;
   flags = cluster.extraArgs.control-plane ++ cluster.extraArgs.worker;
   nameOf = flag: builtins.head (lib.splitString "=" flag);
   unknown = lib.subtractLists refused.components cluster.disable;
@@ -105,7 +105,7 @@ in
       (defaults own)
       peer
       lists
-      (removeAttrs said [ "workerProfiles" ])
+      (removeAttrs configured [ "workerProfiles" ])
     ];
 
     # The commands of k0s read it here. JSON is YAML.
@@ -127,7 +127,7 @@ in
         message = "${path}.k0s.config.${key}: not a part of k0s's configuration that you can set. Write settings under spec.";
       }) (builtins.attrNames cluster.config)
       ++ map (key: {
-        assertion = !(isSaid key);
+        assertion = !(isConfigured key);
         message = "${path}.k0s.config.spec.${key}: it cannot be set: ${refused.settings.${key}}. Remove it.";
       }) (builtins.attrNames refused.settings)
       ++ map (flag: {

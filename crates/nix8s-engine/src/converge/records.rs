@@ -48,7 +48,7 @@ impl Records {
             hear.hear(&Progress::Warning { text: format!("writing {}: {error}", layout::OVERVIEW) });
         }
         if let Err(error) = last_observation::keep(store, seen) {
-            hear.hear(&Progress::Warning { text: format!("writing {}: {error}", layout::LAST_LOOK) });
+            hear.hear(&Progress::Warning { text: format!("writing {}: {error}", layout::LAST_OBSERVATION) });
         }
     }
 }

@@ -33,7 +33,7 @@ use crate::world::World;
 const APPEAR: Duration = Duration::from_secs(600);
 
 /// How often a machine that does not appear is asked for the reason: k3s and k0s retry every few seconds.
-const LOOKS: Duration = Duration::from_secs(60);
+const ASKS_WHY: Duration = Duration::from_secs(60);
 
 /// Initialises the cluster, unless the machine turns out to have a datastore (rule 3, checked again right before).
 pub async fn init(world: &World, name: &MachineName) -> StepResult {
@@ -205,7 +205,7 @@ fn advice(world: &World, name: &MachineName, refusal: &str) -> String {
 /// `first`: the control plane that begins the cluster, if this is it.
 async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>) -> StepResult {
     let begun = world.ports.clock.now();
-    let (deadline, mut observation) = (begun + APPEAR, begun + LOOKS);
+    let (deadline, mut observation) = (begun + APPEAR, begun + ASKS_WHY);
     let mut last = String::new();
     let mut refused = None;
     loop {
@@ -236,7 +236,7 @@ async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>)
                 let failure = transient(format!("it does not join; its {program} says: {now}"));
                 return Err(hint(failure, advice(world, name, now)));
             }
-            (refused, observation) = (now, world.ports.clock.now() + LOOKS);
+            (refused, observation) = (now, world.ports.clock.now() + ASKS_WHY);
         }
         if world.ports.clock.now() >= deadline {
             let last = if last.is_empty() { last } else { format!(" ({last})") };

@@ -57,7 +57,7 @@ const LEFT_OUT: &[&str] = &[
     layout::LOG,
     layout::SNAPSHOT,
     layout::OVERVIEW,
-    layout::LAST_LOOK,
+    layout::LAST_OBSERVATION,
     layout::LOCK,
     layout::HEARTBEAT,
     layout::WAKE,

@@ -88,7 +88,7 @@ pub fn end(store: &dyn Store, waits: impl FnOnce()) -> io::Result<usize> {
     }
     let late = Instant::now() + patience;
     while left.iter().any(|group| runs(group.as_raw_nonzero().get())) && Instant::now() < late {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL);
     }
     for group in &left {
         // Its child processes may have ignored the signal, or may have ended too.
@@ -99,7 +99,7 @@ pub fn end(store: &dyn Store, waits: impl FnOnce()) -> io::Result<usize> {
 }
 
 /// How often to check whether they have ended.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL: Duration = Duration::from_millis(20);
 
 /// Whether a process is still running. If that cannot be read, it is: what ends too late is better than what is killed
 /// too early.

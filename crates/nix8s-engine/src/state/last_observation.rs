@@ -49,7 +49,7 @@ pub fn keep(store: &dyn Store, seen: &Observed) -> io::Result<()> {
     let Observed { at, machines, api, kubeconfig, .. } = seen;
     let observation =
         LastObservation { schema: SCHEMA, place, at: *at, machines, api, kubeconfig: kubeconfig.clone() };
-    store.write(layout::LAST_LOOK, &serde_json::to_vec(&observation).map_err(io::Error::other)?)
+    store.write(layout::LAST_OBSERVATION, &serde_json::to_vec(&observation).map_err(io::Error::other)?)
 }
 
 /// The saved observation, and the number of steps that started after it, whose results it does not include. `None` if
@@ -58,7 +58,7 @@ pub fn keep(store: &dyn Store, seen: &Observed) -> io::Result<()> {
 /// # Errors
 /// When the state directory cannot be read.
 pub fn read(store: &dyn Store) -> io::Result<Option<(LastObservation, usize)>> {
-    let Some(bytes) = store.read(layout::LAST_LOOK)? else { return Ok(None) };
+    let Some(bytes) = store.read(layout::LAST_OBSERVATION)? else { return Ok(None) };
     let observation = serde_json::from_slice::<LastObservation>(&bytes)
         .ok()
         .filter(|observation| observation.schema == SCHEMA);

@@ -9,7 +9,7 @@ pub const SNAPSHOT: &str = "snapshot.json";
 /// The cluster as of the last observation, for `status`.
 pub const OVERVIEW: &str = "overview.json";
 /// The last observation of the machines and the API server.
-pub const LAST_LOOK: &str = "last-look.json";
+pub const LAST_OBSERVATION: &str = "last-look.json";
 /// Whether this is the state of real or of simulated machines.
 pub const KIND: &str = "kind";
 /// The simulated machines.

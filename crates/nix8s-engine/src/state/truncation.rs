@@ -14,7 +14,7 @@ use crate::port::Store;
 use crate::port::StoreLocation;
 
 /// Files that contain the length of the log; the smallest first.
-const KNOW: [&str; 2] = [layout::OVERVIEW, layout::LAST_LOOK];
+const KNOW: [&str; 2] = [layout::OVERVIEW, layout::LAST_OBSERVATION];
 
 #[derive(Deserialize)]
 struct Placed {

@@ -9,7 +9,7 @@ use crate::world::SECOND;
 use crate::world::World;
 
 /// How long an observation may take before its first question that the simulation can recognise.
-const LOOK: Ms = 20 * SECOND;
+const OBSERVATION: Ms = 20 * SECOND;
 
 impl World {
     /// nix8s has recorded that it starts this step.
@@ -33,7 +33,7 @@ impl World {
                 }
             }
             Effect::Init { machine } => {
-                let since = self.check.observed.saturating_sub(LOOK);
+                let since = self.check.observed.saturating_sub(OBSERVATION);
                 let has_none = |name: &MachineName| {
                     let answered = self.check.answered.get(name).is_some_and(|at| *at >= since);
                     answered && !self.check.reported_datastore.contains(name)
@@ -59,7 +59,7 @@ impl World {
     /// A machine that is removed must have answered in the last observation, or the user must have declared
     /// it lost.
     fn check_known(&mut self, name: &MachineName) {
-        let since = self.check.observed.saturating_sub(LOOK);
+        let since = self.check.observed.saturating_sub(OBSERVATION);
         let answered = self.check.answered.get(name).is_some_and(|at| *at >= since);
         let lost = self.check.lost.contains(name);
         if !answered && !lost {

@@ -1,4 +1,4 @@
-//! `nix8s certs`.
+//! `nix8s certs`: checks, renews and replaces certificates.
 
 mod k0s;
 mod rotate;

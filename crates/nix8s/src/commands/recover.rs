@@ -1,4 +1,4 @@
-//! `nix8s recover`.
+//! `nix8s recover`: restarts etcd from the member with the newest data, after it has lost its quorum.
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Role;

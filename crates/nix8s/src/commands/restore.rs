@@ -1,4 +1,4 @@
-//! `nix8s restore`.
+//! `nix8s restore`: restores one control plane from a backup, and lets the others join it.
 
 mod check;
 mod earlier;

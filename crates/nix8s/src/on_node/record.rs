@@ -14,7 +14,7 @@ use super::failed;
 use super::machine::Machine;
 use crate::error::CliError;
 
-const ARMED: &str = "/var/lib/nix8s/switch/armed.json";
+const UNCONFIRMED: &str = "/var/lib/nix8s/switch/armed.json";
 const ENDED: &str = "/var/lib/nix8s/switch/ended.json";
 
 /// In memory, so that a machine rolls back even if its disk cannot be written.
@@ -78,13 +78,13 @@ pub fn end_as(machine: &Machine, ended: &SwitchResult) -> Result<(), CliError> {
 
 /// Removes the record of the unconfirmed switch.
 pub fn forget(machine: &Machine) -> Result<(), CliError> {
-    let path = machine.at(ARMED);
+    let path = machine.at(UNCONFIRMED);
     let removed = fs::remove_file(&path).and_then(|()| match path.parent() {
         // Otherwise the file could reappear after a power failure.
         Some(directory) => File::open(directory)?.sync_all(),
         None => Ok(()),
     });
-    removed.map_err(|error| failed(format!("could not remove {ARMED}")).because(error))
+    removed.map_err(|error| failed(format!("could not remove {UNCONFIRMED}")).because(error))
 }
 
 /// The switch that waits for its confirmation. A switch with a recorded result does not count, even if its file still
@@ -97,12 +97,12 @@ pub fn pending_switch(machine: &Machine) -> Result<Option<PendingSwitch>, CliErr
 
 /// The last switch that waited for a confirmation, even if it has ended.
 pub fn last_pending_switch(machine: &Machine) -> Result<Option<PendingSwitch>, CliError> {
-    read(machine, ARMED)
+    read(machine, UNCONFIRMED)
 }
 
 /// Records an unconfirmed switch.
 pub fn arm(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), CliError> {
-    write(machine, ARMED, unconfirmed)
+    write(machine, UNCONFIRMED, unconfirmed)
 }
 
 /// The nonce of the last switch, if no other has started since it ended.

@@ -1,4 +1,4 @@
-//! `nix8s backup check`.
+//! `nix8s backup check`: restores the newest backup into a temporary directory, to show that it is usable.
 
 use jiff::Timestamp;
 use nix8s_core::backup::BackupCheck;

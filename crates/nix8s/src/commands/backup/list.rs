@@ -1,4 +1,4 @@
-//! `nix8s backup list`.
+//! `nix8s backup list`: shows the backups in all places.
 
 use jiff::Timestamp;
 use nix8s_core::backup::BackupCheck;

@@ -1,4 +1,4 @@
-//! `nix8s backup`.
+//! `nix8s backup`: makes, lists, shows and checks backups.
 
 mod check;
 mod find;

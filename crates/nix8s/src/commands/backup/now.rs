@@ -1,4 +1,4 @@
-//! `nix8s backup now`.
+//! `nix8s backup now`: makes a backup on a control plane, and copies it to every place.
 
 use std::fs;
 use std::path::Path;

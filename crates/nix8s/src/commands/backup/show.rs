@@ -1,4 +1,4 @@
-//! `nix8s backup show`.
+//! `nix8s backup show`: shows what is in a backup.
 
 use serde_json::json;
 

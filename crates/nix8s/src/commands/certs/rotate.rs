@@ -1,4 +1,4 @@
-//! `nix8s certs rotate`.
+//! `nix8s certs rotate`: replaces the certificate authorities of a cluster.
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::authority;

@@ -55,7 +55,7 @@ use crate::error::ErrorKind;
 use crate::serve::metrics;
 
 /// How often the keeper checks for changes: an installed machine reboots within seconds.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_secs(1);
 /// How long it takes to react to a request to stop.
 const PAUSE: Duration = Duration::from_millis(200);
 /// How often it looks for login keys while there are none.
@@ -184,7 +184,7 @@ impl Keeper {
                 let error = why.err().unwrap_or_else(|| io::Error::other("it ended"));
                 return Err(CliError::new(ErrorKind::Computer, "the boot server failed").because(error));
             }
-            if probed.is_some_and(|probed| probed.elapsed() < LOOK) {
+            if probed.is_some_and(|probed| probed.elapsed() < POLL) {
                 continue;
             }
             let now = stamps(cx);

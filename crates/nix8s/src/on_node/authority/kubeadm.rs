@@ -56,7 +56,7 @@ const KUBECONFIGS: [&str; 4] = ["admin", "super-admin", "controller-manager", "s
 /// The manifest of the program that signs the certificates of kubelets. Its signing authority must be a single certificate.
 const MANIFEST: &str = "/etc/kubernetes/manifests/kube-controller-manager.yaml";
 
-/// The argument for that, with kubeadm's file and with ours.
+/// The argument for that, with kubeadm's file and with that of nix8s.
 const SIGNS_WITH: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/ca.crt";
 const SIGNS_WITH_ONE: &str = "--cluster-signing-cert-file=/etc/kubernetes/pki/signer.crt";
 
