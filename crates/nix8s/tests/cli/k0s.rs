@@ -5,12 +5,25 @@ use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
+use nix8s_core::authority::Trust;
+use nix8s_core::tool::k0s::NEXT_AUTHORITIES;
+use nix8s_core::tool::k0s::trust_in;
+
 use crate::project::Project;
 use crate::project::Ran;
 
-/// Accepts the arguments of `k0s controller` and `k0s worker` that nix8s uses (k0s 1.35, pkg/config/cli.go), and
-/// creates the same files as they do when a machine has initialised a cluster or joined one. Its actions are recorded
-/// in `did`.
+/// The files that NixOS makes for k0s; a test in `tests/nix` compares them with those of its modules.
+const OF_NIXOS: &str = include_str!("../../../nix8s-lab/src/toy/k0s.txt");
+
+/// One of these files, for a machine.
+fn of_nixos(name: &str) -> String {
+    let (_, rest) = OF_NIXOS.split_once(&format!("==> {name} <==\n")).unwrap();
+    rest.split("\n==> ").next().unwrap().replace("@name@", "m").replace("@address@", "10.0.0.1")
+}
+
+/// Accepts the arguments of `k0s controller` and `k0s worker` that nix8s uses (k0s 1.35, pkg/config/cli.go), reads the
+/// member of etcd from `k0s.yaml`, and creates the same files as they do when a machine has initialised a cluster or joined
+/// one. Its actions are recorded in `did`.
 const K0S: &str = r#"
 root=${0%/bin/k0s}
 role=$1 token=
@@ -18,6 +31,7 @@ shift
 for word; do
   case $role$word in
     *--kubelet-root-dir=/* | *--kubelet-extra-args=--* | *--labels=?*=* | *--taints=?*:*) ;;
+    *--ignore-pre-flight-checks) ;;
     *--token-file=*) token=$(cat "${word#*=}") || exit 1 ;;
     controller--enable-worker | controller--no-taints | controller--disable-components=*) ;;
     *) echo "Error: unknown flag: $word" >&2; exit 1 ;;
@@ -29,6 +43,9 @@ case $role in
     [ -e "$root/var/lib/k0s/kubelet.conf" ] || [ "$token" = "H4sIworker" ] || { echo 'Error: no join token given' >&2; exit 1; }
     did=joined ;;
   controller)
+    config=$root/etc/k0s/k0s.yaml
+    grep -q '"apiVersion":"k0s.k0sproject.io/v1beta1","kind":"ClusterConfig"' "$config" || { echo 'Error: invalid node config' >&2; exit 1; }
+    sed 's/.*"etcd":{"extraArgs":{"name":"\([^"]*\)"},"peerAddress":"\([^"]*\)".*/\1=\2/' "$config" >"$root/member"
     did=begun
     [ -z "$token" ] || did=joined
     [ ! -e "$root/var/lib/k0s/etcd/member/snap/db" ] || did='gone on'
@@ -41,6 +58,7 @@ echo "$did" >>"$root/did"
 fn machine() -> Project {
     let project = Project::new("");
     project.programs(&[("k0s", K0S), ("systemctl", "echo \"$*\" >>\"${0%/bin/systemctl}/asked\"")]);
+    project.write("etc/k0s/k0s.yaml", of_nixos("control-plane/etc/k0s/k0s.yaml").as_bytes());
     project
         .write("etc/nix8s/k0s-registration", b"--labels=rack=r1,zone=a\n--taints=dedicated=db:NoSchedule\n");
     project
@@ -65,12 +83,17 @@ fn starts(project: &Project, role: &str) -> Result<String, String> {
         command.env("MAINPID", std::process::id().to_string()).output().unwrap()
     };
     let program = root.join("bin/k0s").display().to_string();
-    let usual = ["--kubelet-root-dir=/var/lib/kubelet", "--kubelet-extra-args=--hostname-override=m"];
-    let own: &[&str] = match role {
-        "controller" => &["--enable-worker", "--no-taints", "--disable-components=autopilot"],
-        _ => &[],
-    };
-    let started = run("start.sh", &[&[program.as_str(), role], &usual[..], own].concat());
+    let unit = of_nixos(if role == "controller" {
+        "control-plane/units/k0s.service"
+    } else {
+        "worker/units/k0s.service"
+    });
+    let line = unit.lines().find_map(|line| Some(line.split_once("@programs@/k0s ")?.1)).unwrap();
+    // Every second part is in quotes.
+    let parts = line.split('"').enumerate();
+    let arguments =
+        parts.flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
+    let started = run("start.sh", &[program.as_str()].into_iter().chain(arguments).collect::<Vec<_>>());
     if !started.status.success() {
         return Err(String::from_utf8_lossy(&started.stderr).into_owned());
     }
@@ -86,6 +109,7 @@ fn a_control_plane_that_began_the_cluster_never_begins_another() {
     let asked = std::fs::read_to_string(project.path().join("asked")).unwrap();
     assert_eq!(asked, "restart --no-block k0s.service\n");
     assert_eq!(starts(&project, "controller").as_deref(), Ok("begun"));
+    assert_eq!(std::fs::read_to_string(project.path().join("member")).unwrap().trim(), "m=10.0.0.1");
     assert_eq!(starts(&project, "controller").as_deref(), Ok("gone on"));
     std::fs::remove_dir_all(project.path().join("var/lib/k0s")).unwrap();
     let why = starts(&project, "controller").unwrap_err();
@@ -104,6 +128,30 @@ fn a_token_is_used_once_and_is_on_no_disk() {
         assert!(!token.exists());
         assert!(starts(&project, role).is_ok(), "it needs none any more");
     }
+}
+
+#[test]
+fn a_worker_logs_in_again_with_a_new_token() {
+    let project = machine();
+    on_node(&project, &["k0s", "join"], "H4sIworker");
+    starts(&project, "worker").unwrap();
+    project.write("var/lib/kubelet/pki/kubelet-client-current.pem", b"expired");
+    assert_eq!(on_node(&project, &["k0s", "log-in-again"], "H4sIworker").code, 0);
+    assert!(!project.path().join("var/lib/k0s/kubelet.conf").exists());
+    assert!(project.path().join("var/lib/kubelet/pki/kubelet-client-current.pem").exists());
+    assert_eq!(starts(&project, "worker").as_deref(), Ok("joined"));
+}
+
+#[test]
+fn a_control_plane_takes_the_authorities_that_another_one_made() {
+    let project = machine();
+    assert_eq!(on_node(&project, &["k0s-authorities", "--take"], "").code, 1);
+    let next = on_node(&project, &["k0s-authorities"], "").stdout;
+    on_node(&project, &["write", NEXT_AUTHORITIES], &next);
+    assert_eq!(on_node(&project, &["k0s-authorities", "--take"], "").code, 0);
+    let taken = std::fs::read_to_string(project.path().join("var/lib/k0s/pki/ca.crt")).unwrap();
+    assert_eq!(taken.matches("BEGIN CERTIFICATE").count(), 1, "k0s refuses several");
+    assert!(trust_in(&next).is_some() && Trust::of(&taken) == trust_in(&next));
 }
 
 #[test]
