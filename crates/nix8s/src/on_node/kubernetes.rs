@@ -8,6 +8,7 @@ use std::process::Command;
 
 use nix8s_core::model::Distribution;
 use nix8s_core::model::HttpGate;
+use nix8s_core::tool;
 use nix8s_core::tool::on_node;
 use serde::Deserialize;
 
@@ -105,8 +106,9 @@ const K3S: [&str; 7] = [
     "/var/lib/cni",
 ];
 
-/// Files that `kubeadm reset` does not remove, according to its own message.
-const KUBEADM: [&str; 2] = [NETWORKS, "/var/lib/cni"];
+/// Files that `kubeadm reset` does not remove, according to its own message, and those of an unfinished rotation of authorities.
+const KUBEADM: [&str; 4] =
+    [NETWORKS, "/var/lib/cni", tool::kubeadm::NEXT_AUTHORITIES, tool::kubeadm::FORMER_AUTHORITY];
 
 /// containerd watches this directory: 2.x exits when it is removed, and 1.7 does not notice networks in a new one
 /// (internal/cri/server/cni_conf_syncer.go).
@@ -125,7 +127,7 @@ pub fn clean(machine: &Machine, distribution: Distribution) -> Result<Exit, CliE
         // A program of the machine's system, which removes all state too. `k0s reset` does not work on NixOS: it
         // deletes users of the system, tries to remove a read-only unit, and leaves etcd's data behind if that is on
         // its own disk (k0s, pkg/cleanup).
-        Distribution::K0s => (&[&["nix8s-clean-k0s"]], &[]),
+        Distribution::K0s => (&[&["nix8s-clean-k0s"]], &[tool::k0s::NEXT_AUTHORITIES]),
     };
     let mut wrong = Vec::new();
     for argv in stops {

@@ -56,6 +56,9 @@ pub fn rotate(
         cx.out.say(&format!("{name} trusts no former authorities: with k0s there is nothing to finish."));
         return Ok(Exit::Done);
     }
+    if sent.is_some() {
+        cx.out.say("This completes a rotation that has begun earlier. For newer authorities than those, run the command once more afterwards.");
+    }
     confirmation::by_name(cx.out, name.as_str(), confirm, preview(cluster), "given new authorities")?;
     let state = state_dir::open_to_plan(cx, name, "certs rotate")?;
     let _held = exclusive::hold(cx, cluster, &state)?;
