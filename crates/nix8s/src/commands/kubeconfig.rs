@@ -118,13 +118,13 @@ pub fn renew(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Resu
         // A file that cannot be written without losing content is left to the user.
         match kubeconfig::merged(&theirs, &text) {
             Ok(merged) if merged != theirs && kubeconfig::knows(&theirs, cluster) => {
-                write(&backup(&path), &theirs)?;
-                write(&path, &merged)?;
-                cx.out.say(&format!(
-                    "The kubeconfig of {} was also updated in {}.",
-                    cluster.name,
-                    path.display()
-                ));
+                // A restore or a rotation must not stop halfway for this.
+                cx.out.say(&match write(&backup(&path), &theirs).and_then(|()| write(&path, &merged)) {
+                    Ok(()) => {
+                        format!("The kubeconfig of {} was also updated in {}.", cluster.name, path.display())
+                    }
+                    Err(error) => format!("warning: {error}. `nix8s kubeconfig` prints the new one."),
+                });
             }
             Ok(_) | Err(_) => {}
         }
