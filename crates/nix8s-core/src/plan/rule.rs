@@ -41,6 +41,7 @@ pub enum Rule {
     ///     planned one.
     DiskConfirmed,
     /// 16. A system that failed its health checks is not rolled out again automatically.
+    #[serde(rename = "bad-systems")]
     FailedSystems,
     /// 17. If more machines than `maxAffected` are affected, or a role changes, the user has to approve it
     ///     by name.
