@@ -102,20 +102,19 @@ pub fn take_authorities(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART)
 }
 
-/// Starts k0s. With `Start::Begun` it does not wait, which a control plane cannot before the others have started.
-pub fn start(machine: &Machine, until: Start) -> Command {
-    let flag = (until == Start::Begun).then_some("--no-block");
-    Command::on(machine, ["systemctl", "start", "k0s.service"].into_iter().chain(flag), super::RESTART)
+/// Starts k0s and does not wait for it, which a control plane cannot before the others have started.
+pub fn start(machine: &Machine) -> Command {
+    Command::on(machine, ["systemctl", "start", "--no-block", "k0s.service"], super::SHORT)
 }
 
-/// When [`start`] returns.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Start {
-    /// At once.
-    Begun,
-    /// When its kubelet has logged in.
-    LoggedIn,
+/// Waits until k0s has started, and fails if the API server does not accept its kubelet: its Node would still look Ready for a while.
+pub fn logs_in(machine: &Machine) -> Command {
+    Command::on(machine, ["sh", "-c", LOGS_IN], super::RESTART)
 }
+
+/// The script of [`logs_in`].
+pub const LOGS_IN: &str =
+    "systemctl start k0s.service && k0s kubectl --kubeconfig=/var/lib/k0s/kubelet.conf auth whoami";
 
 /// Removes [`NEXT_AUTHORITIES`].
 pub fn end_rotation(machine: &Machine) -> Command {

@@ -5,6 +5,7 @@ use std::io;
 
 use clap::ValueEnum;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::tool::k0s::LOGS_IN;
 use nix8s_core::tool::k0s::ROLE_FILE;
 use nix8s_core::tool::k0s::TOKEN_FILE;
 
@@ -52,12 +53,22 @@ pub fn log_in_again(machine: &Machine, token: &Redacted) -> Result<Exit, CliErro
         write(machine, TOKEN_FILE, token.expose())?;
     }
     forget_kubelet(machine)?;
-    machine.run(&["systemctl", "start", "k0s.service"]).map(|()| Exit::Done)
+    machine.run(&["sh", "-c", LOGS_IN]).map(|()| Exit::Done)
 }
 
-/// Makes k0s ask for new certificates for its kubelet, which it does only without this kubeconfig (k0s, pkg/component/worker/utils.go). The
-/// certificate to log in with stays until it is replaced, so that the next run notices an expired one if this one is interrupted.
+/// Makes k0s ask for new certificates for its kubelet, which it does only without its kubeconfig (k0s, pkg/component/worker/utils.go).
+///
+/// The kubelet's key is removed: a request is named after its key, so the same key would get the earlier certificate again (Kubernetes,
+/// pkg/kubelet/certificate/bootstrap). The certificate stays, so that the next run notices an expired one if this one is interrupted.
 pub fn forget_kubelet(machine: &Machine) -> Result<(), CliError> {
+    const CLIENT: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
+    const END: &str = "-----END CERTIFICATE-----\n";
+    let pair = fs::read_to_string(machine.at(CLIENT)).unwrap_or_default();
+    if let Some(at) = pair.rfind(END) {
+        // It is a link, and has to stay one.
+        let written = fs::write(machine.at(CLIENT), &pair[..at + END.len()]);
+        written.map_err(|error| failed(format!("could not write {CLIENT}")).because(error))?;
+    }
     for path in ["/var/lib/kubelet/pki/kubelet-server-current.pem", "/var/lib/k0s/kubelet.conf"] {
         match fs::remove_file(machine.at(path)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {

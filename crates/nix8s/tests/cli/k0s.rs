@@ -26,6 +26,7 @@ fn of_nixos(name: &str) -> String {
 /// one. Its actions are recorded in `did`.
 const K0S: &str = r#"
 root=${0%/bin/k0s}
+[ "$1" != kubectl ] || exit 0
 role=$1 token=
 shift
 for word; do
@@ -132,13 +133,16 @@ fn a_token_is_used_once_and_is_on_no_disk() {
 
 #[test]
 fn a_worker_logs_in_again_with_a_new_token() {
+    const CERTIFICATE: &str = "-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n";
     let project = machine();
     on_node(&project, &["k0s", "join"], "H4sIworker");
     starts(&project, "worker").unwrap();
-    project.write("var/lib/kubelet/pki/kubelet-client-current.pem", b"expired");
+    project
+        .write("var/lib/kubelet/pki/kubelet-client-current.pem", format!("{CERTIFICATE}its key").as_bytes());
     assert_eq!(on_node(&project, &["k0s", "log-in-again"], "H4sIworker").code, 0);
     assert!(!project.path().join("var/lib/k0s/kubelet.conf").exists());
-    assert!(project.path().join("var/lib/kubelet/pki/kubelet-client-current.pem").exists());
+    let kept = std::fs::read_to_string(project.path().join("var/lib/kubelet/pki/kubelet-client-current.pem"));
+    assert_eq!(kept.unwrap(), CERTIFICATE);
     assert_eq!(starts(&project, "worker").as_deref(), Ok("joined"));
 }
 

@@ -14,7 +14,6 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::SHORT;
 use nix8s_core::tool::backup::kubectl;
 use nix8s_core::tool::k0s;
-use nix8s_core::tool::k0s::Start;
 use nix8s_core::tool::on_node;
 use nix8s_engine::real::Machines;
 
@@ -116,8 +115,8 @@ fn switch(
             done(machines, &k0s::take_authorities(machine), &machine.name)?;
         }
     }
-    on_each(machines, control_planes, |machine| k0s::start(machine, Start::Begun))?;
-    on_each(machines, control_planes, |machine| k0s::start(machine, Start::LoggedIn))
+    on_each(machines, control_planes, k0s::start)?;
+    on_each(machines, control_planes, k0s::logs_in)
 }
 
 fn on_each(
