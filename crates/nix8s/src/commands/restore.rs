@@ -26,11 +26,13 @@ use nix8s_engine::state::dir::StateDir;
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::askpass;
+use crate::commands::backup::Opened;
 use crate::commands::backup::open;
 use crate::commands::certs::trust;
 use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::control_planes;
+use crate::commands::control_planes::Present;
 use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::kubeconfig;
@@ -114,20 +116,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     let machine = first.machine;
     let there = control_planes::without(&cluster, lost);
     let switches = goes_back.then(|| earlier::prepare(cx, &there, &state, &machine.name)).transpose()?;
-    // Read the backup while every control plane is still unchanged.
-    let (plain, digest) = opened.plain()?;
-    let send = || match real_time::wait(machines.send(machine, &plain, &digest, ARCHIVE))? {
-        Ok(output) if output.status == 0 => Ok(()),
-        Ok(output) => Err(not_sent(machine, output.stderr.trim())),
-        Err(error) => Err(not_sent(machine, &access::not_reached(&error))),
-    };
-    // A cluster that still has data is stopped only for a backup that this machine can restore. Trying it
-    // removes it there.
-    if present.iter().any(|one| one.probe.datastore) {
-        send()?;
-        control_planes::done(&machines, &backup::check(machine), &machine.name)?;
-    }
-    send()?;
+    send(&opened, &machines, &present, machine)?;
     control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
     if let Some(switches) = switches {
         control_planes::set_aside(cx, &cluster, &machines, first)?;
@@ -153,6 +142,28 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
         return control_planes::follow(cx, &cluster, &state, lost);
     }
     control_planes::follow(cx, &cluster, &state, lost)
+}
+
+/// Copies the backup to the control plane that restores it, while all are still unchanged.
+fn send(
+    opened: &Opened,
+    machines: &Machines,
+    present: &[Present<'_>],
+    machine: &Machine,
+) -> Result<(), CliError> {
+    let (plain, digest) = opened.plain()?;
+    let copy = || match real_time::wait(machines.send(machine, &plain, &digest, ARCHIVE))? {
+        Ok(output) if output.status == 0 => Ok(()),
+        Ok(output) => Err(not_sent(machine, output.stderr.trim())),
+        Err(error) => Err(not_sent(machine, &access::not_reached(&error))),
+    };
+    // A cluster that still has data is stopped only for a backup that this machine can restore. Trying it
+    // removes it there.
+    if present.iter().any(|one| one.probe.datastore) {
+        copy()?;
+        control_planes::done(machines, &backup::check(machine), &machine.name)?;
+    }
+    copy()
 }
 
 /// Has workers that trust other authorities than the restored control plane get those in the following `apply`: the backup is from before a
