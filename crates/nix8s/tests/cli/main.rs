@@ -5,6 +5,7 @@
 mod advice;
 mod apply;
 mod backup;
+mod certs;
 mod complete;
 mod desk;
 mod destroy;
