@@ -161,7 +161,9 @@ fn faults_of_k3s_are_named_and_nothing_is_lost() {
 #[test]
 #[ignore = "takes minutes: make test-clusters ALL=1"]
 fn faults_of_kubeadm_are_named_and_nothing_is_lost() {
-    three_control_planes_survive_faults(Distribution::Kubeadm, "rm -r /var/lib/etcd/member; pkill -x etcd");
+    // etcd still answers for some seconds after the signal, and so counts as healthy.
+    let wipe = "etcd=$(pgrep -x etcd); rm -r /var/lib/etcd/member; kill $etcd; while [ -d /proc/$etcd ]; do sleep 0.2; done";
+    three_control_planes_survive_faults(Distribution::Kubeadm, wipe);
 }
 
 /// Their file is gone, and there is no copy. The user has a key of their own for SSH.
