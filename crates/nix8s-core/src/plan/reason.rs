@@ -214,7 +214,7 @@ sentences! {
          version. It has to answer, and `skip` must not be set for it";
     [Quorum] FullMemberIsNeeded { name: MachineName }
         "etcd is full and read-only, and {name} is not defragmented while its vote is needed: repair the other control planes, or accept some \
-         seconds without the API, and compact and defragment by hand (`nix8s on-node etcdctl` on each control plane)";
+         seconds without the API, and compact and defragment each member with etcdctl";
     [Unknown] EtcdIsUnknown { name: MachineName } "{name} waits: no control plane could report the state of etcd";
     [Unknown] VoteIsUnknown { name: MachineName }
         "{name} is not restarted: etcd may need its vote, and no control plane could report the state of etcd";
