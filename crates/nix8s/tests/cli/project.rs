@@ -224,8 +224,8 @@ impl Ran {
         let words = |line: &str| {
             let mut words: Vec<String> = line.split(' ').map(steady_word).collect();
             // The real duration on this computer.
-            if let [.., took, here] = words.as_mut_slice()
-                && here == "here."
+            if let [.., took, _, real, time] = words.as_mut_slice()
+                && (real.as_str(), time.as_str()) == ("real", "time.")
                 && took.starts_with(|first: char| first.is_ascii_digit())
             {
                 "[ms]".clone_into(took);
