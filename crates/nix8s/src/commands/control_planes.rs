@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::history::History;
@@ -42,8 +43,8 @@ pub struct Present<'c> {
     pub probe: Probe,
 }
 
-/// The control planes that answer, by name. All others must be named as `lost`: if one of them still ran unseen, it
-/// would continue the old cluster with the others, at the same time as the restarted one.
+/// The control planes that answer, by name. All others must be named as `lost`, and be off: if they still ran, they
+/// would continue the old cluster at the same time as the restarted one.
 pub fn present<'c>(
     cluster: &'c Cluster,
     machines: &Machines,
@@ -58,10 +59,12 @@ pub fn present<'c>(
         let names = all.iter().map(|machine| machine.name.to_string()).collect();
         return Err(crate::commands::suggest::unknown("control plane", other, names));
     }
+    let probes = real_time::wait(join_all(all.iter().map(|machine| probe(machines, machine))))?;
     let (mut present, mut silent, mut reported) = (Vec::new(), Vec::new(), Vec::new());
-    for machine in all.into_iter().filter(|machine| !is_among(machine, lost)) {
-        let asked = real_time::wait(output_of(machines, &on_node::probe(machine)))?;
-        match asked.and_then(|(text, _)| on_node::probed(&text).map_err(|error| error.to_string())) {
+    for (machine, probe) in all.into_iter().zip(probes) {
+        match probe {
+            Ok(probe) if is_among(machine, lost) && probe.datastore => return Err(is_not_lost(machine)),
+            Ok(_) | Err(_) if is_among(machine, lost) => {}
             Ok(probe) => present.push(Present { machine, probe }),
             Err(why) => {
                 reported.push(format!("{}: {why}", machine.name));
@@ -83,6 +86,28 @@ pub fn present<'c>(
     Err(CliError::new(ErrorKind::MachineFailed, message)
         .with_output(reported)
         .hint(format!("Start them again; or, if they are switched off for good: `nix8s {command}{flags}`.")))
+}
+
+async fn probe(machines: &Machines, machine: &Machine) -> Result<Probe, String> {
+    let (text, _) = output_of(machines, &on_node::probe(machine)).await?;
+    on_node::probed(&text).map_err(|error| error.to_string())
+}
+
+fn is_not_lost(machine: &Machine) -> CliError {
+    let message = format!("{} is named as lost, but it answers and has data of etcd", machine.name);
+    CliError::new(ErrorKind::MachineRefused, message)
+        .hint("Leave out its `--lost`, and it joins again; or switch it off.")
+}
+
+/// The warning about lost control planes, if there are any.
+pub fn must_stay_off(lost: &[String]) -> Option<String> {
+    (!lost.is_empty()).then(|| {
+        format!(
+            "{} must stay off. If you ever switch them on again, do so one at a time, with `nix8s apply` \
+             after each: two old members together would form a second cluster.",
+            sentence_list(lost)
+        )
+    })
 }
 
 /// Fails if machines that are no longer configured are still members of the cluster, because the following steps would
@@ -188,7 +213,7 @@ pub fn set_aside(
 
 /// Deletes the Nodes of all other control planes, which join again, and of `more` machines. The first one has deleted those that have the
 /// label of control planes; k0s sets it up to a minute after they have joined, so a backup may lack it.
-pub fn forget_others(
+pub fn delete_nodes_of_others(
     cluster: &Cluster,
     machines: &Machines,
     first: &Machine,

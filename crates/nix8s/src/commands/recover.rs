@@ -102,20 +102,14 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
             sentence_list(&others)
         ));
     }
-    if !lost.is_empty() {
-        lines.push(format!(
-            "{} must stay off. If you ever switch them on again, do so one at a time, with `nix8s apply` \
-             after each: two old members together would form a second cluster.",
-            sentence_list(lost)
-        ));
-    }
+    lines.extend(control_planes::must_stay_off(lost));
     confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "recovered")?;
     let state = state_dir::open_to_plan(cx, name, "recover")?;
     let _held = exclusive::hold(cx, &cluster, &state)?;
     control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
     cx.out.say(&format!("{}: restarting etcd with this member alone", machine.name));
     control_planes::done(&machines, &backup::go_on_alone(machine, cluster.distribution), &machine.name)?;
-    control_planes::forget_others(&cluster, &machines, machine, Vec::new())?;
+    control_planes::delete_nodes_of_others(&cluster, &machines, machine, Vec::new())?;
     control_planes::follow(cx, &cluster, &state, lost)
 }
 

@@ -109,7 +109,8 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
         secrets::was_rotated(cx, &cluster, token)?;
     }
     check::has_its_keys(&opened, &machines, &present)?;
-    let lines = preview::lines(&opened, &cluster, &machines, &present, first);
+    let mut lines = preview::lines(&opened, &cluster, &machines, &present, first);
+    lines.extend(control_planes::must_stay_off(lost));
     confirmation::by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
     let state = state_dir::open_to_plan(cx, &cluster.name, "restore")?;
     let held = exclusive::hold(cx, &cluster, &state)?;
@@ -132,7 +133,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     has_its_address(&machines, cluster.distribution, machine);
     // Their keys and certificates are those of later. They join again.
     let later = joined_since(&cluster, &history, opened.held.manifest.at);
-    control_planes::forget_others(&cluster, &machines, machine, later)?;
+    control_planes::delete_nodes_of_others(&cluster, &machines, machine, later)?;
     spread_authorities(cx, &there, &machines, &state, machine)?;
     if let Some(token) = &opened.held.token {
         // The next command takes the lock itself.

@@ -117,6 +117,9 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
         nix8s(lab, &["secrets", "rotate", "--only", "token"], 0);
         nix8s(lab, &["secrets", "deliver", "--yes"], 0);
     }
+    let runs_on =
+        nix8s(lab, &["restore", "prod", "--from", "newest", "--lost", "cp3", "--confirm", "prod"], 4);
+    assert!(runs_on.contains("prod-cp3 is named as lost, but it answers"), "{runs_on}");
     let plan = nix8s(lab, &["restore", "prod", "--from", "newest"], 4);
     assert!(plan.contains("Deployment later in default") && plan.contains("--confirm prod"), "{plan}");
     let seen = revision(lab);
