@@ -44,10 +44,11 @@ fn unpack(machine: &Machine) -> Result<Directory, CliError> {
     let archive = machine.at(ARCHIVE);
     let cannot = |error: io::Error| failed("could not unpack the backup").because(error);
     let file = File::open(&archive).map_err(cannot)?;
+    // It has the cluster's keys in clear text, and must not stay if the following fails.
+    fs::remove_file(archive).map_err(cannot)?;
     // The archive, and what is restored from it.
     directory.has_room_for(unpacked_size(&file).map_err(cannot)?.saturating_mul(2))?;
     tar::Archive::new(GzDecoder::new(file)).unpack(directory.at("")).map_err(cannot)?;
-    fs::remove_file(archive).map_err(cannot)?;
     Ok(directory)
 }
 
@@ -227,4 +228,20 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
 
 fn words(argv: &[String]) -> Vec<&str> {
     argv.iter().map(String::as_str).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_that_cannot_be_unpacked_does_not_stay_on_the_machine() {
+        let root = tempfile::tempdir().unwrap();
+        let machine = Machine::new(root.path().to_owned());
+        let archive = machine.at(ARCHIVE);
+        fs::create_dir_all(archive.parent().unwrap()).unwrap();
+        fs::write(&archive, "no archive").unwrap();
+        assert!(unpack(&machine).is_err());
+        assert!(!archive.exists() && !machine.at(UNPACKED).exists());
+    }
 }
