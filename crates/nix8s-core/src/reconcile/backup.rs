@@ -57,8 +57,8 @@ fn check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.step(Risk::None, Effect::CheckBackup, reason);
 }
 
-/// Plans a backup before a control plane leaves, unless the newest one is recent. Returns whether the removal has to wait for it. It does
-/// not wait for a place that is away: the control plane may have failed.
+/// Plans a backup before a control plane leaves, unless the newest one is recent. Returns whether the removal has to wait for it. One place
+/// is enough here: the control plane may have failed.
 pub(super) fn comes_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
     cx.cluster.backup.is_on && fresh(cx).is_none() && take(cx, Purpose::BackupBeforeRemoval, out)
 }

@@ -99,7 +99,10 @@ impl Drop for Directory {
 pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliError> {
     let probe = machine.probe()?;
     if probe.sqlite {
-        return Err(failed("k3s stores this cluster in SQLite, and nix8s only backs up etcd"));
+        return Err(failed(
+            "k3s stores this cluster in SQLite, and nix8s only backs up etcd: start k3s once with `--cluster-init`, \
+             or remove `backup` from the configuration",
+        ));
     }
     if !probe.datastore {
         return Err(failed("this machine has no etcd"));
@@ -111,6 +114,8 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliErr
     let directory = Directory::new(machine, DIRECTORY)?;
     let database = machine.at(wanted.distribution.row().etcd_data).join("member/snap/db");
     directory.has_room_for(fs::metadata(database).map_or(0, |database| database.len()).saturating_mul(2))?;
+    // What is created while the snapshot is written may be missing in it.
+    let at = Timestamp::now();
     let (etcd, files): (PathBuf, &[&str]) = match wanted.distribution {
         Distribution::K3s => (snapshot_of_k3s(machine, &directory)?, &K3S),
         Distribution::Kubeadm => (snapshot_by_etcdctl(machine, &directory)?, &KUBEADM),
@@ -125,14 +130,10 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliErr
         cluster: wanted.cluster.clone(),
         uid,
         distribution: wanted.distribution,
-        kubernetes: version.ok_or_else(|| {
-            failed(
-                "could not determine the Kubernetes version of this \
-                                                  machine",
-            )
-        })?,
+        kubernetes: version
+            .ok_or_else(|| failed("could not determine the Kubernetes version of this machine"))?,
         etcd: probe.etcd_version,
-        at: Timestamp::now(),
+        at,
         machine: wanted.machine.clone(),
     };
     let there = files.map(|path| (path.trim_start_matches('/').to_owned(), machine.at(path)));
