@@ -228,6 +228,11 @@ impl Space {
 }
 
 impl Probe {
+    /// When the first certificate expires that does not renew itself. That of a kubelet does, unless it has expired.
+    pub fn first_expiry(&self, now: Timestamp) -> Option<Timestamp> {
+        self.kubelet_end.filter(|end| *end <= now).into_iter().chain(self.certificates_end).min()
+    }
+
     /// The probe of a machine about which nothing else is known: no mark, no system, no Kubernetes.
     pub fn bare(os: Os, hardware: Hardware) -> Self {
         Self {

@@ -298,7 +298,7 @@ fn overview(
             boots: probe.and_then(|probe| probe.boots.clone()),
             generation: probe.and_then(|probe| probe.generation),
             needs_reboot: probe.is_some_and(|probe| probe.needs_reboot),
-            certificates_end: probe.and_then(|probe| probe.certificates_end),
+            certificates_end: probe.and_then(|probe| probe.first_expiry(plan.at)),
             etcd_data: probe.and_then(|probe| probe.etcd_data),
             wanted: life.wanted.map(|system| system.path.clone()),
             errors: history.map_or_else(Vec::new, errors),

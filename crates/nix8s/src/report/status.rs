@@ -83,11 +83,11 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
     out
 }
 
-/// How long before their expiry certificates are listed. They are renewed a month before.
+/// How long before their expiry certificates are a warning. They are renewed a month before.
 const ENDS: SignedDuration = SignedDuration::from_hours(21 * 24);
 
-/// Risks for the whole cluster: the size of its data, the age of its newest backup, and certificates that were not
-/// renewed.
+/// Risks for the whole cluster: the size of its data, the age of its newest backup, and when certificates
+/// expire.
 fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
     let backup = overview.backup.as_ref().map(|last| {
         let checked = last.checked.as_ref();
@@ -103,10 +103,18 @@ fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
             checked.map_or("never checked".to_owned(), |check| format!("checked {} ago", age(now, check.at)))
         )
     });
+    let none = || format!("{}: `nix8s backup now` makes one", paint.red("there is no backup yet"));
+    let backup = backup.or_else(|| overview.backup_schedule_s.map(|_| none()));
     let ends = overview.machines.iter().filter_map(|(name, machine)| Some((machine.certificates_end?, name)));
-    let ends = ends.min().filter(|(end, _)| *end < now + ENDS).map(|(end, name)| {
-        let end = end.strftime("%Y-%m-%d");
-        format!("{} on {end}, the first on {name}: `nix8s apply` renews them", paint.red("certificates end"))
+    let ends = ends.min().map(|(end, name)| {
+        let date = end.strftime("%Y-%m-%d");
+        match end < now + ENDS {
+            true => format!(
+                "{} on {date}, the first on {name}: `nix8s apply` renews them",
+                paint.red("certificates end")
+            ),
+            false => format!("{}: the first expires on {date}", paint.bold("certificates")),
+        }
     });
     let sizes = overview.machines.values().filter_map(|machine| machine.etcd_data);
     let etcd = sizes.max_by_key(|data| data.size).map(|data| {

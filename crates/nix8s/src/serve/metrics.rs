@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
 use nix8s_core::backup::LastBackup;
+use nix8s_core::effect::EffectKind;
 use nix8s_engine::state::overview::Overview;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
@@ -77,6 +78,10 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, seconds(board.converged));
     backups_and_certificates(&mut all, overview);
     let ended = Family::<Step, Counter<u64, AtomicU64>>::default();
+    // Alerts ask for an increase, which Prometheus does not see in a series that begins with 1.
+    for kind in [EffectKind::BackUp, EffectKind::CheckBackup] {
+        drop(ended.get_or_create(&Step { kind: kind.as_str().to_owned(), result: "failed".to_owned() }));
+    }
     for ((kind, result), number) in &board.ended {
         let result = match result {
             Result::Done => "done",

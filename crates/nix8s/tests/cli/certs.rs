@@ -19,6 +19,8 @@ fn certificates_of_every_distribution_are_shown_and_renewed_once_on_request() {
             "{distribution}: {}",
             checked.all()
         );
+        let status = run(&["status"]).stdout;
+        assert!(status.contains("certificates: the first expires on 20"), "{distribution}: {status}");
         assert_eq!(run(&["certs", "renew"]).code, 0);
         let renewed = run(&["apply", "--yes"]);
         assert!(
