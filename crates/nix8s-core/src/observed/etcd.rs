@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Observed;
+use super::Probe;
 use crate::model::MachineName;
 
 /// An etcd member, as another member reports it.
@@ -32,14 +33,19 @@ pub struct EtcdData {
     pub is_full: bool,
 }
 
+impl Probe {
+    /// Whether the etcd of this machine reports a majority of healthy members.
+    pub fn sees_quorum(&self) -> bool {
+        let members = self.etcd.as_deref().unwrap_or_default();
+        !members.is_empty() && voters(members).filter(|member| member.healthy).count() >= majority(members)
+    }
+}
+
 impl Observed {
     /// What machines report about the members of etcd, if these have a majority.
     pub fn working_etcd(&self) -> impl Iterator<Item = &[EtcdMember]> {
-        let reported = self.machines.values().filter_map(|machine| machine.probe.as_ref()?.etcd.as_deref());
-        reported.filter(|members| {
-            let healthy = voters(members).filter(|member| member.healthy).count();
-            !members.is_empty() && healthy >= majority(members)
-        })
+        let probes = self.machines.values().filter_map(|machine| machine.probe.as_ref());
+        probes.filter(|probe| probe.sees_quorum()).filter_map(|probe| probe.etcd.as_deref())
     }
 
     /// Whether a control plane has lost its etcd data, at least in part, while the other members work and still count

@@ -148,6 +148,11 @@ pub fn go_on_alone(machine: &Machine, distribution: Distribution) -> Command {
     )
 }
 
+/// Stops a control plane, and leaves its files as they are.
+pub fn stop(machine: &Machine, distribution: Distribution) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "stop", &distribution.to_string()], LONG)
+}
+
 /// Stops a control plane and removes its state; its etcd data is moved to [`REPLACED`].
 pub fn set_aside(machine: &Machine, distribution: Distribution) -> Command {
     Command::on(machine, ["nix8s", "on-node", "clean", "--keep-data", &distribution.to_string()], LONG)

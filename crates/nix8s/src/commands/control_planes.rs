@@ -88,7 +88,8 @@ pub fn present<'c>(
         .hint(format!("Start them again; or, if they are switched off for good: `nix8s {command}{flags}`.")))
 }
 
-async fn probe(machines: &Machines, machine: &Machine) -> Result<Probe, String> {
+/// What a machine reports about itself, or why it does not.
+pub async fn probe(machines: &Machines, machine: &Machine) -> Result<Probe, String> {
     let (text, _) = output_of(machines, &on_node::probe(machine)).await?;
     on_node::probed(&text).map_err(|error| error.to_string())
 }

@@ -1,9 +1,9 @@
 //! `nix8s recover`: restarts etcd from the member with the newest data, after it has lost its quorum.
 
 use clap_complete::engine::ArgValueCandidates;
+use jiff::Timestamp;
+use nix8s_core::model::Cluster;
 use nix8s_core::model::Role;
-use nix8s_core::observed::majority;
-use nix8s_core::observed::voters;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::REPLACED;
 use nix8s_core::tool::etcd_wal::LogEnd;
@@ -61,22 +61,13 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     askpass::ask(cx.global)?;
     let machines = environment::machines(cx, &cluster)?;
     let present = control_planes::present(&cluster, &machines, lost, &format!("recover {name}"))?;
-    if let Some(works) = present.iter().find(|one| has_majority(one)) {
-        let message = format!(
-            "etcd of {name} has a quorum according to {}: there is nothing to recover",
-            works.machine.name
-        );
-        return Err(CliError::new(ErrorKind::MachineRefused, message).hint(format!(
-            "`nix8s apply` repairs everything else; `nix8s restore {name}` restores a backup."
-        )));
-    }
+    is_needed(&cluster, &present)?;
     let mut ends: Vec<(LogEnd, &Present<'_>)> = Vec::new();
     for one in present.iter().filter(|one| one.probe.datastore) {
         let reported = control_planes::done(&machines, &backup::etcd_end(one.machine), &one.machine.name)?;
         ends.extend(serde_json::from_str::<Option<LogEnd>>(&reported).ok().flatten().map(|end| (end, one)));
     }
-    // If several logs have the same end, the first machine by name is chosen.
-    let newest = ends.iter().rev().max_by_key(|(end, _)| *end).map(|(_, one)| *one);
+    let newest = newest_of(&ends);
     let first = control_planes::chosen(&present, on.as_deref(), || newest.or(present.first()))?;
     if ends.iter().all(|(_, one)| one.machine.name != first.machine.name) {
         let message =
@@ -106,14 +97,53 @@ pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "recovered")?;
     let state = state_dir::open_to_plan(cx, name, "recover")?;
     let _held = exclusive::hold(cx, &cluster, &state)?;
-    control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
+    // The others keep their data until this one has started: its own may be damaged.
+    ends.retain(|(_, one)| one.machine.name != machine.name);
+    for (_, Present { machine: other, .. }) in &ends {
+        control_planes::done(&machines, &backup::stop(other, cluster.distribution), &other.name)?;
+    }
     cx.out.say(&format!("{}: restarting etcd with this member alone", machine.name));
-    control_planes::done(&machines, &backup::go_on_alone(machine, cluster.distribution), &machine.name)?;
+    let alone =
+        control_planes::done(&machines, &backup::go_on_alone(machine, cluster.distribution), &machine.name);
+    alone.map_err(|error| match newest_of(&ends) {
+        Some(next) => error.hint(format!(
+            "The others are stopped, and have their data. If this one's is damaged, add `--on {}`.",
+            next.machine.name
+        )),
+        None => error,
+    })?;
+    control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
     control_planes::delete_nodes_of_others(&cluster, &machines, machine, Vec::new())?;
     control_planes::follow(cx, &cluster, &state, lost)
 }
 
-fn has_majority(one: &Present<'_>) -> bool {
-    let members = one.probe.etcd.as_deref().unwrap_or_default();
-    !members.is_empty() && voters(members).filter(|member| member.healthy).count() >= majority(members)
+/// The member whose log goes furthest; of several, the first.
+fn newest_of<'p, 'c>(ends: &[(LogEnd, &'p Present<'c>)]) -> Option<&'p Present<'c>> {
+    ends.iter().rev().max_by_key(|(end, _)| *end).map(|(_, one)| *one)
+}
+
+/// Fails if etcd has a quorum, or may have one that cannot be seen.
+fn is_needed(cluster: &Cluster, present: &[Present<'_>]) -> Result<(), CliError> {
+    let name = &cluster.name;
+    let refused = |message: String| {
+        Err(CliError::new(ErrorKind::MachineRefused, message).hint(format!(
+            "`nix8s apply` repairs everything else; `nix8s restore {name}` restores a backup."
+        )))
+    };
+    if let Some(Present { machine, .. }) = present.iter().find(|one| one.probe.sees_quorum()) {
+        return refused(format!(
+            "etcd of {name} has a quorum according to {}: there is nothing to recover",
+            machine.name
+        ));
+    }
+    let holders = present.iter().filter(|one| one.probe.datastore).count();
+    let has_expired =
+        |one: &&Present<'_>| one.probe.certificates_end.is_some_and(|end| end <= Timestamp::now());
+    match present.iter().find(has_expired).filter(|_| holders > cluster.control_planes().count() / 2) {
+        Some(Present { machine, .. }) => refused(format!(
+            "most members of etcd have their data, but the certificates of {} have expired",
+            machine.name
+        )),
+        None => Ok(()),
+    }
 }

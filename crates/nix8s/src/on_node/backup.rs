@@ -107,6 +107,10 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<Exit, CliErr
     if !probe.datastore {
         return Err(failed("this machine has no etcd"));
     }
+    // The alarm is part of the data, and Kubernetes could not start on it.
+    if probe.etcd_data.is_some_and(|data| data.is_full) {
+        return Err(failed("etcd is full, and could not be restored like this: `nix8s apply` makes room"));
+    }
     if wanted.distribution == Distribution::K3s {
         same_token(machine)?;
     }

@@ -139,6 +139,10 @@ pub fn clean(machine: &Machine, distribution: Distribution) -> Result<Exit, CliE
     if !wrong.is_empty() {
         return Err(failed(format!("nothing was removed: {}", wrong.join("; "))));
     }
+    // The bridge has an address from the pod network of the former Node, and the next one may get another (flannel-io/flannel#820).
+    if distribution == Distribution::Kubeadm && machine.at("/sys/class/net/cni0").exists() {
+        machine.run(&["ip", "link", "delete", "cni0"])?;
+    }
     for path in leaves {
         let at = machine.at(path);
         let removed = match at.is_dir() {

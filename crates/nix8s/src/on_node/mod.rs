@@ -116,6 +116,13 @@ enum Verb {
     /// Keeps k3s, whose member is about to be taken out of etcd, from coming back as another one
     #[command(after_help = EXAMPLES)]
     StayOut,
+    /// Stops what uses the data of etcd
+    #[command(after_help = EXAMPLES)]
+    Stop {
+        /// The distribution that runs on this machine
+        #[arg(value_parser = distribution)]
+        distribution: Distribution,
+    },
     /// Stops a distribution of Kubernetes and removes its state
     #[command(after_help = EXAMPLES)]
     Clean {
@@ -263,6 +270,7 @@ pub fn run(args: &OnNodeArgs) -> Result<Exit, CliError> {
             kubernetes::gates(&from_stdin("a list of gates")?)
         }
         Verb::StayOut => kubernetes::stay_out(&machine),
+        Verb::Stop { distribution } => restore::stop(&machine, *distribution),
         Verb::Clean { keep_data: true, distribution } => restore::set_aside(&machine, *distribution),
         Verb::Clean { keep_data: false, distribution } => kubernetes::clean(&machine, *distribution),
         Verb::BackUp => backup::back_up(&machine, &from_stdin("an order for a backup")?),

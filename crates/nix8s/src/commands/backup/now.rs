@@ -4,11 +4,13 @@ use std::fs;
 use std::path::Path;
 use std::path::PathBuf;
 
+use futures_util::future::join_all;
 use jiff::Timestamp;
 use nix8s_core::backup;
 use nix8s_core::backup::LastBackup;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
+use nix8s_core::observed::votes;
 use nix8s_core::tool::backup::BackupRequest;
 use nix8s_core::tool::backup::digest;
 use nix8s_core::tool::backup::take;
@@ -28,6 +30,7 @@ use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::askpass;
 use crate::commands::changed;
+use crate::commands::control_planes;
 use crate::commands::environment;
 use crate::commands::project;
 use crate::commands::real_time;
@@ -52,7 +55,7 @@ Nothing is interrupted. The stored backup is verified, and then the oldest ones 
 pub struct NowArgs {
     #[command(flatten)]
     of: Of,
-    /// The control plane to back up from; by default the first that answers
+    /// The control plane to back up from; by default the first whose etcd is healthy
     #[arg(long, value_name = "NODE")]
     from: Option<String>,
 }
@@ -88,7 +91,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     };
     let at = Timestamp::now();
     let part = Part::new(cx, &cluster, at)?;
-    let uid = taken(&machines, &candidates, wanted, &part.0)?;
+    let uid = taken(&machines, &current_first(&machines, candidates)?, wanted, &part.0)?;
     // For a service that only makes backups, the digest has to be enough.
     if vault.own_recipients()?.iter().any(|own| recipients.contains(own)) {
         find::read(&part.0)?;
@@ -148,6 +151,24 @@ impl Drop for Part {
         // The file has been copied by now, or is useless.
         let _ = fs::remove_file(&self.0);
     }
+}
+
+/// Puts members of etcd first that are part of a quorum. One that is cut off makes snapshots too, of its old data.
+fn current_first<'c>(
+    machines: &Machines,
+    candidates: Vec<&'c Machine>,
+) -> Result<Vec<&'c Machine>, CliError> {
+    if candidates.len() == 1 {
+        return Ok(candidates);
+    }
+    let probes =
+        real_time::wait(join_all(candidates.iter().map(|machine| control_planes::probe(machines, machine))))?;
+    let mut all: Vec<_> = candidates.into_iter().zip(probes).collect();
+    all.sort_by_key(|(machine, probe)| {
+        let members = probe.as_ref().ok().and_then(|probe| probe.etcd.as_deref());
+        !members.is_some_and(|members| votes(members, &machine.name))
+    });
+    Ok(all.into_iter().map(|(machine, _)| machine).collect())
 }
 
 /// Fetches a backup from the first control plane that can make one. Returns the UID of the cluster, if its API server

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::path::Path;
+use std::path::PathBuf;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -26,7 +27,10 @@ pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), CliError>
     let cannot = |error: io::Error| failed("could not prepare the snapshot").because(error);
     let (restored, snapshot) = (directory.at("restored"), directory.at("snapshot"));
     restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
+    // There is room for two copies, and k3s makes one of its own.
+    fs::remove_file(directory.at(archive::ETCD)).map_err(cannot)?;
     archive::as_snapshot(&restored.join("member/snap/db"), &snapshot).map_err(cannot)?;
+    fs::remove_dir_all(&restored).map_err(cannot)?;
     machine.run(&["systemctl", "stop", "k3s.service"])?;
     let server = machine.at("/var/lib/rancher/k3s/server");
     keep(machine, &IDENTITY.map(|name| server.join(name)))?;
@@ -36,6 +40,14 @@ pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), CliError>
     machine.write(SERVER_TOKEN, token.expose().as_bytes()).map_err(cannot)?;
     machine.write(TOKEN, k3s::password(&token).as_bytes()).map_err(cannot)?;
     reset(machine, Some(&snapshot))
+}
+
+/// The snapshots of k3s's own, the data that it has replaced in earlier restores, and the token without which these cannot be read.
+pub fn copies(machine: &Machine) -> Vec<PathBuf> {
+    let entries = fs::read_dir(machine.at("/var/lib/rancher/k3s/server/db")).into_iter().flatten().flatten();
+    let is_copy = |name: &str| name == "snapshots" || name.starts_with("etcd-old-");
+    let copies = entries.filter(|entry| is_copy(&entry.file_name().to_string_lossy()));
+    copies.map(|entry| entry.path()).chain([machine.at(SERVER_TOKEN)]).collect()
 }
 
 /// The token that k3s saves. Without it, k3s restores nothing.

@@ -70,6 +70,9 @@ fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[Strin
         status["revision"].as_i64().ok_or_else(|| failed("etcdutl reported no revision of the snapshot"))?;
     let bump = nix8s_core::backup::revision_bump(revision, Timestamp::now()).to_string();
     let (from, into) = (snapshot.display().to_string(), into.display().to_string());
+    // With the ID of the former cluster, members of that one could take part in this one when they return (etcd-io/etcd#9096).
+    // k3s restores the data once more, without a token.
+    let token = format!("--initial-cluster-token=restored-{}", Timestamp::now().as_millisecond());
     let how = [
         "etcdutl",
         "snapshot",
@@ -80,6 +83,7 @@ fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[Strin
         "--bump-revision",
         &bump,
         "--mark-compacted",
+        &token,
     ];
     machine.run(&how.into_iter().chain(words(member)).collect::<Vec<_>>())
 }
@@ -150,18 +154,25 @@ fn keep(machine: &Machine, paths: &[PathBuf]) -> Result<(), CliError> {
     machine.run(&argv)
 }
 
-/// Stops this control plane and removes its state, but keeps its copy of etcd's data.
-pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<Exit, CliError> {
+/// Stops every program that uses the data of etcd on this control plane.
+pub fn stop(machine: &Machine, distribution: Distribution) -> Result<Exit, CliError> {
     match distribution {
         Distribution::Kubeadm => kubeadm::stop(machine)?,
         Distribution::K3s => machine.run(&["systemctl", "stop", "k3s.service"])?,
         Distribution::K0s => machine.run(&["systemctl", "stop", "k0s.service"])?,
     }
+    Ok(Exit::Done)
+}
+
+/// Stops this control plane and removes its state, but keeps its copies of etcd's data.
+pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<Exit, CliError> {
+    stop(machine, distribution)?;
     // Cleaning would delete the keys without which the kept data cannot be read.
     let keys = super::backup::encryption_keys(machine, distribution)
         .filter(|path| path.starts_with("/etc/kubernetes/pki/") || path.starts_with("/var/lib/k0s/"));
     let data = machine.at(distribution.row().etcd_data).join("member");
-    keep(machine, &keys.map(|path| machine.at(&path)).into_iter().chain([data]).collect::<Vec<_>>())?;
+    let kept = keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::copies(machine));
+    keep(machine, &kept.collect::<Vec<_>>())?;
     kubernetes::clean(machine, distribution)
 }
 
