@@ -334,6 +334,9 @@ sentences! {
         "{name} waits: without it, {healthy} of {voters} etcd members would be healthy, and quorum needs {needed}";
     [Quorum] VoteIsNeeded { name: MachineName, healthy: usize, voters: usize }
         "{name} is not restarted: etcd needs its vote ({healthy} of {voters} members are healthy)";
+    [LostData] MajorityHasNoData { left: usize, all: usize, empty: List, cluster: String }
+        "etcd has lost its quorum ({left} of {all} members), because the data of {empty} is gone: `nix8s recover {cluster}` continues with \
+         that of the others";
     [LostData] MajorityIsLost { left: usize, all: usize, gone: List, cluster: String, flags: String, holder: MachineName }
         "etcd has lost its quorum ({left} of {all} members left), and {gone} are gone for good: `nix8s recover {cluster}{flags}` continues \
          with the data of {holder}";

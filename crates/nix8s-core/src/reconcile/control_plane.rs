@@ -15,6 +15,7 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::Known;
 use crate::observed::KubeconfigSeen;
+use crate::observed::Probe;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
@@ -32,7 +33,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         Exists::No => initialise(cx, out),
         Exists::LeftOut(first) => out.wait(Some(first), Reason::WouldBegin { name: first.clone() }),
         Exists::Waiting(reason) => {
-            if let Some(reason) = lost_majority(cx) {
+            if let Some(reason) = lost_majority(cx).or_else(|| majority_without_data(cx)) {
                 return out.wait(None, reason);
             }
             restart_first(cx, out);
@@ -150,6 +151,21 @@ fn lost_majority(cx: &Machines<'_>) -> Option<Reason> {
         cluster: cx.cluster.name.to_string(),
         flags: lost.iter().map(|view| format!(" --lost {}", view.name)).collect(),
         holder: holder.name.clone(),
+    })
+}
+
+/// What to do if most members of etcd answer, but have lost their data. One that was cleaned to join again has no state at all.
+fn majority_without_data(cx: &Machines<'_>) -> Option<Reason> {
+    let has_none = |probe: &Probe| probe.data_lost || (!probe.datastore && probe.distribution_state);
+    let members = cx.views.values().filter(|view| view.joined_as_control_plane());
+    let (empty, left): (Vec<&MachineView<'_>>, Vec<_>) =
+        members.partition(|view| view.probe.is_some_and(has_none));
+    let has_holder = left.iter().any(|view| view.probe.is_some_and(|probe| probe.datastore));
+    (has_holder && empty.len() >= left.len()).then(|| Reason::MajorityHasNoData {
+        left: left.len(),
+        all: empty.len() + left.len(),
+        empty: List::of(empty.iter().map(|view| view.name)),
+        cluster: cx.cluster.name.to_string(),
     })
 }
 

@@ -8,6 +8,7 @@ use super::builder::PlanBuilder;
 use super::heal;
 use crate::approval::Risk;
 use crate::effect::Effect;
+use crate::effect::EffectKind;
 use crate::observed::EtcdData;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -18,11 +19,10 @@ const WORTH_IT_BYTES: u64 = 200 << 20;
 
 /// Plans defragmenting one member at a time.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    if cx.api.is_none() {
-        return;
-    }
     let data = |view: &MachineView<'_>| view.probe.and_then(|probe| probe.etcd_data);
-    let mut all: Vec<_> = cx.control_planes().filter_map(|view| Some((view, data(view)?))).collect();
+    let members =
+        cx.views.values().filter(|view| view.is_control_plane_node() || view.joined_as_control_plane());
+    let mut all: Vec<_> = members.filter_map(|view| Some((view, data(view)?))).collect();
     // Every member reports that one is full. Those that gain by it come first.
     all.sort_by_key(|(_, data)| !etcd::gains(data.size, data.used));
     for (view, EtcdData { size, used, is_full }) in all {
@@ -32,7 +32,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         let mut disks =
             view.probe.iter().flat_map(|probe| &probe.space).filter(|space| space.is_for_kubernetes());
         let has_room = disks.next_back().is_none_or(|space| space.free > used);
-        if !is_full && (unused < WORTH_IT_BYTES || unused < size / 2 || !has_room) {
+        let pays_off = cx.api.is_some() && unused >= WORTH_IT_BYTES && unused >= size / 2 && has_room;
+        // A full database may be the reason why the API does not answer.
+        if !(is_full || pays_off) || out.plans(EffectKind::Restart, view.name) {
             continue;
         }
         if let Some(why) = restarts::vote_needed(cx, view) {

@@ -314,6 +314,30 @@ fn of_full_members_those_that_gain_by_it_are_defragmented_first() {
 }
 
 #[test]
+fn a_full_member_is_defragmented_while_the_api_is_silent() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+    world.seen.api = Known::Unknown;
+    world.probe("cp2").etcd_data = data(2048, 99, false);
+    assert!(!world.planned().contains("defragment:"), "{}", world.planned());
+    world.probe("cp2").etcd_data = data(2048, 99, true);
+    assert!(world.planned().contains("defragment:cp2"), "{}", world.planned());
+}
+
+#[test]
+fn a_majority_that_answers_without_its_data_is_a_lost_quorum() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+    world.seen.api = Known::Unknown;
+    world.probe("cp2").datastore = false;
+    assert!(!world.planned().contains("lost its quorum"), "{}", world.planned());
+    world.probe("cp3").data_lost = true;
+    let plan = world.planned();
+    assert!(
+        plan.contains("etcd has lost its quorum (1 of 3 members)") && plan.contains("`nix8s recover"),
+        "{plan}"
+    );
+}
+
+#[test]
 fn members_are_defragmented_one_at_a_time_if_it_saves_enough_space() {
     let mut world = ready(Kubeadm, &["cp1", "cp2", "cp3"]);
     for name in ["cp1", "cp2", "cp3"] {
