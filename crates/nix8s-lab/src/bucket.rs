@@ -9,6 +9,8 @@ use std::process::Stdio;
 
 use tempfile::TempDir;
 
+use crate::lab::Lab;
+
 /// An empty bucket. Its server ends when the value is dropped.
 #[derive(Debug)]
 pub struct Bucket {
@@ -33,13 +35,25 @@ impl Bucket {
     /// # Panics
     /// If the server ends before it listens.
     pub fn start_or_skip() -> Option<Self> {
-        let directory = TempDir::new().expect("there is a temporary directory");
+        Self::start(TempDir::new().expect("there is a temporary directory"), |rclone| rclone)
+    }
+
+    /// Starts the server on the loopback interface of a lab's operator, or prints `SKIPPED`.
+    ///
+    /// # Panics
+    /// If the server ends before it listens.
+    pub fn in_lab_or_skip(lab: &Lab) -> Option<Self> {
+        let directory = TempDir::new_in(lab.home()).expect("the operator has a home");
+        lab.has_program_or_skip("rclone").then(|| Self::start(directory, |rclone| lab.operator(&rclone)))?
+    }
+
+    fn start(directory: TempDir, placed: impl FnOnce(Command) -> Command) -> Option<Self> {
         std::fs::create_dir(directory.path().join(Self::NAME)).expect("it can be written to");
         let mut rclone = Command::new("rclone");
         // Without a cache of directories, it sees files that a test writes.
         rclone.args(["serve", "s3", "--config=", "--addr=127.0.0.1:0", "--dir-cache-time=0"]);
         rclone.arg(format!("--auth-key={},{}", Self::KEY, Self::SECRET)).arg(directory.path());
-        let Ok(server) = rclone.stdin(Stdio::null()).stderr(Stdio::piped()).spawn() else {
+        let Ok(server) = placed(rclone).stdin(Stdio::null()).stderr(Stdio::piped()).spawn() else {
             crate::skipped("rclone 1.65 or later is not on the PATH: no S3 server is tested");
             return None;
         };

@@ -215,16 +215,15 @@ impl Lab {
         Self::or_skip(lab.and_then(|lab| lab.virtual_machines().map(|image| (lab, image))))
     }
 
-    /// Gives the operator OpenTofu, for a test. Returns whether this computer has it.
+    /// Gives the operator a static program of this computer, for a test. Returns whether this computer has it.
     ///
     /// # Panics
     /// If it could not be copied.
-    pub fn has_opentofu_or_skip(&self) -> bool {
-        let missing =
-            || LabError::Missing("there is no OpenTofu (https://opentofu.org/docs/intro/install)".to_owned());
-        let shown = missing::program("tofu").ok_or_else(missing).and_then(|tofu| {
+    pub fn has_program_or_skip(&self, name: &str) -> bool {
+        let missing = || LabError::Missing(format!("{name} is not on the PATH"));
+        let shown = missing::program(name).ok_or_else(missing).and_then(|program| {
             let script = "install --target-directory=/run/lab/operator/root/usr/local/bin \"$1\"";
-            self.space.script("give the operator OpenTofu", script, &[&tofu.to_string_lossy()])
+            self.space.script(&format!("give the operator {name}"), script, &[&program.to_string_lossy()])
         });
         Self::or_skip(shown).is_some()
     }

@@ -86,7 +86,7 @@ pub fn install(lab: &Lab) {
 #[ignore = "takes many minutes: make test-features"]
 fn a_machine_of_opentofu_and_one_that_is_there_are_one_cluster() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    if !lab.has_opentofu_or_skip() {
+    if !lab.has_program_or_skip("tofu") {
         return;
     }
     lab.cluster_of(Distribution::K3s, FIRST, &[]);

@@ -24,7 +24,7 @@ fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
     let checks =
         r#"[{ run: 'kubectl get node "$NODE"' }, { run: [systemctl, is-active, k3s.service], where: node }]"#;
     edit(&lab, |text| text.replace("soak: 2s", &format!("soak: 2s, script: {checks}")));
-    if lab.has_opentofu_or_skip() {
+    if lab.has_program_or_skip("tofu") {
         created::install(&lab);
     } else {
         secrets(&lab);

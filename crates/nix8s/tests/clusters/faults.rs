@@ -5,6 +5,7 @@ use std::process::Command;
 use nix8s_core::tool::on_node::ETCD;
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
+use nix8s_lab::Host;
 use nix8s_lab::Lab;
 
 use crate::background::Apply;
@@ -101,15 +102,31 @@ fn the_disk_under_etcd_is_full(lab: &Lab, distribution: Distribution) {
     comes_back(lab, distribution);
 }
 
-/// Raises the alarm with which etcd refuses writes when its database has reached its limit, 2 GiB.
-const NO_SPACE: &str = r#"
-    etcd_find ""
-    member=$(etcd_curl --data '{}' "$etcd_url/v3/maintenance/status" | jq .header.member_id)
-    etcd_curl --data "{\"action\": \"ACTIVATE\", \"alarm\": \"NOSPACE\", \"memberID\": $member}" "$etcd_url/v3/maintenance/alarm"
-    etcd_ctl alarm list | grep NOSPACE"#;
+/// Starts the etcd of a host again with a limit of 32 MiB instead of 2 GiB.
+fn limit_the_database(host: &Host<'_>, distribution: Distribution) {
+    const LIMIT: &str = "quota-backend-bytes=33554432";
+    host.sh(&match distribution {
+        Distribution::Kubeadm => format!(
+            "sed 's/^\\( *\\)- etcd$/&\\n\\1- --{LIMIT}/' /etc/kubernetes/manifests/etcd.yaml > /etc/kubernetes/etcd.yaml
+             mv /etc/kubernetes/etcd.yaml /etc/kubernetes/manifests/
+             timeout 300 sh -c 'until pgrep -f ^etcd.--quota; do sleep 1; done'"
+        ),
+        Distribution::K3s | Distribution::K0s => format!(
+            "mkdir -p /var/lib/nix8s/k3s.yaml.d; echo 'etcd-arg: [{LIMIT}]' > /var/lib/nix8s/k3s.yaml.d/limit.yaml; systemctl restart k3s"
+        ),
+    });
+    host.sh(UNTIL_READY);
+}
 
+/// Revisions of one object fill the database, until etcd refuses writes.
 fn the_database_is_full(lab: &Lab, distribution: Distribution) {
-    lab.host("cp1").sh(&format!("set +e\n{ETCD}{NO_SPACE}"));
+    lab.hosts().for_each(|host| limit_the_database(&host, distribution));
+    let alarms = format!("{ETCD}\netcd_find ''; etcd_ctl alarm list");
+    let is_full = (0..30).any(|_| {
+        write_revisions(lab, 5);
+        lab.host("cp1").run(&["sh", "-c", &alarms]).stdout.contains("NOSPACE")
+    });
+    assert!(is_full);
     let printed = comes_back(lab, distribution);
     println!("{printed}");
     // k3s clears the alarm itself when it starts again, which may come first.

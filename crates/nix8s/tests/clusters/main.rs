@@ -11,6 +11,7 @@ mod created;
 mod doctor;
 mod facts;
 mod faults;
+mod five;
 mod image;
 mod k0s;
 mod killed;

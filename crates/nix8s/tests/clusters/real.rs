@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::process::Output;
 
+use nix8s_lab::Bucket;
 use nix8s_lab::Cluster;
 use nix8s_lab::Distribution;
 use nix8s_lab::Host;
@@ -19,6 +20,7 @@ pub const WELL: &str = r#"[.items[] | select(.spec.unschedulable | not) | select
 pub fn command(lab: &Lab, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_nix8s"));
     command.args(args).current_dir(lab.home().join("flake"));
+    command.envs([("AWS_ACCESS_KEY_ID", Bucket::KEY), ("AWS_SECRET_ACCESS_KEY", Bucket::SECRET)]);
     lab.operator(&command)
 }
 

@@ -24,13 +24,13 @@ const WEB: &str = r#"{ "apiVersion": "apps/v1", "kind": "Deployment", "metadata"
       "terminationGracePeriodSeconds": 1, "containers": [{ "name": "web", "image": "lab/web:1" }] } } } }"#;
 
 /// Creates a Deployment and a Secret.
-fn deploy(lab: &Lab) {
+pub fn deploy(lab: &Lab) {
     apply(lab, "web", WEB);
     kubectl(lab, &["create", "secret", "generic", "word", "--from-literal=word=hunter2"]);
     runs(lab);
 }
 
-fn runs(lab: &Lab) {
+pub fn runs(lab: &Lab) {
     kubectl(lab, &["rollout", "status", "deployment/web", "--timeout=180s"]);
     let secret = kubectl(lab, &["get", "secret", "word", "--output=jsonpath={.data.word}"]);
     assert_eq!(secret, "aHVudGVyMg==");
@@ -44,7 +44,7 @@ fn revision(lab: &Lab) -> u64 {
 }
 
 /// Removes all files of Kubernetes from a control plane.
-const WIPE: &str = "systemctl stop k0s k3s kubelet; /run/current-system/sw/bin/k3s-killall.sh >/dev/null 2>&1; pkill -x etcd; pkill kube-
+pub const WIPE: &str = "systemctl stop k0s k3s kubelet; /run/current-system/sw/bin/k3s-killall.sh >/dev/null 2>&1; pkill -x etcd; pkill kube-
     rm -rf /var/lib/rancher/k3s/server /var/lib/k0s/etcd /var/lib/k0s/pki /var/lib/etcd/member /etc/kubernetes/pki /etc/kubernetes/*.conf /etc/kubernetes/manifests/*";
 
 /// Writes the backup in `bytes` with another value in its manifest, as another cluster or release would have made it.
