@@ -223,6 +223,12 @@ let
         targetUser = node.ssh.user;
       };
       imports = node.arguments.modules;
+      # What `nixosSystem` of the flake adds, which colmena does not call. Without it, the systems would differ.
+      nixpkgs.flake.source = lib.mkDefault (nixpkgs.outPath or null);
+      system.nixos = {
+        versionSuffix = lib.mkDefault nixpkgs.lib.trivial.versionSuffix;
+        revision = lib.mkDefault (nixpkgs.lib.trivial.revisionWithDefault null);
+      };
     }) nodes
     // {
       meta = {

@@ -215,7 +215,7 @@ impl Lab {
         Self::or_skip(lab.and_then(|lab| lab.virtual_machines().map(|image| (lab, image))))
     }
 
-    /// Gives the operator a static program of this computer, for a test. Returns whether this computer has it.
+    /// Gives the operator a program of this computer, for a test. Returns whether this computer has it.
     ///
     /// # Panics
     /// If it could not be copied.

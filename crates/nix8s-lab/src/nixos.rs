@@ -22,6 +22,7 @@ pub const PACKAGES: &str = "libconfig-inifiles-perl libfile-slurp-perl libjson-p
 /// The lab's own files for nixpkgs, in addition to its modules and its lib.
 const FILES: &[(&str, &str)] = &[
     ("flake.nix", include_str!("nixos/flake.nix")),
+    ("eval-config.nix", include_str!("nixos/eval-config.nix")),
     ("debian.nix", include_str!("nixos/debian.nix")),
     ("packages.nix", include_str!("nixos/packages.nix")),
     ("stdenv.sh", include_str!("nixos/stdenv.sh")),

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use super::Command;
+use super::FILES;
 use super::SHORT;
+use crate::model::Ssh;
 
 /// Asks for the version.
 pub fn version() -> Command {
@@ -15,16 +17,53 @@ pub fn run(version: &str, flake: &str, verb: &str, machines: &[String], args: &[
     // colmena reads a flake by a path outside of it, which Nix since 2.21 only allows with this flag (colmena#202).
     let mut argv = vec!["colmena".to_owned(), "--impure".to_owned()];
     // From 0.5 on, it looks for another output, which needs colmena itself as an input.
-    if !version.trim().trim_start_matches("colmena ").starts_with("0.4") {
+    if !version.split_whitespace().any(|word| word.starts_with("0.4.")) {
         argv.push("--legacy-flake-eval".to_owned());
     }
     argv.extend([verb.to_owned(), "--config".to_owned(), format!("{flake}/flake.nix")]);
     // A flake has the machines of all clusters.
-    if !args.iter().any(|arg| arg == "--on" || arg.starts_with("--on=")) {
+    if selected(args).is_none() {
         argv.extend(["--on".to_owned(), machines.join(",")]);
     }
     argv.extend(args.iter().cloned());
     Command::here(argv, Duration::from_secs(24 * 3600))
+}
+
+/// What `--on` selects in the arguments of the user: names, patterns or tags.
+pub fn selected(args: &[String]) -> Option<Vec<&str>> {
+    let at = args.iter().position(|arg| arg == "--on" || arg.starts_with("--on="))?;
+    let list = args[at].strip_prefix("--on=").or(args.get(at + 1).map(String::as_str));
+    Some(list.unwrap_or_default().split(',').collect())
+}
+
+/// The variable that names the file of [`ssh_config`].
+pub const SSH_CONFIG: &str = "SSH_CONFIG_FILE";
+
+/// How colmena's ssh reaches a machine.
+#[derive(Debug)]
+pub struct Login<'a> {
+    /// Its settings.
+    pub ssh: &'a Ssh,
+    /// The directory with the file of its accepted host keys.
+    pub files: String,
+    /// The socket of the agent with the deploy key, if the machine accepts that.
+    pub agent: Option<String>,
+}
+
+/// A configuration of OpenSSH with which colmena logs in as nix8s does. The user's own applies to everything else.
+pub fn ssh_config(logins: &[Login<'_>], project: &str) -> String {
+    let whole =
+        |key: &String| if key.starts_with(['/', '~']) { key.clone() } else { format!("{project}/{key}") };
+    let mut lines = Vec::new();
+    for Login { ssh, files, agent } in logins {
+        let Some(host) = &ssh.host else { continue };
+        lines.push(format!("Host {host}"));
+        lines.extend(super::ssh::options(ssh).iter().map(|option| option.replace(FILES, files)));
+        lines.extend(ssh.key_file.iter().map(|key| format!("IdentityFile=\"{}\"", whole(key))));
+        lines.extend(agent.iter().map(|socket| format!("IdentityAgent=\"{socket}\"")));
+    }
+    lines.push("Match all\nInclude ~/.ssh/config /etc/ssh/ssh_config\n".to_owned());
+    lines.join("\n")
 }
 
 #[cfg(test)]
@@ -32,10 +71,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn machines_are_selected_in_either_form() {
+        let of = |args: &str| {
+            selected(&args.split(' ').map(str::to_owned).collect::<Vec<_>>()).map(|all| all.join(" "))
+        };
+        assert_eq!(of("--reboot --on a,b boot").as_deref(), Some("a b"));
+        assert_eq!(of("--on=@web").as_deref(), Some("@web"));
+        assert_eq!(of("boot"), None);
+    }
+
+    #[test]
     fn each_version_gets_the_flags_that_it_needs() {
         let argv = |version: &str| run(version, "/f", "apply", &["a".to_owned(), "b".to_owned()], &[]).argv;
-        let old = argv("colmena 0.4.0\n");
+        let old = argv("Colmena 0.4.0\n");
         assert_eq!(old, ["colmena", "--impure", "apply", "--config", "/f/flake.nix", "--on", "a,b"]);
-        assert_eq!(argv("colmena 0.5.0-pre\n")[2], "--legacy-flake-eval");
+        assert_eq!(argv("Colmena 0.5.0-pre\n")[2], "--legacy-flake-eval");
     }
 }

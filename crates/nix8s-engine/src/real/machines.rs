@@ -147,12 +147,25 @@ impl Machines {
     /// that key.
     async fn with_agent(&self, command: &mut Cow<'_, Command>) {
         let Some((name, _)) = &command.reaches else { return };
-        if self.connections.link(name).is_theirs.load(Ordering::Relaxed) {
-            return;
-        }
-        if let Some(socket) = self.socket().await {
+        if let Some(socket) = self.agent_for(name).await {
             command.to_mut().environment.insert("SSH_AUTH_SOCK".to_owned(), socket);
         }
+    }
+
+    /// The socket of the agent with the deploy key, unless this machine has refused that key.
+    pub async fn agent_for(&self, name: &MachineName) -> Option<String> {
+        match self.connections.link(name).is_theirs.load(Ordering::Relaxed) {
+            true => None,
+            false => self.socket().await,
+        }
+    }
+
+    /// The accepted host keys of a machine, as lines of a file.
+    ///
+    /// # Errors
+    /// When a file with such keys cannot be read.
+    pub fn host_keys(&self, ssh: &Ssh) -> io::Result<String> {
+        self.ways.host_keys(ssh)
     }
 
     /// Adds what a local command cannot know: the accepted host keys, and the path of this program.

@@ -2,23 +2,7 @@
 {
   outputs = { self }:
     let
-      lib = (import ./lib).extend (final: _: {
-        nixosSystem = arguments: import ./nixos/lib/eval-config.nix (
-          { lib = final; system = null; }
-          // builtins.removeAttrs arguments [ "system" "pkgs" ]
-          // {
-            modules = arguments.modules ++ [
-              ./debian.nix
-              ({ lib, config, ... }: {
-                nixpkgs.pkgs = lib.mkForce (import ./packages.nix {
-                  lib = final;
-                  system = config.nixpkgs.hostPlatform.system;
-                });
-                nixpkgs.flake.source = lib.mkForce null;
-              })
-            ];
-          });
-      });
+      lib = (import ./lib).extend (final: _: { nixosSystem = arguments: import ./nixos/lib/eval-config.nix ({ lib = final; } // arguments); });
     in
     {
       inherit lib;

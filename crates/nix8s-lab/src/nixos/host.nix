@@ -17,4 +17,6 @@
   );
   # /proc/sys belongs to the computer that runs the lab.
   system.activationScripts.modprobe = lib.mkForce "";
+  # In a container it would wait until its time is over, and fail.
+  systemd.network.wait-online.enable = lib.mkForce false;
 }

@@ -5,7 +5,7 @@ let
   hostPlatform = lib.systems.elaborate system;
   # Every word in the sources, collected by the lab: any of them may be the name of a package.
   names = builtins.attrNames (builtins.removeAttrs (builtins.fromJSON (builtins.readFile ./names.json)) (
-    builtins.attrNames lib ++ [ "config" "stdenv" "system" "type" "_type" "meta" "passthru" "out" "outPath" ]
+    builtins.attrNames lib ++ [ "config" "stdenv" "system" "type" "_type" "meta" "passthru" "out" "outPath" "outputs" ]
   ));
   outputs = [
     "out" "bin" "dev" "lib" "man" "doc" "info" "terminfo" "getent" "modules" "cacert" "hwdb" "firmware" "kmod" "server" "client"
@@ -143,7 +143,8 @@ let
     inherit lib system hostPlatform pkgs;
     _type = "pkgs";
     __splicedPackages = pkgs;
-    config = { allowUnfree = true; };
+    config = { };
+    overlays = [ ];
     buildPlatform = hostPlatform;
     targetPlatform = hostPlatform;
     appendOverlays = _: pkgs;

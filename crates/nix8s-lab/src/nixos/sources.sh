@@ -4,6 +4,8 @@
 set -eu
 cp -r "$1/nixos" "$1/lib" "$3/nixpkgs/"
 rm -rf "$3/nixpkgs/nixos/tests"
+mv "$3/nixpkgs/nixos/lib/eval-config.nix" "$3/nixpkgs/nixos/lib/eval-config-of-nixos.nix"
+mv "$3/nixpkgs/eval-config.nix" "$3/nixpkgs/nixos/lib/"
 mkdir "$3/disko"
 cp -r "$2/." "$3/disko/"
 # Every word that could be the name of a package.

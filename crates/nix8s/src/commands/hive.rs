@@ -1,22 +1,33 @@
 //! `nix8s hive`: machines in the hands of colmena.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
+use futures_util::future::join_all;
+use nix8s_core::digest;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::Provisioner;
+use nix8s_core::secret::delivery::File;
+use nix8s_core::tool::KNOWN_HOSTS;
+use nix8s_core::tool::SHORT;
 use nix8s_core::tool::colmena;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
+use nix8s_engine::real::Machines;
+use nix8s_engine::real::private;
+use nix8s_engine::real::private::Private;
 
 use crate::commands::Cx;
 use crate::commands::access;
 use crate::commands::complete;
+use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::project;
 use crate::commands::real_time;
+use crate::commands::sources;
 use crate::commands::state_dir;
 use crate::commands::systems;
 use crate::error::CliError;
@@ -89,11 +100,70 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
     let flake = flake.display().to_string();
     let command = colmena::run(&version, &flake, verb, &machines(&cluster)?, &announced.args);
     let (program, words) = command.argv.split_first().expect("it has a program");
-    match Command::new(program).args(words).status() {
+    let mut colmena = Command::new(program);
+    // The agent with the deploy key and the files exist until these are dropped.
+    let _login = match verb {
+        "apply" => {
+            let machines = environment::machines(cx, &cluster)?;
+            let files = login_files(cx, &deployed(&cluster, &announced.args), &machines)?;
+            colmena.env(colmena::SSH_CONFIG, files.path().join(CONFIG));
+            Some((machines, files))
+        }
+        _ => None,
+    };
+    match colmena.args(words).status() {
         Ok(status) if status.success() => Ok(Exit::Done),
         Ok(status) => Err(CliError::new(ErrorKind::ProgramFailed, format!("colmena failed ({status})"))),
         Err(error) => Err(CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error)),
     }
+}
+
+/// The machines that colmena may connect to: those that `--on` names, or all if it has patterns or tags.
+fn deployed<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'c Machine> {
+    let all = || cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip);
+    let named = |name: &&str| all().find(|machine| machine.name.as_str() == *name);
+    let selected = colmena::selected(args).and_then(|names| names.iter().map(named).collect());
+    selected.unwrap_or_else(|| all().collect())
+}
+
+/// The name of the configuration of OpenSSH in [`login_files`].
+const CONFIG: &str = "ssh_config";
+
+/// Writes what colmena needs to log in with the deploy key and the accepted host keys. It would accept any key that it does not know.
+fn login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
+    let cannot = |error| {
+        CliError::new(ErrorKind::File, "could not write the settings of SSH for colmena").because(error)
+    };
+    let try_login = async |machine: &Machine| {
+        let outcome = machines.run(&access::as_user(machine, &["true".to_owned()], SHORT)).await;
+        (outcome.err(), machines.agent_for(&machine.name).await)
+    };
+    let tried = real_time::wait(join_all(all.iter().map(|machine| try_login(machine))))?;
+    // Machines behind one address have one entry in the configuration, so they share a file.
+    let directory =
+        |machine: &Machine| digest::sha256(machine.ssh.host.as_deref().unwrap_or_default().as_bytes());
+    let mut keys = BTreeMap::<String, String>::new();
+    for (machine, (error, _)) in all.iter().zip(&tried) {
+        if let Some(error @ (ExecError::UnknownKey { .. } | ExecError::WrongKey { .. })) = error {
+            let message = format!("could not reach {}: {}", machine.name, access::not_reached(error));
+            return Err(CliError::new(ErrorKind::HostKey, message));
+        }
+        let accepted = machines.host_keys(&machine.ssh).map_err(cannot)?;
+        keys.entry(format!("{}/{KNOWN_HOSTS}", directory(machine)))
+            .or_default()
+            .push_str(&format!("{accepted}\n"));
+    }
+    let keys = keys.into_iter().map(|(path, keys)| (path, File::private(keys))).collect();
+    let files = Private::holding(&keys).map_err(cannot)?;
+    let logins = all.iter().zip(tried).map(|(machine, (_, agent))| colmena::Login {
+        ssh: &machine.ssh,
+        files: files.root().join(directory(machine)).display().to_string(),
+        agent,
+    });
+    let project = sources::directory(cx).map_err(cannot)?.display().to_string();
+    let config = File::private(colmena::ssh_config(&logins.collect::<Vec<_>>(), &project));
+    private::write(&files.path().join(CONFIG), &config).map_err(cannot)?;
+    Ok(files)
 }
 
 /// Whether only nix8s knows where a machine is: it got its address when it was created, or is behind a port of this computer.

@@ -66,3 +66,27 @@ fn a_project_in_yaml_becomes_a_cluster_of_nixos() {
     assert_eq!(w1.sh("readlink /run/current-system"), before);
     kubernetes.wait_until("/api/v1/nodes", READY);
 }
+
+/// The user has no key of their own on the machine, and does not know its host key: colmena gets both from nix8s.
+#[test]
+fn colmena_manages_a_cluster_for_a_while_and_nix8s_goes_on() {
+    let Some(lab) = Lab::with_nixos_or_skip(&["cp1"]) else { return };
+    if !lab.has_program_or_skip("colmena") {
+        return;
+    }
+    nix8s(&lab, &["init", "other"], 0);
+    nix8s(&lab, &["apply", "--yes"], 0);
+    place::done(&lab, "rm -f ~/.ssh/id_* ~/.ssh/known_hosts");
+    let cp1 = lab.host("cp1");
+    say(&lab, "environment: { etc: { hello: { text: colmena } } }");
+    nix8s(&lab, &["hive", "build"], 0);
+    assert_eq!(cp1.read("/etc/hello"), None);
+    nix8s(&lab, &["hive", "deploy"], 0);
+    assert_eq!(cp1.sh("cat /etc/hello"), "colmena");
+    let system = cp1.sh("readlink /run/current-system");
+    nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(cp1.sh("readlink /run/current-system"), system, "both make the same system");
+    say(&lab, "environment: { etc: { hello: { text: nix8s } } }");
+    nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(cp1.sh("cat /etc/hello"), "nix8s");
+}
