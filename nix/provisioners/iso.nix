@@ -105,8 +105,13 @@ in
       isoImage = {
         makeEfiBootable = true;
         makeUsbBootable = true;
-        # ISO 9660 allows 32 characters.
-        volumeID = builtins.substring 0 32 (lib.toUpper name);
+        # ISO 9660 allows 32 characters. nix8s expects this label (`tool/iso.rs`).
+        volumeID = lib.toUpper (
+          if builtins.stringLength name <= 32 then
+            name
+          else
+            "${builtins.substring 0 23 name}-${builtins.substring 0 8 (builtins.hashString "sha256" name)}"
+        );
         squashfsCompression = lib.mkDefault "zstd -Xcompression-level 19";
       };
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Command;
 use super::nix::FLAKES;
+use crate::digest;
 use crate::model::Machine;
 
 /// Builds the image of a machine or, without one, of all machines of its cluster (`nix/provisioners/iso.nix`), with a link to its
@@ -24,9 +25,14 @@ pub const HEADER: usize = 32_808;
 /// The length of a label.
 const LABEL: usize = 32;
 
-/// The label of the image of a machine or a cluster, as `nix/provisioners/iso.nix` sets it.
+/// The label of the image of a machine or a cluster, as `nix/provisioners/iso.nix` sets it. Long names differ at their end, so that
+/// is replaced by a digest.
 fn label(whose: &str) -> String {
-    format!("nix8s-{whose}").to_ascii_uppercase().chars().take(LABEL).collect()
+    let mut name = format!("nix8s-{whose}");
+    if name.len() > LABEL {
+        name = format!("{name:.23}-{:.8}", digest::sha256(name.as_bytes()));
+    }
+    name.to_ascii_uppercase()
 }
 
 /// Checks that a file is the image of a machine or a cluster. `begin` are its first bytes, up to the end of the label.
@@ -61,6 +67,8 @@ mod tests {
         assert_eq!(other, "its label is NIXOS-ISO, and that of prod-w1 is NIX8S-PROD-W1");
         assert_eq!(is_of(b"PK", "prod-w1").unwrap_err(), "it is no ISO image");
         let long = "a-rather-long-cluster-name-worker-12";
-        assert_eq!(is_of(&image("NIX8S-A-RATHER-LONG-CLUSTER-NAME"), long), Ok(()));
+        let of_long = image("NIX8S-A-RATHER-LONG-CLU-022D0D95");
+        assert_eq!(is_of(&of_long, long), Ok(()));
+        assert!(is_of(&of_long, &long.replace("12", "13")).is_err());
     }
 }

@@ -21,6 +21,7 @@ mod hostile;
 mod import;
 mod init;
 mod interrupt;
+mod iso;
 mod k0s;
 mod kill;
 mod node;

@@ -1,0 +1,61 @@
+//! `nix8s iso build --write`: which disks an image is written to. The disk is a file, and a stand-in for lsblk describes it.
+
+use serde_json::json;
+
+use crate::project::Project;
+use crate::project::Ran;
+use crate::project::SMALL;
+
+/// The beginning of an ISO 9660 image with this label, and a megabyte more.
+fn image(label: &str) -> Vec<u8> {
+    let mut bytes = vec![0; 32_808];
+    bytes[32_769..32_774].copy_from_slice(b"CD001");
+    bytes.extend(format!("{label:32}").bytes().chain(std::iter::repeat_n(1, 1 << 20)));
+    bytes
+}
+
+const BEFORE: &[u8] = b"holiday photos";
+
+/// Writes the image of `prod-w1` with these flags, and returns the result and what is on the stick afterwards.
+fn write(label: &str, differences: &serde_json::Value, flags: &[&str]) -> (Ran, Vec<u8>) {
+    let project = Project::new(SMALL);
+    project.write("w1.iso", &image(label));
+    project.write("stick", BEFORE);
+    let mut disk = json!({ "path": "stick", "type": "disk", "size": 1_u64 << 34, "model": "Stick", "ro": false, "tran": "usb" });
+    disk.as_object_mut().unwrap().extend(differences.as_object().unwrap().clone());
+    project.programs(&[("lsblk", &format!("echo '{}'", json!({ "blockdevices": [disk] })))]);
+    let mut command = project.command(&[&["iso", "build", "w1", "--image", "w1.iso"], flags].concat());
+    let ran = Ran::from(command.env("PATH", project.path().join("bin")).output().unwrap());
+    (ran, std::fs::read(project.path().join("stick")).unwrap())
+}
+
+#[test]
+fn the_image_of_a_machine_is_written_to_the_stick_that_was_named() {
+    let (ran, stick) = write("NIX8S-PROD-W1", &json!({}), &["--write", "stick", "--yes"]);
+    assert_eq!(ran.stdout, "stick now boots prod-w1.\n", "{}", ran.all());
+    assert!(stick == image("NIX8S-PROD-W1"));
+}
+
+#[test]
+fn nothing_is_written_to_an_unfit_disk_from_a_wrong_image_or_without_approval() {
+    let approved: &[&str] = &["--write", "stick", "--yes"];
+    for (label, disk, flags, reason) in [
+        ("NIX8S-PROD-W2", json!({}), approved, "w1.iso is not the image of prod-w1"),
+        ("NIX8S-PROD-W1", json!({ "size": 1_000_000 }), approved, "holds 1 MB, and the image has 2 MB"),
+        ("NIX8S-PROD-W1", json!({ "mountpoints": ["/"] }), approved, "this computer runs from stick"),
+        ("NIX8S-PROD-W1", json!({ "tran": "sata" }), approved, "is built into this computer"),
+        ("NIX8S-PROD-W1", json!({}), &approved[..2], "there is no terminal to ask for approval"),
+    ] {
+        let (ran, stick) = write(label, &disk, flags);
+        assert!(ran.code == 4 && ran.stderr.contains(reason), "{}", ran.all());
+        assert_eq!(stick, BEFORE, "{reason}");
+    }
+}
+
+/// Writing to this device fails, as it does to a stick that is pulled out.
+#[test]
+fn a_stick_that_stops_taking_data_is_reported_as_not_bootable() {
+    let (ran, _) = write("NIX8S-PROD-W1", &json!({}), &["--write", "/dev/full", "--yes"]);
+    assert!(ran.code != 0 && ran.stderr.contains("it stopped after 0 MB"), "{}", ran.all());
+    assert!(ran.stderr.contains("The disk is not bootable now: plug it in again"), "{}", ran.all());
+}
