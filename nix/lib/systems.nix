@@ -74,7 +74,7 @@ let
             images.${kind}
             {
               _module.args = {
-                nix8sTarget = configured.${node.name};
+                nix8sTarget = if kind == "iso" then onStick cluster node else configured.${node.name};
                 nix8sKeys = keys cluster node;
                 nix8sPackage = package node.system;
               }
@@ -88,6 +88,21 @@ let
       "${cluster.name}-${node.member}-iso" = image "iso";
       "${node.name}-minimal" = cleaned cluster node modulesFor;
     };
+
+  # The system that `setup` installs from an image. Not `cleaned`: it stays in the boot menu, and that one would remove
+  # the cluster's data.
+  onStick =
+    cluster: node:
+    if wanted.document.provisioning.iso.system or null == "minimal" then
+      machine {
+        fleet = wanted;
+        inherit cluster modulesFor root;
+        node = node // {
+          role = "none";
+        };
+      }
+    else
+      configured.${node.name};
 
   # Without Kubernetes, but with the user's other settings: how to connect to it, and its disks.
   cleaned =
@@ -185,7 +200,7 @@ let
           images.iso
           {
             _module.args = {
-              nix8sTargets = lib.mapAttrs (name: _: configured.${name}) machines;
+              nix8sTargets = lib.mapAttrs (_: onStick cluster) machines;
               nix8sKeys = lib.unique (lib.concatMap (keys cluster) (builtins.attrValues machines));
               nix8sPackage = package first.system;
               nix8sRoot = root;

@@ -109,6 +109,26 @@ each "X-07: there is no login without a key" (
       (isConsole "serial-getty@ttyS0")
       (t.equal services.nix8s-discover.serviceConfig.StandardOutput "journal")
     ];
+  "images/a stick can install the minimal system, with the same disks" =
+    let
+      document = t.document {
+        provisioning = {
+          nixos-anywhere = { };
+          iso.system = "minimal";
+        };
+      };
+      systems = (t.nix8s.systems { inherit document; }).nixosConfigurations;
+      installed = image: systems.${image}._module.args.nix8sTarget.config;
+      hasKubernetes = image: (installed image).systemd.services ? k3s;
+    in
+    first [
+      (t.holds "it has no Kubernetes" (!hasKubernetes "c-m-iso"))
+      (t.holds "network boot installs the full one" (hasKubernetes "c-m-installer"))
+      (t.holds "it removes nothing when it boots" (
+        !((installed "c-m-iso").systemd.services ? nix8s-clean)
+      ))
+      (t.equal (installed "c-m-iso").nix8s.system.layout systems.c-m.config.nix8s.system.layout)
+    ];
   "images/one that makes a pool has ZFS" =
     let
       target = t.config { member.install.profile = "zfs"; };

@@ -6,6 +6,7 @@ use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
 use super::SystemDisk;
+use crate::setting::key_or;
 use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
@@ -25,6 +26,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
+    key_or("system", Kind::Words(&["full", "minimal"], &[]), "full", "What `setup` installs: the machine's `full` system, or a `minimal` one without Kubernetes, which makes the image smaller."),
     key("admin", ADMIN, "A user who may log in to the installer. root can, with the keys of the machine."),
     key("scripts", INSTALLER_SCRIPTS, "Your own scripts, run before and after `setup`, the command to install a machine from the image."),
     key("files", Kind::Named(&form::ABSOLUTE, &Kind::Text(&form::FILE)), "Additional files for the image, by their path in it."),

@@ -33,6 +33,15 @@ fn built(lab: &Lab) -> String {
     image
 }
 
+/// Waits until the installed system of the first machine answers. Its console may ask for a login before its SSH server has started.
+fn is_up(lab: &Lab, machine: &mut Console) {
+    machine.until("prod-cp1 login:");
+    place::done(
+        lab,
+        "timeout 300 sh -c 'until ssh-keyscan -T 30 -p 2201 127.0.0.1 2>&1 | grep -q ed25519; do sleep 1; done'",
+    );
+}
+
 #[test]
 fn a_machine_is_installed_from_a_usb_stick() {
     let Some(lab) = Lab::with_images_or_skip() else { return };
@@ -62,9 +71,26 @@ fn a_machine_is_installed_from_a_usb_stick() {
 
     // Without the stick, it is the machine that nix8s expects.
     let mut machine = lab.power_on(1, Firmware::Uefi, None);
-    machine.until("prod-cp1 login:");
+    is_up(&lab, &mut machine);
     let plan = ran(&lab, &format!("nix8s apply --accept-host-key {}", key.trim()));
     assert!(plan.contains("adopts 1 machine and initialises the cluster on prod-cp1"), "{plan}");
+}
+
+#[test]
+fn a_stick_installs_the_minimal_system_and_nix8s_plans_the_full_one() {
+    let Some(lab) = Lab::with_images_or_skip() else { return };
+    ran(&lab, "sed -i 's/^  iso: {/& system: minimal,/' nix8s.yaml; grep -q minimal nix8s.yaml");
+    let mut machine = lab.power_on(1, Firmware::Uefi, Some(&built(&lab)));
+    machine.until("Type prod-cp1 to go on: ");
+    machine.enter("prod-cp1");
+    machine.until("nix8s apply --accept-host-key ");
+    let key = machine.until("\n");
+    drop(machine);
+
+    let mut machine = lab.power_on(1, Firmware::Uefi, None);
+    is_up(&lab, &mut machine);
+    let plan = ran(&lab, &format!("nix8s apply -v --accept-host-key {}", key.trim()));
+    assert!(plan.contains("adopts 1 machine") && plan.contains("switch:prod-cp1"), "{plan}");
 }
 
 #[test]
