@@ -419,6 +419,7 @@ provisioning:
   iso:
     ssh: *ssh
     hardwareConfig: true
+    system: minimal
     admin:
       user: admin
       authorizedKeys: [ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExample ops]

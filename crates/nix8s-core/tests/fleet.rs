@@ -296,20 +296,13 @@ clusters:
   home:
     version: '1.34'
     build: remote
-    secrets: { provider: agenix }
     members:
       cp1: { node: n, role: control-plane, ip: 10.0.0.11 }
       w1: { node: n, role: worker, ip: 10.0.0.21 }
 ";
     let later = &fleet(text).clusters[&"home".parse().expect("a name")].later;
     let later: Vec<String> = later.iter().map(|later| format!("{}: {}", later.path, later.what)).collect();
-    assert_eq!(
-        later,
-        [
-            "clusters.home.build: building updates on the machines",
-            "clusters.home.secrets.provider: secrets by agenix",
-        ]
-    );
+    assert_eq!(later, ["clusters.home.build: building updates on the machines",]);
 }
 
 #[test]

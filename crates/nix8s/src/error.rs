@@ -106,8 +106,6 @@ pub enum ErrorKind {
     NoProgram,
     /// A program on this computer ran and failed.
     ProgramFailed,
-    /// The feature is known, but not implemented yet.
-    Later,
     /// Another run holds the state directory's lock, or the directory has another kind of state.
     State,
     /// The file exists already, and is not overwritten.
@@ -138,14 +136,13 @@ pub enum ErrorKind {
 
 impl ErrorKind {
     /// Every kind, by its code.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 19] = [
         Self::Usage,
         Self::Configuration,
         Self::File,
         Self::Computer,
         Self::NoProgram,
         Self::ProgramFailed,
-        Self::Later,
         Self::State,
         Self::Exists,
         Self::NotApproved,
@@ -170,7 +167,6 @@ impl ErrorKind {
             Self::Computer => ("N8S-0203", "a resource of this computer is not available"),
             Self::NoProgram => ("N8S-0204", "a program is missing or too old"),
             Self::ProgramFailed => ("N8S-0205", "a program on this computer failed"),
-            Self::Later => ("N8S-0206", "a later version of nix8s is needed"),
             Self::State => ("N8S-0207", "the state directory cannot be used for this"),
             Self::Exists => ("N8S-0208", "it already exists"),
             Self::NotApproved => ("N8S-0209", "not approved"),
@@ -207,7 +203,7 @@ impl ErrorKind {
             | Self::NotKnownYet
             | Self::NotConverged
             | Self::MachineFailed => Exit::Failed,
-            Self::NoProgram | Self::Later => Exit::Program,
+            Self::NoProgram => Exit::Program,
             Self::State
             | Self::Exists
             | Self::NotApproved
@@ -303,7 +299,8 @@ mod tests {
 
     #[test]
     fn error_codes_are_consecutive_and_their_exit_codes_are_failures() {
-        for (number, kind) in (200..).zip(ErrorKind::ALL) {
+        // Codes keep their numbers, also when one is no longer used.
+        for (number, kind) in (200..).filter(|number| *number != 206).zip(ErrorKind::ALL) {
             assert_eq!(kind.code(), format!("N8S-{number:04}"));
             assert!(!matches!(kind.exit(), Exit::Done | Exit::Changes), "{kind:?}");
         }

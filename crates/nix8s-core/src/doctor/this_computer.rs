@@ -82,9 +82,7 @@ fn secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
                     "Your age identity is read from $SOPS_AGE_KEY_FILE, or else from nix8s/age/keys.txt in your configuration directory; a person who can read the secrets can add you to `secrets.recipients`."
                 }
                 SecretProvider::Sops => "`sops decrypt` of the file should work; `.sops.yaml` says who can.",
-                SecretProvider::Env | SecretProvider::SopsNix | SecretProvider::Agenix => {
-                    "`nix8s secrets check` says more."
-                }
+                SecretProvider::Env => "`nix8s secrets check` says more.",
             };
             return vec![Finding::problem(
                 Check::Secrets,

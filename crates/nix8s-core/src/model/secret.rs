@@ -49,10 +49,6 @@ pub enum SecretProvider {
     Sops,
     /// Environment variables, which nix8s only reads.
     Env,
-    /// Machines decrypt their own secrets with sops-nix; supported in a later version.
-    SopsNix,
-    /// Machines decrypt their own secrets with agenix; supported in a later version.
-    Agenix,
 }
 
 impl SecretProvider {
@@ -62,8 +58,6 @@ impl SecretProvider {
             Self::Age => "age",
             Self::Sops => "sops",
             Self::Env => "env",
-            Self::SopsNix => "sops-nix",
-            Self::Agenix => "agenix",
         }
     }
 }

@@ -79,7 +79,7 @@ fn a_machine_is_installed_from_a_usb_stick() {
 #[test]
 fn a_stick_installs_the_minimal_system_and_nix8s_plans_the_full_one() {
     let Some(lab) = Lab::with_images_or_skip() else { return };
-    ran(&lab, "sed -i 's/^  iso: {/& system: minimal,/' nix8s.yaml; grep -q minimal nix8s.yaml");
+    ran(&lab, "sed -i 's/iso: {}/iso: { system: minimal }/' nix8s.yaml; grep -q minimal nix8s.yaml");
     let mut machine = lab.power_on(1, Firmware::Uefi, Some(&built(&lab)));
     machine.until("Type prod-cp1 to go on: ");
     machine.enter("prod-cp1");

@@ -164,10 +164,8 @@ fn nixos(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
         cx.draft.put(&[at, &["nixos", "nix8s", "node", "ip"]].concat(), ip);
     }
     for (name, module) in [("sops", "sops-nix"), ("age", "agenix")] {
-        let message = format!("these options belong to {module}, which nix8s includes only on request");
-        let help = format!(
-            "set secrets.provider: {module} on the cluster, and write these options into a module under nixosModules"
-        );
+        let message = format!("these options belong to {module}, which nix8s does not include");
+        let help = format!("write them into a module under nixosModules that imports {module}");
         part.below(&[key]).leave(&[name], &message, &help);
     }
     addresses(&mut part.below(&[key, "networking"]));

@@ -260,8 +260,8 @@ fn secrets(tree: &Tree, cluster: &ClusterName) -> SecretSettings {
         ("age", SecretProvider::Age),
         ("sops", SecretProvider::Sops),
         ("env", SecretProvider::Env),
-        ("sops-nix", SecretProvider::SopsNix),
-        ("agenix", SecretProvider::Agenix),
+        ("sops-nix", SecretProvider::Sops),
+        ("agenix", SecretProvider::Age),
     ];
     let usual = SecretSettings::of(cluster);
     SecretSettings {

@@ -56,11 +56,6 @@ impl Features {
         if get::text(cluster, &["build"]).as_deref() == Some("remote") {
             self.note(&path.key("build"), "building updates on the machines");
         }
-        if let Some(provider @ ("sops-nix" | "agenix")) =
-            get::text(cluster, &["secrets", "provider"]).as_deref()
-        {
-            self.note(&path.key("secrets").key("provider"), &format!("secrets by {provider}"));
-        }
     }
 
     /// All features, by path.

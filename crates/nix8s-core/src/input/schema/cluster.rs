@@ -103,7 +103,7 @@ const HAPROXY: Kind = Kind::Table(&[&[
 
 const SECRETS: Kind = Kind::Table(&[&[
     key("file", Kind::Text(&form::FILE), "The encrypted file with the secrets. By default secrets/CLUSTER.yaml."),
-    key_or("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads them from variables (NIX8S_SECRET_CLUSTER_NAME) instead. With `sops-nix` and `agenix`, which are not supported yet, machines that need secrets wait."),
+    key_or("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads them from variables (NIX8S_SECRET_CLUSTER_NAME) instead. `sops-nix` is the same as `sops`, and `agenix` as `age`."),
     key("recipients", TEXTS, "Public keys that can decrypt the secrets. By default those in .sops.yaml, or your own."),
     secret("token", Kind::Text(&form::TEXT), "The server token, in plain text for everyone who can read the configuration (N8S-0105)."),
     secret("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),

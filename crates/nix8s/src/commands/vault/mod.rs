@@ -91,13 +91,6 @@ pub fn open(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vault, CliError> {
         );
     }
     let settings = &cluster.secrets;
-    match settings.provider {
-        SecretProvider::Age | SecretProvider::Sops | SecretProvider::Env => {}
-        SecretProvider::SopsNix | SecretProvider::Agenix => {
-            let message = format!("`secrets.provider: {}` is not supported yet", settings.provider.as_str());
-            return Err(CliError::new(ErrorKind::Later, message).hint("Use age, sops or env."));
-        }
-    }
     let directory = sources::directory(cx).map_err(|error| {
         CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
     })?;
@@ -268,7 +261,7 @@ impl Vault {
                 };
                 sops::encrypt(&self.path, &self.places(), given, &plain)?
             }
-            SecretProvider::Env | SecretProvider::SopsNix | SecretProvider::Agenix => {
+            SecretProvider::Env => {
                 return Err(self.read_only());
             }
         };
