@@ -86,8 +86,6 @@ pub fn import(source: &mut Source, draft: &mut Draft) {
 #[derive(Default)]
 struct Found {
     provisioners: Vec<&'static str>,
-    /// Machines, and whether each builds its own system.
-    build: Vec<(String, bool)>,
     /// Each machine's flags of k3s.
     flags: Vec<flags::Machine>,
 }
@@ -169,8 +167,10 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
     if !found.provisioners.contains(&kind) {
         found.provisioners.push(kind);
     }
-    if let Some(remote) = part.flag(&["deployment", "buildOnTarget"]) {
-        found.build.push((key.to_owned(), remote));
+    if part.flag(&["deployment", "buildOnTarget"]) == Some(true) {
+        let (message, help) =
+            ("nix8s builds updates where it runs", "configure nix.buildMachines there, if it needs builders");
+        part.note(Why::Changed, &["deployment", "buildOnTarget"], message, help);
     }
     match file {
         // The file contains the other settings, and overrides these.
@@ -403,29 +403,6 @@ fn bring_token(all: &mut Part<'_>, found: &Found) {
 /// Moves what every machine repeats to the cluster.
 fn together(all: &mut Part<'_>, draft: &mut Draft, found: &Found) {
     flags::together(&found.flags, CLUSTER, all, draft);
-    let remote = found.build.iter().filter(|(_, remote)| *remote).count();
-    if !found.build.is_empty() {
-        let word = if remote == 0 {
-            "local"
-        } else if remote == found.build.len() {
-            "remote"
-        } else {
-            "auto"
-        };
-        draft.put(&[CLUSTER, &["build"]].concat(), word);
-    }
-    if remote > 0 && remote < found.build.len() {
-        for (key, remote) in &found.build {
-            let message =
-                format!("is {remote} here and not everywhere; build is a setting of the cluster, now auto");
-            all.note(
-                Why::Changed,
-                &[key, "deployment", "buildOnTarget"],
-                message,
-                "set build of the cluster",
-            );
-        }
-    }
 }
 
 /// Imports everything else: modules by their paths, and NixOS options.

@@ -1,5 +1,15 @@
 //! Each example in the documents of earlier tools ends as configured, on simulated machines.
 
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::Machine;
+use nix8s_core::operator::claim::assign;
+use nix8s_core::operator::convert;
+use serde_json::Value;
+use serde_json::json;
+
 use crate::import::import;
 use crate::import::project;
 use crate::project::Project;
@@ -26,13 +36,17 @@ const READ: &[&str] = &[
     "kubeadm-hybrid.yaml",
 ];
 
-/// What a later version does is not among what is left: storage and secrets of others have their own places.
+#[track_caller]
 fn converges(project: &Project, name: &str) {
     let ran = project.run(&["apply", "--simulate", "--yes", "--quiet"]);
-    assert_eq!(ran.code, 0, "{name}: {}", ran.all());
-    let plan = project.run(&["plan", "--simulate", "-o", "json"]).stdout;
-    for what in ["installing machines", "Terraform", "Lima", "ISO"] {
-        assert!(!plan.contains(&format!("{what} comes with a later version")), "{name}: {plan}");
+    assert!(ran.code == 0 && ran.all().contains(" is as configured"), "{name}: {}", ran.all());
+    let plan = project.run(&["plan", "--simulate", "-o", "json"]);
+    for plan in plan.json()["plans"].as_array().unwrap() {
+        let is_later = |wait: &Value| wait["cause"] == "later-version";
+        assert!(
+            plan["steps"] == json!([]) && !plan["waits"].as_array().unwrap().iter().any(is_later),
+            "{name}: {plan}"
+        );
     }
 }
 
@@ -51,5 +65,30 @@ fn examples_that_are_read_as_they_are_end_as_configured() {
     for name in READ {
         let path = format!("{}/../../examples/{name}", env!("CARGO_MANIFEST_DIR"));
         converges(&Project::new(&std::fs::read_to_string(path).unwrap()), name);
+    }
+}
+
+#[test]
+fn clusters_of_the_nico_operator_end_as_configured() {
+    let machine = |name: String, number: u8, role: &str| {
+        let machine = json!({
+            "metadata": { "name": name, "labels": { "role": role } },
+            "spec": { "hostname": format!("192.168.1.{number}"), "ipAddress": format!("192.168.1.{number}") },
+            "status": { "discoverable": true, "hardwareFacts": { "systemDisk": "/dev/sda" } },
+        });
+        (name, serde_json::from_value::<Machine>(machine).unwrap())
+    };
+    let control = (1..=3).map(|n| machine(format!("cp-0{n}"), 100 + n, "control-plane"));
+    let workers = (1..=5).map(|n| machine(format!("worker-0{n}"), 200 + n, "worker"));
+    let machines: BTreeMap<_, _> = control.chain(workers).collect();
+    let objects = include_str!("../../../nix8s-core/tests/operator/nico.yaml").split("\n---\n");
+    let objects = objects.map(|one| serde_saphyr::from_str::<Value>(one).unwrap());
+    let clusters: Vec<Value> = objects.filter(|one| one["kind"] == "KubernetesCluster").collect();
+    assert_eq!(clusters.len(), 3);
+    for cluster in clusters {
+        let cluster: KubernetesCluster = serde_json::from_value(cluster).unwrap();
+        let claim = &assign(&[&cluster], &machines, &BTreeSet::new())[&cluster.metadata.name];
+        let document = convert::cluster(&cluster, claim, &machines, None).unwrap();
+        converges(&Project::new(&document.to_string()), &cluster.metadata.name);
     }
 }
