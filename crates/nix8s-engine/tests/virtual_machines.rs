@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
 
 use nix8s_core::created::ResourceAction;
 use nix8s_core::created::VmState;
@@ -93,6 +95,34 @@ async fn terraform_does_what_it_said(program: TerraformProgram) {
     let again = run(place.path(), &at.apply()).await.unwrap();
     assert_eq!(again.status, 1);
     assert!(terraform::error(&again.stderr).unwrap().starts_with("Saved plan is stale"), "{}", again.stderr);
+
+    let command = at.plan(&"c".parse().unwrap(), &other, &user_data(&other));
+    a_lock_is_reported(place.path(), program, command).await;
+
+    // Without its state it would create the machine again, and knows none: planning takes that for a lost state.
+    std::fs::remove_file(place.path().join("terraform.tfstate")).unwrap();
+    assert_eq!(plan(&other).await, [of("c-a", ResourceAction::Create)]);
+    let shown = run(place.path(), &at.show()).await.unwrap();
+    assert!(terraform::shown(&shown.stdout, |_| true).unwrap().known.is_empty());
+}
+
+/// Another process holds the lock of the state: its console, until that has read all its input.
+async fn a_lock_is_reported(place: &Path, program: TerraformProgram, mut plan: Command) {
+    let mut console = std::process::Command::new(program.as_str());
+    console.arg("console").env("CHECKPOINT_DISABLE", "1").current_dir(place);
+    let mut console = console.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+    let is_locked =
+        || std::fs::read(place.join(".terraform.tfstate.lock.info")).is_ok_and(|info| !info.is_empty());
+    while !is_locked() {
+        assert_eq!(console.try_wait().unwrap(), None);
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    plan.argv.retain(|word| !word.starts_with("-lock-timeout"));
+    let locked = run(place, &plan).await.unwrap();
+    assert!(terraform::error(&locked.stderr).unwrap().starts_with("Error acquiring the state lock"));
+    let unlock = terraform::unlock(&plan, &locked.stderr).unwrap();
+    assert_eq!(unlock.rsplit(' ').next().unwrap().len(), 36, "it names the lock: {unlock}");
+    console.wait().unwrap();
 }
 
 #[tokio::test]
@@ -163,4 +193,15 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
             assert_eq!(output.status, 0, "{settings:?}: {}", output.stderr);
         }
     }
+
+    // To this description, the installed Lima is an outdated one.
+    let settings = VmSettings::from_iter([("image".to_owned(), json!(image))]);
+    let mut create = lima::create(
+        &machine,
+        lima::instance(&machine, &settings, lima::Ports::free(&machine, |_| false), &key),
+    );
+    let file = create.files.get_mut(lima::INSTANCE).unwrap();
+    file.text = file.text.expose().replace("\"2.0.0\"", "\"99.0.0\"").into();
+    let refused = lima(place.path(), create).await;
+    assert!(refused.status != 0 && refused.stderr.contains("requires Lima version"), "{}", refused.stderr);
 }

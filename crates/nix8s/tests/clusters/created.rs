@@ -1,4 +1,4 @@
-//! A cluster with machines of several provisioners, one of which is created by OpenTofu: a host that is switched on for it, and set up
+//! A cluster with machines of several provisioners, one of which is created by Terraform or OpenTofu: a host that is switched on for it, and set up
 //! from its user data as cloud-init would.
 
 use std::fs;
@@ -58,11 +58,18 @@ fn cloud(host: &Host<'_>, name: &str, place: &Path, is_over: &Receiver<()>) {
     }
 }
 
-/// Installs the lab's cluster, whose `cp1` is created by OpenTofu.
-pub fn install(lab: &Lab) {
+/// Installs the lab's cluster. Its `cp1` is created by this program, `terraform` or `tofu`, if this computer has it.
+pub fn install(lab: &Lab, program: &str) {
+    secrets(lab);
+    if !lab.has_program_or_skip(program) {
+        nix8s(lab, &["apply", "--yes"], 0);
+        return;
+    }
     edit(lab, |text| {
-        text.replace("cp1: { node: metal,", "cp1: { node: metal, provisioner: terraform,")
-            .replace("provisioning:\n", "provisioning:\n  terraform: { dir: ./machines, binary: tofu }\n")
+        text.replace("cp1: { node: metal,", "cp1: { node: metal, provisioner: terraform,").replace(
+            "provisioning:\n",
+            &format!("provisioning:\n  terraform: {{ dir: ./machines, binary: {program} }}\n"),
+        )
     });
     let (machines, place) = (lab.home().join("flake/machines"), lab.home().join("cloud"));
     for directory in [&machines, &place] {
@@ -72,7 +79,6 @@ pub fn install(lab: &Lab) {
     fs::write(machines.join("contract.tf"), CONTRACT).unwrap();
     let host = lab.host("cp1");
     host.power_off();
-    secrets(lab);
     std::thread::scope(|scope| {
         // Dropping the sender says that it is over, also when this panics.
         let (_running, is_over) = mpsc::channel();
@@ -86,10 +92,7 @@ pub fn install(lab: &Lab) {
 #[ignore = "takes many minutes: make test-features"]
 fn a_machine_of_opentofu_and_one_that_is_there_are_one_cluster() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
-    if !lab.has_program_or_skip("tofu") {
-        return;
-    }
     lab.cluster_of(Distribution::K3s, FIRST, &[]);
-    install(&lab);
+    install(&lab, "tofu");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
 }

@@ -14,7 +14,6 @@ use crate::real::edit;
 use crate::real::json;
 use crate::real::kubectl;
 use crate::real::nix8s;
-use crate::real::secrets;
 
 #[test]
 fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
@@ -24,12 +23,7 @@ fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
     let checks =
         r#"[{ run: 'kubectl get node "$NODE"' }, { run: [systemctl, is-active, k3s.service], where: node }]"#;
     edit(&lab, |text| text.replace("soak: 2s", &format!("soak: 2s, script: {checks}")));
-    if lab.has_program_or_skip("tofu") {
-        created::install(&lab);
-    } else {
-        secrets(&lab);
-        nix8s(&lab, &["apply", "--yes"], 0);
-    }
+    created::install(&lab, "tofu");
     let printed = json(&lab, &["doctor", "-o", "json"]);
     let findings = printed["clusters"][0]["findings"].as_array().unwrap();
     let about = |check: &str| {
