@@ -18,10 +18,10 @@ let
     else
       null;
 
-  # What can be switched on is off by default.
+  # What can be switched on is off, unless it has a default.
   table =
     schema:
-    lib.mapAttrs (name: below: if name == "enable" then false else of below) (
+    lib.mapAttrs (name: below: if name == "enable" then below.default or false else of below) (
       lib.filterAttrs (_: below: !(below.deprecated or false)) schema.properties
     );
 

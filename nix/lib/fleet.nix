@@ -187,7 +187,7 @@ let
       cluster = clusterName;
       # Null if the disks are not partitioned by nix8s.
       install =
-        if (install.enable or true) == false then
+        if (install.enable or defaults.machine.install.enable) == false then
           null
         else
           over (over installDefaults (

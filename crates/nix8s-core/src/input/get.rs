@@ -3,6 +3,8 @@
 use std::str::FromStr;
 use std::time::Duration;
 
+use super::schema::DOCUMENT;
+use crate::provision::Provisioner;
 use crate::setting::Kind;
 use crate::syntax::tree::Tree;
 use crate::value::size::parse_duration;
@@ -52,6 +54,11 @@ pub struct Table<'a> {
 }
 
 impl<'a> Table<'a> {
+    /// The settings of a provisioner in a document.
+    pub fn of_provisioner(document: &'a Tree, provisioner: Provisioner) -> Self {
+        Self::new(Some(document), &DOCUMENT).below("provisioning").below(provisioner.as_str())
+    }
+
     /// A table as it is written, if it is, and its schema.
     pub const fn new(written: Option<&'a Tree>, schema: &'static Kind) -> Self {
         Self { written, schema }

@@ -10,6 +10,7 @@ use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::key;
+use crate::setting::key_or;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::Manual,
@@ -25,7 +26,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key("waitForSsh", Kind::Flag, "Wait until the machines answer."),
-    key("validateNixos", Kind::Flag, "Check that the machines run NixOS."),
+    key_or("waitForSsh", Kind::Flag, "true", "Wait until the machines answer."),
+    key_or("validateNixos", Kind::Flag, "true", "Check that the machines run NixOS."),
     key("expectedNixosVersion", Kind::Text(&form::STATE_VERSION), "The release of NixOS that the machines must run."),
 ];

@@ -11,6 +11,7 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::key;
+use crate::setting::key_or;
 use crate::setting::older;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
@@ -28,7 +29,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 
 const SETTINGS: &[Key] = &[
     key("kexec", Kind::Either(&[Kind::Flag, Kind::Text(&form::FILE), KEXEC]), "The installer that is booted with kexec: a file or a URL. `false` if the machines already run an installer."),
-    key("copyHostKeys", Kind::Flag, "Keep the SSH host keys of the system that runs before the installation, instead of new ones."),
+    key_or("copyHostKeys", Kind::Flag, "false", "Keep the SSH host keys of the system that runs before the installation, instead of new ones."),
     key("phases", Kind::List(&Kind::Words(&["kexec", "disko", "install", "reboot"], &[])), "The phases of nixos-anywhere to run. `install` must be one of them."),
     key("extraFlags", TEXTS, "Additional arguments of nixos-anywhere, except those that nix8s sets."),
     key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built for an installation. By default as `build` of the cluster says."),

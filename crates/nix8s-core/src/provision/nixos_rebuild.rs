@@ -8,7 +8,6 @@ use super::SystemDisk;
 use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
-use crate::setting::key;
 use crate::setting::key_or;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
@@ -26,5 +25,5 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 
 const SETTINGS: &[Key] = &[
     key_or("flakeRef", Kind::Text(&form::FLAKE), ".", "The flake with the systems of the cluster, if they are not described next to the configuration: it uses the module of nix8s."),
-    key("action", Kind::Words(&["switch", "boot", "test"], &[]), "Activate the system now (`switch`), at the next boot (`boot`), or only until the next boot (`test`)."),
+    key_or("action", Kind::Words(&["switch", "boot", "test"], &[]), "switch", "Activate the system now (`switch`), at the next boot (`boot`), or only until the next boot (`test`)."),
 ];

@@ -1,9 +1,11 @@
 //! Reads `provisioning.nixos-anywhere` into the model.
 
 use super::super::get;
+use super::super::get::Table;
 use crate::model::Anywhere;
 use crate::model::BuildOn;
 use crate::model::InstallPhase;
+use crate::model::Provisioner;
 use crate::syntax::tree::Tree;
 
 /// The values of `phases`.
@@ -33,7 +35,7 @@ pub fn read(document: &Tree, cluster: &Tree) -> Anywhere {
         image: kexec.filter(|tree| tree.truth().is_none()).and_then(Tree::text).map(Into::into),
         phases: PHASES.iter().filter(|(word, phase)| runs(word, *phase)).map(|(_, phase)| *phase).collect(),
         build: build.unwrap_or_default(),
-        copy_host_keys: get::flag(document, &at("copyHostKeys")).unwrap_or(false),
+        copy_host_keys: Table::of_provisioner(document, Provisioner::NixosAnywhere).flag("copyHostKeys"),
         extra_flags: get::texts(document, &at("extraFlags")),
     }
 }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use super::super::check;
 use super::super::get;
+use super::super::get::Table;
+use super::super::schema::cluster::MEMBER;
 use super::super::schema::validate::is_extension;
 use super::super::schema::validate::one_of;
 use super::FleetContext;
@@ -138,7 +140,7 @@ impl<'d> Members<'d> {
             );
             directory.map(|directory| (row.provisioner, directory))
         });
-        let is_off = |key| get::flag(cx.document, &["provisioning", "manual", key]) == Some(false);
+        let is_off = |key| !Table::of_provisioner(cx.document, Provisioner::Manual).flag(key);
         let mut common = Common {
             cx,
             cluster,
@@ -147,8 +149,7 @@ impl<'d> Members<'d> {
             ssh: ssh.collect(),
             hardware: hardware.collect(),
             provisioner: default_provisioner(cx.document, cluster.tree),
-            action: get::word(cx.document, &["provisioning", "nixos-rebuild", "action"], ACTIONS)
-                .unwrap_or_default(),
+            action: Table::of_provisioner(cx.document, Provisioner::NixosRebuild).word("action", ACTIONS),
             by_hand: ByHand {
                 release: get::text(cx.document, &["provisioning", "manual", "expectedNixosVersion"]),
                 may_be_silent: is_off("waitForSsh"),
@@ -227,7 +228,7 @@ impl<'d> Common<'_, 'd> {
             role,
             ip,
             provisioner,
-            skip: get::flag(&entry.tree, &["skip"]).unwrap_or(false),
+            skip: Table::new(Some(&entry.tree), &MEMBER).flag("skip"),
             ssh: settings.ssh.over(self.ssh.get(&provisioner).unwrap_or(&none), ip),
             mac: settings.mac.filter(|mac| self.cx.macs.get(mac).is_none_or(|uses| uses.all < 2)),
             node: Arc::clone(&settings.node),

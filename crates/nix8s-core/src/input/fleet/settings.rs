@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::LazyLock;
 
 use super::super::get;
+use super::super::get::Table;
 use super::super::schema::node::FILESYSTEM;
 use super::super::schema::node::INSTALL;
 use super::super::schema::node::SSH;
@@ -51,7 +52,7 @@ impl Settings {
             ssh: SshSettings::read(tree.get("ssh")),
             node: Arc::new(node_meta(tree)),
             disks: Arc::new(disks(tree)),
-            install: get::flag(tree, &["install", "enable"]).unwrap_or(true),
+            install: Table::new(tree.get("install"), &INSTALL).flag("enable"),
             disk_key: get::text(tree, &["install", "encryption", "keyFile"])
                 .filter(|_| tree.at(&["install", "encryption"]).is_some_and(is_asked_for)),
             has_static_address: match get::flag(tree, &["network", "dhcp"]) {

@@ -120,7 +120,7 @@ const DEVICES: Kind = Kind::List(&Kind::Text(&form::DEVICE));
 
 /// The keys of `install`: how a machine's disks are laid out.
 pub const INSTALL: Kind = Kind::Table(&[&[
-    key("enable", Kind::Flag, "Let nix8s partition the disks. `false` for machines that are installed by hand."),
+    key_or("enable", Kind::Flag, "true", "Let nix8s partition the disks. `false` for machines that are installed by hand."),
     key("disk", Kind::Text(&form::DEVICE), "The system disk, the same as `disks.main`. An installation erases it."),
     key("disks", DISKS, "Disks by purpose."),
     key_or("profile", Kind::Words(&["simple", "lvm", "zfs", "raid", "etcd-optimized", "thin", "custom"], &[]), "simple", "The disk layout."),
