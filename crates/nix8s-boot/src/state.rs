@@ -240,7 +240,7 @@ impl State {
             Ok(file) => news(file.clone(), choice.why),
             Err(Missing::Loader) => news("nothing".to_owned(), "there is no loader for its architecture".to_owned()),
             Err(Missing::Raspberry) => {
-                let why = "it is a Raspberry Pi, whose firmware loads its own files: boot it from a stick (docs/usb-stick.md)";
+                let why = "it is a Raspberry Pi, whose firmware loads its own files: boot it from a stick (docs/provisioning.md)";
                 news("nothing".to_owned(), why.to_owned())
             }
             Err(Missing::Tftp) => news("nothing".to_owned(), "its firmware needs TFTP, and provisioning.pxe.tftp.enable is false".to_owned()),

@@ -267,11 +267,11 @@ pub(super) const MESSAGES: &[ErrorMessage] = &[
     permanent("encountered problems during initiali", "correct your Terraform files"),
     permanent(
         "Output \"machines\" not found",
-        "your files need an output `machines`: addresses by the names of machines (docs/virtual-machines.md)",
+        "your files need an output `machines`: addresses by the names of machines (docs/provisioning.md)",
     ),
     permanent(
         "undeclared input variable",
-        "your files need the variables `machines` and `user_data` (docs/virtual-machines.md)",
+        "your files need the variables `machines` and `user_data` (docs/provisioning.md)",
     ),
     permanent(
         "Backend configuration changed",

@@ -30,13 +30,12 @@ pages! {
     machines "docs/machines.md"
     network_boot "docs/network-boot.md"
     operator "docs/operator.md"
+    provisioning "docs/provisioning.md"
     run "docs/run.md"
     secrets "docs/secrets.md"
     troubleshooting "docs/troubleshooting.md"
     tutorial "docs/tutorial.md"
     update "docs/update.md"
-    usb_stick "docs/usb-stick.md"
-    virtual_machines "docs/virtual-machines.md"
 }
 
 #[test]
