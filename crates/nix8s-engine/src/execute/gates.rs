@@ -44,7 +44,7 @@ pub enum Answer {
 
 /// One health check of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Gate {
+pub struct HealthCheck {
     /// `installed`, a unit, an address, `Ready`, `etcd`, a command or a query.
     pub gate: String,
     /// The result.
@@ -54,7 +54,7 @@ pub struct Gate {
 
 /// Runs every health check once, on every machine that is neither skipped nor removed, to display the results:
 /// it waits for nothing, and nothing depends on the answers.
-pub async fn ask(world: &World, history: &History) -> BTreeMap<MachineName, Vec<Gate>> {
+pub async fn ask(world: &World, history: &History) -> BTreeMap<MachineName, Vec<HealthCheck>> {
     let machines = world.cluster.machines.values();
     let machines = machines.filter(|machine| !machine.skip && !history.is_removed(&machine.name));
     stream::iter(machines)
@@ -64,9 +64,9 @@ pub async fn ask(world: &World, history: &History) -> BTreeMap<MachineName, Vec<
         .await
 }
 
-async fn each(world: &World, machine: &Machine) -> Vec<Gate> {
+async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let gates = &world.cluster.gates;
-    let gate = |gate: &str, answer| Gate { gate: gate.to_owned(), answer };
+    let gate = |gate: &str, answer| HealthCheck { gate: gate.to_owned(), answer };
     let probe = match probe(world, machine).await {
         Ok(probe) if matches!(probe.os, Os::NixOs { .. }) => probe,
         // A machine without NixOS is not asked, because that would mean copying nix8s to it.
@@ -228,7 +228,7 @@ mod tests {
     use crate::port::ExecError;
     use crate::testing::*;
 
-    fn reported(asked: &BTreeMap<MachineName, Vec<Gate>>) -> Vec<String> {
+    fn reported(asked: &BTreeMap<MachineName, Vec<HealthCheck>>) -> Vec<String> {
         let gates = asked.iter().flat_map(|(name, gates)| gates.iter().map(move |gate| (name, gate)));
         gates.map(|(name, gate)| format!("{name} {}: {:?}", gate.gate, gate.answer)).collect()
     }

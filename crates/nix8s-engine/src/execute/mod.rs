@@ -46,7 +46,7 @@ use crate::world::World;
 use blocked::ObstacleReporter;
 pub use cluster::fetched_kubeconfig;
 pub use gates::Answer;
-pub use gates::Gate;
+pub use gates::HealthCheck;
 pub use gates::ask as ask_gates;
 pub use pods::NotPaused;
 pub use pods::pause;

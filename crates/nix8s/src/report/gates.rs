@@ -6,7 +6,7 @@ use std::fmt::Write;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_engine::execute::Answer;
-use nix8s_engine::execute::Gate;
+use nix8s_engine::execute::HealthCheck;
 
 use crate::output::Detail;
 use crate::output::Paint;
@@ -17,12 +17,12 @@ use crate::report::names;
 /// each failed check. In full: every check of every machine.
 pub fn render(
     cluster: &Cluster,
-    asked: &BTreeMap<MachineName, Vec<Gate>>,
+    asked: &BTreeMap<MachineName, Vec<HealthCheck>>,
     detail: Detail,
     paint: Paint,
 ) -> String {
     let mut out = format!("{}: health checks, asked now\n", paint.bold(&cluster.name));
-    let holds = |gates: &[Gate]| gates.iter().all(|gate| gate.answer == Answer::Yes);
+    let holds = |gates: &[HealthCheck]| gates.iter().all(|gate| gate.answer == Answer::Yes);
     let well: Vec<&MachineName> =
         asked.iter().filter(|(_, gates)| holds(gates)).map(|(name, _)| name).collect();
     if detail != Detail::Verbose && !well.is_empty() {
@@ -31,7 +31,7 @@ pub fn render(
     }
     for (name, gates) in asked.iter().filter(|(_, gates)| detail == Detail::Verbose || !holds(gates)) {
         let _ = writeln!(out, "  {}", paint.bold(name));
-        for Gate { gate, answer } in gates {
+        for HealthCheck { gate, answer } in gates {
             let (word, why) = match answer {
                 Answer::Yes if detail != Detail::Verbose => continue,
                 Answer::Yes => (paint.green("holds    "), String::new()),

@@ -10,7 +10,7 @@ use nix8s_core::tool::script;
 use nix8s_core::tool::script::ScriptContext;
 
 use super::Answer;
-use super::Gate;
+use super::HealthCheck;
 use crate::world::World;
 
 /// What env(1) exits with if it cannot start a program, or does not find it. Neither says anything about a machine.
@@ -32,13 +32,13 @@ pub(super) async fn until_one_fails(world: &World, machine: &Machine) -> Answer 
 }
 
 /// Runs every check for a machine.
-pub(super) async fn each(world: &World, machine: &Machine) -> Vec<Gate> {
+pub(super) async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let mut all = Vec::new();
     for check in &world.cluster.gates.script {
-        all.push(Gate { gate: name(check), answer: command(world, machine, check).await });
+        all.push(HealthCheck { gate: name(check), answer: command(world, machine, check).await });
     }
     for check in &world.cluster.gates.promql {
-        all.push(Gate { gate: check.query.clone(), answer: query(world, machine, check).await });
+        all.push(HealthCheck { gate: check.query.clone(), answer: query(world, machine, check).await });
     }
     all
 }
