@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # dist.sh [PROGRAM]: packages a release for this computer's architecture in target/dist: an archive (.tar.gz),
 # a Debian package (.deb) and a container image (for `podman load` or `docker load`), each with the static
-# program, and their checksums.
+# program, and their checksums. With docker or podman, also the operator's image, which has Nix, git and ssh too.
 #
 # PROGRAM is an existing static nix8s; without it, one is built.
 set -euo pipefail
@@ -19,7 +19,7 @@ case $machine in
   aarch64) architecture=arm64 ;;
   *) architecture=$machine ;;
 esac
-# The same commit gives the same files, regardless of the time.
+# The same commit gives the same files, regardless of the time; only the operator's image has Debian's packages of the day.
 time=$(git log -1 --format=%ct 2>/dev/null || echo 0)
 out=$PWD/target/dist
 rm -rf "$out"
@@ -34,8 +34,8 @@ pack() {
 
 tree=$work/tree
 install -D -m 755 "$program" "$tree/bin/nix8s"
-# Runs nix8s without the user's files: it only prints its own completions and manuals.
-nix8s() { HOME=$work "$tree/bin/nix8s" "$@"; }
+# Runs nix8s without the user's files.
+nix8s() { env --ignore-environment HOME="$work" "$tree/bin/nix8s" "$@"; }
 nix8s man "$tree/share/man/man1"
 mkdir -p "$tree/share/bash-completion/completions" "$tree/share/zsh/site-functions" "$tree/share/fish/vendor_completions.d" "$tree/share/doc/nix8s"
 nix8s completions bash >"$tree/share/bash-completion/completions/nix8s"
@@ -91,6 +91,19 @@ cat >"$work/image/manifest.json" <<MANIFEST
 [{"Config":"config.json","RepoTags":["nix8s:$version"],"Layers":["layer.tar"]}]
 MANIFEST
 pack "$out/nix8s-$version-$architecture-image.tar" "$work/image"
+
+# What is packaged does the main job.
+mkdir "$work/try"
+(cd "$work/try" && nix8s init >/dev/null && nix8s apply --simulate --yes --quiet --state-dir "$work/state")
+
+if builder=$(command -v docker || command -v podman) && "$builder" info >/dev/null; then
+  install -D "$tree/bin/nix8s" "$work/context/target/static/bin/nix8s"
+  install -D scripts/operator/nixos-anywhere "$work/context/scripts/operator/nixos-anywhere"
+  "$builder" build --file scripts/operator/Containerfile --tag "nix8s-operator:$version" "$work/context"
+  "$builder" save --output "$out/nix8s-operator-$version-$architecture-image.tar" "nix8s-operator:$version"
+else
+  echo "SKIPPED the operator's image: it needs docker or podman" >&2
+fi
 
 (cd "$out" && sha256sum -- * >SHA256SUMS)
 ls -l "$out"

@@ -23,7 +23,7 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           mv target/dist/SHA256SUMS "target/dist/SHA256SUMS-$(uname -m)"
-          gh release view "$GITHUB_REF_NAME" || gh release create "$GITHUB_REF_NAME" --generate-notes || true
+          gh release view "$GITHUB_REF_NAME" || gh release create "$GITHUB_REF_NAME" --notes-file CHANGELOG.md || true
           gh release upload "$GITHUB_REF_NAME" target/dist/*
       - name: The operator's image for this architecture
         env:
@@ -31,7 +31,7 @@ jobs:
         run: |
           image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/nix8s-operator:${GITHUB_REF_NAME#v}-$(uname -m)
           echo "$GH_TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
-          docker build --file scripts/operator/Containerfile --tag "$image" .
+          docker tag "nix8s-operator:${GITHUB_REF_NAME#v}" "$image"
           docker push "$image"
   operator:
     needs: release
