@@ -3,7 +3,11 @@
 set -euo pipefail
 target=$1
 k3s=github.com/k3s-io/k3s
-bash ../libraries.sh "$(go list -m -f '{{.Version}}' k8s.io/kubernetes | tr -d v)"
+# shellcheck source=crates/nix8s-lab/go/module.sh
+source ../module.sh
+cd ..
+# CoreDNS wants a later one, with which k3s does not compile.
+go mod edit -replace=github.com/quic-go/quic-go=github.com/quic-go/quic-go@v0.57.1
 go mod tidy
 go mod vendor
 # What k3s's own build puts there; without rolebindings.yaml its flannel waits for ever. Its charts are in no module.
@@ -16,8 +20,7 @@ package node
 // DisableProxyHostnameCheck is in k3s's fork of Kubernetes only. The API server is a program of its own here.
 var DisableProxyHostnameCheck bool
 GO
-CGO_ENABLED=1 go build -mod=vendor -trimpath -ldflags '-s -w' \
-  -tags 'ctrd netcgo osusergo providerless urfave_cli_no_docs no_cri_dockerd' -o "$target/k3s" .
+CGO_ENABLED=1 go build -mod=vendor -trimpath -ldflags '-s -w' -o "$target/k3s" ./k3s
 # What its installer writes beside it.
 # shellcheck disable=SC2016
 sed -n '/tee ${KILLALL_K3S_SH}/,/^EOF/p' "$(go list -mod=mod -m -f '{{.Dir}}' "$k3s")/install.sh" | sed '1d;$d' >"$target/k3s-killall.sh"

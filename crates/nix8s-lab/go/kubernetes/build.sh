@@ -4,10 +4,15 @@ set -euo pipefail
 target=$1
 version=$2
 minor=${version#1.}
-go mod init lab/kubernetes
-bash ../libraries.sh "$version"
-go get "k8s.io/kubernetes@v$version"
-go mod tidy
+if grep -q "k8s.io/kubernetes v$version\$" ../go.mod; then
+  # shellcheck source=crates/nix8s-lab/go/module.sh
+  source ../module.sh
+else
+  go mod init lab/kubernetes
+  bash ../libraries.sh "$version"
+  go get "k8s.io/kubernetes@v$version"
+  go mod tidy
+fi
 flags='-s -w'
 for package in k8s.io/component-base/version k8s.io/client-go/pkg/version; do
   flags+=" -X $package.gitVersion=v$version -X $package.gitMajor=1 -X $package.gitMinor=${minor%.*} -X $package.gitTreeState=clean"

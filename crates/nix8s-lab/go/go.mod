@@ -1,13 +1,18 @@
-module lab/k3s
+// k3s, CoreDNS, flannel and one release of Kubernetes. In one module they have the same libraries, so Go compiles those once.
+module lab
 
 go 1.26
 
+tool github.com/flannel-io/flannel
+
 require (
+	github.com/coredns/coredns v1.14.1
+	github.com/flannel-io/flannel v0.28.0
 	github.com/k3s-io/k3s v1.35.1-0.20260211145931-c5b158798933
 	k8s.io/kubernetes v1.35.12
 )
 
-// As in k3s's own, with the published module where that has a fork: replacements count for the main module only. build.sh adds the
+// As in k3s's own, with the published module where that has a fork: replacements count for the main module only. module.sh adds the
 // libraries of Kubernetes, and go mod tidy what they need.
 replace (
 	github.com/Microsoft/hcsshim => github.com/Microsoft/hcsshim v0.13.0
@@ -27,7 +32,7 @@ replace (
 	github.com/opencontainers/selinux => github.com/opencontainers/selinux v1.13.0
 	github.com/prometheus/client_golang => github.com/prometheus/client_golang v1.23.2
 	github.com/prometheus/common => github.com/prometheus/common v0.66.1
-	github.com/spegel-org/spegel => ./spegel
+	github.com/spegel-org/spegel => ./k3s/spegel
 	go.etcd.io/etcd/api/v3 => go.etcd.io/etcd/api/v3 v3.6.8
 	go.etcd.io/etcd/client/pkg/v3 => go.etcd.io/etcd/client/pkg/v3 v3.6.8
 	go.etcd.io/etcd/client/v2 => go.etcd.io/etcd/client/v2 v2.305.36
