@@ -35,10 +35,14 @@ pub fn why_not_ready(id: &ObjectId, live: &Value) -> Option<String> {
     match (id.kind.group(), id.kind.kind.as_str()) {
         ("apps", "Deployment") => {
             let wants = live["spec"]["replicas"].as_i64().unwrap_or(1);
-            let updated = number(&status["updatedReplicas"]).min(number(&status["availableReplicas"]));
-            enough(updated, wants).map(|text| match failed(status) {
-                Some(why) => format!("{text}: {why}"),
-                None => text,
+            // Available pods may be old ones, which stay until the new ones are ready.
+            let updated = number(&status["updatedReplicas"]);
+            let old = (number(&status["replicas"]) - updated).max(0);
+            enough(updated.min(number(&status["availableReplicas"]) - old).max(0), wants).map(|text| {
+                match failed(status) {
+                    Some(why) => format!("{text}: {why}"),
+                    None => text,
+                }
             })
         }
         ("apps", "StatefulSet") => {
@@ -118,6 +122,9 @@ mod tests {
         };
         assert_eq!(why("apps/v1", "Deployment", of(2, 2)), None);
         assert_eq!(why("apps/v1", "Deployment", of(1, 2)).as_deref(), Some("1 of 2 pods are ready"));
+        let mut broken = of(2, 2);
+        broken["status"]["replicas"] = json!(4);
+        assert_eq!(why("apps/v1", "Deployment", broken).as_deref(), Some("0 of 2 pods are ready"));
         let mut old = of(2, 2);
         old["metadata"]["generation"] = json!(3);
         assert_eq!(why("apps/v1", "Deployment", old).as_deref(), Some("its controller has not seen it yet"));
