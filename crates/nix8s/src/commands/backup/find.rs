@@ -103,10 +103,16 @@ pub fn open(
             return Err(error);
         }
         let names: Vec<String> = found.into_iter().map(|one| one.name).collect();
-        if names.is_empty() {
+        if names.is_empty() && from == NEWEST {
             let message = format!("there is no backup of {}", cluster.name);
             return Err(CliError::new(ErrorKind::NotKnownYet, message)
                 .hint(format!("`nix8s backup now {}` makes one.", cluster.name)));
+        }
+        if names.is_empty() {
+            return Err(CliError::new(
+                ErrorKind::File,
+                format!("there is no file {from}, and no stored backup"),
+            ));
         }
         return Err(suggest::unknown("backup", from, names));
     };
@@ -164,7 +170,11 @@ fn decrypted(path: &Path) -> Result<impl io::Read + use<>, CliError> {
     };
     let keys = vault::age::identities(&identity)?;
     let file = File::open(path).map_err(|error| unreadable(path, error))?;
-    archive::decrypted(file, &keys).map_err(|error| unreadable(path, error))
+    archive::decrypted(file, &keys).map_err(|error| {
+        unreadable(path, error)
+            .hint("It is no backup, is damaged, or was encrypted for others.")
+            .hint(identity::copy_hint())
+    })
 }
 
 /// Reads a file completely.
