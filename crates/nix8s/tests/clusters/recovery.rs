@@ -222,7 +222,7 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
 
     edit(&lab, |configuration| configuration.replace(after.as_str(), &before));
     let refused = text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
-    assert!(refused.contains("`nix8s restore` and a backup from before the upgrade"), "{refused}");
+    assert!(refused.contains("restore a backup from before the upgrade"), "{refused}");
     let plan = nix8s(&lab, &["restore", "prod", "--from", "newest"], 4);
     assert!(plan.contains("all machines: return to Kubernetes 1.34"), "{plan}");
     let printed = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
