@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::Serialize;
 
+pub(crate) use about::StepKey;
 pub use cause::Cause;
 pub use cause::ResolvedBy;
 pub use kind::EffectKind;

@@ -1,7 +1,6 @@
 //! What depends on membership, and is therefore not part of any system: hosts, proxy backends, VRRP peers,
 //! the join address.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::Deserialize;
@@ -41,25 +40,19 @@ struct Host<'a> {
 /// yet, each at the address of its Node. Firewalls block machines that are not in it.
 pub fn render(cluster: &Cluster, api: Option<&ApiSeen>) -> Membership {
     let ip = |name, configured| api.and_then(|api| api.nodes.get(name)?.ip).or(configured);
-    let configured = cluster
-        .machines
-        .values()
-        .map(|m| (&m.name, Host { ip: ip(&m.name, m.ip), name: &m.name, role: m.role }));
+    let configured =
+        cluster.machines.values().map(|m| Host { ip: ip(&m.name, m.ip), name: &m.name, role: m.role });
     let others = api
         .into_iter()
         .flat_map(|api| &api.nodes)
         .filter(|(name, node)| node.ip.is_some() && !cluster.machines.contains_key(*name));
     let others = others.map(|(name, node)| {
         let role = if node.control_plane { Role::ControlPlane } else { Role::Worker };
-        (name, Host { ip: node.ip, name, role })
+        Host { ip: node.ip, name, role }
     });
-    let hosts: BTreeMap<&MachineName, Host<'_>> = configured.chain(others).collect();
-    let document = Document {
-        hosts: hosts.into_values().collect(),
-        port: cluster.ha.port,
-        version: 1,
-        vip: cluster.ha.vip,
-    };
+    let mut hosts: Vec<Host<'_>> = configured.chain(others).collect();
+    hosts.sort_by_key(|host| host.name);
+    let document = Document { hosts, port: cluster.ha.port, version: 1, vip: cluster.ha.vip };
     let content = serde_json::to_string(&document).expect("names, addresses and numbers");
     Membership { digest: crate::digest::of(content.as_bytes()), content }
 }

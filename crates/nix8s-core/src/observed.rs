@@ -10,6 +10,7 @@ mod volume;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -308,7 +309,7 @@ pub struct System {
     /// The system's store path: `config.system.build.toplevel`.
     pub path: StorePath,
     /// Digests of its parts.
-    pub parts: Parts,
+    pub parts: Arc<Parts>,
     /// The Kubernetes version in it, if it has one.
     pub version: Option<Version>,
     /// For a running system: the cluster settings that it was built for, if it reports them.
@@ -317,7 +318,7 @@ pub struct System {
     /// The disk layout of the machine on which the system is installed, by configuration key; only an
     /// installation changes it. `None` if it does not report one, or if nix8s does not partition the disks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub layout: Option<BTreeMap<String, String>>,
+    pub layout: Option<Arc<BTreeMap<String, String>>>,
 }
 
 /// Settings that are fixed for the life of a cluster, because they cannot be changed one machine at a time.

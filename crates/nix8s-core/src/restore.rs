@@ -94,5 +94,5 @@ pub fn way_back(cluster: &Cluster, seen: &Observed, last: &MachineName) -> Resul
 
 fn step(effect: Effect, risk: Risk, version: &crate::model::Version, after: Vec<String>) -> Step {
     let purpose = Purpose::GoesBack { version: version.clone() };
-    Step { id: effect.id(), effect, purpose, by: "restore".to_owned(), risk, after }
+    Step { id: effect.id(), effect, purpose, by: "restore", risk, after }
 }

@@ -384,7 +384,7 @@ pub fn plan(effects: &[(Effect, &[usize])]) -> Plan {
         id: effect.id(),
         effect: effect.clone(),
         purpose: Purpose::HealthChecks,
-        by: "test".to_owned(),
+        by: "test",
         risk: Risk::None,
         after: after.iter().map(|index| ids[*index].clone()).collect(),
     });

@@ -107,7 +107,7 @@ pub fn read(store: &dyn Store) -> io::Result<Vec<ReconcilerStatus>> {
 
 /// Names of nix8s's own reconcilers that have no step in a plan.
 pub fn settled(plan: &nix8s_core::plan::Plan) -> BTreeSet<String> {
-    let busy: BTreeSet<&str> = plan.steps.iter().map(|step| step.by.as_str()).collect();
+    let busy: BTreeSet<&str> = plan.steps.iter().map(|step| step.by).collect();
     let names = RECONCILERS.iter().map(|reconciler| reconciler.name).chain([EXTENSION]);
     names.filter(|name| !busy.contains(name)).map(str::to_owned).collect()
 }

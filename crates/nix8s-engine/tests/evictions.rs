@@ -225,7 +225,7 @@ impl Observer for Ignore {
 fn step(node: usize) -> Step {
     let machine: MachineName = format!("c-w{node}").parse().unwrap();
     let effect = Effect::Drain { machine, timeout: Duration::from_secs(240) };
-    let (purpose, by) = (Purpose::NotReady, "test".to_owned());
+    let (purpose, by) = (Purpose::NotReady, "test");
     Step { id: format!("drain:c-w{node}"), effect, purpose, by, risk: Risk::Interrupts, after: Vec::new() }
 }
 

@@ -7,6 +7,27 @@ use crate::effect::EffectKind;
 use crate::model::MachineName;
 use crate::objects::ObjectChange;
 
+/// What tells a step from the others of a plan: cheaper to make and to compare than its id.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StepKey {
+    pub kind: EffectKind,
+    pub machine: Option<MachineName>,
+    /// The script, or the set of objects.
+    pub of: Option<String>,
+}
+
+impl StepKey {
+    /// For example `join:prod-w1`.
+    pub fn id(&self) -> String {
+        let kind = self.kind.as_str();
+        match (self.of.as_deref(), self.machine.as_ref().map(MachineName::as_str)) {
+            (Some(of), Some(machine)) => [kind, of, machine].join(":"),
+            (Some(subject), None) | (None, Some(subject)) => [kind, subject].join(":"),
+            (None, None) => kind.to_owned(),
+        }
+    }
+}
+
 impl Effect {
     /// The kind of this effect.
     pub fn kind(&self) -> EffectKind {
@@ -178,17 +199,18 @@ impl Effect {
 
     /// The id that a step with this effect has in a plan.
     pub fn id(&self) -> String {
-        if let Self::RunScript { script, machine, .. } = self {
-            let of = machine.as_ref().map_or_else(String::new, |machine| format!(":{machine}"));
-            return format!("{}:{script}{of}", self.kind().as_str());
-        }
-        if let Self::ApplyObjects { set, .. } | Self::DeleteObjects { set, .. } = self {
-            return format!("{}:{set}", self.kind().as_str());
-        }
-        match self.machine() {
-            Some(machine) => format!("{}:{machine}", self.kind().as_str()),
-            None => self.kind().as_str().to_owned(),
-        }
+        self.key().id()
+    }
+
+    /// What its id is made of.
+    pub(crate) fn key(&self) -> StepKey {
+        let of = match self {
+            Self::RunScript { script: name, .. }
+            | Self::ApplyObjects { set: name, .. }
+            | Self::DeleteObjects { set: name, .. } => Some(name.clone()),
+            _ => None,
+        };
+        StepKey { kind: self.kind(), machine: self.machine().cloned(), of }
     }
 
     /// Whether its content was unknown when the first plan was approved, so that it needs an approval of its own.

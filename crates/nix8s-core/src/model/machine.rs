@@ -228,7 +228,7 @@ pub struct Disks {
     pub custom: Vec<String>,
     /// The configured layout, by key. Empty if nix8s does not partition the disks.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub layout: BTreeMap<String, String>,
+    pub layout: Arc<BTreeMap<String, String>>,
 }
 
 impl Disks {

@@ -23,7 +23,7 @@ impl Probe {
     /// What prevents the machine from getting this system without an installation.
     pub fn other_layout<'a>(&'a self, wanted: &'a System, disks: &'a Disks) -> Option<OtherLayout<'a>> {
         let (wanted, is) = (wanted.layout.as_ref()?, self.running.as_ref()?.layout.as_ref()?);
-        changed_key(wanted, is).or_else(|| self.other_disk(disks))
+        (wanted != is).then(|| changed_key(wanted, is)).flatten().or_else(|| self.other_disk(disks))
     }
 
     /// The machine has the configured system disk, and its system is on another one. GRUB would be written to the

@@ -48,7 +48,7 @@ pub struct Step {
     #[serde(flatten, serialize_with = "reason_and_purpose")]
     pub purpose: Purpose,
     /// The reconciler that planned it.
-    pub by: String,
+    pub by: &'static str,
     /// What it may do to running workloads and data.
     pub risk: Risk,
     /// Steps of this plan that must succeed first; if one fails, this one is not started.

@@ -18,6 +18,7 @@ use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::effect::ResolvedBy;
+use crate::effect::StepKey;
 use crate::model::MachineName;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
@@ -35,7 +36,7 @@ pub struct PlanBuilder<'c, 'a> {
     steps: Vec<Step>,
     waits: Vec<Wait>,
     waiting: BTreeSet<(Option<MachineName>, Cause)>,
-    ids: BTreeSet<StepId>,
+    keys: BTreeSet<StepKey>,
     /// The orders of the phases for which something is planned.
     phases: BTreeSet<u32>,
 }
@@ -51,7 +52,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
             steps,
             waits,
             waiting: BTreeSet::new(),
-            ids: BTreeSet::new(),
+            keys: BTreeSet::new(),
             phases: BTreeSet::new(),
         }
     }
@@ -114,7 +115,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
             return false;
         }
         // If two reconcilers ask for the same step, it runs once.
-        if links.iter().any(|(effect, _)| self.ids.contains(&effect.id())) {
+        if links.iter().any(|(effect, _)| self.keys.contains(&effect.key())) {
             return false;
         }
         if !self.is_its_phase(&links) {
@@ -141,19 +142,20 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     /// Adds steps, each after the previous one.
     fn write(&mut self, risk: Risk, links: Vec<PlannedEffect>, mut before: Vec<StepId>) {
         let is_out = links.iter().any(|(effect, _)| effect.kind() == EffectKind::Cordon);
-        for (effect, purpose) in links {
-            let id = effect.id();
+        let mut links = links.into_iter().peekable();
+        while let Some((effect, purpose)) = links.next() {
+            let key = effect.key();
+            let id = key.id();
             // The script is planned already, for the cluster or in another chain of this machine.
-            if self.ids.contains(&id) {
+            if !self.keys.insert(key) {
                 before.push(id);
                 continue;
             }
             let mut after = std::mem::take(&mut before);
             after.extend(self.must_follow(&effect));
-            self.ids.insert(id.clone());
-            before.push(id.clone());
+            before.extend(links.peek().map(|_| id.clone()));
             let is_script = effect.kind() == EffectKind::RunScript;
-            let by = if is_script { "script" } else { self.by }.to_owned();
+            let by = if is_script { "script" } else { self.by };
             let risk = risk_of(&effect, risk, is_out);
             self.steps.push(Step { id, effect, purpose, by, risk, after });
         }
@@ -217,17 +219,17 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     /// A machine's secrets must exist before it gets them, and its membership data must be written before it
     /// joins.
     fn must_follow(&self, effect: &Effect) -> Option<StepId> {
-        let id = match effect {
+        let (kind, machine) = match effect {
             Effect::PlanMachines { .. }
             | Effect::StartMachine { .. }
             | Effect::Install { .. }
-            | Effect::Adopt { .. } => EffectKind::GenerateSecrets.as_str().to_owned(),
+            | Effect::Adopt { .. } => (EffectKind::GenerateSecrets, None),
             Effect::Join { machine, .. } | Effect::Init { machine } => {
-                format!("{}:{machine}", EffectKind::WriteMembership.as_str())
+                (EffectKind::WriteMembership, Some(machine.clone()))
             }
             _ => return None,
         };
-        self.ids.contains(&id).then_some(id)
+        self.keys.get(&StepKey { kind, machine, of: None }).map(StepKey::id)
     }
 
     /// Reports why something is not done, if time alone does not resolve it.

@@ -59,7 +59,7 @@ fn machine(
         id: effect.id(),
         effect,
         purpose: Purpose::ClusterIsTakenDown { cluster: cx.cluster.name.to_string() },
-        by: "destroy".to_owned(),
+        by: "destroy",
         risk: Risk::Removes,
         after: after.to_vec(),
     });

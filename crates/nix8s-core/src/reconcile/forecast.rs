@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 use jiff::SignedDuration;
 use jiff::Timestamp;
@@ -18,6 +19,7 @@ use crate::created::TerraformPlan;
 use crate::created::VmState;
 use crate::effect::Effect;
 use crate::effect::MetadataPatch;
+use crate::effect::StepKey;
 use crate::hardware::Hardware;
 use crate::history::Provisioned;
 use crate::model::Action;
@@ -42,7 +44,6 @@ use crate::observed::System;
 use crate::plan::Plan;
 use crate::plan::Reason;
 use crate::plan::Step;
-use crate::plan::StepId;
 
 /// The maximum number of rounds. A new cluster needs about a dozen, a step of an upgrade half of that; longer
 /// forecasts are cut off, which few users would notice.
@@ -55,7 +56,7 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
     // Where the steps of the last round begin.
     let mut last = 0;
     let mut now = plan.at;
-    let mut reported: BTreeSet<StepId> = BTreeSet::new();
+    let mut reported: BTreeSet<StepKey> = BTreeSet::new();
     for wait in &plan.waits {
         if let Some(Reason::FirstStart { name }) = &wait.reason {
             has_booted(cluster, &mut seen, name);
@@ -64,7 +65,7 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
     for round in 0..ROUNDS_MAX {
         for step in if round == 0 { &plan.steps } else { &steps[last..] } {
             expect(cluster, &mut seen, &step.effect, now);
-            reported.insert(step.id.clone());
+            reported.insert(step.effect.key());
         }
         now += SignedDuration::from_mins(5);
         seen.at = now;
@@ -74,7 +75,7 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
         let facts = Facts::new(cluster, &seen, now, approval, When::Foreseen);
         let mut next = super::plan_in(&PlanContext::new(facts)).steps;
         // A step that was forecast already for this version and is still wanted would not succeed by being repeated.
-        next.retain(|step| !reported.contains(&step.id));
+        next.retain(|step| !reported.contains(&step.effect.key()));
         if next.is_empty() {
             break;
         }
@@ -94,7 +95,7 @@ fn evaluate_next(cluster: &Cluster, seen: &mut Observed) -> bool {
     if let Known::Known(systems) = &mut seen.wanted {
         for system in systems.values_mut().filter(|s| s.version.is_some()) {
             system.path = StorePath::new(&format!("{}-{next}", system.path));
-            system.parts.kubernetes = next.to_string();
+            Arc::make_mut(&mut system.parts).kubernetes = next.to_string();
             system.version = Some(next.clone());
         }
     }

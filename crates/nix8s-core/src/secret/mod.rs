@@ -26,11 +26,16 @@ use crate::model::Machine;
 
 /// The secrets that a cluster needs.
 pub fn wanted(cluster: &Cluster) -> BTreeSet<Secret> {
+    each_wanted(cluster).collect()
+}
+
+/// The secrets that a cluster needs, without collecting them.
+pub(crate) fn each_wanted(cluster: &Cluster) -> impl Iterator<Item = Secret> {
     let tokens = cluster.distribution.row().has_tokens;
     let tokens = tokens.then_some([Secret::Token, Secret::AgentToken]).into_iter().flatten();
     let needs_key = |machine: &&Arc<Machine>| !machine.skip && !cluster.keeps_host_key(machine);
     let keys = cluster.machines.values().filter(needs_key).map(|m| Secret::HostKey(m.name.clone()));
-    tokens.chain([Secret::DeployKey]).chain(keys).collect()
+    tokens.chain([Secret::DeployKey]).chain(keys)
 }
 
 /// A private key in the format of ssh-keygen. OpenSSH does not accept other line ends, or a missing one at

@@ -1,5 +1,6 @@
 //! Names that users give and machines carry: parsed once at the edge, never checked again.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -18,26 +19,65 @@ pub struct NotALabel {
     text: String,
 }
 
-fn label(text: &str) -> Result<Arc<str>, NotALabel> {
+/// The text of a name. Planning mostly looks names up in maps, so comparing two is made cheap.
+#[derive(PartialEq, Eq, Hash)]
+struct Label {
+    /// The first bytes as one number, which has the order of the text.
+    head: u128,
+    text: Box<str>,
+}
+
+/// How many bytes the head of a label has.
+const HEAD: usize = size_of::<u128>();
+
+impl Label {
+    fn new(text: &str) -> Self {
+        let mut head = [0; HEAD];
+        head.iter_mut().zip(text.bytes()).for_each(|(place, byte)| *place = byte);
+        Self { head: u128::from_be_bytes(head), text: text.into() }
+    }
+}
+
+impl Ord for Label {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        match self.head.cmp(&other.head) {
+            Ordering::Equal if self.text.len() >= HEAD => self.text.cmp(&other.text),
+            order => order,
+        }
+    }
+}
+
+impl PartialOrd for Label {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+fn label(text: &str) -> Result<Arc<Label>, NotALabel> {
     let bytes = text.as_bytes();
     let inner = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit() || *b == b'-';
     let good = (1..=63).contains(&bytes.len())
         && bytes.iter().all(inner)
         && bytes[0] != b'-'
         && bytes[bytes.len() - 1] != b'-';
-    if good { Ok(Arc::from(text)) } else { Err(NotALabel { text: text.chars().take(80).collect() }) }
+    if good {
+        Ok(Arc::new(Label::new(text)))
+    } else {
+        Err(NotALabel { text: text.chars().take(80).collect() })
+    }
 }
 
 macro_rules! label_type {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name(Arc<str>);
+        pub struct $name(Arc<Label>);
 
         impl $name {
             /// The name as written.
             pub fn as_str(&self) -> &str {
-                &self.0
+                &self.0.text
             }
         }
 
@@ -50,19 +90,19 @@ macro_rules! label_type {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.pad(&self.0)
+                f.pad(self.as_str())
             }
         }
 
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                fmt::Debug::fmt(&*self.0, f)
+                fmt::Debug::fmt(self.as_str(), f)
             }
         }
 
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
-                s.serialize_str(&self.0)
+                s.serialize_str(self.as_str())
             }
         }
 
@@ -185,6 +225,23 @@ impl fmt::Display for StorePath {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_have_the_order_of_their_text() {
+        let texts = [
+            "a",
+            "a-1",
+            "a1",
+            "b",
+            "fifteen-bytes-a",
+            "fifteen-bytes-ab",
+            "fifteen-bytes-ab-1",
+            "fifteen-bytes-ab2",
+        ];
+        for (one, other) in texts.iter().flat_map(|one| texts.iter().map(move |other| (one, other))) {
+            assert_eq!(Label::new(one).cmp(&Label::new(other)), one.cmp(other), "{one} {other}");
+        }
+    }
 
     #[test]
     fn labels_are_rfc_1123() {

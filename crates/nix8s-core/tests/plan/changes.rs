@@ -382,7 +382,8 @@ fn a_platform_is_upgraded_when_its_packages_are_ready() {
 #[test]
 fn a_machine_keeps_its_system_if_the_new_one_needs_another_disk_layout() {
     let mut world = ready(K3s, &["cp1", "w1"]);
-    let layout = |profile: &str| Some(BTreeMap::from([("install.profile".to_owned(), profile.to_owned())]));
+    let layout =
+        |profile: &str| Some(BTreeMap::from([("install.profile".to_owned(), profile.to_owned())]).into());
     world.probe("w1").running.as_mut().unwrap().layout = layout("simple");
     world.new_kernel();
     world.copy_all();
@@ -409,13 +410,13 @@ fn a_machine_keeps_its_system_if_another_system_disk_is_configured() {
         let mut world = ready(K3s, &["cp1", "w1"]);
         let probe = world.probe("w1");
         probe.hardware.disks = vec![disk("sda", DiskContent::Managed), disk("sdb", second)];
-        probe.running.as_mut().unwrap().layout = Some(BTreeMap::new());
+        probe.running.as_mut().unwrap().layout = Some(BTreeMap::new().into());
         let disks = Disks { main: Some(main.to_owned()), ..Disks::default() };
         world.machine("w1").disks = Arc::new(disks);
         world.new_kernel();
         world.copy_all();
         let Known::Known(wanted) = &mut world.seen.wanted else { unreachable!() };
-        wanted.get_mut(&name("w1")).unwrap().layout = Some(BTreeMap::new());
+        wanted.get_mut(&name("w1")).unwrap().layout = Some(BTreeMap::new().into());
         world.planned()
     };
     let wait = "`install.disk` of w1 is /dev/sdb in the configuration, and was /dev/disk/by-id/sda";

@@ -37,7 +37,7 @@ fn broken(world: &World, effects: Vec<Effect>) -> Vec<Rule> {
         id: effect.id(),
         effect,
         purpose: Purpose::HealthChecks,
-        by: "test".to_owned(),
+        by: "test",
         risk: Risk::None,
         after: Vec::new(),
     };

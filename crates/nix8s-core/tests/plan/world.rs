@@ -173,7 +173,7 @@ impl World {
         let systems = self.cluster.machines.values().map(|m| {
             let rest = format!("{content}-{}", m.parts.rest);
             let path = format!("/nix/store/{}-{}-{full}-{rest}-nixos-system", m.name, m.parts.kernel);
-            let parts = Parts { rest, kubernetes: full.to_string(), ..(*m.parts).clone() };
+            let parts = Arc::new(Parts { rest, kubernetes: full.to_string(), ..(*m.parts).clone() });
             let version = (m.role != Role::None).then(|| full.clone());
             let foundation = Some(Foundation::of(&self.cluster)).filter(|_| m.role != Role::None);
             (m.name.clone(), System { path: StorePath::new(&path), parts, version, foundation, layout: None })

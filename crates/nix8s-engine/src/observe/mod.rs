@@ -226,7 +226,7 @@ pub fn observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTre
             && (history.provisioned.is_some() || history.joined.is_some() || history.delete)
     });
     let leaves = |name| history.machines.get(name).is_some_and(|history| history.delete);
-    let configured = machines.values().map(|m| &m.name).filter(|name| !machines[*name].skip || leaves(name));
+    let configured = machines.values().filter(|m| !m.skip || leaves(&m.name)).map(|m| &m.name);
     configured.chain(known.map(|(name, _)| name)).collect()
 }
 

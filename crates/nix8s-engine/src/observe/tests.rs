@@ -77,7 +77,7 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
     let warning = |configured: &str| {
         let system = System {
             path: system("w1"),
-            parts: Parts::default(),
+            parts: Parts::default().into(),
             version: Some("v1.35.2+k3s1".parse().unwrap()),
             foundation: None,
             layout: None,

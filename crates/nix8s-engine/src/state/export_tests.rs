@@ -40,7 +40,7 @@ use crate::testing::system;
 
 /// Every machine runs its configured system, and `w1` is a member.
 fn seen(cluster: &Cluster) -> Observed {
-    let parts = |name: &MachineName| (*cluster.machines[name].parts).clone();
+    let parts = |name: &MachineName| cluster.machines[name].parts.clone();
     let wanted = |n: &MachineName| System {
         path: system(&format!("{n}")),
         parts: parts(n),

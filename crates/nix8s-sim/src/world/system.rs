@@ -6,6 +6,7 @@ use std::sync::Arc;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::Parts;
 use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
@@ -95,18 +96,7 @@ pub fn evaluate(foundation: &Foundation, machine: &Machine, version: &Version) -
     if let Some(version) = &version {
         parts.kubernetes = format!("{:016x}", hash(&format!("{} {version}", parts.kubernetes)));
     }
-    let text = format!(
-        "{} {} {} {} {} {} {} {distribution} {}",
-        machine.name,
-        parts.kernel,
-        parts.initrd,
-        parts.kubernetes,
-        parts.disks,
-        parts.network,
-        parts.rest,
-        machine.role
-    );
-    let path = store_path(&text, &machine.name);
+    let (path, parts) = (path_of(machine, &parts, distribution), Arc::new(parts));
     let foundation = Some(foundation.clone()).filter(|_| machine.role != Role::None);
     let layout = Some(machine.disks.layout.clone()).filter(|layout| !layout.is_empty());
     Some(BuiltSystem {
@@ -114,6 +104,18 @@ pub fn evaluate(foundation: &Foundation, machine: &Machine, version: &Version) -
         role: machine.role,
         distribution,
     })
+}
+
+fn path_of(machine: &Machine, parts: &Parts, distribution: Distribution) -> StorePath {
+    let Parts { kernel, initrd, kubernetes, disks, network, rest } = parts;
+    let (name, role) = (machine.name.as_str(), machine.role.to_string());
+    let words = [name, kernel, initrd, kubernetes, disks, network, rest, distribution.row().name, &role];
+    store_path(&words.join(" "), &machine.name)
+}
+
+/// Whether the systems of two machines differ only in their names.
+fn are_alike(one: &Machine, other: &Machine) -> bool {
+    one.role == other.role && Arc::ptr_eq(&one.parts, &other.parts) && Arc::ptr_eq(&one.disks, &other.disks)
 }
 
 impl World {
@@ -126,10 +128,15 @@ impl World {
         let fleet = Arc::clone(&self.fleet);
         let foundation = Foundation::of(&fleet);
         let mut all: BTreeMap<&MachineName, System> = BTreeMap::new();
+        let mut first_alike: Option<(&Machine, BuiltSystem)> = None;
         for machine in fleet.machines.values() {
-            let Some(kind) = evaluate(&foundation, machine, version) else {
+            if first_alike.as_ref().is_none_or(|(other, _)| !are_alike(machine, other)) {
+                first_alike = evaluate(&foundation, machine, version).map(|kind| (&**machine, kind));
+            }
+            let Some(mut kind) = first_alike.as_ref().map(|(_, kind)| kind.clone()) else {
                 return Err(self.no_package(version));
             };
+            kind.system.path = path_of(machine, &kind.system.parts, kind.distribution);
             all.insert(&machine.name, kind.system.clone());
             self.know_system(kind);
         }

@@ -93,7 +93,7 @@ fn system(cluster: &Cluster, machine: &Machine) -> System {
     let path = format!("/nix/store/{}-nixos-system-{}", "a".repeat(32), machine.name);
     System {
         path: StorePath::new(&path),
-        parts: (*machine.parts).clone(),
+        parts: machine.parts.clone(),
         version: Some(cluster.version.clone()),
         foundation: None,
         layout: None,

@@ -98,7 +98,7 @@ fn small(machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>) -> Vec
 /// The risk as a sentence, without what the outcome already says.
 fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     let mut worst: BTreeMap<&MachineName, Risk> = BTreeMap::new();
-    for step in steps {
+    for step in steps.iter().filter(|step| step.risk > Risk::None) {
         if let Some(machine) = step.effect.machine() {
             let risk = worst.entry(machine).or_insert(step.risk);
             *risk = step.risk.max(*risk);

@@ -26,7 +26,7 @@ pub fn cluster(control_planes: usize, workers: usize) -> Cluster {
 
 /// A step for a machine.
 pub fn step(effect: Effect, risk: Risk, purpose: Purpose) -> Step {
-    Step { id: effect.id(), effect, purpose, by: "test".to_owned(), risk, after: Vec::new() }
+    Step { id: effect.id(), effect, purpose, by: "test", risk, after: Vec::new() }
 }
 
 /// Effects on a machine that need no further data.

@@ -46,7 +46,7 @@ fn rest(ending: Ending) -> Progress {
 
 fn step() -> Arc<Step> {
     let effect = Effect::Restart { machine: "prod-w1".parse().unwrap(), voted: false, renew: false };
-    let (id, by) = (effect.id(), "system".to_owned());
+    let (id, by) = (effect.id(), "system");
     Arc::new(Step { id, effect, purpose: Purpose::HealthChecks, by, risk: Risk::None, after: Vec::new() })
 }
 

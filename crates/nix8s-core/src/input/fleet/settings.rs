@@ -108,7 +108,7 @@ fn disks(tree: &Tree) -> Disks {
         etcd: get::text(tree, &["install", "disks", "etcd"]),
         data,
         custom: custom.into_iter().map(|(device, _)| device).collect(),
-        layout: layout(tree),
+        layout: Arc::new(layout(tree)),
     }
 }
 

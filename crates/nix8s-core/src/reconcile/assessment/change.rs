@@ -20,7 +20,7 @@ pub fn class_of(running: &System, wanted: &System) -> Class {
     if running.path == wanted.path {
         return Class::Same;
     }
-    let Parts { kernel, initrd, kubernetes, disks, network, rest: _ } = &running.parts;
+    let Parts { kernel, initrd, kubernetes, disks, network, rest: _ } = &*running.parts;
     let w = &wanted.parts;
     let same = *kernel == w.kernel
         && *initrd == w.initrd

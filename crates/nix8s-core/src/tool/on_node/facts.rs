@@ -1,6 +1,7 @@
 //! Parses the output of `probe.sh` on a machine: os-release(5), lsblk(8), systemctl(1), etcd's JSON gateway.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::Deserialize;
 
@@ -158,17 +159,17 @@ impl<'a> Facts<'a> {
     fn running(&self) -> Option<System> {
         #[derive(Deserialize)]
         struct Says {
-            parts: Parts,
+            parts: Arc<Parts>,
             version: Option<crate::model::Version>,
             #[serde(default)]
             foundation: serde_json::Value,
             #[serde(default)]
-            layout: Option<BTreeMap<String, String>>,
+            layout: Option<Arc<BTreeMap<String, String>>>,
         }
         let path = store_path(self.lines("running").next()?)?;
         let says = self.whole("system").and_then(|text| serde_json::from_str::<Says>(&text).ok());
         let Some(Says { parts, version, foundation, layout }) = says else {
-            let parts = Parts::default();
+            let parts = Arc::default();
             return Some(System { path, parts, version: None, foundation: None, layout: None });
         };
         let foundation = serde_json::from_value(foundation).ok();
@@ -410,7 +411,7 @@ mod tests {
         let bare = probe(running);
         let system = bare.running.unwrap();
         assert_eq!((system.path.as_str(), system.version), ("/nix/store/abc-nixos-system-w1", None));
-        assert_eq!(system.parts, Parts::default());
+        assert_eq!(*system.parts, Parts::default());
         assert_eq!(bare.copied.len(), 2);
         let parts = r#"{"kernel":"a","initrd":"b","kubernetes":"c","disks":"d","network":"e","rest":"f"}"#;
         let reported = probe(&format!("{running}= system\n {{\"parts\":{parts},\"version\":\"1.34.1\"}}\n"));
