@@ -130,7 +130,8 @@ fn values(
     kept.collect::<BTreeMap<_, _>>().into_iter().chain(set).collect()
 }
 
-/// Whether a conflict is only about values that nix8s set before and a user has changed by hand.
+/// Whether a conflict is only about values that nix8s set before and a user has changed by hand, or about roles, which kubeadm
+/// labels with empty values.
 fn are_managed(status: &Status, node: &Node) -> bool {
     let managed = Managed::of(&node::annotations(node));
     let labels = managed.labels.iter().map(|key| format!(".metadata.labels.{key}"));
@@ -138,8 +139,11 @@ fn are_managed(status: &Status, node: &Node) -> bool {
     let note = format!(".metadata.annotations.{MANAGED_ANNOTATION}");
     let managed: BTreeSet<String> = labels.chain(annotations).chain([note]).collect();
     let causes: Vec<_> = status.details.iter().flat_map(|details| &details.causes).collect();
+    let is_managed = |field: &str| {
+        managed.contains(field) || field.starts_with(".metadata.labels.node-role.kubernetes.io/")
+    };
     !causes.is_empty()
-        && causes.iter().all(|cause| cause.reason == "FieldManagerConflict" && managed.contains(&cause.field))
+        && causes.iter().all(|cause| cause.reason == "FieldManagerConflict" && is_managed(&cause.field))
 }
 
 #[cfg(test)]
@@ -212,6 +216,7 @@ mod tests {
         };
         assert!(are_managed(&conflict(&[".metadata.labels.tier"]), &node()));
         assert!(!are_managed(&conflict(&[".metadata.labels.tier", ".metadata.labels.theirs"]), &node()));
+        assert!(are_managed(&conflict(&[".metadata.labels.node-role.kubernetes.io/control-plane"]), &node()));
         assert!(!are_managed(&conflict(&[]), &node()));
     }
 }
