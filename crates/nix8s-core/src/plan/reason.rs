@@ -324,6 +324,8 @@ sentences! {
         "{name} has the last up-to-date copy of the volume {volume}, and waits until the one on {other} is up to date";
     [Unavailable] CopyIsSyncing { name: MachineName, volume: String, other: String }
         "{name} waits until {other} has caught up on the volume {volume}";
+    [Unavailable] IsBehindOnVolume { name: MachineName, volume: String }
+        "{name} is updated once it has caught up on the volume {volume}";
     [Pause] IsPausing "pausing between two machines";
 
     // etcd's majority.

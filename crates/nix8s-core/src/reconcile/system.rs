@@ -1,6 +1,8 @@
 //! system: updates machines to their wanted system as a rollout: builds and copies in advance, then switches
 //! one machine after another.
 
+use jiff::SignedDuration;
+
 use super::assessment::change::Class;
 use super::assessment::change::differences;
 use super::assessment::context::PlanContext;
@@ -22,6 +24,9 @@ use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
+/// How often copies of volumes are checked while they catch up, which takes seconds or hours.
+const SYNC_CHECK: SignedDuration = SignedDuration::from_secs(15);
+
 /// Plans updates within a version.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let runs = |view: &MachineView<'_>| {
@@ -33,6 +38,10 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         out.wait(None, Reason::CannotBeEvaluated { error: error.clone() });
     } else if cx.seen.wanted.known().is_none() && cx.views.values().any(runs) {
         out.wait(None, Reason::SystemsAreUnknown);
+    }
+    for (&name, &volume) in &cx.disruptions.behind {
+        let reason = Reason::IsBehindOnVolume { name: name.clone(), volume: volume.to_owned() };
+        out.wait_until(Some(name), reason, cx.now + SYNC_CHECK);
     }
     for view in cx.views.values() {
         let Some(machine) = view.machine.filter(|_| view.situation != Situation::Paused) else { continue };

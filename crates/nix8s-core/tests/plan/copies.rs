@@ -63,3 +63,20 @@ fn a_single_copy_is_interrupted_but_not_removed() {
     assert!(drained(&world).is_empty(), "{}", world.planned());
     assert!(world.planned().contains("linstor node evacuate w1"), "{}", world.planned());
 }
+
+#[test]
+fn an_update_is_finished_when_the_machine_has_caught_up() {
+    let mut world = ready(Distribution::K3s, &["cp1", "w1", "w2", "w3"]);
+    holds(&mut world, "w2", &[("w1", CopyState::Syncing)]);
+    assert!(world.plan().waits.is_empty(), "a new copy is no business of a rollout");
+    world.seen.history.affected.insert(name("w1"));
+    for state in [CopyState::Missing, CopyState::Syncing] {
+        holds(&mut world, "w2", &[("w1", state)]);
+        assert!(world.planned().contains("w1 is updated once it has caught up"), "{}", world.planned());
+    }
+    // The next machine waits, although it has no copy of that volume.
+    world.cluster.machines.remove(&name("w3"));
+    assert!(drained(&world).is_empty(), "{}", world.planned());
+    holds(&mut world, "w2", &[("w1", CopyState::UpToDate)]);
+    assert_eq!(drained(&world), ["w3"]);
+}

@@ -4,18 +4,21 @@ use std::collections::BTreeMap;
 
 use super::Candidate;
 use super::Disruption;
+use super::Disruptions;
+use super::MachineView;
 use super::Machines;
+use super::Situation;
 use crate::model::MachineName;
 use crate::observed::CopyState;
 use crate::observed::Volume;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
-/// Why a machine keeps running because of its copies. `granted` are the machines that this plan interrupts.
+/// Why a machine keeps running because of its copies.
 pub(super) fn refusal(
     cx: &Machines<'_>,
     c: &Candidate<'_, '_>,
-    granted: &BTreeMap<&MachineName, Disruption>,
+    Disruptions { granted, behind, .. }: &Disruptions<'_>,
 ) -> Option<Reason> {
     if cx.foresee || c.kind.leaves_pods() {
         return None;
@@ -25,8 +28,27 @@ pub(super) fn refusal(
         granted.iter().any(|(name, kind)| is_it(name) && !kind.leaves_pods())
             || cx.views.values().any(|view| is_it(view.name) && view.has_unconfirmed_switch())
     };
-    let volumes = &c.view.probe?.volumes;
-    volumes.iter().find_map(|volume| why_not(c, volume, &goes))
+    let volumes = c.view.probe.map(|probe| probe.volumes.as_slice()).unwrap_or_default();
+    volumes.iter().find_map(|volume| why_not(c, volume, &goes)).or_else(|| {
+        let (other, volume) = behind.iter().find(|(other, _)| !c.begun && **other != c.view.name)?;
+        let (name, volume, other) = (c.view.name.clone(), (*volume).to_owned(), other.to_string());
+        Some(Reason::CopyIsSyncing { name, volume, other })
+    })
+}
+
+/// Machines that this run has interrupted, each with a volume on which it has not caught up: their update is not finished. Only the
+/// machines with the other copies know that.
+pub(super) fn behind<'a>(cx: &Machines<'a>) -> BTreeMap<&'a MachineName, &'a str> {
+    let affected = &cx.seen.history.affected;
+    let mut all = BTreeMap::new();
+    let volumes = cx.views.values().filter_map(|view| view.probe).flat_map(|probe| &probe.volumes);
+    for volume in volumes.filter(|_| !affected.is_empty()) {
+        let old = volume.others.iter().filter(|(_, state)| **state != CopyState::UpToDate);
+        let views = old.filter_map(|(node, _)| cx.of(affected.get(&node.parse::<MachineName>().ok()?)?));
+        let is_back = |view: &&MachineView<'a>| view.situation == Situation::Same && !view.is_our_cordon();
+        all.extend(views.filter(is_back).map(|view| (view.name, volume.name.as_str())));
+    }
+    all
 }
 
 fn why_not(c: &Candidate<'_, '_>, volume: &Volume, goes: &dyn Fn(&String) -> bool) -> Option<Reason> {

@@ -35,6 +35,8 @@ pub struct Disruptions<'a> {
     pub refused: BTreeMap<&'a MachineName, Refusal>,
     /// How many machines would be affected, if that exceeds the limit (rule 17).
     pub over_limit: Option<u32>,
+    /// Updated machines that still have to catch up on a volume, with its name.
+    pub behind: BTreeMap<&'a MachineName, &'a str>,
 }
 
 /// Why a machine is interrupted.
@@ -75,7 +77,7 @@ struct Candidate<'c, 'a> {
 
 /// Decides which machines may be interrupted now.
 pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
-    let mut disruptions = Disruptions::default();
+    let mut disruptions = Disruptions { behind: copies::behind(cx), ..Disruptions::default() };
     let candidates = candidates(cx, &mut disruptions);
     if candidates.is_empty() {
         return disruptions;
@@ -107,7 +109,7 @@ pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
             .or_else(|| rollout::not_ready_for_it(cx, c))
             .or_else(|| rollout::foreseen_later(cx, c, order.rank(cx, c), &mut foreseen))
             .or_else(|| rollout::pause(cx, c))
-            .or_else(|| copies::refusal(cx, c, &disruptions.granted).map(Refusal::from))
+            .or_else(|| copies::refusal(cx, c, &disruptions).map(Refusal::from))
             .or_else(|| budget.take(cx, c).map(Refusal::from));
         match refusal {
             None => {
