@@ -71,7 +71,7 @@ fn clusters_of_the_nico_operator_are_configurations() {
         assert_eq!((count(Role::ControlPlane), count(Role::Worker)), (control, data), "{}", made.name);
         let first = &made.machines[&"cp-01".parse().unwrap()];
         assert_eq!(first.ssh.host.as_deref(), Some("192.168.1.101"));
-        assert_eq!(first.ssh.key_file.as_deref(), Some("./keys/cp-01"));
+        assert_eq!(first.ssh.key_file.as_deref(), Some("./nix8s.keys/cp-01"));
         assert_eq!(first.disks.main.as_deref(), Some("/dev/disk/by-id/nvme-1"));
     }
 }
@@ -202,4 +202,32 @@ clusters:
     with_file["clusters"]["prod"]["members"]["w1"]["nixosModules"] = json!(["./a.nix"]);
     let files = describe::resources(&with_file, cluster, "default").unwrap_err();
     assert_eq!(files, ["clusters.prod.members.w1.nixosModules"]);
+}
+
+#[test]
+fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
+    let mut cluster = objects::<KubernetesCluster>(NICO, "KubernetesCluster").remove(2);
+    let own = |settings: Value| json!({ "cluster": settings });
+    let (runs, outside) = ("would run a command", "is not in the directory");
+    for (configuration, why) in [
+        (own(json!({ "gates": { "script": [{ "run": ["id"] }] } })), runs),
+        (
+            json!({ "provisioning": { "nixos-anywhere": { "extraFlags": ["--ssh-option", "ProxyCommand=id"] } } }),
+            runs,
+        ),
+        (own(json!({ "manifests": { "resources": { "a": { "dir": "../../other/state" } } } })), outside),
+        (
+            own(json!({ "helm": { "charts": { "a": { "chart": "./a", "valuesFile": "/data/other" } } } })),
+            outside,
+        ),
+        (own(json!({ "secrets": { "file": "../other/secrets.yaml" } })), outside),
+        (own(json!({ "backup": { "to": "/data/other" } })), outside),
+    ] {
+        cluster.spec.configuration = serde_json::from_value(configuration.clone()).unwrap();
+        let refusals = converted(&cluster, &machines()).unwrap_err();
+        assert!(
+            refusals.iter().all(|refusal| refusal.message.contains(why)),
+            "{configuration}: {refusals:?}"
+        );
+    }
 }

@@ -1,7 +1,6 @@
 //! Resources in, the configuration that the command line plans with out.
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -13,13 +12,11 @@ use super::KubernetesCluster;
 use super::Machine;
 use super::claim::Claim;
 use super::machine::MachineSpec;
+use super::pod;
 use crate::export::nix;
 use crate::input;
 use crate::input::At;
 use crate::input::Source;
-use crate::model::Bootstrap;
-use crate::model::Cluster;
-use crate::model::RunsOn;
 use crate::setting::form;
 use crate::setting::form::Form;
 use crate::syntax::Diagnostic;
@@ -45,8 +42,9 @@ impl fmt::Display for Refusal {
     }
 }
 
-/// Where the private keys of machines are, in the directory of the configuration.
-pub const KEYS: &str = "keys";
+/// Where the private keys of machines are, in the directory of the configuration. Everything else in it is deleted, so it has a name
+/// that repositories do not use.
+pub const KEYS: &str = "nix8s.keys";
 
 /// Converts a cluster to the document that nix8s.yaml would hold. `base` is the configuration that its flake has, if it
 /// has one.
@@ -113,33 +111,11 @@ pub(super) fn accepted(document: Value, name: &str) -> Result<Value, Vec<Refusal
     let problems = loaded.diagnostics.iter().filter(|problem| problem.severity == Severity::Error);
     let mut refusals: Vec<Refusal> = problems.map(|problem| of(problem, name)).collect();
     let made = loaded.fleet.iter().flat_map(|fleet| fleet.clusters.values());
-    refusals.extend(made.flat_map(|cluster| on_the_operator(cluster)));
+    refusals.extend(
+        made.flat_map(|cluster| pod::refused(cluster))
+            .map(|message| Refusal::own("spec.configuration", message)),
+    );
     if refusals.is_empty() { Ok(document) } else { Err(refusals) }
-}
-
-/// What would run in the operator's pod or read files there: it has the Secrets of all clusters.
-fn on_the_operator(cluster: &Cluster) -> Vec<Refusal> {
-    let Bootstrap { scripts, reconcilers, phases } = &cluster.bootstrap;
-    let mut refusals = Vec::new();
-    let local = scripts.iter().filter(|script| script.place == RunsOn::Local).map(|script| &script.name);
-    let conditions = phases.iter().filter(|phase| phase.condition.is_some()).map(|phase| &phase.name);
-    for name in local.chain(conditions).chain(reconcilers.keys()).collect::<BTreeSet<_>>() {
-        let message = format!(
-            "{name} would run a command in the operator's pod: scripts can run on machines, with `where: node`"
-        );
-        refusals.push(Refusal::own("spec.configuration", message));
-    }
-    let machines = cluster.machines.values();
-    let files = machines
-        .flat_map(|machine| [&machine.ssh.key_file, &machine.ssh.password_file, &machine.disk_key])
-        .flatten();
-    let is_outside =
-        |file: &&String| file.starts_with(['/', '~']) || file.split('/').any(|part| part == "..");
-    for file in files.filter(is_outside).collect::<BTreeSet<_>>() {
-        let message = format!("{file} is not in the directory of the configuration");
-        refusals.push(Refusal::own("spec.configuration", message));
-    }
-    refusals
 }
 
 /// The document of machines that only are looked at: a cluster called [`INVENTORY`] in which none has a role. Machines

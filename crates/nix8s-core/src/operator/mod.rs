@@ -11,6 +11,7 @@ pub mod kubernetes_cluster;
 pub mod machine;
 pub mod manifests;
 pub mod nixos_configuration;
+mod pod;
 pub mod schema;
 pub mod standalone;
 pub mod status;

@@ -168,6 +168,8 @@ impl Repository {
         command.args(arguments).current_dir(directory);
         command
             .env("GIT_TERMINAL_PROMPT", "0")
+            // An additional file called `*` would otherwise add the keys of machines to the flake.
+            .env("GIT_LITERAL_PATHSPECS", "1")
             .env("GIT_CONFIG_NOSYSTEM", "1")
             .env("GIT_CONFIG_GLOBAL", "/dev/null");
         command.env("GIT_ALLOW_PROTOCOL", if cfg!(test) { "file" } else { PROTOCOLS });

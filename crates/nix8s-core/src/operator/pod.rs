@@ -1,0 +1,74 @@
+//! Finds what a configuration would run, read or write in the operator's pod, which has the Secrets of all clusters.
+
+use std::collections::BTreeSet;
+
+use crate::model::Bootstrap;
+use crate::model::Cluster;
+use crate::model::ObjectSet;
+use crate::model::ObjectSource;
+use crate::model::Provisioner;
+use crate::model::RunsOn;
+use crate::value::Destination;
+
+/// A sentence for each such setting.
+pub fn refused(cluster: &Cluster) -> Vec<String> {
+    let runs = |name| {
+        format!(
+            "{name} would run a command in the operator's pod: scripts can run on machines, with `where: node`"
+        )
+    };
+    let is_outside =
+        |file: &&String| file.starts_with(['/', '~']) || file.split('/').any(|part| part == "..");
+    let outside = files(cluster).into_iter().filter(is_outside);
+    let outside = outside.map(|file| format!("{file} is not in the directory of the configuration"));
+    commands(cluster).into_iter().map(runs).chain(outside).collect()
+}
+
+/// The names of what runs commands on the computer of nix8s.
+fn commands(cluster: &Cluster) -> BTreeSet<&str> {
+    let Bootstrap { scripts, reconcilers, phases } = &cluster.bootstrap;
+    let local = scripts.iter().filter(|script| script.place == RunsOn::Local).map(|script| &script.name);
+    let conditions = phases.iter().filter(|phase| phase.condition.is_some()).map(|phase| &phase.name);
+    let settings = [
+        ("gates.script", cluster.gates.script.iter().any(|gate| gate.place == RunsOn::Local)),
+        // Options of ssh can name commands.
+        ("provisioning.nixos-anywhere.extraFlags", !cluster.anywhere.extra_flags.is_empty()),
+        (
+            "Terraform or Lima",
+            cluster
+                .machines
+                .values()
+                .any(|machine| matches!(machine.provisioner, Provisioner::Terraform | Provisioner::Lima)),
+        ),
+    ];
+    let settings = settings.into_iter().filter_map(|(name, runs)| runs.then_some(name));
+    local.chain(conditions).chain(reconcilers.keys()).map(String::as_str).chain(settings).collect()
+}
+
+/// The files and directories of that computer that are read or written.
+fn files(cluster: &Cluster) -> BTreeSet<&String> {
+    let machines = cluster.machines.values();
+    let keys =
+        machines.flat_map(|machine| [&machine.ssh.key_file, &machine.ssh.password_file, &machine.disk_key]);
+    let backups = cluster.backup.to.iter().filter_map(|place| match place {
+        Destination::Directory(directory) => Some(directory),
+        Destination::Ssh { .. } | Destination::S3 { .. } => None,
+    });
+    let objects = cluster.objects.iter().flat_map(sources);
+    keys.chain([&cluster.anywhere.image])
+        .flatten()
+        .chain([&cluster.secrets.file])
+        .chain(backups)
+        .chain(objects)
+        .collect()
+}
+
+fn sources(set: &ObjectSet) -> Vec<&String> {
+    match &set.source {
+        ObjectSource::File(path) | ObjectSource::Directory(path) | ObjectSource::Kustomization(path) => {
+            vec![path]
+        }
+        ObjectSource::Chart(chart) => chart.values_file.iter().chain([&chart.chart]).collect(),
+        ObjectSource::Url { .. } | ObjectSource::Objects(_) | ObjectSource::Text(_) => Vec::new(),
+    }
+}
