@@ -136,6 +136,9 @@ impl View<'_> {
         if let Some(other) = self.owners.get(name).filter(|owner| *owner != self.cluster) {
             return Some(format!("{name} belongs to the cluster {other}"));
         }
+        if let Some(other) = machine.status.claimed_by.as_ref().filter(|other| *other != self.cluster) {
+            return Some(format!("{name} has not left the cluster {other} yet"));
+        }
         if self.busy.contains(name) {
             return Some(format!("{name} has a NixosConfiguration of its own"));
         }
@@ -333,6 +336,16 @@ mod tests {
             assign(&[&prod], &machines, &BTreeSet::new())["prod"].control_planes.machines,
             ["cp1", "cp3"]
         );
+    }
+
+    #[test]
+    fn a_machine_that_has_not_left_yet_goes_to_no_other_cluster() {
+        let mut machines = machines();
+        machines.get_mut("cp1").unwrap().status.claimed_by = Some("other".to_owned());
+        let mut prod = cluster("prod", 1, 0);
+        prod.spec.control_plane.machines = vec!["cp1".to_owned()];
+        let claim = &assign(&[&prod], &machines, &BTreeSet::new())["prod"];
+        assert_eq!(claim.control_planes.lacks, ["cp1 has not left the cluster other yet"]);
     }
 
     #[test]
