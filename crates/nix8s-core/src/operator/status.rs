@@ -99,10 +99,12 @@ pub(super) fn in_short(plan: &Plan) -> PlanStatus {
     let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::asked).collect();
     approve.sort();
     approve.dedup();
+    // These are copied into an annotation. The others are asked for when these are done.
+    approve.truncate(LINES_MAX);
     PlanStatus {
         steps: cut(plan.steps.iter().map(|step| format!("{}: {}", step.id, step.purpose)).collect()),
         blocked: cut(open.map(|wait| wait.text.clone()).collect()),
-        approve: cut(approve),
+        approve,
     }
 }
 
@@ -186,7 +188,12 @@ fn ready(
 ) -> Finding {
     let of = |truth: Truth, reason, message: String| Finding::new("Ready", truth, reason, message);
     if cluster.is_leaving() {
-        return of(Truth::False, "Deleting", "The cluster is being taken down.".to_owned());
+        let blocked = status.plan.as_ref().and_then(|plan| plan.blocked.first());
+        let message = match seen.trouble.as_ref().or(blocked) {
+            Some(why) => format!("The cluster is being taken down: {why}"),
+            None => "The cluster is being taken down.".to_owned(),
+        };
+        return of(Truth::False, "Deleting", message);
     }
     if let Some((reason, message)) = obstacle(seen) {
         return of(Truth::False, reason, message);

@@ -100,7 +100,7 @@ impl<'lab> Management<'lab> {
     /// How many requests the operator has sent, by method.
     fn requests(&self) -> BTreeMap<String, u64> {
         let text = self.script(
-            "curl --silent --fail $(sed --quiet 's/^Listening at \\(.*\\)[.]$/\\1/p' $HOME/one.log)/metrics",
+            "curl --silent --fail $(sed --quiet 's/^Listening on \\(.*\\)[.]$/\\1/p' $HOME/one.log)/metrics",
         );
         let counts =
             text.lines().filter_map(|line| line.strip_prefix("rest_client_requests_total")?.split_once(' '));

@@ -18,8 +18,8 @@ use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::Reach;
 
-/// How long a machine may be silent before it counts as lost: network hiccups and restarts are shorter.
-const GRACE: SignedDuration = SignedDuration::from_secs(50);
+/// How long a machine may be silent before it counts as lost: it is asked once a minute, and may miss that once.
+const GRACE: SignedDuration = SignedDuration::from_secs(110);
 
 /// What is known of a machine.
 #[derive(Debug, Clone)]
@@ -167,9 +167,9 @@ mod tests {
             status: MachineStatus { has_configuration: true, ..answers.status },
             ..Machine::default()
         };
-        let short = after(&had, Reach::TimedOut, 0, 30);
+        let short = after(&had, Reach::TimedOut, 0, 60);
         assert_eq!(short.status, had.status);
-        let long = after(&had, Reach::TimedOut, 0, 60);
+        let long = after(&had, Reach::TimedOut, 0, 120);
         assert_eq!((long.status.discoverable, long.status.has_configuration), (false, true));
         assert_eq!(long.status.conditions[0].status, Truth::Unknown);
     }

@@ -151,7 +151,7 @@ impl Operator {
         seen: &inventory::Seen,
     ) -> Option<MachineStatus> {
         let namespace = &machine.metadata.namespace;
-        let observation = seen.machines.iter().find(|(known, _)| known.as_str() == name)?.1;
+        let observation = seen.machines.get(&name.parse().ok()?)?;
         let key = (namespace.clone(), name.to_owned());
         if observation.probe.is_some() {
             self.answered.insert(key.clone(), seen.at);

@@ -92,7 +92,7 @@ pub struct Report {
     pub refusals: Vec<Refusal>,
     /// The commit that all machines have, if the configuration is from a repository.
     pub commit: Option<String>,
-    /// Whether the order has changed since the machines were last observationed at.
+    /// Whether the order has changed since the machines were last observed.
     pub is_outdated: bool,
     /// Words that approve nothing.
     pub unknown_approvals: Vec<String>,
