@@ -44,7 +44,8 @@ async fn n_04_what_is_sent_arrives_as_it_is() {
     let argv: Vec<&str> = ["printf", "<%s>"].into_iter().chain(payloads).collect();
     let output = machines.run(&on(&ssh, &argv)).await.unwrap();
     let expected: String = payloads.iter().map(|payload| format!("<{payload}>")).collect();
-    assert_eq!((output.status, output.stdout.as_str(), output.stderr.trim()), (0, expected.as_str(), ""));
+    // The login shell of this computer may print errors of its own.
+    assert_eq!((output.status, output.stdout.as_str()), (0, expected.as_str()), "{}", output.stderr);
 
     // Standard input, which may be long, and files.
     let long = "secret \u{2713}\n".repeat(50_000);
