@@ -212,7 +212,7 @@ fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
     for (configuration, why) in [
         (own(json!({ "gates": { "script": [{ "run": ["id"] }] } })), runs),
         (
-            json!({ "provisioning": { "nixos-anywhere": { "extraFlags": ["--ssh-option", "ProxyCommand=id"] } } }),
+            json!({ "provisioning": { "nixos-anywhere": { "extraFlags": ["--option", "post-build-hook", "id"] } } }),
             runs,
         ),
         (own(json!({ "manifests": { "resources": { "a": { "dir": "../../other/state" } } } })), outside),

@@ -31,7 +31,7 @@ fn commands(cluster: &Cluster) -> BTreeSet<&str> {
     let conditions = phases.iter().filter(|phase| phase.condition.is_some()).map(|phase| &phase.name);
     let settings = [
         ("gates.script", cluster.gates.script.iter().any(|gate| gate.place == RunsOn::Local)),
-        // Options of ssh can name commands.
+        // Options of Nix can name commands.
         ("provisioning.nixos-anywhere.extraFlags", !cluster.anywhere.extra_flags.is_empty()),
         (
             "Terraform or Lima",
