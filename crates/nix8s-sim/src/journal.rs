@@ -54,7 +54,7 @@ struct Line<'a> {
 #[derive(Debug, Serialize, Deserialize)]
 enum Record<'a> {
     Seed(u64),
-    Common(Cow<'a, Common>),
+    Common(Box<Cow<'a, Common>>),
     Count(u64),
     Secrets(Cow<'a, BTreeSet<Secret>>),
     Built(StorePath),
@@ -172,7 +172,7 @@ fn encode(t: Ms, r: Vec<Record<'_>>) -> Vec<u8> {
 
 fn record(world: &World, key: Key) -> Record<'_> {
     match key {
-        Key::Common => Record::Common(Cow::Borrowed(&world.common)),
+        Key::Common => Record::Common(Box::new(Cow::Borrowed(&world.common))),
         Key::Count => Record::Count(world.common.count),
         Key::Secrets => Record::Secrets(Cow::Borrowed(&world.common.secrets)),
         Key::Built(path) => Record::Built(path),
