@@ -41,7 +41,7 @@ nodes:
         data: [/dev/disk/by-id/ata-data]
     extensions:
       drbd: { enable: true, devices: [/dev/disk/by-id/ata-drbd] }
-      gpu: { enable: true, vendor: nvidia, package: stable, containerRuntime: true }
+      gpu: { enable: true, vendor: nvidia, package: stable, containerRuntime: true, devicePlugin: true }
       zfs: { enable: true, hostId: 8425e349 }
       monitoring: { enable: true, nodeExporter: true }
       storage: { enable: true }
@@ -176,9 +176,14 @@ clusters:
       network: { podCidr: 10.42.0.0/16, serviceCidr: 10.43.0.0/16, joinCidr: 100.64.0.0/16 }
       maxPods: 220
       autoBootstrap: true
-    linstor: { enable: true, storage: { poolName: data, type: lvm, copies: 2 } }
+      values: { publishing: { externalIPs: [10.0.0.11] } }
+    localStorage: { enable: true, path: /srv/volumes }
+    # Cozystack has its own.
+    monitoring: { enable: false, targets: ["10.0.0.2:9108"] }
+    linstor: { enable: true, install: true, storage: { poolName: data, type: lvm, copies: 2 } }
     metallb:
       enable: true
+      install: true
       addresses: [10.0.9.1-10.0.9.99]
       mode: bgp
       peers: [{ address: 10.0.0.1, asn: 64500, myAsn: 64501 }]
@@ -189,6 +194,7 @@ clusters:
         web:
           chart: example/web
           version: 1.2.3
+          sha256: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08
           namespace: web
           createNamespace: true
           values: { replicas: 2 }
@@ -204,7 +210,7 @@ clusters:
       resources:
         one: { file: ./manifests/one.yaml, namespace: web, serverSide: true, forceConflicts: false, prune: false, replace: true, wait: true, rollback: false, timeout: 5m }
         two: { dir: ./manifests/two }
-        three: { url: "https://example.com/three.yaml" }
+        three: { url: "https://example.com/three.yaml", sha256: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08 }
         four: { content: { apiVersion: v1, kind: Namespace, metadata: { name: four } } }
         five: { kustomize: ./manifests/five }
       order: [four, one, two, three, five]
@@ -291,7 +297,7 @@ clusters:
           disks: { main: /dev/disk/by-id/nvme-all, etcd: /dev/disk/by-id/nvme-all-etcd, data: [/dev/disk/by-id/ata-all] }
         extensions:
           drbd: { enable: true, devices: [/dev/disk/by-id/ata-drbd] }
-          gpu: { enable: true, vendor: amd, package: stable, containerRuntime: true }
+          gpu: { enable: true, vendor: amd, package: stable, containerRuntime: true, devicePlugin: false }
           zfs: { enable: true, hostId: 8425e34a }
           monitoring: { enable: true, nodeExporter: true }
           storage: { enable: true }

@@ -62,7 +62,8 @@ nodes:
 clusters:
   prod-cluster:
     distribution: kubeadm
-    version: "1.29"
+    # That tool has 1.29, on which Cozystack no longer runs.
+    version: "1.33"
     domain: k8s.example.com
 
     network:

@@ -342,6 +342,7 @@ let
           cozystack
           linstor
           metallb
+          monitoring
           ;
       }
       {
@@ -349,7 +350,7 @@ let
         etcd.snapshot.s3 = null;
         cozystack.enable = hasCozystack;
       }
-    ) (switchedOn [ "linstor" "metallb" ] (removeAttrs given [ "members" ]))
+    ) (switchedOn [ "linstor" "localStorage" "metallb" "monitoring" ] (removeAttrs given [ "members" ]))
     // {
       inherit name distribution machines;
       clusterDomain = kept "cluster-domain" "dnsDomain" (

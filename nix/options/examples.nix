@@ -30,6 +30,7 @@
     serviceCidr = "10.43.0.0/16";
     subnet = "192.168.1.0/24";
     user = "deploy";
+    sha256 = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08";
     valuesFile = "./values.yaml";
     vip = "192.168.1.100";
   };

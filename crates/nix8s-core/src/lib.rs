@@ -22,6 +22,7 @@ pub mod input;
 pub mod lifecycle;
 pub mod membership;
 pub mod model;
+pub mod monitoring;
 pub mod objects;
 pub mod observed;
 pub mod operator;

@@ -110,7 +110,7 @@ fn the_smallest_document_has_every_default() {
 #[test]
 fn writing_a_default_changes_nothing() {
     // Writing one of these keys switches a feature on.
-    const SWITCHES: [&str; 5] = ["backup", "cozystack", "etcd", "linstor", "metallb"];
+    const SWITCHES: [&str; 6] = ["backup", "cozystack", "etcd", "linstor", "localStorage", "metallb"];
     let meaning = |document: &serde_json::Value| {
         let mut fleet = serde_json::to_value(fleet(&document.to_string())).expect("a fleet is JSON");
         fleet["clusters"]["a"]["machines"] = "…".into();
@@ -356,6 +356,7 @@ fn x_18_no_setting_of_a_machine_or_cluster_is_accepted_and_ignored() {
         "network: { mesh: wireguard }",
         "metallb: { enable: true, addresses: [10.9.0.0/24] }",
         "cozystack: { enable: true }",
+        "monitoring: { enable: true }",
         "gates: { units: [a.service] }",
         "scripts: [{ name: a, when: pre-join, text: id }]",
     ] {

@@ -54,6 +54,7 @@ macro_rules! cases {
 }
 
 cases! {
+    add_ons_fit_the_cluster
     linstor_has_what_it_needs
     what_connects_pods_fits_the_cluster
     common_mistakes_are_answered_with_what_to_write

@@ -1,6 +1,7 @@
 //! Kubernetes objects of any kind in the simulated API server, and the output of `nix8s objects`.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use nix8s_core::digest;
@@ -52,7 +53,13 @@ pub fn printed(world: &World) -> Printed {
                 "data": { "from": digest::of(format!("{:?}", set.source).as_bytes()) },
             })],
         };
-        PrintedSet { name: set.name.clone(), objects, generated: BTreeMap::new(), error: None }
+        PrintedSet {
+            name: set.name.clone(),
+            objects,
+            generated: BTreeMap::new(),
+            encrypted: BTreeSet::new(),
+            error: None,
+        }
     };
     Printed { version: 1, sets: world.fleet.objects.iter().map(set).collect() }
 }

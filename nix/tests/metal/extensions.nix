@@ -158,6 +158,18 @@ in
         false
       )
     ];
+  "extensions/the monitoring of a cluster runs the exporter, unless a machine says no" =
+    let
+      runs =
+        extensions:
+        (t.config (
+          lib.recursiveUpdate (with' extensions) { cluster.monitoring.targets = [ "10.0.0.2:9108" ]; }
+        )).services.prometheus.exporters.node.enable;
+    in
+    first [
+      (t.equal (runs { }) true)
+      (t.equal (runs { monitoring.nodeExporter = false; }) false)
+    ];
   "extensions/storage" =
     let
       config = t.config (with' {

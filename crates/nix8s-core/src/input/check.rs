@@ -1,5 +1,6 @@
 //! Checks across keys, such as addresses that collide, impossible machines and clusters that cannot work.
 
+pub mod addon;
 pub mod address;
 pub mod anywhere;
 pub mod balancer;

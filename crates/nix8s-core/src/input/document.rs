@@ -32,7 +32,7 @@ pub fn resolved(document: &Tree, templates: &Templates, fleet: &Fleet) -> Json {
         let Some(tree) = document.at(&["clusters", name.as_str()]) else { continue };
         let mut shown = redacted(tree, &super::schema::cluster::CLUSTER);
         super::hide::hide(&mut shown);
-        switch_on(&mut shown, &["cozystack", "linstor", "metallb"]);
+        switch_on(&mut shown, &["cozystack", "linstor", "localStorage", "metallb", "monitoring"]);
         overlay(&mut shown, cluster_defaults(cluster));
         let mut members = Map::new();
         for machine in cluster.machines.values() {

@@ -1,13 +1,17 @@
 //! Builds the fleet from a checked document.
 
 pub mod anywhere;
+pub mod chart;
 pub mod cluster;
 pub mod cni;
 pub mod cozystack;
+pub mod gpu;
 pub mod later_version;
 pub mod linstor;
+pub mod local_storage;
 pub mod machine;
 pub mod metallb;
+pub mod monitoring;
 pub mod network;
 pub mod objects;
 pub mod parts;

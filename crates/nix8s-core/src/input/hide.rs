@@ -16,6 +16,7 @@ pub fn hide(cluster: &mut Value) {
         objects(value);
         values(value);
     });
+    cluster.pointer_mut("/cozystack/values").into_iter().for_each(values);
 }
 
 /// Redacts the data of Secrets at any depth: in lists of objects, in a `List`, or among the values of a chart.

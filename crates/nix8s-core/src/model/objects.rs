@@ -31,6 +31,23 @@ pub struct ObjectSet {
     pub after: Option<String>,
 }
 
+impl ObjectSet {
+    /// Objects that nix8s makes for a feature. They are not waited for.
+    pub fn of_feature(name: &str, objects: Vec<Value>) -> Self {
+        Self {
+            name: name.to_owned(),
+            source: ObjectSource::Objects(objects),
+            namespace: None,
+            force_conflicts: false,
+            prune: true,
+            replace: false,
+            wait: None,
+            rollback: false,
+            after: None,
+        }
+    }
+}
+
 /// Where objects come from.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -40,7 +57,13 @@ pub enum ObjectSource {
     /// All files of a directory.
     Directory(String),
     /// A file at a URL.
-    Url(String),
+    Url {
+        /// The URL.
+        url: String,
+        /// The SHA-256 that the file must have.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        sha256: Option<String>,
+    },
     /// A directory with a kustomization.
     Kustomization(String),
     /// Inline objects. They may contain secrets, so output shows only their digest.
@@ -62,6 +85,9 @@ pub struct Chart {
     pub chart: String,
     /// The version of the chart.
     pub version: Option<String>,
+    /// The SHA-256 that its archive must have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
     /// The address of its repository, if `chart` begins with the name of one.
     pub repository: Option<String>,
     /// Whether nix8s creates its namespace.

@@ -116,6 +116,10 @@ forms! {
     RELEASE = "a nixpkgs release such as nixos-26.05", |t| only(t.starts_with("nixos-") && word(t).is_ok() && plain(t));
     /// The host id that ZFS requires.
     HOST_ID = "8 hexadecimal digits such as 8425e349", |t| only(t.len() == 8 && t.bytes().all(|b| b.is_ascii_hexdigit()));
+    /// A digest, as sha256sum prints it.
+    SHA256 = "64 hexadecimal digits, as sha256sum prints them", |t| only(t.len() == 64 && t.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')));
+    /// Where a server listens.
+    HOST_AND_PORT = "a host and port such as 10.0.0.2:9108", |t| only(t.rsplit_once(':').is_some_and(|(host, port)| port.parse::<u16>().is_ok() && (HOST.check)(host.trim_matches(['[', ']'])).is_ok()));
     /// A Kubernetes version. Whether it is in the format of the distribution is checked with the cluster.
     VERSION = "a Kubernetes version such as 1.34 or v1.34.1", |t| only(t.parse::<crate::value::Version>().is_ok());
     /// A release of a chart or platform.

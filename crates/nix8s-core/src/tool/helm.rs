@@ -71,6 +71,18 @@ pub fn template(
     Command::here(argv, SHORT).reading(values)
 }
 
+/// Merges values into others as Helm does: maps key by key. `null` is kept, because it removes a default of the chart.
+pub fn lay(values: &mut Value, over: Value) {
+    match (values, over) {
+        (Value::Object(values), Value::Object(over)) => {
+            for (key, over) in over {
+                lay(values.entry(key).or_insert(Value::Null), over);
+            }
+        }
+        (values, over) => *values = over,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,6 +92,7 @@ mod tests {
             release: "web".to_owned(),
             chart: chart.to_owned(),
             version: Some("1.2.3".to_owned()),
+            sha256: None,
             repository: repository.map(str::to_owned),
             create_namespace: false,
             usual: None,

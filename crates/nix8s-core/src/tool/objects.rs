@@ -1,6 +1,7 @@
 //! `nix8s objects`: runs as a separate program, so that the sources of objects are read in only one place.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -38,6 +39,9 @@ pub struct PrintedSet {
     /// Values that are generated again each time, as JSON pointers, by the index of their object.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub generated: BTreeMap<usize, Vec<String>>,
+    /// The indices of the objects that were made from encrypted files: any of their values may be a secret.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub encrypted: BTreeSet<usize>,
     /// Why its content could not be determined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,

@@ -294,3 +294,46 @@ fn cozystack_comes_with_its_network_and_its_pools() {
     let ran = well(&project, &["plan", "--simulate"]);
     assert!(ran.stdout.contains("the cluster was created with cozystack"), "{}", ran.all());
 }
+
+#[test]
+fn files_of_sops_are_decrypted_and_not_printed() {
+    let Some(sops) = std::env::var_os("NIX8S_SOPS").map(std::path::PathBuf::from) else {
+        return nix8s_lab::skipped("NIX8S_SOPS names no sops");
+    };
+    let project =
+        with("    manifests: { resources: { shop: { dir: ./shop }, whole: { file: ./shop/c.enc } } }");
+    let identity = age::x25519::Identity::generate();
+    project.write("identity", age::secrecy::ExposeSecret::expose_secret(&identity.to_string()).as_bytes());
+    for name in ["a.json", "b.yaml", "c.enc"] {
+        let map = r#"{ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "a" }, "data": { "url": "hunter2" } }"#;
+        project.write(&format!("shop/{name}"), map.as_bytes());
+        let mut encrypt = Command::new(&sops);
+        encrypt.args(["encrypt", "--in-place", "--age", &identity.to_public().to_string(), name]);
+        assert!(encrypt.current_dir(project.path().join("shop")).status().unwrap().success());
+    }
+    let path = format!("{}:{}", sops.parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let printed = |args: &[&str]| {
+        let mut command = project.command(args);
+        Ran::from(
+            command
+                .env("PATH", &path)
+                .env("SOPS_AGE_KEY_FILE", project.path().join("identity"))
+                .output()
+                .unwrap(),
+        )
+        .all()
+    };
+    let (hidden, revealed) = (printed(&["objects"]), printed(&["objects", "--reveal"]));
+    assert!(hidden.contains("kind: ConfigMap") && !hidden.contains("hunter2"), "{hidden}");
+    assert_eq!(revealed.matches("url: hunter2").count(), 3, "{revealed}");
+}
+
+#[test]
+fn a_chart_with_another_digest_is_refused() {
+    let digest = "0".repeat(64);
+    let project =
+        with(&format!("    helm: {{ charts: {{ web: {{ chart: ./web.tgz, sha256: '{digest}' }} }} }}"));
+    project.write("web.tgz", b"test");
+    let ran = project.run(&["objects"]);
+    assert!(ran.stderr.contains("web.tgz has the SHA-256 9f86d081884c7d65"), "{}", ran.all());
+}

@@ -13,26 +13,22 @@ use crate::syntax::report::Report;
 /// The load balancer of k3s.
 const OF_K3S: &str = "servicelb";
 
+/// Parts of the names of charts, manifests and pod networks that can give addresses to Services.
+const OTHERS: &[&str] =
+    &["balancer", "cilium", "cloud-controller", "cloud-provider", "kube-vip", "loxilb", "openelb", "purelb"];
+
 /// Checks the load balancers of a cluster.
 pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
     let asks = |key: &str| cx.tree.get(key).is_some_and(is_asked_for);
-    // Cozystack has its own.
-    if asks("cozystack") {
+    // `metallb` switches off the one of k3s, and Cozystack has its own. kubeadm and k0s never had one.
+    if asks("cozystack") || asks("metallb") || cx.distribution != Distribution::K3s {
         return;
     }
     let sets = objects::read(cx.tree, None);
     let brought = sets.iter().find(|set| metallb::brings(set));
-    let is_k3s = cx.distribution == Distribution::K3s;
     let is_off = get::texts(cx.tree, &["k3s", "disable"]).iter().any(|word| word == OF_K3S);
-    if let Some(entry) = cx.tree.entry("metallb").filter(|_| asks("metallb") && brought.is_none()) {
-        let message = "nothing in the configuration installs MetalLB itself".to_owned();
-        let help = "add its chart to `helm.charts`, unless it runs already";
-        let (span, path) = (entry.key_span, &cx.path.key("metallb"));
-        report.warning(Problem { code: code::NO_BALANCER, span, path, message, help: Some(help.to_owned()) });
-    }
-    if !is_k3s || asks("metallb") {
-        return;
-    }
+    let has_other = get::text(cx.tree, &["network", "cni"]).is_some_and(|cni| OTHERS.contains(&cni.as_str()))
+        || sets.iter().any(|set| OTHERS.iter().any(|name| set.name.contains(name)));
     match (brought, cx.tree.at(&["k3s", "disable"])) {
         (Some(set), _) if !is_off => {
             let message =
@@ -43,7 +39,7 @@ pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
             let (span, path) = (cx.tree.entry(key).map_or(span, |entry| entry.key_span), &above.key(key));
             report.error(Problem { code: code::UNFIT, span, path, message, help: Some(help.to_owned()) });
         }
-        (None, Some(disable)) if is_off && sets.is_empty() => {
+        (None, Some(disable)) if is_off && !has_other => {
             let message =
                 "without servicelb, nothing assigns addresses to Services of type LoadBalancer".to_owned();
             let help = "configure `metallb`, or leave servicelb on, unless something else does it";

@@ -30,10 +30,14 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
     tests(cx, members, report);
     inline_secrets(cx, report);
     other_distributions(cx, report);
-    for feature in ["cozystack", "linstor", "metallb"].into_iter().filter_map(|key| cx.tree.entry(key)) {
+    for feature in ["cozystack", "linstor", "localStorage", "metallb", "monitoring"]
+        .into_iter()
+        .filter_map(|key| cx.tree.entry(key))
+    {
         super::machine::empty(feature, cx.path, report);
     }
     super::content::check(cx, report);
+    super::addon::check(cx, members, report);
     super::balancer::check(cx, report);
     super::linstor::check(cx, members, report);
     super::merge::check(cx, report);

@@ -2,6 +2,7 @@
 
 use super::super::fleet::cni;
 use super::super::fleet::later_version::is_asked_for;
+use super::super::fleet::objects;
 use super::super::get;
 use super::super::resolve::suggest;
 use super::context::CheckContext;
@@ -89,9 +90,10 @@ fn gates(cx: &CheckContext<'_>, report: &mut Report) {
 fn charts(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("helm");
     let charts = cx.tree.at(&["helm", "charts"]).map(Tree::entries).unwrap_or_default();
-    // nix8s knows the chart of the pod network.
-    let own = cni::row(cx.tree, cx.distribution).map(|row| row.name);
-    for entry in charts.iter().filter(|entry| Some(&*entry.key) != own) {
+    // nix8s knows the charts of the pod network and of other features.
+    let mut known: Vec<&str> = objects::of_features(cx.tree).iter().map(|own| own.row.name).collect();
+    known.extend(cni::row(cx.tree, cx.distribution).map(|row| row.chart.name));
+    for entry in charts.iter().filter(|entry| !known.contains(&&*entry.key)) {
         needs(Some(&entry.tree), "chart", &above.key("charts").key(&entry.key), report);
     }
     let names: Vec<&str> = charts.iter().map(|entry| &*entry.key).collect();
@@ -103,7 +105,12 @@ fn manifests(cx: &CheckContext<'_>, report: &mut Report) {
     let resources = cx.tree.at(&["manifests", "resources"]).map(Tree::entries).unwrap_or_default();
     for entry in resources {
         let kinds = ["file", "dir", "url", "content", "kustomize"];
-        exactly_one(&entry.tree, &kinds, &above.key("resources").key(&entry.key), report);
+        let resources = above.key("resources");
+        let path = &resources.key(&entry.key);
+        exactly_one(&entry.tree, &kinds, path, report);
+        if entry.tree.get("sha256").is_some() {
+            needs(Some(&entry.tree), "url", path, report);
+        }
     }
     let names: Vec<&str> = resources.iter().map(|entry| &*entry.key).collect();
     ordered(items(cx.tree, &["manifests", "order"]), &names, &above.key("order"), report);

@@ -1,10 +1,9 @@
-//! Checks that LINSTOR has what it needs: Piraeus, which runs it, and disks on enough machines.
+//! Checks that LINSTOR has what it needs: disks on enough machines.
 
 use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::linstor;
 use super::super::fleet::linstor::Source;
 use super::super::fleet::machine::Member;
-use super::super::fleet::objects;
 use super::context::CheckContext;
 use crate::syntax::code;
 use crate::syntax::report::Problem;
@@ -36,10 +35,6 @@ pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report)
         let help = Some(help.to_owned());
         report.warning(Problem { code: code::NO_STORAGE, span, path, message, help });
     };
-    if !has_cozystack && !objects::read(cx.tree, None).iter().any(linstor::brings) {
-        let message = "nothing in the configuration installs Piraeus, which runs LINSTOR".to_owned();
-        warn(entry.key_span, message, "add its chart to `helm.charts`, unless it runs already");
-    }
     let copies = linstor::copies(cx.tree);
     if with_disks < copies {
         let message = format!(

@@ -1,6 +1,4 @@
 //! `network.cni`: the chart of the pod network, and the values that suit the cluster.
-//!
-//! The user can override both in `helm.charts`, under the name of the network.
 
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
@@ -10,6 +8,8 @@ use serde_json::Value as Json;
 use serde_json::json;
 
 use super::super::get;
+use super::chart::ChartRow;
+use super::chart::FeatureChart;
 use super::later_version::is_asked_for;
 use super::network::DistributionSetting;
 use crate::distribution::k3s::flags;
@@ -28,16 +28,8 @@ const K3S_API: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 644
 /// A pod network that is installed as a chart.
 #[derive(Debug)]
 pub struct PodNetworkRow {
-    /// Its name in `network.cni` and `helm.charts`.
-    pub name: &'static str,
-    /// Its chart.
-    pub chart: &'static str,
-    /// The repository of the chart. `None` if `chart` is a full address.
-    pub repository: Option<&'static str>,
-    /// The version that this release of nix8s was tested with.
-    pub version: &'static str,
-    /// The namespace of its release.
-    pub namespace: &'static str,
+    /// Its chart, which has the name that it has in `network.cni`.
+    pub chart: ChartRow,
     /// Whether it handles Services itself, so that the cluster needs no kube-proxy.
     pub replaces_kube_proxy: bool,
     /// The values of the chart.
@@ -47,38 +39,46 @@ pub struct PodNetworkRow {
 /// Every pod network that is installed as a chart.
 pub const ALL: &[PodNetworkRow] = &[
     PodNetworkRow {
-        name: "flannel",
-        chart: "flannel/flannel",
-        repository: Some("https://flannel-io.github.io/flannel/"),
-        version: "v0.28.9",
-        namespace: "kube-flannel",
+        chart: ChartRow {
+            name: "flannel",
+            chart: "flannel/flannel",
+            repository: Some("https://flannel-io.github.io/flannel/"),
+            version: "v0.28.9",
+            namespace: "kube-flannel",
+        },
         replaces_kube_proxy: false,
         values: flannel,
     },
     PodNetworkRow {
-        name: "cilium",
-        chart: "cilium/cilium",
-        repository: Some("https://helm.cilium.io/"),
-        version: "1.19.5",
-        namespace: "kube-system",
+        chart: ChartRow {
+            name: "cilium",
+            chart: "cilium/cilium",
+            repository: Some("https://helm.cilium.io/"),
+            version: "1.19.5",
+            namespace: "kube-system",
+        },
         replaces_kube_proxy: true,
         values: cilium,
     },
     PodNetworkRow {
-        name: "calico",
-        chart: "projectcalico/tigera-operator",
-        repository: Some("https://docs.tigera.io/calico/charts"),
-        version: "v3.31.7",
-        namespace: "tigera-operator",
+        chart: ChartRow {
+            name: "calico",
+            chart: "projectcalico/tigera-operator",
+            repository: Some("https://docs.tigera.io/calico/charts"),
+            version: "v3.31.7",
+            namespace: "tigera-operator",
+        },
         replaces_kube_proxy: true,
         values: calico,
     },
     PodNetworkRow {
-        name: "kube-ovn",
-        chart: "oci://ghcr.io/kubeovn/charts/kube-ovn-v2",
-        repository: None,
-        version: "v1.16.2",
-        namespace: "kube-system",
+        chart: ChartRow {
+            name: "kube-ovn",
+            chart: "oci://ghcr.io/kubeovn/charts/kube-ovn-v2",
+            repository: None,
+            version: "v1.16.2",
+            namespace: "kube-system",
+        },
         replaces_kube_proxy: false,
         values: kube_ovn,
     },
@@ -127,25 +127,10 @@ impl<'c> Facts<'c> {
     }
 }
 
-/// The chart of a cluster's pod network.
-pub struct NetworkChart {
-    /// The pod network.
-    pub row: &'static PodNetworkRow,
-    /// Its default values, which the configuration can override.
-    pub values: Json,
-}
-
 /// The chart of the pod network. `None` if there is no pod network, or it does not come from a chart.
-pub fn chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>) -> Option<NetworkChart> {
+pub fn chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>) -> Option<FeatureChart> {
     let row = row(cluster, distribution)?;
-    Some(NetworkChart { row, values: (row.values)(facts) })
-}
-
-impl PodNetworkRow {
-    /// Whether it has a namespace of its own, which has to be created.
-    pub fn is_apart(&self) -> bool {
-        self.namespace != "kube-system"
-    }
+    Some(FeatureChart { row: &row.chart, values: (row.values)(facts) })
 }
 
 /// The pod network that `network.cni` names. `None` if there is none, or it does not come from a chart.
@@ -153,7 +138,7 @@ pub fn row(cluster: &Tree, distribution: Distribution) -> Option<&'static PodNet
     let cni = get::text(cluster, &["network", "cni"])?;
     let is_brought = distribution == Distribution::K3s && cni == "flannel";
     let has_other = is_brought || cluster.get("cozystack").is_some_and(is_asked_for);
-    ALL.iter().find(|row| row.name == cni && !has_other)
+    ALL.iter().find(|row| row.chart.name == cni && !has_other)
 }
 
 /// Whether the distribution installs kube-proxy.
@@ -289,15 +274,7 @@ mod tests {
 
     #[test]
     fn every_chart_is_known_as_a_pod_network() {
-        let names: Vec<&str> = ALL.iter().map(|row| row.name).collect();
+        let names: Vec<&str> = ALL.iter().map(|row| row.chart.name).collect();
         assert_eq!(names, crate::model::NETWORK_CHARTS);
-    }
-
-    #[test]
-    fn the_documentation_names_each_version() {
-        let page = include_str!("../../../../../docs/kubernetes.md");
-        for row in ALL {
-            assert!(page.contains(row.version), "{} {}", row.name, row.version);
-        }
     }
 }

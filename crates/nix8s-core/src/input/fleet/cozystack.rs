@@ -12,9 +12,10 @@ use super::cni::Facts;
 use super::later_version::is_asked_for;
 use crate::model::Machine;
 use crate::model::ObjectSet;
-use crate::model::ObjectSource;
 use crate::platform::PACKAGE;
+use crate::syntax::json;
 use crate::syntax::tree::Tree;
+use crate::tool::helm;
 
 /// The name of the object set with the Package. The pod network is installed with it.
 pub const SET: &str = "cozystack";
@@ -60,7 +61,10 @@ pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
         "joinCIDR": join_network(cozystack).to_string(),
         "kubeovn": { "MASTER_NODES": masters.join(",") },
     });
-    let values = json!({ "networking": networking, "publishing": publishing });
+    let mut values = json!({ "networking": networking, "publishing": publishing });
+    if let Some(own) = cozystack.get("values") {
+        helm::lay(&mut values, json::verbatim(own));
+    }
     let object = json!({
         "apiVersion": "cozystack.io/v1alpha1",
         "kind": "Package",
@@ -70,15 +74,5 @@ pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
             "components": { "platform": { "values": values } },
         },
     });
-    Some(ObjectSet {
-        name: SET.to_owned(),
-        source: ObjectSource::Objects(vec![object]),
-        namespace: None,
-        force_conflicts: false,
-        prune: true,
-        replace: false,
-        wait: None,
-        rollback: false,
-        after: None,
-    })
+    Some(ObjectSet::of_feature(SET, vec![object]))
 }

@@ -6,7 +6,11 @@ use serde_json::Value as Json;
 use serde_json::json;
 
 use super::super::get;
+use super::super::get::Table;
+use super::super::schema::platform::LINSTOR;
 use super::super::schema::platform::STORAGE_POOL;
+use super::chart::ChartRow;
+use super::chart::FeatureChart;
 use super::later_version::is_asked_for;
 use super::machine::Member;
 use crate::model::MachineName;
@@ -17,6 +21,24 @@ use crate::syntax::tree::Tree;
 
 /// The partition that `partitionFromRoot` leaves for LINSTOR.
 const PARTITION: &str = "/dev/disk/by-partlabel/nix8s-linstor";
+
+/// The chart of Piraeus.
+pub const CHART: ChartRow = ChartRow {
+    name: "piraeus",
+    chart: "oci://ghcr.io/piraeusdatastore/piraeus-operator/piraeus",
+    repository: None,
+    version: "2.10.2",
+    namespace: "piraeus-datastore",
+};
+
+/// The chart, unless one of the user's `own` charts and manifests, or something else, installs Piraeus.
+pub fn chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
+    let is_installed = is_on(cluster)
+        && Table::new(cluster.get("linstor"), &LINSTOR).flag("install")
+        && !cluster.get("cozystack").is_some_and(is_asked_for)
+        && !own.iter().any(brings);
+    is_installed.then(|| FeatureChart { row: &CHART, values: json!({ "installCRDs": true }) })
+}
 
 /// Whether a cluster has LINSTOR.
 pub fn is_on(cluster: &Tree) -> bool {
@@ -59,26 +81,21 @@ pub fn read(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet]) -> Opt
     }
     objects.extend(classes(&pool, copies(cluster)));
     Some(ObjectSet {
-        name: "linstor".to_owned(),
-        source: ObjectSource::Objects(objects),
-        namespace: None,
-        force_conflicts: false,
-        prune: true,
         // Nothing in a StorageClass can be changed in place. Existing volumes keep what they were made with.
         replace: true,
-        wait: None,
-        rollback: false,
         after: brought.map(|set| set.name.clone()),
+        ..ObjectSet::of_feature("linstor", objects)
     })
 }
 
 /// Whether a chart or manifest installs Piraeus.
-pub fn brings(set: &ObjectSet) -> bool {
+fn brings(set: &ObjectSet) -> bool {
     match &set.source {
         ObjectSource::Chart(chart) => {
-            matches!(chart.chart.rsplit('/').next(), Some("piraeus" | "piraeus-operator"))
+            chart.release == CHART.name
+                || matches!(chart.chart.rsplit('/').next(), Some("piraeus" | "piraeus-operator"))
         }
-        ObjectSource::Url(url) => url.contains("/piraeus-operator/"),
+        ObjectSource::Url { url, .. } if url.contains("/piraeus-operator/") => true,
         _ => set.name == "manifests.piraeus",
     }
 }

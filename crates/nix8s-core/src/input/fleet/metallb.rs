@@ -1,18 +1,46 @@
-//! `metallb`: its pool of addresses, and how they are announced.
+//! `metallb`: its chart, its pool of addresses, and how they are announced.
 
 use serde_json::Value as Json;
 use serde_json::json;
 
 use super::super::get;
+use super::super::get::Table;
 use super::super::schema::platform::METALLB;
+use super::chart::ChartRow;
+use super::chart::FeatureChart;
 use super::cozystack;
 use super::later_version::is_asked_for;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;
 use crate::syntax::tree::Tree;
 
-/// The namespace of MetalLB, unless its chart has another one.
-const NAMESPACE: &str = "metallb-system";
+/// The chart of MetalLB.
+pub const CHART: ChartRow = ChartRow {
+    name: "metallb",
+    chart: "metallb/metallb",
+    repository: Some("https://metallb.github.io/metallb"),
+    version: "0.16.2",
+    namespace: "metallb-system",
+};
+
+/// The chart, unless one of the user's `own` charts and manifests, or something else, installs MetalLB.
+pub fn chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
+    let metallb = cluster.get("metallb").filter(|tree| is_asked_for(tree))?;
+    let is_installed = Table::new(Some(metallb), &METALLB).flag("install")
+        && !cluster.get("cozystack").is_some_and(is_asked_for)
+        && !own.iter().any(brings);
+    // MetalLB speaks BGP itself, with IPv4 only. FRR is five more containers on each node.
+    let peers = metallb.get("peers").map(Tree::items).unwrap_or_default();
+    let mut addresses = get::texts(metallb, &["addresses"]);
+    addresses.extend(peers.iter().filter_map(|peer| get::text(peer, &["address"])));
+    let needs_frr = is_bgp(metallb) && addresses.iter().any(|address| address.contains(':'));
+    let values = json!({ "frrk8s": { "enabled": needs_frr }, "speaker": { "frr": { "enabled": false } } });
+    is_installed.then_some(FeatureChart { row: &CHART, values })
+}
+
+fn is_bgp(metallb: &Tree) -> bool {
+    get::text(metallb, &["mode"]).as_deref() == Some("bgp")
+}
 
 /// The objects that configure MetalLB. `others` are the charts and manifests of the cluster, one of which may install MetalLB.
 pub fn read(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
@@ -20,25 +48,22 @@ pub fn read(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
     let brought = others.iter().find(|set| brings(set));
     // Cozystack has its own MetalLB.
     let usual =
-        if cluster.get("cozystack").is_some_and(is_asked_for) { cozystack::METALLB } else { NAMESPACE };
+        if cluster.get("cozystack").is_some_and(is_asked_for) { cozystack::METALLB } else { CHART.namespace };
     let namespace = brought.and_then(|set| set.namespace.as_deref()).unwrap_or(usual);
     Some(ObjectSet {
-        name: "metallb".to_owned(),
-        source: ObjectSource::Objects(objects(metallb, namespace)),
         namespace: Some(namespace.to_owned()),
-        force_conflicts: false,
-        prune: true,
-        replace: false,
-        wait: None,
-        rollback: false,
         after: brought.map(|set| set.name.clone()),
+        ..ObjectSet::of_feature("metallb", objects(metallb, namespace))
     })
 }
 
 /// Whether a chart or manifest installs MetalLB.
 pub fn brings(set: &ObjectSet) -> bool {
     match &set.source {
-        ObjectSource::Chart(chart) => chart.chart.rsplit('/').next() == Some("metallb"),
+        ObjectSource::Chart(chart) => {
+            chart.release == CHART.name || chart.chart.rsplit('/').next() == Some("metallb")
+        }
+        ObjectSource::Url { url, .. } if url.contains("/metallb/metallb/") => true,
         _ => set.name == "manifests.metallb",
     }
 }
@@ -56,7 +81,7 @@ fn objects(metallb: &Tree, namespace: &str) -> Vec<Json> {
     let addresses = get::texts(metallb, &["addresses"]);
     let announced = json!({ "ipAddressPools": [pool] });
     let mut all = vec![object("v1beta1", "IPAddressPool", &pool, json!({ "addresses": addresses }))];
-    if get::text(metallb, &["mode"]).as_deref() != Some("bgp") {
+    if !is_bgp(metallb) {
         all.push(object("v1beta1", "L2Advertisement", &pool, announced));
         return all;
     }

@@ -115,7 +115,7 @@ pub fn read(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
         connects_pods: brought(tree, distribution).is_some(),
         cni: connects(tree, distribution),
         cni_set: match cni::row(tree, distribution) {
-            Some(row) => Some(format!("helm.{}", row.name)),
+            Some(row) => Some(format!("helm.{}", row.chart.name)),
             None => cozystack::is_installed(tree).then(|| cozystack::SET.to_owned()),
         },
     }

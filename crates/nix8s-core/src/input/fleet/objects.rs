@@ -1,13 +1,15 @@
-//! Reads `manifests`, `helm` and `metallb`: the objects of a cluster, and their order.
+//! Reads `manifests` and `helm`: the objects of a cluster, and their order.
 
 use super::super::get;
 use super::super::get::Table;
 use super::super::schema::platform::CHART;
 use super::super::schema::platform::MANIFEST;
-use super::cni::NetworkChart;
-use super::cni::PodNetworkRow;
+use super::chart::ChartRow;
+use super::chart::FeatureChart;
 use super::later_version::is_asked_for;
+use super::linstor;
 use super::metallb;
+use super::monitoring;
 use crate::model::Chart;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;
@@ -15,29 +17,38 @@ use crate::syntax::json;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
-/// Every set of objects, after the one that it depends on. `network` is the chart of the pod network.
-pub fn read(cluster: &Tree, network: Option<&NetworkChart>) -> Vec<ObjectSet> {
-    let mut all = charts(cluster, network);
-    all.extend(manifests(cluster));
-    all.extend(metallb::read(cluster, &all));
-    all
+/// The charts and manifests of a cluster, each after the one that it depends on. `network` is the chart of the pod network.
+pub fn read(cluster: &Tree, network: Option<FeatureChart>) -> Vec<ObjectSet> {
+    let mut features = of_features(cluster);
+    features.splice(..0, network);
+    sets(cluster, &features)
 }
 
-fn charts(cluster: &Tree, network: Option<&NetworkChart>) -> Vec<ObjectSet> {
-    let read =
-        |name: &str, tree: &Tree| chart(cluster, name, tree, network.filter(|own| own.row.name == name));
+/// The charts of the features that a cluster has, besides its pod network, unless the user's own charts and manifests install them.
+pub fn of_features(cluster: &Tree) -> Vec<FeatureChart> {
+    let own = sets(cluster, &[]);
+    [metallb::chart(cluster, &own), linstor::chart(cluster, &own), monitoring::chart(cluster)]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+fn sets(cluster: &Tree, features: &[FeatureChart]) -> Vec<ObjectSet> {
+    let read = |name: &str, tree: &Tree| {
+        chart(cluster, name, tree, features.iter().find(|own| own.row.name == name))
+    };
     let mut all = ordered(cluster, "helm", "charts", read);
-    if let Some(own) = network
-        && !all.iter().any(|set| set.name.strip_prefix("helm.") == Some(own.row.name))
-    {
-        let defaults = Tree::empty(cluster.span);
-        all.extend(chart(cluster, own.row.name, &defaults, network));
+    for own in features {
+        if !all.iter().any(|set| set.name.strip_prefix("helm.") == Some(own.row.name)) {
+            all.extend(chart(cluster, own.row.name, &Tree::empty(cluster.span), Some(own)));
+        }
     }
+    all.extend(manifests(cluster));
     all
 }
 
-/// Reads a chart. For the chart of the pod network, `tree` only has overrides.
-fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&NetworkChart>) -> Option<ObjectSet> {
+/// Reads a chart. For the chart of a feature, `tree` only has overrides.
+fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&FeatureChart>) -> Option<ObjectSet> {
     let row = own.map(|own| own.row);
     let table = Table::new(Some(tree), &CHART);
     let text = |key: &str| get::text(tree, &[key]);
@@ -51,9 +62,10 @@ fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&NetworkChart>) ->
         release: name.to_owned(),
         chart,
         version: text("version").or_else(|| Some(usual?.version.to_owned())),
+        sha256: text("sha256"),
         repository: repository.or_else(|| Some(usual?.repository?.to_owned())),
         create_namespace: get::flag(tree, &["createNamespace"])
-            .unwrap_or(row.is_some_and(PodNetworkRow::is_apart)),
+            .unwrap_or(row.is_some_and(ChartRow::is_apart)),
         usual: own.map(|own| own.values.clone()),
         values: tree.get("values").map(json::verbatim),
         values_file: text("valuesFile"),
@@ -79,7 +91,7 @@ fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
         let source = path("file")
             .map(ObjectSource::File)
             .or_else(|| path("dir").map(ObjectSource::Directory))
-            .or_else(|| path("url").map(ObjectSource::Url))
+            .or_else(|| path("url").map(|url| ObjectSource::Url { url, sha256: path("sha256") }))
             .or_else(|| path("kustomize").map(ObjectSource::Kustomization))
             .or_else(|| tree.get("content").map(content))?;
         Some(ObjectSet {
@@ -126,4 +138,22 @@ fn ordered(
         sets.push(ObjectSet { after, ..set });
     }
     sets
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::cni;
+    use super::*;
+
+    #[test]
+    fn the_documentation_names_the_version_of_each_chart() {
+        let pages = concat!(
+            include_str!("../../../../../docs/kubernetes.md"),
+            include_str!("../../../../../docs/objects.md")
+        );
+        let networks = cni::ALL.iter().map(|row| &row.chart);
+        for row in networks.chain([&metallb::CHART, &linstor::CHART, &monitoring::CHART]) {
+            assert!(pages.contains(row.version), "{} {}", row.name, row.version);
+        }
+    }
 }

@@ -5,6 +5,7 @@
 use super::super::get;
 use super::later_version::is_asked_for;
 use super::linstor;
+use super::monitoring;
 use super::settings::Settings;
 use crate::digest;
 use crate::model::Distribution;
@@ -37,6 +38,10 @@ impl ClusterParts {
         add(&mut control_plane, cluster, &[&[&own, "extraArgs", "control-plane"], &["etcd"]]);
         add(&mut control_plane, cluster, &[&["ha", "vip"], &["ha", "mode"], &["ha", "port"]]);
         add(&mut control_plane, cluster, &[&["ha", "interface"], &["ha", "vrrpId"]]);
+        let has_metallb = cluster.get("metallb").is_some_and(is_asked_for);
+        if has_metallb && distribution == Distribution::K3s {
+            control_plane.push_str("without servicelb;");
+        }
         let mut worker = common;
         add(&mut worker, cluster, &[&[&own, "extraArgs", "worker"]]);
         let mut network = String::new();
@@ -44,6 +49,9 @@ impl ClusterParts {
         let mut everywhere = String::new();
         add(&mut everywhere, document, &[&["users"]]);
         add(&mut everywhere, cluster, &[&["secrets", "sshPubKey"]]);
+        // These open ports.
+        everywhere.extend(has_metallb.then_some("metallb;"));
+        everywhere.extend(monitoring::is_on(cluster).then_some("monitoring;"));
         extensions(&mut everywhere, cluster);
         let mut release = String::new();
         add(&mut release, document, &[&["nixpkgs"]]);

@@ -44,6 +44,8 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("cozystack", platform::COZYSTACK, "Cozystack on top of Kubernetes."),
         key("linstor", platform::LINSTOR, "LINSTOR: volumes on the machines' own disks, replicated if you want."),
         key("metallb", platform::METALLB, "MetalLB: addresses for Services of type LoadBalancer."),
+        key("localStorage", platform::LOCAL_STORAGE, "Volumes in a directory of the machine on which their pod runs."),
+        key("monitoring", platform::MONITORING, "Prometheus and Grafana, for the cluster, its machines and nix8s."),
         key("helm", platform::HELM, "Helm charts to install."),
         older("helmPackages", platform::HELM, "helm"),
         key("manifests", platform::MANIFESTS, "Kubernetes manifests to apply."),

@@ -153,6 +153,7 @@ const GPU: &[Key] = &[
     key_or("vendor", Kind::Words(&["nvidia", "amd"], &[]), "nvidia", "The vendor of the GPU."),
     key_or("package", Kind::Words(&["stable", "beta", "production"], &[]), "stable", "The version of the driver."),
     key_or("containerRuntime", Kind::Flag, "true", "Let containers use the GPU."),
+    key_or("devicePlugin", Kind::Flag, "false", "Run NVIDIA's device plugin, so that pods can request `nvidia.com/gpu`."),
 ];
 
 const LINSTOR: Kind = Kind::Table(&[&[

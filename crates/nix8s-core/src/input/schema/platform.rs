@@ -1,4 +1,4 @@
-//! Platforms and applications on top of Kubernetes: Cozystack, LINSTOR, MetalLB, charts and manifests.
+//! Platforms and applications on top of Kubernetes: Cozystack, storage, MetalLB, monitoring, charts and manifests.
 
 use crate::setting::form;
 use crate::setting::Kind;
@@ -15,6 +15,7 @@ pub const COZYSTACK: Kind = Kind::Table(&[&[
     key("network", NETWORKS, "Networks of Cozystack, if they are not those of the cluster."),
     key_or("maxPods", Kind::Int(10, 1000), "220", "The maximum number of pods on a machine."),
     key_or("autoBootstrap", Kind::Flag, "true", "Configure Cozystack automatically, without its setup wizard."),
+    key("values", Kind::AnyMap, "More values for the platform, such as `publishing.externalIPs`. They win over those of nix8s."),
     older("linstor", LINSTOR, "linstor"),
     older("metallb", METALLB, "metallb"),
     older("clusterDomain", Kind::Text(&form::DOMAIN), "clusterDomain"),
@@ -31,6 +32,7 @@ const NETWORKS: Kind = Kind::Table(&[&[
 /// The keys of a cluster's `linstor`.
 pub const LINSTOR: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Configure LINSTOR, which Piraeus runs in the cluster."),
+    key_or("install", Kind::Flag, "true", "Install Piraeus. `false`: it runs already."),
     key("storage", STORAGE_POOL, "The storage pool on each machine."),
 ]]);
 
@@ -44,6 +46,7 @@ pub const STORAGE_POOL: Kind = Kind::Table(&[&[
 /// The keys of a cluster's `metallb`.
 pub const METALLB: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Use MetalLB for Services of type LoadBalancer, instead of the load balancer of k3s."),
+    key_or("install", Kind::Flag, "true", "Install MetalLB. `false`: it runs already."),
     key("addresses", Kind::List(&Kind::Text(&form::IP_POOL)), "Networks or ranges of addresses for Services."),
     key_or("mode", Kind::Words(&["l2", "bgp"], &[]), "l2", "How addresses are announced: `l2` (ARP and NDP) or `bgp`."),
     key("peers", Kind::List(&PEER), "BGP routers that addresses are announced to."),
@@ -54,6 +57,18 @@ const PEER: Kind = Kind::Table(&[&[
     key("address", Kind::Text(&form::IP), "The router's address."),
     key("asn", Kind::Int(1, 4_294_967_295), "The router's AS number."),
     key("myAsn", Kind::Int(1, 4_294_967_295), "The cluster's AS number."),
+]]);
+
+/// The keys of a cluster's `localStorage`.
+pub const LOCAL_STORAGE: Kind = Kind::Table(&[&[
+    key("enable", Kind::Flag, "Create the StorageClass `local-path`, whose volumes are directories on the machines."),
+    key_or("path", Kind::Text(&form::ABSOLUTE), "/var/lib/local-path", "The directory for these volumes on each machine."),
+]]);
+
+/// The keys of a cluster's `monitoring`.
+pub const MONITORING: Kind = Kind::Table(&[&[
+    key("enable", Kind::Flag, "Install Prometheus, Alertmanager and Grafana, and run the node exporter on every machine."),
+    key("targets", Kind::List(&Kind::Text(&form::HOST_AND_PORT)), "Addresses at which `nix8s run --listen` serves its metrics."),
 ]]);
 
 /// The keys of `helm`: the charts that a cluster gets.
@@ -68,10 +83,11 @@ pub const HELM: Kind = Kind::Table(&[&[
 pub const CHART: Kind = Kind::Table(&[&[
     key("chart", Kind::Text(&form::CHART), "The chart: REPOSITORY/NAME, an `oci://` address, or a directory or archive such as ./charts/web."),
     key("version", Kind::Text(&form::RELEASE_VERSION), "The version of the chart. Required for charts that are downloaded."),
+    key("sha256", Kind::Text(&form::SHA256), "The SHA-256 that the chart's archive must have."),
     key("namespace", Kind::Text(&form::LABEL), "The namespace to install the chart in."),
     key("createNamespace", Kind::Flag, "Create the namespace."),
     key("values", Kind::AnyMap, "Values for the chart."),
-    key("valuesFile", Kind::Text(&form::FILE), "A file with values for the chart."),
+    key("valuesFile", Kind::Text(&form::FILE), "A file with values for the chart. It may be encrypted with sops or age."),
     key("apiVersions", Kind::List(&Kind::Text(&form::API_VERSION)), "APIs of other charts that this one may use. Some charts only create such objects if they know that the API exists."),
     key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
     key_or("replace", Kind::Flag, "false", "Delete and create objects again if a changed field cannot be changed in place."),
@@ -89,9 +105,10 @@ pub const MANIFESTS: Kind = Kind::Table(&[&[
 
 /// The keys of one manifest, at `manifests.resources.*`.
 pub const MANIFEST: Kind = Kind::Table(&[&[
-    key("file", Kind::Text(&form::FILE), "A file with objects."),
+    key("file", Kind::Text(&form::FILE), "A file with objects. It may be encrypted with sops or age."),
     key("dir", Kind::Text(&form::FILE), "A directory with files of objects."),
     key("url", Kind::Text(&form::URL), "A URL to download objects from."),
+    key("sha256", Kind::Text(&form::SHA256), "The SHA-256 that the file at `url` must have."),
     key("content", Kind::Either(&[Kind::AnyMap, Kind::List(&Kind::AnyMap), Kind::Text(&form::PROSE)]), "The objects, written in the configuration."),
     key("kustomize", Kind::Text(&form::FILE), "A directory with a kustomization.yaml."),
     key("namespace", Kind::Text(&form::LABEL), "The namespace for objects that name none."),

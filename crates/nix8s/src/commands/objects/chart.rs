@@ -19,11 +19,18 @@ use serde_json::json;
 use super::read;
 use super::source::Made;
 use super::source::Places;
+use super::source::content;
+use super::source::has_digest;
 use super::source::printed;
-use super::source::text;
+use super::source::unparsed;
 use super::source::unread;
 
-pub fn objects(chart: &Chart, set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Made, String> {
+pub fn objects(
+    chart: &Chart,
+    set: &ObjectSet,
+    cluster: &Cluster,
+    places: &Places,
+) -> Result<Vec<Made>, String> {
     let path = match Remote::of(chart) {
         Some(remote) => fetched(chart, &remote, &places.charts)?,
         None => places.at(&chart.chart),
@@ -32,9 +39,14 @@ pub fn objects(chart: &Chart, set: &ObjectSet, cluster: &Cluster, places: &Place
         let before = chart.chart.split('/').next().unwrap_or_default();
         return Err(format!("there is no {}, and `helm.repos` has no {before}", path.display()));
     }
+    if let Some(wanted) = &chart.sha256 {
+        let archive = fs::read(&path)
+            .map_err(|why| format!("`sha256` needs an archive, and {}", unread(&path, &why)))?;
+        has_digest(&path.display().to_string(), &archive, wanted)?;
+    }
     let namespace = set.namespace.as_deref().unwrap_or("default");
     let path = path.display().to_string();
-    let laid = laid(chart, places)?;
+    let (laid, was_encrypted) = laid(chart, places)?;
     let values = laid.values_file.as_ref().map(|file| places.at(file).display().to_string());
     let command = helm::template(&laid, &path, namespace, &cluster.version, values.as_deref());
     let render = || -> Result<Vec<Value>, String> {
@@ -46,45 +58,37 @@ pub fn objects(chart: &Chart, set: &ObjectSet, cluster: &Cluster, places: &Place
         Ok(all)
     };
     let mut all = compared(render()?, &render()?)?;
+    all.iter_mut().for_each(|made| made.was_encrypted = was_encrypted);
     if chart.create_namespace {
         let object = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } });
-        all.insert(0, (object, Vec::new()));
+        all.insert(0, object.into());
     }
     Ok(all)
 }
 
-/// Adds nix8s's default values to a chart: Helm gets one document of these, the user's file and the user's values.
-/// Later values take precedence.
-fn laid(chart: &Chart, places: &Places) -> Result<Chart, String> {
-    let Some(usual) = &chart.usual else { return Ok(chart.clone()) };
-    let mut values = usual.clone();
+/// Helm gets one document of nix8s's default values, the user's file and the user's values, if there are defaults or the file is
+/// encrypted. Later values take precedence. Also returns whether it was encrypted.
+fn laid(chart: &Chart, places: &Places) -> Result<(Chart, bool), String> {
+    let mut is_secret = false;
+    let mut values = chart.usual.clone().unwrap_or_else(|| json!({}));
     if let Some(file) = &chart.values_file {
         let path = places.at(file);
-        let content = fs::read_to_string(&path).map_err(|why| unread(&path, &why))?;
-        text(&path.display().to_string(), &content)?
-            .into_iter()
-            .for_each(|reported| lay(&mut values, reported));
-    }
-    if let Some(reported) = &chart.values {
-        lay(&mut values, reported.clone());
-    }
-    Ok(Chart { values: Some(values), values_file: None, ..chart.clone() })
-}
-
-/// Merges values into others as Helm does: maps key by key. `null` is kept, because it removes a default of the chart.
-fn lay(values: &mut Value, reported: Value) {
-    match (values, reported) {
-        (Value::Object(values), Value::Object(reported)) => {
-            for (key, reported) in reported {
-                lay(values.entry(key).or_insert(Value::Null), reported);
-            }
+        let (content, was_encrypted) = content(&path)?;
+        if chart.usual.is_none() && !was_encrypted {
+            return Ok((chart.clone(), false));
         }
-        (values, reported) => *values = reported,
+        is_secret = was_encrypted;
+        let own = read::objects(content.expose()).map_err(|why| unparsed(&path, &why, was_encrypted))?;
+        own.into_iter().for_each(|own| helm::lay(&mut values, own));
     }
+    if let Some(own) = &chart.values {
+        helm::lay(&mut values, own.clone());
+    }
+    Ok((Chart { values: Some(values), values_file: None, ..chart.clone() }, is_secret))
 }
 
 /// Objects with the paths of values that differ in another rendering, for example generated passwords.
-fn compared(one: Vec<Value>, other: &[Value]) -> Result<Made, String> {
+fn compared(one: Vec<Value>, other: &[Value]) -> Result<Vec<Made>, String> {
     let id = |object: &Value| ObjectId::of(object).ok();
     if !one.iter().map(id).eq(other.iter().map(id)) {
         return Err(
@@ -93,7 +97,7 @@ fn compared(one: Vec<Value>, other: &[Value]) -> Result<Made, String> {
     }
     let with = |(object, other): (Value, &Value)| {
         let made = generated(&object, other);
-        (object, made)
+        Made { generated: made, ..object.into() }
     };
     Ok(one.into_iter().zip(other).map(with).collect())
 }
@@ -147,6 +151,7 @@ mod tests {
             release: "cilium".to_owned(),
             chart: "cilium/cilium".to_owned(),
             version: None,
+            sha256: None,
             repository: None,
             create_namespace: false,
             usual: Some(
@@ -156,7 +161,7 @@ mod tests {
             values_file: Some("own.yaml".to_owned()),
             api_versions: Vec::new(),
         };
-        let laid = laid(&chart, &places(directory.path())).unwrap();
+        let (laid, _) = laid(&chart, &places(directory.path())).unwrap();
         let expected = json!({ "ipam": { "mode": "cluster-pool" }, "hubble": { "enabled": true, "relay": true }, "port": null });
         assert_eq!((laid.values, laid.values_file), (Some(expected), None));
     }

@@ -4,8 +4,6 @@ mod chart;
 mod read;
 mod source;
 
-use std::collections::BTreeMap;
-
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
 use nix8s_core::objects::ObjectId;
@@ -39,7 +37,7 @@ pub struct ObjectsArgs {
     /// The cluster; may be left out when there is only one
     #[arg(add = ArgValueCandidates::new(complete::clusters))]
     cluster: Option<String>,
-    /// Print the data of Secrets, too
+    /// Print the data of Secrets and of encrypted files, too
     #[arg(long)]
     reveal: bool,
 }
@@ -56,7 +54,10 @@ pub fn run(cx: &Cx<'_>, args: &ObjectsArgs) -> Result<Exit, CliError> {
     let charts = state_dir::state_base(cx.global)?.join("charts.d");
     let mut sets = sets(&cluster, &Places { project, charts });
     if !reveal {
-        sets.iter_mut().flat_map(|set| &mut set.objects).for_each(hide);
+        for set in &mut sets {
+            set.objects.iter_mut().for_each(hide);
+            set.encrypted.iter().for_each(|index| hide_all(&mut set.objects[*index]));
+        }
     }
     let failed = sets.iter().any(|set| set.error.is_some());
     match cx.out.format {
@@ -86,21 +87,30 @@ fn print(cx: &Cx<'_>, set: &PrintedSet) {
 fn sets(cluster: &Cluster, places: &Places) -> Vec<PrintedSet> {
     let mut sets = Vec::new();
     for set in &cluster.objects {
-        let (mut objects, mut generated, mut error) = (Vec::new(), BTreeMap::new(), None);
-        match source::objects(set, cluster, places) {
-            Ok(all) => {
-                for (index, (object, made)) in all.into_iter().enumerate() {
-                    objects.push(object);
-                    if !made.is_empty() {
-                        generated.insert(index, made);
-                    }
-                }
-            }
-            Err(why) => error = Some(why),
-        }
-        sets.push(PrintedSet { name: set.name.clone(), objects, generated, error });
+        let (all, error) = match source::objects(set, cluster, places) {
+            Ok(all) => (all, None),
+            Err(why) => (Vec::new(), Some(why)),
+        };
+        let generated = all.iter().map(|made| made.generated.clone()).enumerate();
+        sets.push(PrintedSet {
+            name: set.name.clone(),
+            generated: generated.filter(|(_, paths)| !paths.is_empty()).collect(),
+            encrypted: (0..all.len()).filter(|index| all[*index].was_encrypted).collect(),
+            objects: all.into_iter().map(|made| made.object).collect(),
+            error,
+        });
     }
     sets
+}
+
+/// Hides all but the identity of an object.
+fn hide_all(object: &mut Value) {
+    let mut keep_only = |at: &str, keys: &[&str]| {
+        let map = object.pointer_mut(at).and_then(Value::as_object_mut).into_iter().flatten();
+        map.filter(|(key, _)| !keys.contains(&key.as_str())).for_each(|(_, value)| *value = MARK.into());
+    };
+    keep_only("", &["apiVersion", "kind", "metadata"]);
+    keep_only("/metadata", &["name", "namespace"]);
 }
 
 /// Hides the data of a Secret.

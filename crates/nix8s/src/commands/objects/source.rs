@@ -1,14 +1,18 @@
 //! The sources of objects: files, directories, URLs, kustomizations, the configuration itself.
 
+use std::fmt::Display;
 use std::fs;
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use nix8s_core::digest;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::model::ObjectSource;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::syntax::text::decode;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::kustomize;
 use nix8s_core::tool::last_lines;
@@ -20,6 +24,7 @@ use super::chart;
 use super::read;
 use crate::commands::real_time;
 use crate::commands::user_file;
+use crate::commands::vault;
 
 /// How long downloading a file may take.
 const FETCH: Duration = Duration::from_secs(60);
@@ -32,19 +37,37 @@ pub struct Places {
     pub charts: PathBuf,
 }
 
-/// Objects, each with the paths of values that differ every time it is rendered.
-pub type Made = Vec<(Value, Vec<String>)>;
+/// An object, as its source has it.
+#[derive(Debug)]
+pub struct Made {
+    /// The object.
+    pub object: Value,
+    /// The paths of values that differ every time it is rendered.
+    pub generated: Vec<String>,
+    /// Whether it was made from an encrypted file.
+    pub was_encrypted: bool,
+}
+
+impl From<Value> for Made {
+    fn from(object: Value) -> Self {
+        Self { object, generated: Vec::new(), was_encrypted: false }
+    }
+}
 
 /// The objects of a set.
 ///
 /// # Errors
 /// A sentence with the source that could not be read, and the reason.
-pub fn objects(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Made, String> {
-    let plain = |objects: Vec<Value>| objects.into_iter().map(|object| (object, Vec::new())).collect();
-    let all: Made = match &set.source {
-        ObjectSource::File(path) => plain(file(&places.at(path))?),
-        ObjectSource::Directory(path) => plain(directory(&places.at(path))?),
-        ObjectSource::Url(url) => plain(text(url, &fetched(url)?)?),
+pub fn objects(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, String> {
+    let plain = |objects: Vec<Value>| objects.into_iter().map(Made::from).collect();
+    let all: Vec<Made> = match &set.source {
+        ObjectSource::File(path) => file(&places.at(path))?,
+        ObjectSource::Directory(path) => directory(&places.at(path))?,
+        ObjectSource::Url { url, sha256 } => {
+            let content = fetched(url)?;
+            sha256.iter().try_for_each(|wanted| has_digest(url, content.as_bytes(), wanted))?;
+            plain(text(url, &content)?)
+        }
         ObjectSource::Kustomization(path) => {
             let path = places.at(path);
             plain(text("the kustomization", &printed(&kustomize::build(&path.display().to_string()))?)?)
@@ -67,18 +90,73 @@ impl Places {
     }
 }
 
-fn file(path: &Path) -> Result<Vec<Value>, String> {
-    let content = fs::read_to_string(path).map_err(|why| unread(path, &why))?;
-    text(&path.display().to_string(), &content)
+fn file(path: &Path) -> Result<Vec<Made>, String> {
+    let (content, was_encrypted) = content(path)?;
+    let objects = read::objects(content.expose()).map_err(|why| unparsed(path, &why, was_encrypted))?;
+    Ok(objects.into_iter().map(|object| Made { was_encrypted, ..object.into() }).collect())
+}
+
+/// The text of a file, and whether it was encrypted with age or sops.
+pub fn content(path: &Path) -> Result<(Redacted, bool), String> {
+    let bytes = fs::read(path).map_err(|why| unread(path, &why))?;
+    if bytes.starts_with(b"age-encryption.org/") {
+        return Err(format!(
+            "{} is encrypted in the binary format of age: encrypt it with `age --armor`",
+            path.display()
+        ));
+    }
+    let stored = decode(&bytes)
+        .map_err(|why| format!("{} is not {} in line {}", path.display(), why.encoding, why.line))?;
+    match vault::decrypted(path, &stored) {
+        Some(Ok(plain)) => Ok((unwrapped(plain), true)),
+        Some(Err(why)) => {
+            Err(format!("{} could not be decrypted: {why}. {}", path.display(), why.hints.join(" "))
+                .trim_end()
+                .to_owned())
+        }
+        None => Ok((Redacted::new(stored.into_owned()), false)),
+    }
+}
+
+/// sops encrypts a file whose extension it does not know as one string, under the key `data`.
+fn unwrapped(plain: Redacted) -> Redacted {
+    let documents = read::objects(plain.expose()).unwrap_or_default();
+    match documents.as_slice() {
+        [Value::Object(only)] if only.len() == 1 => {
+            only.get("data").and_then(Value::as_str).map_or(plain, |text| Redacted::new(text.to_owned()))
+        }
+        _ => plain,
+    }
+}
+
+/// The error message for a file that is not YAML. The parser's reason may quote it, so that of an encrypted file is left out.
+pub fn unparsed(path: &Path, why: &impl Display, was_encrypted: bool) -> String {
+    match was_encrypted {
+        true => format!("{} is not YAML once it is decrypted", path.display()),
+        false => format!("{} is not YAML: {why}", path.display()),
+    }
+}
+
+/// Checks that something is what the configuration pins.
+pub fn has_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), String> {
+    let is = digest::sha256(content);
+    if is == wanted {
+        return Ok(());
+    }
+    Err(format!(
+        "{name} has the SHA-256 {is}, and `sha256` is {wanted}: change that only if you trust the new content"
+    ))
 }
 
 /// The objects in the files of a directory, as in kubectl: by name, without subdirectories.
-fn directory(path: &Path) -> Result<Vec<Value>, String> {
+fn directory(path: &Path) -> Result<Vec<Made>, String> {
     let list = || fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<PathBuf>>>();
     let mut files = list().map_err(|why| unread(path, &why))?;
     let is_manifest = |file: &PathBuf| {
-        let extension = file.extension().and_then(|extension| extension.to_str()).unwrap_or_default();
-        matches!(extension.to_lowercase().as_str(), "yaml" | "yml" | "json") && !file.is_dir()
+        let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        let has_objects =
+            [".yaml", ".yml", ".json", ".age"].iter().any(|extension| name.ends_with(extension));
+        has_objects && name != ".sops.yaml" && !file.is_dir()
     };
     files.retain(is_manifest);
     files.sort();
@@ -108,7 +186,7 @@ pub fn unread(path: &Path, why: &io::Error) -> String {
 }
 
 /// Parses the objects in a string.
-pub fn text(name: &str, content: &str) -> Result<Vec<Value>, String> {
+fn text(name: &str, content: &str) -> Result<Vec<Value>, String> {
     read::objects(content).map_err(|why| format!("{name} is not YAML: {why}"))
 }
 
@@ -150,7 +228,7 @@ mod tests {
         write("README.md", "no object");
         fs::create_dir(place.path().join("c.yaml")).unwrap();
         let kinds: Vec<Value> =
-            directory(place.path()).unwrap().into_iter().map(|object| object["kind"].clone()).collect();
+            directory(place.path()).unwrap().into_iter().map(|made| made.object["kind"].clone()).collect();
         assert_eq!(kinds, ["A", "B"]);
         write("d.YAML", "kind: D");
         assert_eq!(directory(place.path()).unwrap().len(), 3);
@@ -164,6 +242,8 @@ mod tests {
         std::os::unix::fs::symlink("nowhere", place.path().join("f.yaml")).unwrap();
         assert!(directory(place.path()).unwrap_err().contains("f.yaml could not be read"));
         fs::remove_file(place.path().join("f.yaml")).unwrap();
+        write("g.yaml.age", "-----BEGIN AGE ENCRYPTED FILE-----");
+        assert!(directory(place.path()).unwrap_err().contains("g.yaml.age could not be decrypted"));
         write("kustomization.yaml", "resources: []");
         assert!(directory(place.path()).unwrap_err().ends_with("use the key `kustomize` for it"));
         assert!(file(&place.path().join("none.yaml")).unwrap_err().contains("none.yaml could not be read"));

@@ -82,6 +82,20 @@ pub struct Lock {
     _directory: File,
 }
 
+/// The plain text of another file of the user's; `None` if it is not encrypted.
+pub fn decrypted(path: &Path, stored: &str) -> Option<Result<Redacted, CliError>> {
+    if age::is_encrypted(stored) {
+        return Some(age::decrypt(stored, identity::there().as_deref()));
+    }
+    // Values of a chart may have a key `sops` of their own. In JSON, the key of sops is indented.
+    let has_key = nix8s_core::tool::sops::is_encrypted(stored) || stored.contains("\"sops\": {");
+    let is_of_sops = has_key && stored.contains("ENC[");
+    is_of_sops.then(|| {
+        let identity = identity::there().map(|path| path.display().to_string());
+        sops::decrypt(path, &nix8s_core::tool::sops::Places { identity, config: None })
+    })
+}
+
 /// The vault of a cluster.
 pub fn open(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vault, CliError> {
     if cx.global.simulate {

@@ -1,0 +1,51 @@
+//! Checks that local storage, MetalLB, monitoring and the device plugin fit the cluster and its machines.
+
+use super::super::fleet::gpu;
+use super::super::fleet::later_version::is_asked_for;
+use super::super::fleet::local_storage;
+use super::super::fleet::machine::Member;
+use super::super::fleet::monitoring;
+use super::super::get;
+use super::context::CheckContext;
+use super::distribution::say;
+use crate::model::Distribution;
+use crate::syntax::code;
+use crate::syntax::report::Report;
+
+/// Directories that are not for volumes; the first one is the root.
+const OF_THE_SYSTEM: &[&str] =
+    &["", "/boot", "/etc", "/home", "/nix", "/run", "/tmp", "/usr", "/var", "/var/lib", "/var/log"];
+
+/// Checks the add-ons of a cluster.
+pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+    let mut unfit =
+        |at: &[&str], message: &str, help: &str| say(cx, at, code::UNFIT, message.to_owned(), help, report);
+    let has_path =
+        cx.tree.get("localStorage").is_some_and(|tree| is_asked_for(tree) && tree.get("path").is_some());
+    if has_path && local_storage::is_built_in(cx.tree, cx.distribution) {
+        let help =
+            "set `k3s.config.default-local-storage-path` instead, or add local-storage to `k3s.disable`";
+        unfit(&["localStorage", "path"], "k3s runs this provisioner itself, with its own directory", help);
+    }
+    let path = get::text(cx.tree, &["localStorage", "path"]);
+    if path.is_some_and(|path| OF_THE_SYSTEM.contains(&path.trim_end_matches('/'))) {
+        let message = "the system uses this directory, and only root could enter it afterwards";
+        unfit(&["localStorage", "path"], message, "name a directory of its own");
+    }
+    let metallb = cx.tree.get("metallb").filter(|tree| is_asked_for(tree));
+    if metallb.is_some_and(|tree| tree.get("peers").is_some_and(is_asked_for) && tree.get("mode").is_none()) {
+        unfit(&["metallb", "peers"], "these are for BGP, and the default is layer 2", "set mode: bgp");
+    }
+    if monitoring::is_on(cx.tree) && cx.tree.get("cozystack").is_some_and(is_asked_for) {
+        unfit(&["monitoring"], "Cozystack has its own monitoring", "remove it");
+    }
+    for member in members.iter().filter(|member| gpu::has_plugin(member)) {
+        let tree = &member.settings.tree;
+        let is_amd = get::text(tree, &["extensions", "gpu", "vendor"]).as_deref() == Some("amd");
+        let has_runtime = get::flag(tree, &["extensions", "gpu", "containerRuntime"]) != Some(false);
+        if is_amd || !has_runtime || cx.distribution == Distribution::K0s {
+            let message = "extensions.gpu.devicePlugin needs vendor: nvidia, containerRuntime: true, and k3s or kubeadm";
+            unfit(&["members", member.machine.member.as_str()], message, "remove devicePlugin");
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! `monitoring`: Prometheus and Grafana, with the node exporters of the machines and the alerts and dashboard of nix8s.
+
+use serde_json::Value as Json;
+use serde_json::json;
+
+use super::super::get;
+use super::chart::ChartRow;
+use super::chart::FeatureChart;
+use super::later_version::is_asked_for;
+use crate::model::ObjectSet;
+use crate::monitoring;
+use crate::syntax::tree::Tree;
+
+/// The chart of Prometheus, Alertmanager and Grafana.
+pub const CHART: ChartRow = ChartRow {
+    name: "monitoring",
+    chart: "oci://ghcr.io/prometheus-community/charts/kube-prometheus-stack",
+    repository: None,
+    version: "88.5.3",
+    namespace: "monitoring",
+};
+
+/// Whether a cluster has monitoring.
+pub fn is_on(cluster: &Tree) -> bool {
+    cluster.get("monitoring").is_some_and(is_asked_for)
+}
+
+/// The chart, with the values that suit the machines.
+pub fn chart(cluster: &Tree) -> Option<FeatureChart> {
+    if !is_on(cluster) {
+        return None;
+    }
+    let nix8s = json!({ "job_name": "nix8s", "static_configs": [{ "targets": get::texts(cluster, &["monitoring", "targets"]) }] });
+    let off = json!({ "enabled": false });
+    let values = json!({
+        // It is a service of each machine, which also reports units of systemd, and works while the kubelet does not.
+        "nodeExporter": { "enabled": false, "forceDeployDashboards": true },
+        // These listen on the loopback interface, and would raise alerts for being down.
+        "kubeControllerManager": off, "kubeEtcd": off, "kubeProxy": off, "kubeScheduler": off,
+        "prometheus": { "prometheusSpec": {
+            "additionalScrapeConfigs": [node_exporters(), nix8s],
+            // Monitors and rules of other charts are found without a label of this one.
+            "podMonitorSelectorNilUsesHelmValues": false,
+            "ruleSelectorNilUsesHelmValues": false,
+            "scrapeConfigSelectorNilUsesHelmValues": false,
+            "serviceMonitorSelectorNilUsesHelmValues": false,
+        } },
+    });
+    Some(FeatureChart { row: &CHART, values })
+}
+
+/// The job that finds the exporter of each node. The chart's rules and dashboards expect its name.
+fn node_exporters() -> Json {
+    let address = |regex: &str, replacement: &str| {
+        json!({
+            "source_labels": ["__meta_kubernetes_node_address_InternalIP"],
+            "regex": regex,
+            "target_label": "__address__",
+            "replacement": replacement,
+        })
+    };
+    json!({
+        "job_name": "node-exporter",
+        "kubernetes_sd_configs": [{ "role": "node" }],
+        "relabel_configs": [address("([^:]+)", "$1:9100"), address("(.*:.*)", "[$1]:9100")],
+    })
+}
+
+/// The alerts and the dashboard of nix8s. `others` are the charts and manifests of the cluster.
+pub fn read(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
+    let chart = others.iter().find(|set| set.name == "helm.monitoring").filter(|_| is_on(cluster))?;
+    Some(ObjectSet {
+        namespace: chart.namespace.clone(),
+        after: Some(chart.name.clone()),
+        ..ObjectSet::of_feature(
+            "monitoring",
+            vec![monitoring::rules_resource(), monitoring::dashboard_resource()],
+        )
+    })
+}
