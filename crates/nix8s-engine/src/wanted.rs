@@ -1,11 +1,13 @@
 //! The objects that a cluster should contain.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use nix8s_core::objects::ObjectId;
+use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
@@ -17,6 +19,13 @@ pub struct Wanted {
     pub sets: Vec<WantedSet>,
     /// The output of `nix8s objects`, and when it was printed.
     pub printed: Option<(Timestamp, Vec<PrintedSet>)>,
+    /// The set of each object, by its [`name`].
+    pub owners: BTreeMap<String, String>,
+}
+
+/// What an object is called in every version of its API.
+pub fn name(id: &ObjectId) -> String {
+    format!("{} {id}", id.kind.group())
 }
 
 /// A set of objects.
@@ -43,6 +52,8 @@ pub struct WantedObject {
     pub digest: String,
     /// JSON pointers to these values: those of an existing object are kept.
     pub generated: Vec<String>,
+    /// Whether it was made from an encrypted file.
+    pub was_encrypted: bool,
 }
 
 impl WantedObject {
@@ -58,6 +69,11 @@ impl WantedObject {
 }
 
 impl WantedSet {
+    /// Its objects, by their identity.
+    pub fn by_key(&self) -> BTreeMap<ObjectKey<'_>, &WantedObject> {
+        self.objects.iter().map(|wanted| (wanted.id.key(), wanted)).collect()
+    }
+
     /// Whether the generated certificates of a set are all replaced, because some of its objects with one do not exist.
     pub fn renews_certificates(&self, exists: impl Fn(&WantedObject) -> bool) -> bool {
         let mut there = self.objects.iter().filter(|wanted| wanted.makes_certificate()).map(exists);
@@ -74,6 +90,6 @@ impl Wanted {
 
     /// Whether a set contains this object.
     pub fn has(&self, id: &ObjectId) -> bool {
-        self.sets.iter().any(|set| set.objects.iter().any(|other| other.id.is_same(id)))
+        self.owners.contains_key(&name(id))
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::process::Command;
+use std::process::Stdio;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -93,14 +94,10 @@ fn in_the_lab() {
         println!("=> looked in {} ms", began.elapsed().as_millis());
         let now = ports.clock.now();
         let mut plan: Plan = reconcile::plan(&cluster, &seen, now, &world.approval);
-        let is_managed = |effect: &Effect| {
-            matches!(
-                effect,
-                Effect::ApplyObjects { .. } | Effect::DeleteObjects { .. } | Effect::InstallPlatform { .. }
-            )
-        };
+        let is_managed =
+            |effect: &Effect| matches!(effect, Effect::ApplyObjects { .. } | Effect::DeleteObjects { .. });
         plan.steps.retain(|step| is_managed(&step.effect));
-        let sets = ["manifests.", "helm.", "cozystack:"];
+        let sets = ["manifests.", "helm."];
         for wait in plan.waits.iter().filter(|wait| sets.iter().any(|set| wait.text.starts_with(set))) {
             println!("=> {:?}: {}", wait.cause, wait.text);
         }
@@ -132,6 +129,15 @@ impl Cluster<'_> {
 
     /// What [`Self::round`] returns, for a set that is configured by these keys of the cluster.
     fn round_of(&self, set: &str, keys: &str, objects: &[Value]) -> Vec<String> {
+        let output = self.command(set, keys, objects).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
+        let lines = text.lines().filter_map(|line| Some(line.split_once("=> ")?.1.to_owned()));
+        lines.filter(|line| !line.starts_with("looked in")).collect()
+    }
+
+    /// The program that makes such a round.
+    fn command(&self, set: &str, keys: &str, objects: &[Value]) -> Command {
         // Charts generate these again at each rendering.
         let certificates =
             objects.iter().enumerate().filter(|(_, object)| object["type"] == "kubernetes.io/tls");
@@ -148,11 +154,7 @@ impl Cluster<'_> {
         command.args(["--exact", "in_the_lab", "--ignored", "--nocapture"]);
         command.env("CONFIGURATION", configuration).env("KUBECONFIG_TEXT", kubeconfig);
         command.env("OBJECTS", printed.to_string());
-        let output = self.lab.operator(&command).output().unwrap();
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
-        let lines = text.lines().filter_map(|line| Some(line.split_once("=> ")?.1.to_owned()));
-        lines.filter(|line| !line.starts_with("looked in")).collect()
+        self.lab.operator(&command)
     }
 
     fn get(&self, path: &str) -> Value {
@@ -282,12 +284,49 @@ fn an_upgrade_that_does_not_become_ready_is_rolled_back() {
     assert_eq!(version("/api/v1/namespaces/shop"), unchanged);
 
     let reported = at.round(", namespace: shop", &before);
-    assert!(reported.len() == 1 && reported[0].contains(r#""changes":[]"#), "{reported:?}");
+    assert!(reported.len() == 1 && !reported[0].contains("fields"), "{reported:?}");
     assert_eq!(at.round(", namespace: shop", &before), [""; 0]);
 
     let kept = at.round(", namespace: shop, wait: true, timeout: 2s, rollback: false", &broken);
     assert!(kept.last().unwrap().starts_with("failed: Deployment shop/web"), "{kept:?}");
     assert_eq!(at.get(&format!("{MAPS}/a"))["data"]["colour"], "red");
+}
+
+#[test]
+fn objects_that_have_only_a_name_are_deleted_too() {
+    let Some(lab) = Lab::start_or_skip(&[]) else { return };
+    let Some(server) = lab.api_server_or_skip() else { return };
+    let at = Cluster { lab: &lab, server };
+    at.node();
+    at.round("", &[object("v1", "ServiceAccount", "bare", json!({ "secrets": null }))]);
+    let path = "/api/v1/namespaces/default/serviceaccounts/bare";
+    at.get(path);
+    at.round("", &[]);
+    assert!(at.server.ask("GET", path, "").is_err());
+}
+
+/// The record of a run that was killed says the old content, and its objects may have the new one.
+#[test]
+fn a_change_that_was_killed_can_be_taken_back() {
+    let Some(lab) = Lab::start_or_skip(&[]) else { return };
+    let Some(server) = lab.api_server_or_skip() else { return };
+    let at = Cluster { lab: &lab, server };
+    at.node();
+    let hook = json!({
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": { "name": "never-ends", "annotations": { "helm.sh/hook": "post-upgrade" } },
+        "spec": { "containers": [{ "name": "web", "image": "web:1" }] },
+    });
+    at.round("", &[map("a", "blue")]);
+    let keys = "manifests: { resources: { a: { file: a.yaml } } }, ";
+    let mut running =
+        at.command("manifests.a", keys, &[map("a", "red"), hook]).stdout(Stdio::null()).spawn().unwrap();
+    at.server.wait_until("/api/v1/namespaces/default/pods", ".items | length == 1");
+    running.kill().unwrap();
+    running.wait().unwrap();
+    at.round("", &[map("a", "blue")]);
+    assert_eq!(at.get("/api/v1/namespaces/default/configmaps/a")["data"]["colour"], "blue");
 }
 
 /// Charts make certificates with an authority that is another one each time.
@@ -328,40 +367,6 @@ fn definition(group: &str, version: &str, [kind, plural]: [&str; 2]) -> Value {
     let spec = json!({ "group": group, "scope": "Cluster", "names": names, "versions": [version] });
     let name = format!("{plural}.{group}");
     object("apiextensions.k8s.io/v1", "CustomResourceDefinition", &name, json!({ "spec": spec }))
-}
-
-#[test]
-fn the_package_of_cozystack_is_applied_once_its_operator_runs() {
-    let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
-    let package = object(
-        "cozystack.io/v1alpha1",
-        "Package",
-        "cozystack.cozystack-platform",
-        json!({ "spec": { "variant": "isp-full-generic" } }),
-    );
-    let round = || at.round_of("cozystack", "cozystack: { enable: true }, ", std::slice::from_ref(&package));
-    let reported = round();
-    assert!(reported.len() == 2 && reported[0].contains("the API server has no Package"), "{reported:?}");
-    assert!(reported[1].contains("install-platform"), "{reported:?}");
-    let operator = at.get("/apis/apps/v1/namespaces/cozy-system/deployments/cozystack-operator");
-    assert_eq!(operator["spec"]["template"]["spec"]["hostNetwork"], true);
-
-    // The operator creates this definition when it starts.
-    let kinds = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-    let kind = definition("cozystack.io", "v1alpha1", ["Package", "packages"]).to_string();
-    at.server.ask("POST", kinds, &kind).unwrap();
-    at.server.wait_until(
-        &format!("{kinds}/packages.cozystack.io"),
-        r#".status.conditions | any(.type == "Established" and .status == "True")"#,
-    );
-    let reported = round();
-    assert!(reported.len() == 1 && reported[0].contains("apply-objects"), "{reported:?}");
-    let there = at.get("/apis/cozystack.io/v1alpha1/packages/cozystack.cozystack-platform");
-    assert_eq!(there["spec"]["variant"], "isp-full-generic");
-    assert_eq!(round(), [""; 0]);
 }
 
 #[test]

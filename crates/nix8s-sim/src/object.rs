@@ -105,13 +105,28 @@ impl Objects for SimKube {
         kind: &ObjectKind,
         namespace: Option<&str>,
     ) -> Result<BTreeMap<String, String>, KubeError> {
+        let name = |object: &Value| object["metadata"]["name"].as_str().map(str::to_owned);
+        let all = self.list(kind, namespace, "").await?;
+        Ok(all.iter().filter_map(|object| name(object).zip(owned(object))).collect())
+    }
+
+    async fn list(
+        &self,
+        kind: &ObjectKind,
+        namespace: Option<&str>,
+        labels: &str,
+    ) -> Result<Vec<Value>, KubeError> {
+        let is_listed = |object: &&Value| {
+            let has = |(key, value): (&str, &str)| object["metadata"]["labels"][key] == value;
+            let is_here = |id: ObjectId| {
+                id.kind.is(kind.group(), &kind.kind)
+                    && (namespace.is_none() || id.namespace.as_deref() == namespace)
+            };
+            ObjectId::of(object).is_ok_and(is_here)
+                && labels.split(',').filter_map(|label| label.split_once('=')).all(has)
+        };
         self.call("list", &kind.kind, (0, 1), |w| {
-            let all =
-                w.common.objects.values().filter_map(|object| Some((ObjectId::of(object).ok()?, object)));
-            let here = all.filter(|(id, _)| {
-                id.kind.is(kind.group(), &kind.kind) && id.namespace.as_deref() == namespace
-            });
-            Ok(here.filter_map(|(id, object)| Some((id.name, owned(object)?))).collect())
+            Ok(w.common.objects.values().filter(is_listed).cloned().map(with_status).collect())
         })
         .await
     }

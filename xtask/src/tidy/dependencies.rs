@@ -44,6 +44,7 @@ const ALLOWED: &[Allowed] = &[
         others: &[
             "async-trait",
             "base64",
+            "flate2",
             "futures-util",
             "http",
             "hyper-util",

@@ -130,6 +130,12 @@ pub fn fields(live: &Value, after: &Value, wanted: &Value) -> Vec<FieldChange> {
     all.into_iter().map(change).collect()
 }
 
+/// Hides the values of fields, and keeps their paths.
+pub fn hide_values(fields: &mut [FieldChange]) {
+    let values = fields.iter_mut().flat_map(|field| [&mut field.from, &mut field.to]);
+    values.flatten().for_each(|value| HIDDEN.clone_into(value));
+}
+
 /// Whether a part of the path shows that the value is a secret: `env[DB_PASSWORD]`.
 fn names_secret(part: &Part) -> bool {
     match part {

@@ -97,6 +97,8 @@ impl ObjectId {
             || kind.is("apiextensions.k8s.io", "CustomResourceDefinition")
             // Cozystack uninstalls itself with it.
             || kind.is("cozystack.io", "Package")
+            // Every volume of LINSTOR needs it.
+            || kind.is("piraeus.io", "LinstorCluster")
     }
 
     /// Reads the identity of an object.

@@ -1,12 +1,16 @@
 //! Inventories of the objects that nix8s has applied: a Secret in the cluster for each set, so that every
 //! computer with nix8s can read them.
 
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use serde::Serialize;
 
 use super::During;
 use super::EarlierObject;
 use super::ObjectId;
+use super::ObjectKey;
 use super::ObjectKind;
 
 /// The namespace of inventories.
@@ -53,9 +57,21 @@ impl Inventory {
         if self.installed || self.settled { During::Upgrade } else { During::Install }
     }
 
-    /// The entry of an object.
-    pub fn of(&self, id: &ObjectId) -> Option<&Applied> {
-        self.objects.iter().find(|applied| applied.id.is_same(id))
+    /// The entries, by the identity of their objects.
+    pub fn by_key(&self) -> BTreeMap<ObjectKey<'_>, &Applied> {
+        self.objects.iter().map(|applied| (applied.id.key(), applied)).collect()
+    }
+
+    /// Forgets the content of objects that are about to be written. If the run is killed, the next one cannot know which content
+    /// they have, and compares them.
+    pub fn doubt<'i>(&mut self, ids: impl Iterator<Item = &'i ObjectId>) {
+        let keys: BTreeSet<ObjectKey<'_>> = ids.map(ObjectId::key).collect();
+        for applied in &mut self.objects {
+            if let Some((content, _)) = applied.digests.as_mut().filter(|_| keys.contains(&applied.id.key()))
+            {
+                content.clear();
+            }
+        }
     }
 
     /// The object that stores the inventory of a set. It is a Secret, because small secrets could be guessed
@@ -83,8 +99,8 @@ mod tests {
         let applied = Applied { id: id("apps/v1"), digests: None };
         let inventory =
             Inventory { objects: vec![applied], settled: true, prune: true, ..Inventory::default() };
-        assert!(inventory.of(&id("apps/v2")).is_some());
-        assert!(inventory.of(&id("batch/v1")).is_none());
+        assert!(inventory.by_key().contains_key(&id("apps/v2").key()));
+        assert!(!inventory.by_key().contains_key(&id("batch/v1").key()));
         let text = serde_json::to_string(&inventory).unwrap();
         assert_eq!(serde_json::from_str::<Inventory>(&text).unwrap(), inventory);
         assert!(

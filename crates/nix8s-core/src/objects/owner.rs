@@ -1,7 +1,10 @@
 //! Which program set which field of an object, as the API server records it (`metadata.managedFields`).
 
+use serde_json::Map;
 use serde_json::Value;
+use serde_json::json;
 
+use super::ObjectId;
 use super::Part;
 use crate::digest;
 
@@ -24,6 +27,21 @@ fn is_managed(entry: &Value) -> bool {
 pub fn owned(object: &Value) -> Option<String> {
     let managed = entries(object).find(|entry| is_managed(entry))?;
     Some(digest::of(managed["fieldsV1"].to_string().as_bytes()))
+}
+
+/// Adds an annotation to an object that has only a name, such as many a ServiceAccount. An API server records no owner for it,
+/// so nix8s could not tell it from one that another program has created, and would never delete it.
+pub fn give_a_field(object: &mut Value) {
+    let is_empty = |value: &Value| value.is_null() || value.as_object().is_some_and(Map::is_empty);
+    let has_only = |map: &Value, keys: &[&str]| {
+        map.as_object()
+            .is_some_and(|map| map.iter().all(|(key, value)| keys.contains(&key.as_str()) || is_empty(value)))
+    };
+    let is_bare = has_only(object, &["apiVersion", "kind", "metadata"])
+        && has_only(&object["metadata"], &["name", "namespace"]);
+    if is_bare && ObjectId::of(object).is_ok_and(|id| !id.is_precious()) {
+        object["metadata"]["annotations"] = json!({ "nix8s.io/applied": "true" });
+    }
 }
 
 /// The last other program that set a field, if there is one.
@@ -72,8 +90,6 @@ pub fn leave_to_autoscaler(object: &mut Value, live: &Value) {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     fn live() -> Value {

@@ -33,6 +33,11 @@ pub fn why_not_ready(id: &ObjectId, live: &Value) -> Option<String> {
     let number = |value: &Value| value.as_i64().unwrap_or_default();
     let enough = |has: i64, wants: i64| (has < wants).then(|| format!("{has} of {wants} pods are ready"));
     match (id.kind.group(), id.kind.kind.as_str()) {
+        // Their pods change when the user says so.
+        ("apps", "Deployment") if live["spec"]["paused"] == true => None,
+        ("apps", "DaemonSet") if live["spec"]["updateStrategy"]["type"] == "OnDelete" => {
+            enough(number(&status["numberAvailable"]), number(&status["desiredNumberScheduled"]))
+        }
         ("apps", "Deployment") => {
             let wants = live["spec"]["replicas"].as_i64().unwrap_or(1);
             // Available pods may be old ones, which stay until the new ones are ready.
@@ -147,6 +152,14 @@ mod tests {
         assert_eq!(why("apps/v1", "StatefulSet", of(0, 0)).as_deref(), Some("0 of 3 pods are updated"));
         assert_eq!(why("apps/v1", "StatefulSet", of(1, 2)), None);
         assert_eq!(why("apps/v1", "StatefulSet", of(3, 0)), None);
+    }
+
+    #[test]
+    fn updates_that_wait_for_the_user_are_not_waited_for() {
+        assert_eq!(why("apps/v1", "Deployment", json!({ "spec": { "paused": true } })), None);
+        let status = json!({ "desiredNumberScheduled": 2, "numberAvailable": 2 });
+        let by_hand = json!({ "spec": { "updateStrategy": { "type": "OnDelete" } }, "status": status });
+        assert_eq!(why("apps/v1", "DaemonSet", by_hand), None);
     }
 
     #[test]

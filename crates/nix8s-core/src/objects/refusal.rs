@@ -2,7 +2,10 @@
 
 /// Parts of the error messages for immutable fields of existing objects.
 const IMMUTABLE: &[&str] = &[
-    "field is immutable",
+    " is immutable",
+    "may not change these fields",
+    // The API server has filled in settings of the former strategy, which no owner can remove.
+    "may not be specified when strategy `type` is 'Recreate'",
     "may not be changed",
     "may not change once set",
     "cannot change roleRef",

@@ -8,6 +8,7 @@ mod ready;
 mod rollback;
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -21,6 +22,7 @@ use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
+use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::Stage;
 use nix8s_core::objects::has_failed;
 use nix8s_core::objects::owned;
@@ -33,6 +35,7 @@ use super::blocked::ObstacleReporter;
 use super::failure::from_kube;
 use super::failure::transient;
 use crate::objects::AT_ONCE;
+use crate::objects::Live;
 use crate::objects::fitted;
 use crate::objects::inventory;
 use crate::objects::is_taken_over;
@@ -78,18 +81,17 @@ pub async fn apply(
     let noted = |error: KubeError| from_kube(&format!("recording what {name} applies"), &error);
     let before = inventory(world, name).await.map_err(noted)?.unwrap_or_default();
     let mut kept = with(&before, &wanted, set, settings);
+    kept.doubt(planned.changes.iter().map(|change| &change.object));
     if settings.rollback && planned.wait.is_some() && before.during() == During::Upgrade {
         kept.earlier = rollback::earlier(world, &before, set, planned.changes).await?;
     }
     keep_inventory(world, name, Some(&kept)).await.map_err(noted)?;
 
     let mut digests = BTreeMap::new();
-    let is_new = |wanted: &WantedObject| {
-        let of_it = |change: &&ObjectChange| change.object.is_same(&wanted.id);
-        planned.changes.iter().find(of_it).is_some_and(|change| change.does == ObjectAction::Create)
-    };
-    let renews = set.renews_certificates(|wanted| !is_new(wanted));
-    let apply = Apply { world, set, settings, before, renews };
+    let created = planned.changes.iter().filter(|change| change.does == ObjectAction::Create);
+    let created: BTreeSet<_> = created.map(|change| change.object.key()).collect();
+    let renews = set.renews_certificates(|wanted| !created.contains(&wanted.id.key()));
+    let apply = Apply { world, set, settings, during: before.during(), before: before.by_key(), renews };
     let applied = apply.stages(planned.changes, &mut digests, hold).await;
     let during = kept.during();
     for entry in &mut kept.objects {
@@ -117,7 +119,10 @@ pub async fn apply(
             Ok(None)
         }
         Err(Unready::Late(why)) if !kept.earlier.is_empty() => {
-            Err(rollback::roll_back(world, &mut kept, &apply.before, &why).await)
+            let returning: Vec<ObjectId> = kept.earlier.iter().map(|earlier| earlier.id.clone()).collect();
+            kept.doubt(returning.iter());
+            keep_inventory(world, name, Some(&kept)).await.map_err(noted)?;
+            Err(rollback::roll_back(world, &mut kept, &why).await)
         }
         Err(unready) => Err(unready.into()),
     };
@@ -128,8 +133,7 @@ pub async fn apply(
 /// The inventory for an apply: the objects that were applied before and belong to no other set now, and those that are about to be
 /// applied, in the version in which they are.
 fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectSet) -> Inventory {
-    let applied: BTreeMap<_, &Applied> =
-        before.objects.iter().map(|applied| (applied.id.key(), applied)).collect();
+    let applied = before.by_key();
     let now = set.objects.iter().map(|wanted| {
         let digests = applied.get(&wanted.id.key()).and_then(|applied| applied.digests.clone());
         Applied { id: wanted.id.clone(), digests }
@@ -153,8 +157,10 @@ struct Apply<'w> {
     world: &'w World,
     set: &'w WantedSet,
     settings: &'w ObjectSet,
+    /// Whether the set is installed or upgraded.
+    during: During,
     /// The inventory of the last apply.
-    before: Inventory,
+    before: BTreeMap<ObjectKey<'w>, &'w Applied>,
     /// Whether generated certificates are replaced.
     renews: bool,
 }
@@ -166,11 +172,10 @@ impl Apply<'_> {
         digests: &mut BTreeMap<ObjectId, Digests>,
         hold: &mut ObstacleReporter,
     ) -> Result<(), Unready> {
-        let wanted =
-            |change: &ObjectChange| self.set.objects.iter().find(|wanted| wanted.id.is_same(&change.object));
+        let wanted = self.set.by_key();
         let all: Vec<(&ObjectChange, &WantedObject)> =
-            changes.iter().filter_map(|change| Some((change, wanted(change)?))).collect();
-        let during = self.before.during();
+            changes.iter().filter_map(|change| Some((change, *wanted.get(&change.object.key())?))).collect();
+        let during = self.during;
         for stage in Stage::ALL {
             let of_stage =
                 all.iter().filter(|(_, wanted)| Stage::of(&wanted.id.kind, &wanted.object, during) == stage);
@@ -201,8 +206,11 @@ impl Apply<'_> {
         all: &[(&ObjectChange, &WantedObject)],
         digests: &mut BTreeMap<ObjectId, Digests>,
     ) -> Result<(), Failure> {
-        let mut all =
-            stream::iter(all).map(|(change, wanted)| self.one(change, wanted)).buffer_unordered(AT_ONCE);
+        let existing = all.iter().filter(|(change, _)| change.does != ObjectAction::Create);
+        let live = Live::of(self.world, existing.map(|(_, wanted)| &wanted.id).collect()).await;
+        let mut all = stream::iter(all)
+            .map(|(change, wanted)| self.one(change, wanted, &live))
+            .buffer_unordered(AT_ONCE);
         let mut failed = None;
         while let Some(result) = all.next().await {
             match result {
@@ -222,13 +230,14 @@ impl Apply<'_> {
         hold: &mut ObstacleReporter,
     ) -> Result<(), Unready> {
         let runs = |id: &ObjectId| id.kind.is("batch", "Job") || id.kind.is("", "Pod");
-        let during = self.before.during();
-        all.sort_by_key(|(_, wanted)| (Hook::of(&wanted.object, during), runs(&wanted.id)));
+        // Each is read when its turn has come.
+        let live = Live::of(self.world, Vec::new()).await;
+        all.sort_by_key(|(_, wanted)| (Hook::of(&wanted.object, self.during), runs(&wanted.id)));
         for (change, wanted) in all {
             if runs(&wanted.id) && change.does != ObjectAction::Create {
                 self.clear(change, &wanted.id).await?;
             }
-            let (id, now) = self.one(change, wanted).await?;
+            let (id, now) = self.one(change, wanted, &live).await?;
             if runs(&id) {
                 let limit = self.settings.wait.unwrap_or(HOOK);
                 ready::until_ready(self.world, &[wanted], limit, hold).await?;
@@ -256,6 +265,7 @@ impl Apply<'_> {
         &self,
         change: &ObjectChange,
         wanted: &WantedObject,
+        live: &Live<'_>,
     ) -> Result<(ObjectId, Digests), Failure> {
         let (world, id) = (self.world, &wanted.id);
         let objects = world.ports.kube.objects();
@@ -263,13 +273,14 @@ impl Apply<'_> {
         let mut live = match change.does {
             ObjectAction::Create => None,
             ObjectAction::Change | ObjectAction::Keep | ObjectAction::Replace => {
-                world.kube(REQUEST, objects.get(id)).await.map_err(doing)?
+                live.get(world, id).await.map_err(doing)?
             }
         };
         if let Some(there) = live.take_if(|_| change.does == ObjectAction::Replace) {
             replace(world, id, &there).await?;
         }
-        let takes_over = live.as_ref().map(|live| is_taken_over(self.settings, &self.before, id, live));
+        let applied = self.before.get(&id.key()).copied();
+        let takes_over = live.as_ref().map(|live| is_taken_over(self.settings, applied, id, live));
         let takes_over = takes_over.unwrap_or(Ok(self.settings.force_conflicts)).map_err(transient)?;
         let how = ApplyOptions { is_dry_run: false, takes_over };
         if let Some(live) = &live

@@ -21,6 +21,7 @@ use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::SetSeen;
 use nix8s_core::objects::fields;
+use nix8s_core::objects::hide_values;
 use nix8s_core::objects::is_immutable;
 use nix8s_core::objects::is_passing;
 use nix8s_core::objects::is_untried;
@@ -32,6 +33,7 @@ use nix8s_core::objects::vanishes;
 use serde_json::Value;
 
 use super::AT_ONCE;
+use super::Live;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::wanted::Wanted;
@@ -70,7 +72,7 @@ pub async fn compare(
             changes: Vec::new(),
         };
         if seen.problems.is_empty() && seen.lacks.is_empty() {
-            let cx = Comparison { world, wanted, settings, inventory };
+            let cx = Comparison { world, wanted, settings, inventory, applied: inventory.by_key() };
             cx.compare(set, &mut seen).await?;
         }
         all.insert(set.name.clone(), seen);
@@ -112,6 +114,7 @@ struct Comparison<'w> {
     wanted: &'w Wanted,
     settings: &'w ObjectSet,
     inventory: &'w Inventory,
+    applied: BTreeMap<ObjectKey<'w>, &'w Applied>,
 }
 
 /// The result of comparing an object.
@@ -125,15 +128,13 @@ enum Found {
 impl Comparison<'_> {
     async fn compare(&self, set: &WantedSet, seen: &mut SetSeen) -> Result<(), KubeError> {
         let owned = self.owned(set).await?;
-        let applied: BTreeMap<_, &Applied> =
-            self.inventory.objects.iter().map(|applied| (applied.id.key(), applied)).collect();
         let renews = set.renews_certificates(|wanted| owned.contains_key(&wanted.id.key()));
         let is_as_applied = |wanted: &&WantedObject| {
             if renews && wanted.makes_certificate() {
                 return false;
             }
             let key = wanted.id.key();
-            let before = applied.get(&key).and_then(|applied| applied.digests.as_ref());
+            let before = self.applied.get(&key).and_then(|applied| applied.digests.as_ref());
             // What runs once may have been deleted afterwards.
             let is_left = |managed: &String| match owned.get(&key) {
                 _ if Hook::is(&wanted.object) => true,
@@ -144,16 +145,22 @@ impl Comparison<'_> {
             is_not_for_now
                 || before.is_some_and(|(content, managed)| *content == wanted.digest && is_left(managed))
         };
-        let others = set.objects.iter().filter(|object| !is_as_applied(object));
-        let found: Vec<Found> = stream::iter(others)
-            .map(|wanted| self.inspect(wanted, renews))
+        let others: Vec<_> = set.objects.iter().filter(|object| !is_as_applied(object)).collect();
+        let live = Live::of(self.world, others.iter().map(|wanted| &wanted.id).collect()).await;
+        let found: Vec<Found> = stream::iter(&others)
+            .map(|wanted| self.inspect(wanted, &live, renews))
             .buffered(AT_ONCE)
             .try_collect()
             .await?;
-        for found in found {
+        for (wanted, found) in others.iter().zip(found) {
             match found {
                 Found::Same => {}
-                Found::Differs(change) => seen.changes.push(change),
+                Found::Differs(mut change) => {
+                    if wanted.was_encrypted {
+                        hide_values(&mut change.fields);
+                    }
+                    seen.changes.push(change);
+                }
                 Found::Refused(why) => seen.problems.push(why),
                 Found::Lacks(what) => seen.lacks.push(what),
             }
@@ -167,9 +174,8 @@ impl Comparison<'_> {
     /// kind in a namespace.
     async fn owned<'s>(&self, set: &'s WantedSet) -> Result<BTreeMap<ObjectKey<'s>, String>, KubeError> {
         let ids = || set.objects.iter().map(|wanted| &wanted.id);
-        let applied: BTreeSet<_> = self.inventory.objects.iter().map(|applied| applied.id.key()).collect();
         let places: BTreeSet<(&ObjectKind, Option<&str>)> = ids()
-            .filter(|id| applied.contains(&id.key()))
+            .filter(|id| self.applied.contains_key(&id.key()))
             .map(|id| (&id.kind, id.namespace.as_deref()))
             .collect();
         let objects = self.world.ports.kube.objects();
@@ -189,10 +195,15 @@ impl Comparison<'_> {
         Ok(ids().filter_map(owned).collect())
     }
 
-    async fn inspect(&self, wanted: &WantedObject, renews: bool) -> Result<Found, KubeError> {
+    async fn inspect(
+        &self,
+        wanted: &WantedObject,
+        live: &Live<'_>,
+        renews: bool,
+    ) -> Result<Found, KubeError> {
         let id = &wanted.id;
         let objects = self.world.ports.kube.objects();
-        let live = match self.world.kube(REQUEST, objects.get(id)).await {
+        let live = match live.get(self.world, id).await {
             // The set itself defines this kind.
             Err(KubeError::NotFound { .. }) => return Ok(created(id)),
             // Another program answers for this kind, and does not now.
@@ -200,19 +211,20 @@ impl Comparison<'_> {
             live => live?,
         };
         let object = fitted(wanted, live.as_ref(), renews);
-        let takes_over =
-            match live.as_ref().map(|live| is_taken_over(self.settings, self.inventory, id, live)) {
-                Some(Err(whose)) => return Ok(Found::Refused(whose)),
-                Some(Ok(takes_over)) => takes_over,
-                None => true,
-            };
+        let applied = self.applied.get(&id.key()).copied();
+        let takes_over = match live.as_ref().map(|live| is_taken_over(self.settings, applied, id, live)) {
+            Some(Err(whose)) => return Ok(Found::Refused(whose)),
+            Some(Ok(takes_over)) => takes_over,
+            None => true,
+        };
         let how = ApplyOptions { is_dry_run: true, takes_over };
         match (self.world.kube(REQUEST, objects.apply(&object, how)).await, live) {
             (Ok(_), None) => Ok(created(id)),
             (Ok(after), Some(live)) => {
                 let fields = fields(&live, &after, &object);
                 let does = if fields.is_empty() { ObjectAction::Keep } else { ObjectAction::Change };
-                let is_noted = self.inventory.of(id).is_some_and(|applied| applied.digests.is_some());
+                let noted = applied.and_then(|applied| applied.digests.as_ref());
+                let is_noted = noted.is_some_and(|(content, _)| *content == wanted.digest);
                 if does == ObjectAction::Keep && is_noted {
                     return Ok(Found::Same);
                 }
@@ -275,11 +287,11 @@ impl Comparison<'_> {
 /// If the object belongs to another release, with a message that names it.
 pub fn is_taken_over(
     settings: &ObjectSet,
-    inventory: &Inventory,
+    applied: Option<&Applied>,
     id: &ObjectId,
     live: &Value,
 ) -> Result<bool, String> {
-    let is_noted = inventory.of(id).is_some_and(|applied| applied.digests.is_some());
+    let is_noted = applied.is_some_and(|applied| applied.digests.is_some());
     if settings.force_conflicts || is_noted || owned(live).is_some() {
         return Ok(true);
     }

@@ -1,9 +1,14 @@
 //! Inventories, which are stored in the cluster: one Secret for each set of objects.
 
 use std::collections::BTreeMap;
+use std::io::BufReader;
+use std::io::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::PREFIX;
 use serde_json::Value;
@@ -16,6 +21,12 @@ use crate::world::World;
 
 /// The key in the Secret's data.
 const KEY: &str = "inventory";
+
+/// From which size an inventory is compressed, in bytes: a Secret may have 1 MiB, which 6,000 objects would fill.
+const COMPRESSED_FROM: usize = 256 * 1024;
+
+/// The first bytes of compressed data.
+const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// Every inventory, by the name of its set.
 pub async fn all(world: &World) -> Result<BTreeMap<String, Inventory>, KubeError> {
@@ -38,7 +49,7 @@ pub async fn read(world: &World, set: &str) -> Result<Option<Inventory>, KubeErr
         return Ok(None);
     };
     let bytes = secret["data"][KEY].as_str().and_then(|text| STANDARD.decode(text).ok());
-    let read = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    let read = bytes.and_then(|bytes| decoded(&bytes));
     let message = || format!("{id} does not say what nix8s has applied: another program has changed it");
     read.map(Some).ok_or_else(|| KubeError::Refused { message: message() })
 }
@@ -51,14 +62,50 @@ pub async fn keep(world: &World, set: &str, inventory: Option<&Inventory>) -> Re
         let uid = there["metadata"]["uid"].as_str().unwrap_or_default();
         return world.kube(REQUEST, objects.delete(&id, uid)).await;
     };
-    let text = serde_json::to_vec(inventory).expect("plain data");
     let secret: Value = json!({
         "apiVersion": id.kind.api_version,
         "kind": id.kind.kind,
         "type": "nix8s.io/inventory",
         "metadata": { "name": id.name, "namespace": id.namespace },
-        "data": { KEY: STANDARD.encode(text) },
+        "data": { KEY: STANDARD.encode(encoded(inventory)) },
     });
     let how = ApplyOptions { is_dry_run: false, takes_over: true };
     world.kube(REQUEST, objects.apply(&secret, how)).await.map(drop)
+}
+
+fn encoded(inventory: &Inventory) -> Vec<u8> {
+    let text = serde_json::to_vec(inventory).expect("plain data");
+    if text.len() < COMPRESSED_FROM {
+        return text;
+    }
+    let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
+    compressed.write_all(&text).and_then(|()| compressed.finish()).expect("memory takes everything")
+}
+
+fn decoded(bytes: &[u8]) -> Option<Inventory> {
+    match bytes.starts_with(&GZIP) {
+        true => serde_json::from_reader(BufReader::new(GzDecoder::new(bytes))).ok(),
+        false => serde_json::from_slice(bytes).ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nix8s_core::digest;
+    use nix8s_core::objects::Applied;
+
+    use super::*;
+
+    #[test]
+    fn ten_thousand_objects_fit_into_a_secret() {
+        let applied = |number: u32| {
+            let digests = (digest::of(&number.to_be_bytes()), digest::of(&number.to_le_bytes()));
+            Applied { id: Inventory::id(&number.to_string()), digests: Some(digests) }
+        };
+        let inventory = Inventory { objects: (0..10_000).map(applied).collect(), ..Inventory::default() };
+        let bytes = encoded(&inventory);
+        assert!(bytes.len() < 512 * 1024, "{}", bytes.len());
+        assert_eq!(decoded(&bytes), Some(inventory));
+        assert_eq!(decoded(&bytes[..bytes.len() / 2]), None);
+    }
 }

@@ -3,7 +3,9 @@
 
 mod compare;
 mod inventory;
+mod live;
 mod render;
+mod unready;
 
 pub use compare::compare;
 pub use compare::fitted;
@@ -11,7 +13,9 @@ pub use compare::is_taken_over;
 pub use inventory::all as inventories;
 pub use inventory::keep as keep_inventory;
 pub use inventory::read as inventory;
+pub use live::Live;
 pub use render::wanted;
+pub use unready::explain;
 
 /// How many requests about objects run at once. By default, an API server handles 200 changes at once and refuses more.
 pub const AT_ONCE: usize = 16;

@@ -12,6 +12,7 @@ use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
+use nix8s_core::objects::give_a_field;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::objects;
 use nix8s_core::tool::objects::PrintedSet;
@@ -22,6 +23,7 @@ use crate::port::KubeError;
 use crate::wanted::Wanted;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
+use crate::wanted::name;
 use crate::world::REQUEST;
 use crate::world::World;
 
@@ -65,7 +67,16 @@ pub async fn wanted(world: &World) -> Result<Wanted, Unknown> {
         };
         sets.push(placed(world, set, settings, (&defined, &described), &mut taken).await?);
     }
-    Ok(Wanted { sets, printed: Some(printed) })
+    // Neither set with the same object is applied: it is not clear which one the user wants.
+    for set in &mut sets {
+        let other = |wanted: &WantedObject| {
+            let other = taken.get(&name(&wanted.id)).filter(|other| **other != set.name)?;
+            Some(format!("{} is also in {other}: an object belongs to one", wanted.id))
+        };
+        let shared = set.objects.iter().find_map(other);
+        set.problems.extend(shared);
+    }
+    Ok(Wanted { sets, printed: Some(printed), owners: taken })
 }
 
 async fn print(world: &World) -> Result<Vec<PrintedSet>, Unknown> {
@@ -134,12 +145,13 @@ async fn placed(
             lacks.insert(kind);
             continue;
         };
+        problems.extend(unquoted(object));
         let bare = bare_namespace(object).map(str::to_owned);
         let object = place(object.clone(), scope, settings.namespace.as_deref());
-        let object = wanted_object(object, set.generated.get(&index).cloned().unwrap_or_default());
+        let object = wanted_object(object, set, index);
         let id = &object.id;
-        let key = format!("{} {id}", id.kind.group());
-        if bare.is_some_and(|name| described.contains(name.as_str()) || taken.contains_key(&key)) {
+        let key = name(id);
+        if bare.is_some_and(|bare| described.contains(bare.as_str()) || taken.contains_key(&key)) {
             continue;
         }
         if let Some(other) = taken.insert(key, set.name.clone()) {
@@ -155,16 +167,28 @@ async fn placed(
     Ok(WantedSet { name: set.name.clone(), digest, objects, problems, lacks })
 }
 
-fn wanted_object(object: Value, generated: Vec<String>) -> WantedObject {
+/// The object at this index of a set, once it is placed.
+fn wanted_object(object: Value, set: &PrintedSet, index: usize) -> WantedObject {
     let id = ObjectId::of(&object).expect("it had a kind and a name before");
     // The API server moves values from `stringData` to `data`.
-    let generated: Vec<String> =
-        generated.into_iter().map(|at| at.replacen("/stringData/", "/data/", 1)).collect();
+    let generated: Vec<String> = set
+        .generated
+        .get(&index)
+        .into_iter()
+        .flatten()
+        .map(|at| at.replacen("/stringData/", "/data/", 1))
+        .collect();
     let mut lasting = object.clone();
     for at in &generated {
         lasting.pointer_mut(at).into_iter().for_each(|value| *value = Value::Null);
     }
-    WantedObject { id, digest: digest::of(lasting.to_string().as_bytes()), object, generated }
+    WantedObject {
+        id,
+        digest: digest::of(lasting.to_string().as_bytes()),
+        object,
+        generated,
+        was_encrypted: set.encrypted.contains(&index),
+    }
 }
 
 /// The object as it is applied: with its namespace, and without the fields that only an API server writes.
@@ -192,7 +216,15 @@ fn place(mut object: Value, scope: Scope, namespace: Option<&str>) -> Value {
     if object["kind"] == "Secret" && object["apiVersion"] == "v1" {
         encode(&mut object);
     }
+    give_a_field(&mut object);
     object
+}
+
+/// The problem of a Secret with a value that YAML has read as a number or the like: `0123` would become 83.
+fn unquoted(object: &Value) -> Option<String> {
+    let texts = object["stringData"].as_object().filter(|_| object["kind"] == "Secret")?;
+    let (key, _) = texts.iter().find(|(_, value)| !value.is_string() && !value.is_null())?;
+    Some(format!("{}: stringData.{key} is not a string: put its value in quotes", ObjectId::of(object).ok()?))
 }
 
 /// Moves the `stringData` of a Secret to its `data`, as the API server does: only keys that were applied in
@@ -205,7 +237,25 @@ fn encode(secret: &mut Value) {
         secret["data"] = Value::Object(Map::new());
     }
     for (key, value) in texts {
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        let text = value.as_str().unwrap_or_default();
         secret["data"][key] = STANDARD.encode(text).into();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn values_of_secrets_are_strings() {
+        let secret = |value: Value| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "a" }, "stringData": { "pin": value } });
+        assert_eq!(
+            unquoted(&secret(83.into())).unwrap(),
+            "Secret a: stringData.pin is not a string: put its value in quotes"
+        );
+        assert_eq!(unquoted(&secret(Value::Null)), None);
+        assert_eq!(place(secret(Value::Null), Scope::Namespaced, None)["data"]["pin"], "");
     }
 }

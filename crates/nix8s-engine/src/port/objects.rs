@@ -24,6 +24,14 @@ pub trait Objects: Send + Sync {
         namespace: Option<&str>,
     ) -> Result<BTreeMap<String, String>, KubeError>;
 
+    /// The objects of a kind in a namespace, or in all of them, that have these labels: `app=web,tier=front`, or none.
+    async fn list(
+        &self,
+        kind: &ObjectKind,
+        namespace: Option<&str>,
+        labels: &str,
+    ) -> Result<Vec<Value>, KubeError>;
+
     /// The current state of an object, if it exists.
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError>;
 

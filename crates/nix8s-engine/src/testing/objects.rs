@@ -27,6 +27,15 @@ impl Objects for Api {
         self.here().map(|()| BTreeMap::new())
     }
 
+    async fn list(
+        &self,
+        _kind: &ObjectKind,
+        _namespace: Option<&str>,
+        _labels: &str,
+    ) -> Result<Vec<Value>, KubeError> {
+        self.here().map(|()| Vec::new())
+    }
+
     async fn get(&self, _id: &ObjectId) -> Result<Option<Value>, KubeError> {
         self.here().map(|()| None)
     }

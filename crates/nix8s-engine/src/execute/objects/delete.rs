@@ -1,8 +1,10 @@
 //! Deletes objects that are no longer configured.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::TryStreamExt;
 use futures_util::stream;
 use nix8s_core::event::Failure;
 use nix8s_core::objects::ObjectId;
@@ -14,6 +16,7 @@ use super::SOON;
 use super::from_kube;
 use super::transient;
 use crate::objects::AT_ONCE;
+use crate::objects::Live;
 use crate::objects::inventory;
 use crate::objects::keep_inventory;
 use crate::port::KubeError;
@@ -39,55 +42,58 @@ pub async fn delete(world: &World, name: &str, gone: LeftoverObjects<'_>) -> Ste
     let mut left = Vec::new();
     for stage in Stage::ALL.into_iter().rev() {
         let of_stage = gone.objects.iter().filter(|id| Stage::of_kind(&id.kind) == stage);
+        let live = Live::of(world, of_stage.clone().collect()).await;
         // The program that cleans up after added kinds may be among the others.
         let (added, others): (Vec<_>, Vec<_>) = of_stage.partition(|id| id.kind.is_added());
-        for id in &added {
-            match one(world, id).await? {
-                Some(stays) => left.push(stays),
-                None => until_gone(world, id).await?,
-            }
-        }
-        let mut all = stream::iter(others).map(|id| one(world, id)).buffered(AT_ONCE);
-        while let Some(result) = all.next().await {
-            left.extend(result?);
+        for group in [added, others] {
+            let deleted: Vec<_> =
+                stream::iter(&group).map(|id| one(world, id, &live)).buffered(AT_ONCE).try_collect().await?;
+            let ending =
+                group.iter().zip(&deleted).filter(|(id, stays)| id.kind.is_added() && stays.is_none());
+            until_gone(world, ending.map(|(id, _)| *id).collect()).await?;
+            left.extend(deleted.into_iter().flatten());
         }
     }
     let noted = |error: KubeError| from_kube(&format!("recording what is left of {name}"), &error);
     let kept = inventory(world, name).await.map_err(noted)?.filter(|_| !gone.ends);
     let kept = kept.map(|mut kept| {
-        let goes = |id: &ObjectId| gone.objects.iter().chain(gone.stay).any(|other| other.is_same(id));
-        kept.objects.retain(|applied| !goes(&applied.id));
+        let goes: BTreeSet<_> = gone.objects.iter().chain(gone.stay).map(ObjectId::key).collect();
+        kept.objects.retain(|applied| !goes.contains(&applied.id.key()));
         kept
     });
     keep_inventory(world, name, kept.as_ref()).await.map_err(noted)?;
     Ok((!left.is_empty()).then(|| left.join("; ")))
 }
 
-/// Waits until an object is gone: its finalizers may take a while.
-async fn until_gone(world: &World, id: &ObjectId) -> Result<(), Failure> {
+/// Waits until objects are gone: their finalizers may take a while.
+async fn until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), Failure> {
     let until = world.ports.clock.now() + SOON;
     loop {
-        let live = match world.kube(REQUEST, world.ports.kube.objects().get(id)).await {
-            Err(KubeError::NotFound { .. }) | Ok(None) => return Ok(()),
-            live => live.map_err(|error| from_kube(&format!("reading {id}"), &error))?.unwrap_or_default(),
-        };
-        // Another one of that name was created meanwhile.
-        if live["metadata"]["deletionTimestamp"].is_null() {
-            return Ok(());
+        let listed = Live::of(world, ids.clone()).await;
+        let mut ending = Vec::new();
+        for id in ids {
+            let live = match listed.get(world, id).await {
+                Err(KubeError::NotFound { .. }) => None,
+                live => live.map_err(|error| from_kube(&format!("reading {id}"), &error))?,
+            };
+            // Otherwise another one of that name was created meanwhile.
+            let live = live.filter(|live| !live["metadata"]["deletionTimestamp"].is_null());
+            ending.extend(live.map(|live| (id, live["metadata"]["finalizers"].to_string())));
         }
+        let Some((id, finalizers)) = ending.first() else { return Ok(()) };
         if world.ports.clock.now() >= until {
-            let finalizers = live["metadata"]["finalizers"].to_string();
             return Err(transient(format!("{id} was deleted, and waits for its finalizers: {finalizers}")));
         }
+        ids = ending.into_iter().map(|(id, _)| id).collect();
         world.sleep(Duration::from_secs(1)).await;
     }
 }
 
 /// Deletes an object if nix8s still owns it; otherwise returns why it was kept.
-async fn one(world: &World, id: &ObjectId) -> Result<Option<String>, Failure> {
+async fn one(world: &World, id: &ObjectId, live: &Live<'_>) -> Result<Option<String>, Failure> {
     let objects = world.ports.kube.objects();
     let doing = |error: KubeError| from_kube(&format!("deleting {id}"), &error);
-    let live = match world.kube(REQUEST, objects.get(id)).await {
+    let live = match live.get(world, id).await {
         // Its kind was deleted before it, which deleted it too.
         Err(KubeError::NotFound { .. }) | Ok(None) => return Ok(None),
         Ok(Some(live)) => live,

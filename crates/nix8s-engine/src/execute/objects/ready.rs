@@ -9,15 +9,15 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::has_failed;
 use nix8s_core::objects::reports;
 use nix8s_core::objects::vanishes;
-use nix8s_core::objects::why_not_ready;
 
 use super::from_kube;
 use super::transient;
 use crate::execute::blocked::ObstacleReporter;
 use crate::objects::AT_ONCE;
+use crate::objects::Live;
+use crate::objects::explain;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
-use crate::world::REQUEST;
 use crate::world::World;
 
 /// The first pause between two checks: it doubles each time, up to [`super::super::POLL`], so that objects which are
@@ -77,22 +77,19 @@ pub async fn until_ready(
 
 /// The first object that is not ready, why, and whether that will not change.
 async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(String, bool)>, Failure> {
-    let ask = async |wanted: &WantedObject| {
-        let id = &wanted.id;
-        let live = world.kube(REQUEST, world.ports.kube.objects().get(id)).await;
-        let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
-        let why = match &live {
-            Some(live) => why_not_ready(id, live),
-            None if vanishes(&wanted.object) => None,
-            None => Some("it has been deleted".to_owned()),
-        };
-        let is_final = live.is_some_and(|live| has_failed(id, &live));
-        Ok::<_, Failure>(why.map(|why| (format!("{id}: {why}"), is_final)))
-    };
-    let mut all = stream::iter(objects.iter().copied()).map(ask).buffered(AT_ONCE);
-    while let Some(why) = all.next().await {
-        if let Some(why) = why? {
-            return Ok(Some(why));
+    let listed = Live::of(world, objects.iter().map(|wanted| &wanted.id).collect()).await;
+    let mut all = stream::iter(objects.iter().copied())
+        .map(|wanted| async { (&wanted.id, &wanted.object, listed.get(world, &wanted.id).await) })
+        .buffered(AT_ONCE);
+    while let Some((id, object, live)) = all.next().await {
+        match live.map_err(|error| from_kube(&format!("reading {id}"), &error))? {
+            Some(live) => {
+                if let Some(why) = explain(world, id, &live).await {
+                    return Ok(Some((why, has_failed(id, &live))));
+                }
+            }
+            None if vanishes(object) => {}
+            None => return Ok(Some((format!("{id}: it has been deleted"), false))),
         }
     }
     Ok(None)

@@ -1,5 +1,7 @@
 //! Returns objects to what they were before an upgrade that does not become ready.
 
+use std::collections::BTreeSet;
+
 use nix8s_core::event::Failure;
 use nix8s_core::objects::EarlierObject;
 use nix8s_core::objects::Hook;
@@ -13,6 +15,7 @@ use nix8s_core::objects::owned;
 use super::from_kube;
 use super::replace;
 use crate::execute::failure::permanent;
+use crate::objects::Live;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::wanted::WantedSet;
@@ -30,15 +33,16 @@ pub async fn earlier(
     changes: &[ObjectChange],
 ) -> Result<Vec<EarlierObject>, Failure> {
     let mut all = before.earlier.clone();
-    let lasts = |id: &ObjectId| {
-        let wanted = set.objects.iter().find(|wanted| wanted.id.is_same(id));
-        !id.is_precious() && wanted.is_some_and(|wanted| !Hook::is(&wanted.object))
+    let wanted = set.by_key();
+    let known: BTreeSet<_> = before.earlier.iter().map(|earlier| earlier.id.key()).collect();
+    let lasts = |id: &&ObjectId| {
+        !id.is_precious() && wanted.get(&id.key()).is_some_and(|wanted| !Hook::is(&wanted.object))
     };
-    for id in changes.iter().map(|change| &change.object).filter(|id| lasts(id)) {
-        if all.iter().any(|earlier| earlier.id.is_same(id)) {
-            continue;
-        }
-        let live = world.kube(REQUEST, world.ports.kube.objects().get(id)).await;
+    let ids = changes.iter().map(|change| &change.object).filter(|id| !known.contains(&id.key()));
+    let ids: Vec<&ObjectId> = ids.filter(lasts).collect();
+    let listed = Live::of(world, ids.clone()).await;
+    for id in ids {
+        let live = listed.get(world, id).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
         let object = live.as_ref().map(as_applied);
         // An object that nix8s has not applied before stays as it becomes.
@@ -51,17 +55,17 @@ pub async fn earlier(
 }
 
 /// Returns the objects to what they were. The inventory then says so.
-pub async fn roll_back(world: &World, kept: &mut Inventory, before: &Inventory, why: &str) -> Failure {
+pub async fn roll_back(world: &World, kept: &mut Inventory, why: &str) -> Failure {
     let earlier = std::mem::take(&mut kept.earlier);
     for (at, object) in earlier.iter().enumerate().rev() {
         match one(world, object).await {
             // It was deleted, because it had not been there.
             Ok(None) => kept.objects.retain(|applied| !applied.id.is_same(&object.id)),
             Ok(Some(fields)) => {
-                let content = before.of(&object.id).and_then(|applied| applied.digests.clone());
                 let entry = kept.objects.iter_mut().find(|applied| applied.id.is_same(&object.id));
                 if let Some(entry) = entry {
-                    entry.digests = content.map(|(content, _)| (content, fields));
+                    // Which configuration had this content is not known, so the next run compares it.
+                    entry.digests = Some((String::new(), fields));
                 }
             }
             Err(failure) => {

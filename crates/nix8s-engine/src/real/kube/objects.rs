@@ -109,6 +109,31 @@ impl Objects for super::Api {
         }
     }
 
+    async fn list(
+        &self,
+        kind: &ObjectKind,
+        namespace: Option<&str>,
+        labels: &str,
+    ) -> Result<Vec<Value>, KubeError> {
+        let api = self.of_kind(kind, namespace).await?;
+        let mut all = Vec::new();
+        let mut page = ListParams::default().limit(PAGE).labels(labels);
+        loop {
+            let list = api.list(&page).await.map_err(|why| failure::of(&called(kind), &why))?;
+            for item in &list.items {
+                // The items of a list do not repeat their kind, unless it is a custom resource.
+                let mut object = as_json(item);
+                object["apiVersion"] = kind.api_version.as_str().into();
+                object["kind"] = kind.kind.as_str().into();
+                all.push(object);
+            }
+            match list.metadata.continue_.filter(|token| !token.is_empty()) {
+                Some(token) => page = page.continue_token(&token),
+                None => return Ok(all),
+            }
+        }
+    }
+
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError> {
         let api = self.of_kind(&id.kind, id.namespace.as_deref()).await?;
         let found = api.get_opt(&id.name).await.map_err(|why| failure::of(&id.to_string(), &why))?;

@@ -1,0 +1,30 @@
+//! Finds out why an object is not ready, from the object itself and from its pods.
+
+use nix8s_core::objects::ObjectId;
+use nix8s_core::objects::ObjectKind;
+use nix8s_core::objects::labels_of_pods;
+use nix8s_core::objects::why_not_ready;
+use nix8s_core::objects::why_pods_do_not_run;
+use serde_json::Value;
+
+use crate::world::REQUEST;
+use crate::world::World;
+
+/// Why an object is not ready, with its name; `None` if it is ready.
+pub async fn explain(world: &World, id: &ObjectId, live: &Value) -> Option<String> {
+    let why = why_not_ready(id, live)?;
+    let pods = match labels_of_pods(live) {
+        Some(labels) => {
+            let kind = ObjectKind::new("v1", "Pod");
+            let pods = world.ports.kube.objects().list(&kind, id.namespace.as_deref(), &labels);
+            // The answer is less precise without them, and still true.
+            world.kube(REQUEST, pods).await.unwrap_or_default()
+        }
+        None if id.kind.is("", "Pod") => vec![live.clone()],
+        None => Vec::new(),
+    };
+    Some(match why_pods_do_not_run(&pods) {
+        Some(cause) => format!("{id}: {why}; {cause}"),
+        None => format!("{id}: {why}"),
+    })
+}
