@@ -390,7 +390,7 @@ pub struct ApiSeen {
     pub nodes: BTreeMap<MachineName, NodeSeen>,
     /// Installed releases of platforms, by name.
     pub platforms: BTreeMap<String, String>,
-    /// Why packages of the platform are not ready; only looked up if another release is configured.
+    /// What is not ready of the platform; before an upgrade, also of its tenants.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unready_packages: Option<String>,
     /// The state of object sets, by name: those that are configured, and those that were applied before.

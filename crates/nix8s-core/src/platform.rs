@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::model::Platform;
 use crate::objects::ObjectId;
 use crate::objects::ObjectKind;
+use crate::objects::why_not_ready;
 
 /// Its name in the configuration.
 pub const NAME: &str = "cozystack";
@@ -35,6 +36,8 @@ pub struct Release {
     operator: &'static str,
     /// The digest of the packages.
     packages: &'static str,
+    /// The number of its last migration.
+    migration: u32,
     /// The oldest supported minor release of Kubernetes 1.
     pub kubernetes: u32,
 }
@@ -44,6 +47,7 @@ pub const RELEASES: &[Release] = &[Release {
     version: "1.6.2",
     operator: "v1.6.2@sha256:41ea5ca9c6a7d471105920b09fc8ed68279b8ca0dbffe7f839dccd530b42e4c7",
     packages: "digest=sha256:251626e80efad3e87561b138e03301d8b63c15a42895359716aa18802b04fed5",
+    migration: 54,
     kubernetes: 33,
 }];
 
@@ -158,9 +162,84 @@ pub fn version(operator: &Value) -> Option<String> {
     reported["value"].as_str().map(|version| version.trim_start_matches('v').to_owned())
 }
 
+/// Identifies the ConfigMap with the number of the last migration that has run.
+pub fn migrations_id() -> ObjectId {
+    let kind = ObjectKind::new("v1", "ConfigMap");
+    ObjectId { kind, namespace: Some(NAMESPACE.to_owned()), name: "cozystack-version".to_owned() }
+}
+
+/// How far the migrations to a release are, if some are left. Until they begin, everything is still Ready from the release before.
+pub fn unmigrated(version: &str, migrations: &Value) -> Option<String> {
+    let (done, last) =
+        (migrations["data"]["version"].as_str()?.parse::<u32>().ok()?, release(version)?.migration);
+    (done < last).then(|| format!("{done} of {last} migrations have run"))
+}
+
+/// Whether one release is later than another.
+pub fn is_later(one: &str, other: &str) -> bool {
+    let numbers =
+        |version: &str| version.split(['.', '-']).map_while(|part| part.parse().ok()).collect::<Vec<u32>>();
+    numbers(one) > numbers(other)
+}
+
+/// The kind of the releases that Flux installs. The Package is Ready as soon as they exist, so only they tell what works.
+pub fn release_kind() -> ObjectKind {
+    ObjectKind::new("helm.toolkit.fluxcd.io/v2", "HelmRelease")
+}
+
+/// Which releases matter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Releases {
+    /// Those of Cozystack itself.
+    OfThePlatform,
+    /// Also those of its tenants, which an upgrade migrates.
+    All,
+}
+
+/// How many releases are not ready, and why one of them is not: if possible, one that does not just wait for another.
+pub fn unready(releases: &[Value], which: Releases) -> Option<String> {
+    let matters = |id: &ObjectId| {
+        which == Releases::All || id.namespace.as_deref().is_some_and(|name| name.starts_with("cozy-"))
+    };
+    let active = releases.iter().filter(|live| live["spec"]["suspend"] != true);
+    let all: Vec<_> =
+        active.filter_map(|live| Some((ObjectId::of(live).ok().filter(matters)?, live))).collect();
+    let why = |(id, live): &(ObjectId, &Value)| Some(format!("{id}: {}", why_not_ready(id, live)?));
+    let unready: Vec<String> = all.iter().filter_map(why).collect();
+    let first = unready.iter().min_by_key(|why| why.contains("dependency '"))?;
+    Some(format!("{} of {} releases are ready; {first}", all.len() - unready.len(), all.len()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_release_that_fails_is_named_before_those_that_wait_for_it() {
+        let release = |namespace: &str, status: &str, message: &str| {
+            let conditions = json!([{ "type": "Ready", "status": status, "message": message }]);
+            let metadata = json!({ "name": "a", "namespace": namespace });
+            json!({ "apiVersion": "helm.toolkit.fluxcd.io/v2", "kind": "HelmRelease", "metadata": metadata, "status": { "conditions": conditions } })
+        };
+        let all = [
+            release("cozy-cilium", "True", ""),
+            release("tenant-shop", "False", "no quota"),
+            release("cozy-linstor", "False", "dependency 'cozy-system/a' is not ready"),
+            release("cozy-system", "False", "pre-upgrade hooks failed"),
+        ];
+        assert_eq!(
+            unready(&all, Releases::OfThePlatform).unwrap(),
+            "1 of 3 releases are ready; HelmRelease cozy-system/a: it is not Ready: pre-upgrade hooks failed"
+        );
+        assert_eq!(unready(&all[..2], Releases::OfThePlatform), None);
+        assert!(unready(&all[..2], Releases::All).unwrap().ends_with("no quota"));
+    }
+
+    #[test]
+    fn an_upgrade_is_not_finished_before_its_last_migration() {
+        let left = |done: &str| unmigrated("1.6.2", &json!({ "data": { "version": done } }));
+        assert_eq!((left("45").as_deref(), left("54")), (Some("45 of 54 migrations have run"), None));
+    }
 
     #[test]
     fn the_release_is_read_from_the_operator() {

@@ -423,6 +423,7 @@ sentences! {
         "nix8s on {host} is changing this cluster. This run continues when that one has ended";
 
     // Configurations that are impossible for this cluster.
+    [Unknown] PlatformIsNotReady { platform: String, why: String } "{platform} is not ready yet: {why}";
     [Unknown] ObjectsAreUnseen { set: String } "{set}: the API server did not report which of its objects exist";
     [Unknown] ObjectsNeed { set: String, what: String } "{set}: {what}";
     [Refused] ObjectsAreRefused { set: String, why: String } "{set}: {why}";
@@ -449,6 +450,9 @@ sentences! {
     [OtherCluster] IsEndpoint { name: MachineName }
         "{name} is not removed: all machines reach the API at its address, which kubeadm cannot change. In a cluster created with `ha.vip`, \
          every control plane can be removed";
+    [Refused] PlatformGoesBack { platform: String, runs: String, wanted: String }
+        "{platform} {runs} runs, and {wanted} is configured: its migrations cannot be undone. Use a nix8s that knows {runs}, or set \
+         `cozystack.autoBootstrap: false`";
     [VersionSkew] ClusterGoesBack { runs: Version, wanted: Version, minor: Version }
         "the cluster runs {runs}, and {wanted} is configured: Kubernetes cannot be downgraded to an earlier minor release. Set \
          the version to {minor}, or restore a backup from before the upgrade with `nix8s restore`";

@@ -8,6 +8,7 @@ use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::plan::Purpose;
 use crate::plan::Reason;
+use crate::platform::is_later;
 
 /// Plans installing or upgrading the platform once the cluster is running.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
@@ -18,7 +19,14 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (Some(wanted), Some(api)) = (&cx.cluster.platform, api) else { return };
     let running = api.platforms.get(&wanted.name);
     if running == Some(&wanted.version) {
+        if let Some(why) = api.unready_packages.clone() {
+            out.wait_each(Reason::PlatformIsNotReady { platform: wanted.name.clone(), why });
+        }
         return;
+    }
+    if let Some(runs) = running.filter(|runs| is_later(runs, &wanted.version)).cloned() {
+        let (platform, wanted) = (wanted.name.clone(), wanted.version.clone());
+        return out.wait_each(Reason::PlatformGoesBack { platform, runs, wanted });
     }
     let joins = out.has(EffectKind::Join) || out.has(EffectKind::Init);
     // The platform installs the pod network, and machines become Ready only with one.

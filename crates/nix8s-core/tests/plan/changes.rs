@@ -375,6 +375,17 @@ fn a_platform_is_upgraded_when_its_packages_are_ready() {
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.unready_packages = None;
     assert_snapshot!(world.planned(), @"install-platform: release 1.0.0 runs");
+    let Known::Known(api) = &mut world.seen.api else { unreachable!() };
+    api.platforms.insert("cozystack".to_owned(), nix8s_core::platform::RELEASES[0].version.to_owned());
+    api.unready_packages = Some("a migration refuses".to_owned());
+    assert_snapshot!(world.planned(), @"- Unknown: cozystack is not ready yet: a migration refuses");
+    let Known::Known(api) = &mut world.seen.api else { unreachable!() };
+    api.platforms.insert("cozystack".to_owned(), "1.10.0".to_owned());
+    assert!(
+        world.plan().steps.is_empty() && world.planned().contains("cannot be undone"),
+        "{}",
+        world.planned()
+    );
 }
 
 /// No node is drained for a disk layout that only an installation can create, and the machine gets no other

@@ -190,6 +190,8 @@ struct Run<'a> {
     moved: Timestamp,
     /// The waits after the last observation.
     waited: Vec<(Option<MachineName>, Cause)>,
+    /// What was not ready of the platform then.
+    platform: Option<Reason>,
     /// The recorded waits.
     waiting: Waiting,
     records: Records,
@@ -215,6 +217,7 @@ impl<'a> Run<'a> {
             deadline: now + world.cluster.reconciler.timeout,
             moved: now,
             waited: Vec::new(),
+            platform: None,
             waiting: Waiting::default(),
             records: Records::default(),
             claim: Claim::default(),
@@ -396,8 +399,11 @@ impl<'a> Run<'a> {
     ) -> Option<Ending> {
         let waits: Vec<(Option<MachineName>, Cause)> =
             plan.waits.iter().map(|wait| (wait.machine.clone(), wait.cause)).collect();
-        if waits != self.waited {
-            self.waited = waits;
+        // A platform takes longer to start than a run waits for nothing, and says how far it is.
+        let starts = |reason: &&Reason| matches!(reason, Reason::PlatformIsNotReady { .. });
+        let platform = plan.waits.iter().filter_map(|wait| wait.reason.as_ref()).find(starts).cloned();
+        if waits != self.waited || platform != self.platform {
+            (self.waited, self.platform) = (waits, platform);
             self.moved = now;
         }
         let settings = &self.world.cluster.reconciler;

@@ -1,12 +1,13 @@
 //! Installs a platform's operator, or changes it to another release.
 
+use nix8s_core::platform::Releases;
 use nix8s_core::platform::operator_id;
 use nix8s_core::platform::version;
 
 use super::StepResult;
 use super::failure::from_kube;
 use super::failure::transient;
-use crate::observe::unready_packages;
+use crate::observe::platform::unready;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::world::REQUEST;
@@ -24,7 +25,7 @@ pub async fn install(world: &World, name: &str, wanted: &str) -> StepResult {
     let objects = world.ports.kube.objects();
     let running = world.kube(REQUEST, objects.get(&operator_id())).await.map_err(doing)?;
     if running.as_ref().and_then(version).is_some_and(|running| running != wanted)
-        && let Some(why) = unready_packages(world).await
+        && let Some(why) = unready(world, Releases::All).await
     {
         return Err(transient(format!("its packages are no longer ready: {why}")));
     }

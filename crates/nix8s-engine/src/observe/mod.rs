@@ -3,6 +3,7 @@
 mod changes;
 pub(crate) mod machine;
 mod objects;
+pub(crate) mod platform;
 #[cfg(test)]
 mod tests;
 
@@ -24,14 +25,12 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
 use nix8s_core::model::Version;
-use nix8s_core::objects::why_not_ready;
 use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::KubeconfigSeen;
 use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Observed;
 use nix8s_core::observed::System;
-use nix8s_core::platform;
 use nix8s_core::reconcile::next_version;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::last_lines;
@@ -261,31 +260,10 @@ async fn api(world: &World) -> Known<ApiSeen> {
             probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
         }
         let mut api = probed?;
-        if let Some(platform) = &world.cluster.platform {
-            let id = platform::operator_id();
-            let running = world
-                .kube(REQUEST, world.ports.kube.objects().get(&id))
-                .await?
-                .as_ref()
-                .and_then(platform::version);
-            if running.as_ref().is_some_and(|running| *running != platform.version) {
-                api.unready_packages = unready_packages(world).await;
-            }
-            api.platforms.extend(running.map(|version| (platform.name.clone(), version)));
-        }
+        platform::inspect(world, &mut api).await?;
         Ok::<_, KubeError>(api)
     };
     observation.await.map_or(Known::Unknown, Known::Known)
-}
-
-/// Why packages of the platform are not ready, or why that is not known.
-pub(crate) async fn unready_packages(world: &World) -> Option<String> {
-    let id = platform::package_id();
-    let why = match world.kube(REQUEST, world.ports.kube.objects().get(&id)).await {
-        Ok(package) => package.and_then(|live| why_not_ready(&id, &live)),
-        Err(error) => Some(error.to_string()),
-    };
-    why.map(|why| format!("{id}: {why}"))
 }
 
 /// The systems that machines should run, and the version that they are evaluated at. Before the first step of an

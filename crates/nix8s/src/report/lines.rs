@@ -8,6 +8,7 @@ use nix8s_core::effect::Effect;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::effect::Lane;
 use nix8s_core::effect::ResolvedBy;
+use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::value::size::show_duration;
@@ -170,16 +171,13 @@ impl Lines {
 
     fn waiting(&mut self, waits: &[Wait], until: Timestamp) -> Option<String> {
         let serious = |wait: &&Wait| wait.cause.ends() != ResolvedBy::Info;
-        let news: Vec<&Wait> = waits
-            .iter()
-            .filter(serious)
-            .filter(|wait| {
-                !self
-                    .reported
-                    .iter()
-                    .any(|reported| reported.cause == wait.cause && reported.machine == wait.machine)
-            })
-            .collect();
+        // The text of a platform says how far it is.
+        let is_same = |wait: &Wait, reported: &Wait| match wait.reason {
+            Some(Reason::PlatformIsNotReady { .. }) => reported.text == wait.text,
+            _ => reported.cause == wait.cause && reported.machine == wait.machine,
+        };
+        let is_news = |wait: &&Wait| !self.reported.iter().any(|reported| is_same(wait, reported));
+        let news: Vec<&Wait> = waits.iter().filter(serious).filter(is_news).collect();
         if news.is_empty() && self.detail != Detail::Verbose {
             return None;
         }
