@@ -65,11 +65,22 @@ pub fn cluster(versions: &[&str]) -> Result<Programs, LabError> {
     let programs: Vec<String> = directories.iter().map(|(_, path)| path.display().to_string()).collect();
     let programs: Vec<&str> = programs.iter().map(String::as_str).collect();
     let images = build("images", &programs)?;
-    for name in ["k3s", "runtime", "etcd", "network"] {
+    for name in ["k3s", "runtime", "etcd", "network", "addons"] {
         directories.push(part(name)?);
     }
     directories.extend(k0s().map(|directory| ("k0s".to_owned(), directory)));
     Ok(Programs { directories, images })
+}
+
+/// The charts of MetalLB and flannel, as the operator of a lab with Kubernetes sees them.
+pub const CHARTS: &str = "/opt/kubernetes/programs/addons/charts";
+
+/// A program that applies objects with the library of Flux: `flux apply|delete FILE`.
+///
+/// # Errors
+/// If it cannot be built.
+pub fn flux() -> Result<PathBuf, LabError> {
+    Ok(build("addons", &["flux"])?.join("flux"))
 }
 
 /// The directory with k0s, which is in no Go module: the user builds it from its repository, without embedded programs.

@@ -72,9 +72,17 @@ func main() {
 	}
 	write(target, "pause", pauses, pause, shell, Links{"pause": host + "/bin/busybox"})
 	write(target, "coredns", dns, []string{"/coredns"}, Links{"coredns": programs + "/network/coredns"}, system)
-	write(target, "flannel", []string{"docker.io/lab/flannel:1"}, []string{"/opt/bin/flanneld"},
-		Links{"opt/bin/flanneld": programs + "/network/flannel"}, shell, system, network)
-	write(target, "web", []string{"docker.io/lab/web:1"}, wait, shell)
+	flannels := []string{"docker.io/lab/flannel:1", "ghcr.io/flannel-io/flannel:v0.27.4", "ghcr.io/flannel-io/flannel-cni-plugin:v1.8.0-flannel1"}
+	flannel := Links{"opt/bin/flanneld": programs + "/network/flannel", "flannel": programs + "/runtime/plugins/flannel", "bin/cp": host + "/bin/busybox"}
+	write(target, "flannel", flannels, []string{"/opt/bin/flanneld"}, flannel, shell, system, network)
+	write(target, "web", []string{"docker.io/lab/web:1", "docker.io/library/busybox:1.37.0"}, wait, shell)
+	for program, name := range map[string]string{
+		"controller":             "quay.io/metallb/controller:v0.16.2",
+		"speaker":                "quay.io/metallb/speaker:v0.16.2",
+		"local-path-provisioner": "docker.io/rancher/local-path-provisioner:v0.0.37",
+	} {
+		write(target, program, []string{name}, []string{program}, Links{"usr/local/bin/" + program: programs + "/addons/" + program})
+	}
 }
 
 // kubeadm are the words that the one in this folder prints.

@@ -2,6 +2,7 @@
 //!
 //! These take longest, so they begin first, by the name of this file.
 
+use nix8s_lab::CHARTS;
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
@@ -13,6 +14,8 @@ use crate::real::json;
 use crate::real::nix8s;
 use crate::real::pods_reach_each_other;
 use crate::real::secrets;
+use crate::real::set;
+use crate::real::sh;
 use crate::recovery::comes_back_from_a_backup;
 use crate::recovery::comes_back_from_one_member;
 
@@ -44,7 +47,15 @@ fn k3s_is_installed_and_comes_back_from_a_backup_and_from_one_member() {
 fn kubeadm_is_installed_renews_its_certificates_and_comes_back_from_a_backup() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &HOSTS) else { return };
     lab.cluster_of(Distribution::Kubeadm, FIRST, &[]);
-    install(&lab, Distribution::Kubeadm);
+    if lab.has_program_or_skip("helm") {
+        sh(&lab, &format!("cp -r {CHARTS}/kube-flannel ."));
+        set(&lab, "network", "{ cni: flannel }");
+        set(&lab, "helm", "{ charts: { flannel: { chart: ./kube-flannel } } }");
+        secrets(&lab);
+        nix8s(&lab, &["apply", "--yes"], 0);
+    } else {
+        install(&lab, Distribution::Kubeadm);
+    }
     is_well(&lab, &NODES, &Distribution::Kubeadm.version(FIRST));
     pods_reach_each_other(&lab, NODES.len());
     certificates_are_renewed_one_after_the_other(&lab);

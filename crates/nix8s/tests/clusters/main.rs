@@ -2,11 +2,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
+mod addons;
 mod alone;
 mod api;
 mod authorities;
 mod background;
+mod chart;
 mod complete;
+mod cozystack;
 mod created;
 mod doctor;
 mod facts;
@@ -18,8 +21,10 @@ mod killed;
 mod kubeadm;
 mod kubeconfig;
 mod life;
+mod monitoring;
 mod nixos;
 mod node;
+mod object_speed;
 #[path = "../hosts/place.rs"]
 mod place;
 mod pod;

@@ -1,7 +1,9 @@
 //! Shared by the tests of clusters: nix8s in the project's directory, kubectl, and the definition of a healthy cluster.
 
+use std::process::Child;
 use std::process::Command;
 use std::process::Output;
+use std::process::Stdio;
 
 use nix8s_lab::Bucket;
 use nix8s_lab::Cluster;
@@ -78,6 +80,65 @@ pub fn edit(lab: &Lab, change: impl FnOnce(String) -> String) {
     let path = lab.home().join("flake/nix8s.yaml");
     let text = std::fs::read_to_string(&path).unwrap();
     std::fs::write(path, change(text)).unwrap();
+}
+
+/// Gives a key of the cluster a value, in YAML of one line; without one, removes the key.
+pub fn set(lab: &Lab, key: &str, value: &str) {
+    edit(lab, |text| {
+        let others = text.lines().filter(|line| !line.starts_with(&format!("    {key}: ")));
+        let text: String = others.map(|line| format!("{line}\n")).collect();
+        let line = if value.is_empty() { String::new() } else { format!("    {key}: {value}\n") };
+        text.replace("    members:\n", &format!("{line}    members:\n"))
+    });
+}
+
+/// Writes a file of the project.
+pub fn write(lab: &Lab, name: &str, content: &str) {
+    let path = lab.home().join("flake").join(name);
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(path, content).unwrap();
+}
+
+/// The output of a script of the operator's, which must succeed. It has the kubeconfig that nix8s wrote.
+#[track_caller]
+pub fn sh(lab: &Lab, script: &str) -> String {
+    let output = script_of_operator(lab, script).output().unwrap();
+    assert!(output.status.success(), "{script}: {}", text(&output));
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+/// Repeats a script until it succeeds, and returns its output.
+#[track_caller]
+pub fn eventually(lab: &Lab, script: &str) -> String {
+    sh(
+        lab,
+        &format!(
+            "until ({script}) >~/tried 2>&1; do [ $SECONDS -lt 180 ] || {{ cat ~/tried; exit 1; }}; sleep 0.5; done; cat ~/tried"
+        ),
+    )
+}
+
+/// A server on the operator's computer, which ends when this is dropped.
+pub struct Server(Child);
+
+impl Server {
+    pub fn start(lab: &Lab, command: &str) -> Self {
+        let mut server = script_of_operator(lab, &format!("exec {command}"));
+        Self(server.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap())
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn script_of_operator(lab: &Lab, script: &str) -> Command {
+    let mut bash = Command::new("bash");
+    bash.args(["-euo", "pipefail", "-c", script]).current_dir(lab.home().join("flake"));
+    lab.operator(bash.env("KUBECONFIG", lab.home().join(".local/state/nix8s/prod/k8s/kubeconfig")))
 }
 
 /// Applies objects to the cluster.
