@@ -53,8 +53,9 @@ impl LeaseFile {
     }
 }
 
+/// The line break comes first: a full disk may have left half a line, which must not damage this one.
 fn line(lease: &Lease) -> String {
-    serde_json::to_string(lease).map(|text| text + "\n").expect("a lease has an address, a card and a time")
+    format!("\n{}", serde_json::to_string(lease).expect("a lease has an address, a card and a time"))
 }
 
 #[cfg(test)]
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leases_survive_an_incomplete_last_line() {
+    fn leases_survive_incomplete_lines() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("boot/leases");
         let now = Timestamp::UNIX_EPOCH;
@@ -79,8 +80,8 @@ mod tests {
         assert_eq!(before, []);
         for lease in [lease(1, 50), lease(2, 100), lease(1, 100)] {
             file.add(&lease).unwrap();
+            file.file.write_all(&line(&lease).as_bytes()[..12]).unwrap();
         }
-        file.file.write_all(b"{\"ip\":\"10.0").unwrap();
         let after = |seconds| LeaseFile::open(&path, Timestamp::from_second(seconds).unwrap()).unwrap().1;
         assert_eq!(after(60), [lease(1, 100), lease(2, 100)]);
         assert_eq!(after(200), []);
