@@ -25,6 +25,17 @@ const DURATION: Duration = Duration::from_secs(20);
 /// How often it is renewed, and how often others look. Three renewals may fail.
 const PERIOD: Duration = Duration::from_secs(5);
 
+/// How long before the end of its Lease an instance that cannot renew it stops.
+const MARGIN: Duration = Duration::from_secs(2);
+
+/// What came of a request to renew a Lease.
+enum Renewal {
+    Done,
+    /// An earlier request had changed its version.
+    Again,
+    Lost,
+}
+
 /// An answer that comes soon enough for the next renewal.
 async fn in_period<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Result<T, kube::Error> {
     let silent = || kube::Error::Service("the API server does not answer".into());
@@ -95,36 +106,39 @@ impl Election {
     /// Renews the Lease until it is lost, and returns why.
     pub async fn hold(&self, held: &mut Leadership) -> String {
         let mut renewed = Instant::now();
+        let mut why = "the API server does not answer".to_owned();
         loop {
-            sleep(PERIOD).await;
-            let transitions = held.0.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or(0);
-            let acquired = held.0.spec.as_ref().and_then(|spec| spec.acquire_time.clone());
-            let spec = LeaseSpec { acquire_time: acquired, ..self.spec(transitions) };
-            let lease = Lease { spec: Some(spec), ..held.0.clone() };
-            let asked = Instant::now();
-            let params = PostParams::default();
-            let why = match in_period(self.api.replace(&self.name, &params, &lease)).await {
-                Ok(lease) => {
-                    (held.0, renewed) = (lease, asked);
-                    continue;
-                }
-                // A request without an answer may have changed the version: this process still holds the Lease if it is named there.
-                Err(kube::Error::Api(status)) if status.code == 409 => {
-                    match in_period(self.api.get(&self.name)).await {
-                        Ok(lease) if self.is_mine(&lease) => {
-                            held.0 = lease;
-                            continue;
-                        }
-                        Ok(_) => return "another instance leads".to_owned(),
-                        Err(error) => error.to_string(),
-                    }
-                }
-                Err(error) => error.to_string(),
+            let renewal = async {
+                sleep(PERIOD).await;
+                (Instant::now(), self.renew(held).await)
             };
-            // Stops before others may begin.
-            if renewed.elapsed() + PERIOD >= DURATION {
-                return format!("the lease {} could not be renewed: {why}", self.name);
+            // Stops before others may begin, also in the middle of a request.
+            match tokio::time::timeout((DURATION - MARGIN).saturating_sub(renewed.elapsed()), renewal).await {
+                Ok((asked, Ok(Renewal::Done))) => renewed = asked,
+                Ok((_, Ok(Renewal::Again))) => {}
+                Ok((_, Ok(Renewal::Lost))) => return "another instance leads".to_owned(),
+                Ok((_, Err(error))) => why = error.to_string(),
+                Err(_) => return format!("the lease {} could not be renewed: {why}", self.name),
             }
+        }
+    }
+
+    async fn renew(&self, held: &mut Leadership) -> Result<Renewal, kube::Error> {
+        let transitions = held.0.spec.as_ref().and_then(|spec| spec.lease_transitions).unwrap_or(0);
+        let acquired = held.0.spec.as_ref().and_then(|spec| spec.acquire_time.clone());
+        let spec = LeaseSpec { acquire_time: acquired, ..self.spec(transitions) };
+        let lease = Lease { spec: Some(spec), ..held.0.clone() };
+        match in_period(self.api.replace(&self.name, &PostParams::default(), &lease)).await {
+            Ok(lease) => {
+                held.0 = lease;
+                Ok(Renewal::Done)
+            }
+            // A request without an answer may have changed the version: this process still holds the Lease if it is named there.
+            Err(kube::Error::Api(status)) if status.code == 409 => {
+                held.0 = in_period(self.api.get(&self.name)).await?;
+                Ok(if self.is_mine(&held.0) { Renewal::Again } else { Renewal::Lost })
+            }
+            Err(error) => Err(error),
         }
     }
 

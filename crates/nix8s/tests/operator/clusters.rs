@@ -125,3 +125,16 @@ fn a_machine_of_its_own_gets_a_system_and_is_free_afterwards() {
     management
         .wait_until("machines/w4", ".status | .appliedConfiguration == null and (.hasConfiguration | not)");
 }
+
+#[test]
+fn a_leader_that_is_cut_off_stops() {
+    let Some(lab) = Lab::start_or_skip(&[]) else { return };
+    let Some(management) = Management::install(&lab) else { return };
+    let mut operator = management.operator("one");
+    let lease = "/apis/coordination.k8s.io/v1/namespaces/nix8s-system/leases/nix8s-operator";
+    management.server.wait_until(lease, ".spec | .renewTime > .acquireTime");
+    management.server.cut();
+    assert_eq!(operator.process.wait().unwrap().code(), Some(1));
+    let log = std::fs::read_to_string(lab.home().join("one.log")).unwrap();
+    assert!(log.contains("could not be renewed"), "{log}");
+}
