@@ -21,6 +21,7 @@ use crate::setting::form;
 use crate::setting::form::Form;
 use crate::syntax::Diagnostic;
 use crate::syntax::Severity;
+use crate::syntax::json::lay;
 
 /// A value that cannot be used, and its field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -264,18 +265,6 @@ pub(super) fn disk(member: &mut Map<String, Value>, machine: &Machine) {
 
 /// The fact that names the disk for the system.
 pub const SYSTEM_DISK: &str = "systemDisk";
-
-/// Lays a value over another one, key by key.
-pub(super) fn lay(into: &mut Value, from: Value) {
-    match (into, from) {
-        (Value::Object(into), Value::Object(from)) => {
-            for (key, value) in from {
-                lay(into.entry(key).or_insert(Value::Null), value);
-            }
-        }
-        (into, from) => *into = from,
-    }
-}
 
 /// A problem of the document as one of the field that it comes from.
 fn of(problem: &Diagnostic, cluster: &str) -> Refusal {

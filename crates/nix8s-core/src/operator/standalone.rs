@@ -22,6 +22,7 @@ use super::nixos_configuration::ValueType;
 use super::status;
 use super::status::ClusterSeen;
 use crate::lifecycle::Stage;
+use crate::syntax::json::lay;
 
 /// The Kubernetes version in the configuration, which needs one. Nothing of it is installed.
 pub const VERSION: &str = "1.34";
@@ -153,7 +154,7 @@ pub fn document(
         return Err(refusals);
     }
     let mut document = base.unwrap_or_else(|| json!({ "provisioning": { provisioner(configuration): {} } }));
-    convert::lay(
+    lay(
         &mut document,
         json!({
             "clusters": { name.as_str(): { "version": VERSION, "members": members } },
@@ -202,13 +203,13 @@ mod tests {
             "metadata": { "name": name },
             "spec": { "machineRef": { "name": "m1" }, "fullInstall": true },
         });
-        convert::lay(&mut value, more.clone());
+        lay(&mut value, more.clone());
         serde_json::from_value(value).unwrap()
     }
 
     fn machines(more: &Value) -> BTreeMap<String, Machine> {
         let mut value = json!({ "metadata": { "name": "m1" }, "spec": { "ipAddress": "10.0.0.1" } });
-        convert::lay(&mut value, more.clone());
+        lay(&mut value, more.clone());
         [("m1".to_owned(), serde_json::from_value(value).unwrap())].into()
     }
 
@@ -248,7 +249,7 @@ mod tests {
         own.spec.on_remove_flake = Some("#minimal".to_owned());
         let member = json!({ "clusters": { "site": { "members": { "m1": { "role": "none" } } } } });
         let mut base = json!({ "provisioning": { provisioner(&own): {} } });
-        convert::lay(&mut base, member);
+        lay(&mut base, member);
         assert!(document(&own, &machines(&json!({})), Some(base)).is_ok());
     }
 

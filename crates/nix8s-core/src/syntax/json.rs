@@ -91,3 +91,16 @@ fn json(tree: &Tree, is_kept: fn(&Entry) -> bool) -> serde_json::Value {
         }
     }
 }
+
+/// Merges a value into another: maps key by key, anything else replaces. `null` is kept, because in Helm's values it
+/// removes a default of the chart.
+pub fn lay(into: &mut serde_json::Value, over: serde_json::Value) {
+    match (into, over) {
+        (serde_json::Value::Object(into), serde_json::Value::Object(over)) => {
+            for (key, over) in over {
+                lay(into.entry(key).or_insert(serde_json::Value::Null), over);
+            }
+        }
+        (into, over) => *into = over,
+    }
+}

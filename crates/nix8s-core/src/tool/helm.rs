@@ -71,18 +71,6 @@ pub fn template(
     Command::here(argv, SHORT).reading(values)
 }
 
-/// Merges values into others as Helm does: maps key by key. `null` is kept, because it removes a default of the chart.
-pub fn lay(values: &mut Value, over: Value) {
-    match (values, over) {
-        (Value::Object(values), Value::Object(over)) => {
-            for (key, over) in over {
-                lay(values.entry(key).or_insert(Value::Null), over);
-            }
-        }
-        (values, over) => *values = over,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

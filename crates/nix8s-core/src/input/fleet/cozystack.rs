@@ -15,7 +15,6 @@ use crate::model::ObjectSet;
 use crate::platform::PACKAGE;
 use crate::syntax::json;
 use crate::syntax::tree::Tree;
-use crate::tool::helm;
 
 /// The name of the object set with the Package. The pod network is installed with it.
 pub const SET: &str = "cozystack";
@@ -63,7 +62,7 @@ pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
     });
     let mut values = json!({ "networking": networking, "publishing": publishing });
     if let Some(own) = cozystack.get("values") {
-        helm::lay(&mut values, json::verbatim(own));
+        json::lay(&mut values, json::verbatim(own));
     }
     let object = json!({
         "apiVersion": "cozystack.io/v1alpha1",

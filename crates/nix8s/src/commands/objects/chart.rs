@@ -11,6 +11,7 @@ use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::generated;
+use nix8s_core::syntax::json::lay;
 use nix8s_core::tool::helm;
 use nix8s_core::tool::helm::Remote;
 use serde_json::Value;
@@ -79,10 +80,10 @@ fn laid(chart: &Chart, places: &Places) -> Result<(Chart, bool), String> {
         }
         is_secret = was_encrypted;
         let own = read::objects(content.expose()).map_err(|why| unparsed(&path, &why, was_encrypted))?;
-        own.into_iter().for_each(|own| helm::lay(&mut values, own));
+        own.into_iter().for_each(|own| lay(&mut values, own));
     }
     if let Some(own) = &chart.values {
-        helm::lay(&mut values, own.clone());
+        lay(&mut values, own.clone());
     }
     Ok((Chart { values: Some(values), values_file: None, ..chart.clone() }, is_secret))
 }
