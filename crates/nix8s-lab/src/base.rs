@@ -17,6 +17,9 @@ use crate::missing;
 /// The script that creates it.
 const SCRIPT: &str = include_str!("script/base.sh");
 
+/// The script that creates other roots from it.
+const EXTEND: &str = include_str!("script/extend.sh");
+
 /// The Debian mirror, unless `$NIX8S_LAB_MIRROR` is set.
 const MIRROR: &str = "http://deb.debian.org/debian";
 
@@ -31,19 +34,28 @@ pub fn cache() -> PathBuf {
 /// The root file system. It is created if it does not exist yet; another program that needs it meanwhile
 /// waits.
 pub fn root() -> Result<PathBuf, LabError> {
-    debian("base", "", "")
-}
-
-/// A Debian root with additional packages, modified by a script.
-pub fn debian(name: &str, packages: &str, script: &str) -> Result<PathBuf, LabError> {
-    kept(name, &[SCRIPT, packages, script], |target| {
+    kept("base", &[SCRIPT], |target| {
         if !missing::is_there("debootstrap") {
             return Err(LabError::Missing("there is no debootstrap (Debian: debootstrap)".to_owned()));
         }
         eprintln!("Making the root of the lab's hosts in {}: a minute or two, once.", target.display());
         let mut command = Command::new("unshare");
-        command.args(["--mount", "sh", "-c", SCRIPT, "base"]).arg(target).args([packages, script]);
+        command.args(["--mount", "sh", "-c", SCRIPT, "base"]).arg(target);
         made("make a Debian root with debootstrap", command)
+    })
+}
+
+/// That root with additional packages, modified by a script.
+pub fn debian(name: &str, packages: &str, script: &str) -> Result<PathBuf, LabError> {
+    let base = root()?;
+    kept(name, &[SCRIPT, EXTEND, packages, script], |target| {
+        eprintln!("Making a root with more programs in {}: a minute or two, once.", target.display());
+        let mut command = Command::new("unshare");
+        command
+            .args(["--mount", "sh", "-c", EXTEND, "extend"])
+            .args([target, &base])
+            .args([packages, script]);
+        made("install packages of Debian", command)
     })
 }
 

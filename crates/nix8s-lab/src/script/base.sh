@@ -1,10 +1,8 @@
 #!/bin/sh
-# Makes the root that hosts and the operator begin with: base.sh TARGET [PACKAGES SCRIPT]
-# With more packages, separated by spaces, and what is then run in it.
+# Makes the root that hosts and the operator begin with: base.sh TARGET
 # In memory first, because dpkg waits for the disk after each file; then as a whole to its place.
 set -eu
 target=$1
-more=${2-}
 curl --silent --show-error --fail --location --retry 3 --output /dev/null "$NIX8S_LAB_MIRROR/dists/trixie/Release" || exit 75
 made=$(mktemp -d)
 mount -t tmpfs -o size=3g,mode=755 tmpfs "$made"
@@ -16,12 +14,6 @@ packages=$packages,libdbi-perl
 packages=$packages,busybox-static,haproxy,conntrack,ethtool,iptables,kmod,runc,socat
 debootstrap --variant=minbase --include="$packages" trixie "$made" "$NIX8S_LAB_MIRROR" >&2
 chroot "$made" systemctl --quiet disable haproxy.service
-if [ -n "$more" ]; then
-  chroot "$made" apt-get -qq update >&2
-  # shellcheck disable=SC2086
-  DEBIAN_FRONTEND=noninteractive chroot "$made" apt-get -qq --yes --no-install-recommends install $more >&2
-  chroot "$made" bash -c "$3" >&2
-fi
 rm -rf "$made"/var/cache/apt/archives/*.deb "$made"/var/lib/apt/lists/* "$made"/usr/share/doc "$made"/usr/share/man
 rm -f "$made"/etc/ssh/ssh_host_* "$made"/etc/machine-id "$made"/etc/hostname "$made"/etc/resolv.conf
 mkdir -p "$made"/etc/nix "$made"/etc/systemd/journald.conf.d "$made"/root/.ssh
