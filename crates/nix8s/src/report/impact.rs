@@ -156,11 +156,12 @@ pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
             let path = disk.paths.iter().find(|path| path.contains("/by-id/")).or(disk.paths.first());
             let path = path.map_or("", String::as_str);
             let verb = if disk.content == DiskContent::Empty { "installs on" } else { "erases" };
-            lines.push(format!(
-                "{verb} {path} of {machine}: {}, serial number {}",
-                size(disk.size),
-                disk.serial
-            ));
+            let serial = if disk.serial.is_empty() {
+                "no serial number".to_owned()
+            } else {
+                format!("serial number {}", disk.serial)
+            };
+            lines.push(format!("{verb} {path} of {machine}: {}, {serial}", size(disk.size)));
         }
     }
     lines
