@@ -40,7 +40,7 @@ let
         description = "A file with environment variables such as secrets, NAME=value on each line, readable only for root (`EnvironmentFile=` in systemd.exec(5)).";
         example = "/run/secrets/nix8s.env";
       };
-      boot.enable = lib.mkEnableOption "the boot server for the cluster's machines (`nix8s pxe serve`). Open UDP 67, 69 and 4011 and TCP 8080 in the firewall";
+      boot.enable = lib.mkEnableOption "the boot server for the cluster's machines (`nix8s pxe serve`). Open UDP 67, 69 and 4011 and TCP 8080 and 8443 in the firewall";
       extraArgs = mkOption {
         type = types.listOf types.str;
         default = [ ];
@@ -64,6 +64,7 @@ let
         config.nix.package
         pkgs.age
         pkgs.git
+        pkgs.openssh
         pkgs.sops
       ];
       environment = environment name;

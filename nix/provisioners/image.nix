@@ -101,11 +101,15 @@ in
       after = [ "network-online.target" ];
       path = [
         config.systemd.package
+        # For the script that looks for the identity mark.
+        pkgs.bash
         pkgs.util-linux
       ];
       serviceConfig = {
         Type = "oneshot";
         RemainAfterExit = true;
+        # The names and partitions of disks come from udev.
+        ExecStartPre = "-${lib.getExe' config.systemd.package "udevadm"} settle";
         ExecStart = "${lib.getExe' nix8sPackage "nix8s"} on-node discover";
         StandardOutput = "journal+console";
       };

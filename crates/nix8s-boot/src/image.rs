@@ -9,7 +9,8 @@ use std::path::PathBuf;
 
 use nix8s_core::model::MachineName;
 
-use crate::cpu::Cpu;
+use crate::kernel::Cpu;
+use crate::kernel::Header;
 
 /// The image for unknown machines, and for those without an image of their own.
 pub const ANY: &str = "installer";
@@ -54,8 +55,8 @@ pub struct Image {
     /// The machine that it is for, or `ANY`.
     whose: MachineName,
     directory: PathBuf,
-    /// `None` if the kernel does not say it.
-    cpu: Option<Cpu>,
+    /// The header of its kernel, if that has one.
+    pub header: Option<Header>,
 }
 
 /// The available images.
@@ -114,14 +115,14 @@ impl Images {
         };
         let mut begin = Vec::new();
         File::open(kernel)?.take(HEADER).read_to_end(&mut begin)?;
-        let cpu = Cpu::of_kernel(&begin);
-        self.all.push(Image { name, arguments, whose: whose.clone(), directory, cpu });
+        let header = Header::of(&begin);
+        self.all.push(Image { name, arguments, whose: whose.clone(), directory, header });
         Ok(())
     }
 
     /// The first image of these machines that runs on this processor.
     pub fn first<'a>(&self, machines: impl IntoIterator<Item = &'a str>, cpu: Option<Cpu>) -> Option<&Image> {
-        let fits = |image: &&Image| image.cpu.zip(cpu).is_none_or(|(one, other)| one == other);
+        let fits = |image: &&Image| image.header.zip(cpu).is_none_or(|(header, cpu)| header.cpu == cpu);
         machines
             .into_iter()
             .find_map(|machine| self.all.iter().filter(fits).find(|image| image.whose.as_str() == machine))

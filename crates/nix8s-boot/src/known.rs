@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
 
+use jiff::Timestamp;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
@@ -13,6 +14,8 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
 use nix8s_core::tool::on_node::report::PublicKey;
+
+use crate::reports::AcceptedReport;
 
 /// What a machine boots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,8 +67,26 @@ pub struct Fleet {
     pub taken: Vec<Ipv4Addr>,
     /// Further network cards of configured machines, as these reported them, each with the configured one.
     pub others: BTreeMap<MacAddr, MacAddr>,
-    /// Public keys that may log in to installers.
-    pub logins: Vec<PublicKey>,
+    /// Machines whose installers have found the identity mark on a disk, and when.
+    pub marked: BTreeMap<MacAddr, Timestamp>,
+    /// Who may log in to installers.
+    pub logins: Logins,
+}
+
+/// The deploy keys of the clusters whose secrets could be read.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Logins {
+    /// The public key of each; `None` if it has not been generated yet.
+    pub of: BTreeMap<ClusterName, Option<PublicKey>>,
+}
+
+impl Logins {
+    /// The keys for a machine of this cluster, or for an unknown one. `None` if they do not exist yet: nix8s could not log in.
+    pub fn keys(&self, cluster: Option<&ClusterName>) -> Option<Vec<PublicKey>> {
+        let wanted = || self.of.iter().filter(|(name, _)| cluster.is_none_or(|cluster| cluster == *name));
+        let keys: Vec<PublicKey> = wanted().filter_map(|(_, key)| key.clone()).collect();
+        (!keys.is_empty() || wanted().count() == 0).then_some(keys)
+    }
 }
 
 impl Fleet {
@@ -84,15 +105,42 @@ impl Fleet {
         }
     }
 
-    /// Adds the cards that machines have reported: firmware tries each of them, and some loaders only see the one that they were
-    /// started from.
-    pub fn with_cards(mut self, machines: &[Vec<MacAddr>]) -> Self {
-        for cards in machines {
-            let Some(known) = cards.iter().find(|mac| self.machines.contains_key(*mac)) else { continue };
-            let others = cards.iter().filter(|mac| !self.machines.contains_key(*mac));
-            self.others.extend(others.map(|mac| (*mac, *known)));
+    /// Adds what machines have reported: their marks, and all their cards. Firmware tries each card, and some loaders only see the one
+    /// that they were started from.
+    pub fn with_reports<'a>(mut self, reports: impl IntoIterator<Item = &'a AcceptedReport>) -> Self {
+        for reported in reports {
+            let known = reported.cards().find(|mac| self.machines.contains_key(mac));
+            if let Some(known) = known {
+                let others = reported.cards().filter(|mac| !self.machines.contains_key(mac));
+                self.others.extend(others.map(|mac| (mac, known)));
+            }
+            if reported.report.is_installed {
+                self.marked.insert(known.unwrap_or(reported.mac), reported.at);
+            }
         }
         self
+    }
+
+    /// What the machine with this configured card boots, and the reason for messages.
+    pub fn boots(&self, mac: MacAddr, discovers: Discovers) -> (Boots, String) {
+        let because = |boots, why: &str| (boots, why.to_owned());
+        let is_marked = self.marked.contains_key(&mac);
+        match (self.machines.get(&mac).map(|known| &known.life), discovers) {
+            (Some(Life::New), _) if is_marked => because(
+                Boots::Disk,
+                "its disk has a system of nix8s: `nix8s apply --serve --erase` approves erasing it",
+            ),
+            (Some(Life::New), _) => because(Boots::Installer, "it was never installed"),
+            (Some(Life::Approved), _) => because(Boots::Installer, "installing it again is approved"),
+            (Some(Life::Installed), _) => because(Boots::Disk, "it is installed"),
+            (Some(Life::Installing(_)), _) => because(Boots::Disk, "it was being installed"),
+            (Some(Life::LeftAlone(why)), _) => (Boots::Disk, why.clone()),
+            (None, _) if is_marked => {
+                because(Boots::Disk, "it is not configured, and its disk has a system of nix8s")
+            }
+            (None, Discovers::Yes) => because(Boots::Discovery, "it is not configured"),
+            (None, Discovers::No(why)) => (Boots::Nothing, format!("it is not configured, and {why}")),
+        }
     }
 
     /// The configured card of the machine with this card; the same one if the machine is not known.
@@ -138,20 +186,6 @@ fn life(machine: &Machine, history: &History, approved: &BTreeSet<MachineName>) 
         return Life::Approved;
     }
     if before.provisioned.is_some() || before.joined.is_some() { Life::Installed } else { Life::New }
-}
-
-/// What a machine boots, and the reason for messages.
-pub fn boots(known: Option<&Known>, discovers: Discovers) -> (Boots, String) {
-    let because = |boots, why: &str| (boots, why.to_owned());
-    match (known.map(|known| &known.life), discovers) {
-        (Some(Life::New), _) => because(Boots::Installer, "it was never installed"),
-        (Some(Life::Approved), _) => because(Boots::Installer, "installing it again is approved"),
-        (Some(Life::Installed), _) => because(Boots::Disk, "it is installed"),
-        (Some(Life::Installing(_)), _) => because(Boots::Disk, "it was being installed"),
-        (Some(Life::LeftAlone(why)), _) => (Boots::Disk, why.clone()),
-        (None, Discovers::Yes) => because(Boots::Discovery, "it is not configured"),
-        (None, Discovers::No(why)) => (Boots::Nothing, format!("it is not configured, and {why}")),
-    }
 }
 
 /// Whether unknown machines boot the discovery image.

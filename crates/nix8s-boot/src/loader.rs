@@ -5,24 +5,40 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// File names of loaders, the best first: those that use the firmware's own driver work with any card.
+/// File names of loaders, the best first: the signed ones work with and without Secure Boot, and those that use the firmware's own
+/// driver work with any card.
 type Names = &'static [&'static str];
 
-/// Loaders by the architecture numbers of firmware. The names are those of iPXE's releases and of distributions' packages.
+/// Loaders by the architecture numbers of firmware. The names are those of iPXE's `ipxeboot.tar.gz` and of distributions' packages.
 const LOADERS: &[(&[u16], &str, Names)] = &[
-    (&[0], "BIOS", &["undionly.kpxe", "undionly.kkpxe", "ipxe.pxe"]),
+    (&[0], "BIOS", &["x86_64/undionly.kpxe", "undionly.kpxe", "undionly.kkpxe", "ipxe.pxe"]),
     // 9 is EBC, which some 64-bit firmware sends.
-    (&[7, 9, 16], "UEFI x86-64", &["x86_64/snponly.efi", "snponly.efi", "x86_64/ipxe.efi", "ipxe.efi"]),
-    // 22 and 24 are U-Boot.
     (
-        &[11, 19, 22, 24],
+        &[7, 9, 16],
+        "UEFI x86-64",
+        &["x86_64-sb/snponly-shim.efi", "x86_64/snponly.efi", "snponly.efi", "x86_64/ipxe.efi", "ipxe.efi"],
+    ),
+    (
+        &[11, 19],
         "UEFI arm64",
-        &["arm64/snponly.efi", "snponly-arm64.efi", "arm64/ipxe.efi", "ipxe-arm64.efi"],
+        &[
+            "arm64-sb/snponly-shim.efi",
+            "arm64/snponly.efi",
+            "snponly-arm64.efi",
+            "arm64/ipxe.efi",
+            "ipxe-arm64.efi",
+        ],
     ),
 ];
 
-/// The size limit of a loader. iPXE with every driver has 1 MB.
-const BYTES_MAX: u64 = 16 << 20;
+/// The directory with the firmware of a Raspberry Pi.
+pub const RASPBERRY: &str = "raspberry";
+
+/// The first script of iPXE.
+pub const SCRIPT: &str = "autoexec.ipxe";
+
+/// The size limit of all loaders together. iPXE with every driver has 1 MB, the firmware of a Raspberry Pi 30.
+const BYTES_MAX: u64 = 64 << 20;
 
 /// The name of an architecture in messages.
 pub fn architecture(number: u16) -> String {
@@ -38,28 +54,40 @@ pub struct Loaders {
 }
 
 impl Loaders {
-    /// Reads the loaders in a directory.
+    /// Adds the loaders in a directory, for architectures that have none yet.
     ///
     /// # Errors
-    /// When one exists and cannot be read, or is too large.
-    pub fn read(directory: &Path) -> io::Result<Self> {
-        let mut files = BTreeMap::new();
-        for name in LOADERS.iter().flat_map(|(_, _, names)| *names) {
-            let path = directory.join(name);
-            match std::fs::metadata(&path) {
-                Ok(file) if file.is_file() && file.len() > BYTES_MAX => {
-                    let message = format!("{name} has {} bytes, too many for a loader", file.len());
-                    return Err(io::Error::new(io::ErrorKind::InvalidData, message));
-                }
-                Ok(file) if file.is_file() => {
-                    files.insert((*name).to_owned(), std::fs::read(&path)?.into());
-                }
-                Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(error),
+    /// When one exists and cannot be read, or they are too large.
+    pub fn read(&mut self, directory: &Path) -> io::Result<()> {
+        for (numbers, _, names) in LOADERS {
+            let best = names.iter().find(|name| directory.join(name).is_file());
+            if let Some(name) = best.filter(|_| self.of(numbers[0]).is_none()) {
+                // A shim loads iPXE from its own directory.
+                let shim = name.split_once('/').filter(|(_, file)| file.contains("shim"));
+                self.add(directory, shim.map_or(name, |(folder, _)| folder))?;
             }
         }
-        Ok(Self { files })
+        if !self.has_raspberry() && directory.join(RASPBERRY).is_dir() {
+            self.add(directory, RASPBERRY)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a file, or all files of a directory.
+    fn add(&mut self, directory: &Path, name: &str) -> io::Result<()> {
+        let path = directory.join(name);
+        let about = std::fs::metadata(&path)?;
+        if about.is_dir() {
+            return std::fs::read_dir(path)?.try_for_each(|entry| {
+                self.add(directory, &format!("{name}/{}", entry?.file_name().to_string_lossy()))
+            });
+        }
+        if about.len() + self.files.values().map(|file| file.len() as u64).sum::<u64>() > BYTES_MAX {
+            let message = format!("with {name}, the loaders have more than {} MiB", BYTES_MAX >> 20);
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
+        self.files.insert(name.to_owned(), std::fs::read(path)?.into());
+        Ok(())
     }
 
     /// Adds a generated file.
@@ -68,9 +96,23 @@ impl Loaders {
         self
     }
 
-    /// The file that a client requests. Some clients send a leading slash, or backslashes.
+    /// The file that a client requests. Some clients send additional slashes, or backslashes.
     pub fn get(&self, name: &str) -> Option<&Arc<[u8]>> {
-        self.files.get(name.replace('\\', "/").trim_start_matches('/'))
+        let parts: Vec<&str> = name.split(['/', '\\']).filter(|part| !part.is_empty()).collect();
+        let is_serial = |part: &str| part.len() == 8 && part.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let plain = match parts.as_slice() {
+            // iPXE looks in the directory that it was loaded from.
+            [.., SCRIPT] => SCRIPT.to_owned(),
+            // A Raspberry Pi looks in a directory with its serial number.
+            [serial, rest @ ..] if is_serial(serial) => rest.join("/"),
+            _ => parts.join("/"),
+        };
+        self.files.get(&plain).or_else(|| self.files.get(&format!("{RASPBERRY}/{plain}")))
+    }
+
+    /// Whether there is firmware for a Raspberry Pi.
+    pub fn has_raspberry(&self) -> bool {
+        self.files.contains_key(&format!("{RASPBERRY}/config.txt"))
     }
 
     /// The name of the best loader for an architecture, if there is one.
@@ -82,7 +124,10 @@ impl Loaders {
     /// The supported kinds of firmware, and the loader for each.
     pub fn served(&self) -> Vec<(&'static str, &'static str)> {
         let kinds = LOADERS.iter();
-        kinds.filter_map(|(numbers, name, _)| Some((*name, self.of(*numbers.first()?)?))).collect()
+        kinds
+            .filter_map(|(numbers, name, _)| Some((*name, self.of(*numbers.first()?)?)))
+            .chain(self.has_raspberry().then_some(("Raspberry Pi", RASPBERRY)))
+            .collect()
     }
 }
 
@@ -121,5 +166,27 @@ mod tests {
         for name in ["", "/", "../undionly.kpxe", "arm64/../ipxe.efi", "/etc/passwd", "arm64"] {
             assert!(loaders.get(name).is_none(), "{name}");
         }
+    }
+
+    #[test]
+    fn each_architecture_gets_its_loader_from_the_first_directory_that_has_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let own = "x86_64-sb/snponly-shim.efi x86_64-sb/snponly.efi ipxe.pxe raspberry/config.txt raspberry/overlays/a.dtbo secret";
+        let mut loaders = Loaders::default().with(SCRIPT, b"");
+        for (folder, names) in [("own", own), ("packaged", "undionly.kpxe snponly.efi ipxe-arm64.efi")] {
+            for path in names.split(' ').map(|name| directory.path().join(folder).join(name)) {
+                std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+                std::fs::write(path, "x").unwrap();
+            }
+            loaders.read(&directory.path().join(folder)).unwrap();
+        }
+        let served: Vec<&str> = loaders.served().into_iter().map(|(_, file)| file).collect();
+        assert_eq!(served, ["ipxe.pxe", "x86_64-sb/snponly-shim.efi", "ipxe-arm64.efi", "raspberry"]);
+        for name in
+            ["x86_64-sb//snponly.efi", "x86_64-sb/autoexec.ipxe", "config.txt", "1a2b3c4d/overlays/a.dtbo"]
+        {
+            assert!(loaders.get(name).is_some(), "{name}");
+        }
+        assert!(loaders.get("secret").is_none());
     }
 }

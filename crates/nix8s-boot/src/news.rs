@@ -22,4 +22,77 @@ pub struct News {
     pub got: String,
     /// The reason.
     pub why: String,
+    /// The kind of problem, if it is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Problem>,
+}
+
+/// Something that keeps machines from booting, or that no client should send.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(into = "&str")]
+pub enum Problem {
+    /// A packet or request could not be parsed.
+    Malformed,
+    /// All addresses of the range are in use.
+    NoAddress,
+    /// A client found its address in use.
+    AddressInUse,
+    /// Another server assigns addresses too.
+    OtherServer,
+    /// A limit on connections, transfers or unknown machines was reached.
+    Limit,
+    /// A report had no valid token.
+    Token,
+    /// A lease, token or report could not be written.
+    NotStored,
+}
+
+impl Problem {
+    /// All problems.
+    pub const ALL: [Self; 7] = [
+        Self::Malformed,
+        Self::NoAddress,
+        Self::AddressInUse,
+        Self::OtherServer,
+        Self::Limit,
+        Self::Token,
+        Self::NotStored,
+    ];
+}
+
+impl From<Problem> for &str {
+    fn from(problem: Problem) -> Self {
+        match problem {
+            Problem::Malformed => "malformed",
+            Problem::NoAddress => "no-address",
+            Problem::AddressInUse => "address-in-use",
+            Problem::OtherServer => "other-server",
+            Problem::Limit => "limit",
+            Problem::Token => "token",
+            Problem::NotStored => "not-stored",
+        }
+    }
+}
+
+impl News {
+    /// A request and its answer, of a sender that is not named yet.
+    pub fn new(asked: impl Into<String>, got: impl Into<String>, why: impl Into<String>) -> Self {
+        let (asked, got, why) = (asked.into(), got.into(), why.into());
+        Self { mac: None, ip: None, machine: None, asked, got, why, problem: None }
+    }
+
+    /// Names the sender by its card, and by its name if it is configured.
+    pub fn of(self, mac: MacAddr, machine: Option<MachineName>) -> Self {
+        Self { mac: Some(mac), machine, ..self }
+    }
+
+    /// Names the sender by its address.
+    pub fn at(self, ip: IpAddr) -> Self {
+        Self { ip: Some(ip), ..self }
+    }
+
+    /// Marks it as a problem.
+    pub fn is(self, problem: Problem) -> Self {
+        Self { problem: Some(problem), ..self }
+    }
 }

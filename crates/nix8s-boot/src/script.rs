@@ -1,21 +1,59 @@
-//! Scripts for iPXE, which loads everything after the loader. Strings in them are constants, or of types that cannot
-//! contain a command.
+//! Scripts for iPXE, which loads everything after the loader, and the same for U-Boot. Strings in them are constants, or of types that
+//! cannot contain a command.
 
 use std::net::SocketAddrV4;
 
 use nix8s_core::model::MacAddr;
 
+/// What a machine does next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Start {
+    /// It boots a kernel of the server.
+    Linux {
+        /// A line for its console.
+        title: String,
+        /// The name of the image.
+        image: String,
+        /// The kernel's arguments.
+        arguments: String,
+    },
+    /// It asks again in a while, for this reason.
+    Wait(&'static str),
+    /// It continues with its next boot device, after this line on its console.
+    Next(String),
+}
+
+impl Start {
+    /// The script for iPXE.
+    pub fn for_ipxe(&self, server: SocketAddrV4) -> String {
+        match self {
+            Self::Linux { title, image, arguments } => linux(server, title, image, arguments),
+            Self::Wait(why) => format!("#!ipxe\n{}", failed(why, server)),
+            Self::Next(title) => next(title),
+        }
+    }
+
+    /// The menu for U-Boot, in which an unchanged iPXE hangs: that waits for interrupts, and U-Boot has none (ipxe/ipxe#1442). Without
+    /// a menu, U-Boot continues with its next boot device.
+    pub fn for_u_boot(&self) -> Option<String> {
+        let Self::Linux { title, image, arguments } = self else { return None };
+        Some(format!(
+            "default nix8s\nlabel nix8s\nmenu label {title}\nkernel image/{image}/kernel\ninitrd image/{image}/initrd\nappend {arguments}\n"
+        ))
+    }
+}
+
 /// The first script of every iPXE, however it was started: it requests the script for this machine. It also sends the
-/// cards that it did not boot from, because the configuration may have one of those, and what it runs on.
+/// cards that it did not boot from, because the configuration may have one of those, what it runs on, and whether Secure Boot is on.
 pub fn first(server: SocketAddrV4) -> String {
     let others: Vec<String> = (0..CARDS).map(|card| format!("${{net{card}/mac:hexhyp}}")).collect();
     format!(
         "#!ipxe\n\
          isset ${{netX/ip}} || dhcp || goto failed\n\
-         chain --replace --autofree http://{server}/boot/${{netX/mac:hexhyp}}?arch=${{buildarch}}&others={} || goto failed\n\
+         chain --replace --autofree http://{server}/boot/${{netX/mac:hexhyp}}?arch=${{buildarch}}&secure=${{efi/SecureBoot:int8}}&others={} || goto failed\n\
          {}",
         others.join(","),
-        failed("could not ask nix8s what to boot", &format!("http://{server}/autoexec.ipxe"))
+        failed("could not ask nix8s what to boot", server)
     )
 }
 
@@ -23,9 +61,8 @@ pub fn first(server: SocketAddrV4) -> String {
 const CARDS: usize = 4;
 
 /// Loads a kernel and its initrd from the server.
-pub fn linux(server: SocketAddrV4, mac: MacAddr, title: &str, image: &str, arguments: &str) -> String {
+fn linux(server: SocketAddrV4, title: &str, image: &str, arguments: &str) -> String {
     let files = format!("http://{server}/image/{image}");
-    let again = format!("http://{server}/boot/{}", dashed(mac));
     // UEFI finds the initrd by its name in the arguments.
     format!(
         "#!ipxe\n\
@@ -34,13 +71,13 @@ pub fn linux(server: SocketAddrV4, mac: MacAddr, title: &str, image: &str, argum
          initrd --name initrd {files}/initrd || goto failed\n\
          boot || goto failed\n\
          {}",
-        failed("could not load the installer", &again)
+        failed("could not load the installer", server)
     )
 }
 
 /// Continues with the next boot device. A BIOS gets the first disk, because some hang when a loader exits. UEFI gets an
 /// error, because some firmware opens its menu after a success.
-pub fn next(title: &str) -> String {
+fn next(title: &str) -> String {
     format!(
         "#!ipxe\n\
          echo nix8s: {title}\n\
@@ -49,13 +86,16 @@ pub fn next(title: &str) -> String {
     )
 }
 
-fn failed(what: &str, again: &str) -> String {
+/// Starts again from the first script, without the files that were loaded so far.
+fn failed(what: &str, server: SocketAddrV4) -> String {
     format!(
         ":failed\n\
          echo nix8s: {what}; trying again in 10 seconds\n\
          sleep 10\n\
          isset ${{netX/ip}} || dhcp ||\n\
-         chain --replace --autofree {again} || goto failed\n"
+         imgfree kernel ||\n\
+         imgfree initrd ||\n\
+         chain --replace --autofree http://{server}/autoexec.ipxe || goto failed\n"
     )
 }
 
@@ -76,11 +116,9 @@ mod tests {
 
     #[test]
     fn scripts_ask_the_server_boot_linux_or_continue_with_the_disk() {
-        let mac = "52:54:00:12:34:56".parse().unwrap();
         assert_snapshot!(first(server()));
         assert_snapshot!(linux(
             server(),
-            mac,
             "lab-w1 boots its installer",
             "lab-w1",
             "init=/nix/store/x/init quiet"

@@ -1,22 +1,20 @@
-//! The sockets: only this module receives and sends packets.
+//! The sockets, and the loops that receive and send packets.
 
 use std::io;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
-use std::net::SocketAddrV4;
 use std::sync::Arc;
-use std::sync::PoisonError;
 use std::time::Duration;
 use std::time::Instant;
 
 use jiff::Timestamp;
 use nix8s_core::model::DhcpMode;
 use socket2::Domain;
-use socket2::Protocol;
 use socket2::Socket;
 use socket2::Type;
 use tokio::net::TcpListener;
 use tokio::net::UdpSocket;
+use tokio::task::JoinSet;
 
 use crate::dhcp;
 use crate::dhcp::Port;
@@ -24,15 +22,22 @@ use crate::dhcp::packet::Packet;
 use crate::http;
 use crate::interface::Interface;
 use crate::news::News;
+use crate::news::Problem;
 use crate::server::Server;
 use crate::state::Settings;
 use crate::tftp;
 use crate::tftp::Transfers;
+use crate::tftp::content::Files;
+use crate::tls::Identity;
 
 /// The longest packet that clients send. TFTP clients may ask for larger blocks, but only receive them.
 const PACKET_MAX: usize = 2048;
 /// The interval at which transfers without an answer are checked.
 const TICK: Duration = Duration::from_millis(50);
+/// Room for a packet of each of some thousand machines. The kernel reduces it to `net.core.rmem_max`.
+const BUFFER: usize = 4 << 20;
+/// Connections that wait to be accepted.
+const BACKLOG: i32 = 4096;
 
 /// A socket that could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -52,35 +57,57 @@ pub struct NotBound {
 /// The server's sockets; `None` for protocols that are off.
 #[derive(Debug)]
 pub struct Sockets {
-    dhcp: Option<UdpSocket>,
-    boot: Option<UdpSocket>,
-    tftp: Option<UdpSocket>,
-    http: TcpListener,
+    dhcp: Option<Socket>,
+    boot: Option<Socket>,
+    tftp: Option<Socket>,
+    http: Socket,
+    https: Socket,
 }
 
 impl Sockets {
-    /// Opens the sockets on an interface. Must be called inside a Tokio runtime.
-    pub async fn open(interface: &Interface, settings: &Settings) -> Result<Self, NotBound> {
+    /// Opens the sockets on an interface.
+    ///
+    /// # Errors
+    /// When a port is in use, or not allowed.
+    pub fn open(interface: &Interface, settings: &Settings) -> Result<Self, NotBound> {
         let failed = |port, what| {
             let interface = format!("{} ({})", interface.name, interface.ip());
             move |source| NotBound { port, what, interface, source }
         };
         let udp = |ip, port, what| udp(interface, ip, port).map_err(failed(port, what));
+        let tcp = |port, what| tcp((interface.ip(), port).into()).map_err(failed(port, what));
         let answers = settings.dhcp.mode != DhcpMode::Off;
         // Broadcasts do not arrive at a socket with a specific address.
         let all = Ipv4Addr::UNSPECIFIED;
-        let port = settings.http.port();
         Ok(Self {
             dhcp: answers.then(|| udp(all, dhcp::SERVER_PORT, "DHCP")).transpose()?,
             boot: answers.then(|| udp(all, dhcp::BOOT_PORT, "PXE")).transpose()?,
             tftp: settings.tftp.then(|| udp(interface.ip(), tftp::PORT, "TFTP")).transpose()?,
-            http: TcpListener::bind(settings.http).await.map_err(failed(port, "HTTP"))?,
+            http: tcp(settings.http.port(), "HTTP")?,
+            https: tcp(settings.https.port(), "HTTPS")?,
         })
     }
 }
 
-fn udp(interface: &Interface, ip: Ipv4Addr, port: u16) -> io::Result<UdpSocket> {
-    let socket = Socket::new(Domain::IPV4, Type::DGRAM, Some(Protocol::UDP))?;
+/// Gives up the capabilities that opening the sockets needs, for this thread and the threads and programs that it starts.
+///
+/// # Errors
+/// When the kernel refuses.
+pub fn drop_privileges() -> io::Result<()> {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::thread::CapabilitySet;
+        let mut sets = rustix::thread::capabilities(None)?;
+        for set in [&mut sets.effective, &mut sets.permitted, &mut sets.inheritable] {
+            set.remove(CapabilitySet::NET_BIND_SERVICE | CapabilitySet::NET_RAW);
+        }
+        rustix::thread::set_capabilities(None, sets)?;
+    }
+    Ok(())
+}
+
+fn udp(interface: &Interface, ip: Ipv4Addr, port: u16) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV4, Type::DGRAM, None)?;
     // Ignores machines on other networks, and sends broadcasts to this one.
     #[cfg(target_os = "linux")]
     socket.bind_device(Some(interface.name.as_bytes()))?;
@@ -88,103 +115,91 @@ fn udp(interface: &Interface, ip: Ipv4Addr, port: u16) -> io::Result<UdpSocket> 
     let _ = interface;
     socket.set_broadcast(true)?;
     socket.set_nonblocking(true)?;
+    socket.set_recv_buffer_size(BUFFER)?;
+    socket.set_send_buffer_size(BUFFER)?;
     socket.bind(&SocketAddr::from((ip, port)).into())?;
-    UdpSocket::from_std(socket.into())
+    Ok(socket)
+}
+
+fn tcp(at: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(at), Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&at.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket)
 }
 
 impl Server {
-    /// Answers requests until the future is dropped.
+    /// Answers requests until the future is dropped. An interrupted answer needs no cleanup, because machines repeat their requests.
     ///
     /// # Errors
     /// When a socket fails.
-    pub async fn serve(self: Arc<Self>, sockets: Sockets) -> io::Result<()> {
-        let Sockets { dhcp, boot, tftp, http } = sockets;
-        let router = http::router(Arc::clone(&self)).into_make_service_with_connect_info::<SocketAddr>();
-        let web = axum::serve(http, router);
-        // Each future can be dropped between two packets.
-        tokio::select! {
-            ended = self.dhcp(dhcp, Port::Dhcp) => ended,
-            ended = self.dhcp(boot, Port::Boot) => ended,
-            ended = self.tftp(tftp) => ended,
-            ended = web.into_future() => ended,
+    pub async fn serve(self: Arc<Self>, sockets: Sockets, identity: Identity) -> io::Result<()> {
+        let Sockets { dhcp, boot, tftp, http, https } = sockets;
+        let mut tasks = JoinSet::new();
+        for (socket, port) in [(dhcp, Port::Dhcp), (boot, Port::Boot)] {
+            if let Some(socket) = socket {
+                tasks.spawn(Arc::clone(&self).dhcp(UdpSocket::from_std(socket.into())?, port));
+            }
         }
+        if let Some(socket) = tftp {
+            tasks.spawn(Arc::clone(&self).tftp(UdpSocket::from_std(socket.into())?));
+        }
+        tasks.spawn(http::files(Arc::clone(&self), TcpListener::from_std(http.into())?));
+        tasks.spawn(http::reports(self, TcpListener::from_std(https.into())?, identity));
+        tasks.join_next().await.expect("there are tasks")?
     }
 
-    async fn dhcp(&self, socket: Option<UdpSocket>, port: Port) -> io::Result<()> {
-        let Some(socket) = socket else { return std::future::pending().await };
+    async fn dhcp(self: Arc<Self>, socket: UdpSocket, port: Port) -> io::Result<()> {
         let mut buffer = [0; PACKET_MAX];
         loop {
             let (length, SocketAddr::V4(from)) = socket.recv_from(&mut buffer).await? else { continue };
-            // Other packets than DHCP are ignored.
-            let Ok(packet) = Packet::parse(&buffer[..length]) else { continue };
-            let (answer, news) = self.with(|state| state.dhcp(&packet, from, port, Timestamp::now()));
-            if let Some(lease) = answer.lease {
-                let mut file = self.leases.lock().unwrap_or_else(PoisonError::into_inner);
-                if let Some(Err(error)) = file.as_mut().map(|file| file.add(&lease)) {
-                    // Without a record, the address could be assigned twice after a restart.
-                    self.tell(unwritten(&packet, &error));
+            let packet = match Packet::parse(&buffer[..length]) {
+                Ok(packet) => packet,
+                Err(why) => {
+                    let news = News::new("a packet for DHCP", "no answer", why.to_string());
+                    self.tell(news.at((*from.ip()).into()).is(Problem::Malformed));
                     continue;
                 }
+            };
+            let (answer, news) = self.with(|state| state.dhcp(&packet, from, port, Timestamp::now()));
+            // Without a record, the address could be assigned twice after a restart.
+            if let Some(Err(error)) = answer.lease.map(|lease| self.record_lease(lease)) {
+                let news = News::new(
+                    "a DHCP client",
+                    "no address",
+                    format!("its lease could not be stored: {error}"),
+                );
+                self.tell(news.of(packet.mac, None).is(Problem::NotStored));
+                continue;
             }
             if let Some((reply, to)) = answer.reply {
                 // If the reply is lost, the client asks again.
-                let _ = socket.send_to(&reply.write(), to).await;
+                let _ = socket.try_send_to(&reply.write(), to.into());
             }
             news.into_iter().for_each(|news| self.tell(news));
         }
     }
 
-    async fn tftp(&self, socket: Option<UdpSocket>) -> io::Result<()> {
-        let Some(socket) = socket else { return std::future::pending().await };
+    async fn tftp(self: Arc<Self>, socket: UdpSocket) -> io::Result<()> {
         let (began, mut buffer) = (Instant::now(), [0; PACKET_MAX]);
-        let (loaders, mut transfers) = (self.with(|state| state.loaders.clone()), Transfers::default());
-        let mut next = began;
+        let (mut files, mut transfers) = (Files::default(), Transfers::default());
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        // A packet that does not fit into the socket's buffer is lost, as it could be in the network.
+        let mut send = |to, bytes: &[u8]| drop(socket.try_send_to(bytes, to));
         loop {
-            // Receiving can be dropped: a packet is either received completely or stays in the socket.
-            let heard = tokio::time::timeout(TICK, socket.recv_from(&mut buffer)).await;
-            if let Ok(heard) = heard {
-                let (length, from) = heard?;
-                // A packet that does not fit into the socket's buffer is lost, as it could be in the network.
-                let mut send = |bytes: &[u8]| drop(socket.try_send_to(bytes, from));
-                let outcome = transfers.hear(&buffer[..length], from, &loaders, began.elapsed(), &mut send);
-                transferred(outcome, from).into_iter().for_each(|news| self.tell(news));
-            }
-            if Instant::now() >= next {
-                next = Instant::now() + TICK;
-                transfers.tick(began.elapsed(), &mut |to, bytes| drop(socket.try_send_to(bytes, to)));
+            // Both can be dropped: a packet is either received completely or stays in the socket.
+            tokio::select! {
+                heard = socket.recv_from(&mut buffer) => {
+                    let (length, from) = heard?;
+                    let find = |name: &str| files.find(&self, name);
+                    let news = transfers.hear(&buffer[..length], from, find, began.elapsed(), &mut |bytes| send(from, bytes));
+                    news.into_iter().for_each(|news| self.tell(news));
+                }
+                _ = ticks.tick(), if !transfers.is_empty() => transfers.tick(began.elapsed(), &mut send),
             }
         }
     }
-}
-
-fn transferred(outcome: tftp::News, from: SocketAddr) -> Option<News> {
-    let (got, why) = match outcome {
-        tftp::News::None => return None,
-        tftp::News::Sent(name) => (name, "it is a loader"),
-        tftp::News::Refused(name, why) => (format!("no {name}"), why),
-    };
-    Some(News {
-        mac: None,
-        ip: Some(from.ip()),
-        machine: None,
-        asked: "TFTP".to_owned(),
-        got,
-        why: why.to_owned(),
-    })
-}
-
-fn unwritten(packet: &Packet, error: &io::Error) -> News {
-    News {
-        mac: Some(packet.mac),
-        ip: None,
-        machine: None,
-        asked: "a DHCP client".to_owned(),
-        got: "no address".to_owned(),
-        why: format!("its lease could not be written down: {error}"),
-    }
-}
-
-/// The address of the HTTP server on an interface.
-pub fn http_at(interface: &Interface, port: u16) -> SocketAddrV4 {
-    SocketAddrV4::new(interface.ip(), port)
 }

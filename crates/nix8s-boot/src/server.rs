@@ -1,71 +1,222 @@
-//! What the server knows, and where it stores leases and reports.
+//! What the server knows, and how it stores and reports changes. All protocols share it.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::net::IpAddr;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::Mutex;
+use std::sync::MutexGuard;
 use std::sync::PoisonError;
+use std::sync::mpsc;
 use std::sync::mpsc::SyncSender;
+use std::thread;
 
 use jiff::Timestamp;
-use nix8s_core::model::ClusterName;
 use nix8s_core::model::MacAddr;
-use nix8s_core::model::MachineName;
-use nix8s_core::tool::on_node::report::Report;
 use serde::Deserialize;
 use serde::Serialize;
+use tokio::sync::oneshot;
 
-use crate::lease_file::LeaseFile;
+use crate::dhcp::lease::Lease;
+use crate::journal;
+use crate::journal::Journal;
 use crate::news::News;
+use crate::news::Problem;
+use crate::reports;
+use crate::reports::Change;
+use crate::reports::Reports;
+use crate::script::Start;
+use crate::state::Booting;
 use crate::state::State;
+use crate::token::Token;
 
-/// A report that was accepted, and its sender.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// The journal of leases and tokens, in the server's directory.
+const ISSUED: &str = "issued.jsonl";
+/// The journal of reports.
+pub const REPORTS: &str = "reports.jsonl";
+
+/// How many reports may wait for the disk. Each has a connection, of which there are fewer.
+const WAITING_MAX: usize = 8192;
+
+/// Acts on changes of reports before they are recorded: trusts the host keys of configured machines, or no longer.
+pub type Trust = Box<dyn Fn(&[Change]) -> io::Result<()> + Send>;
+
+/// What a machine was given.
+#[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct AcceptedReport {
-    /// The card that the machine booted from, or the one in its configuration.
-    pub mac: MacAddr,
-    /// The machine and its cluster, if it is configured.
-    pub machine: Option<(ClusterName, MachineName)>,
-    /// The address of the sender.
-    pub ip: IpAddr,
-    /// The time of its arrival.
-    pub at: Timestamp,
-    /// The report.
-    pub report: Report,
+enum Issued {
+    Lease(Lease),
+    Token(Token),
 }
 
-/// Stores a report where other processes can read it.
-pub type Keep = Box<dyn Fn(&AcceptedReport) -> io::Result<()> + Send + Sync>;
+/// A change, and who waits until it is on disk.
+type Waiting = (Change, oneshot::Sender<Result<(), String>>);
 
-/// The server: what it knows, where it stores leases and reports, and who receives its news.
+/// A journal that could not be opened.
+#[derive(Debug, thiserror::Error)]
+#[error("could not open {}", path.display())]
+pub struct NotOpened {
+    /// Its path.
+    pub path: PathBuf,
+    /// The cause.
+    #[source]
+    pub source: io::Error,
+}
+
+/// How often things have happened since the server started.
+#[derive(Debug, Clone, Default)]
+pub struct Counts {
+    /// Answers to machines, by what they got.
+    pub answers: BTreeMap<String, u64>,
+    /// Problems, by kind.
+    pub problems: BTreeMap<Problem, u64>,
+    /// News that was dropped because its reader was too slow.
+    pub dropped: u64,
+}
+
+/// The server: what it knows, where it stores that, and who receives its news.
 pub struct Server {
     state: Mutex<State>,
-    pub(crate) leases: Mutex<Option<LeaseFile>>,
-    keep: Keep,
+    /// Locked before `state`.
+    issued: Mutex<Journal<Issued>>,
+    reports: Arc<Mutex<Reports>>,
+    waiting: SyncSender<Waiting>,
+    counts: Mutex<Counts>,
     news: SyncSender<News>,
 }
 
 impl Server {
-    /// Creates a server. `leases` is `None` if it does not assign addresses.
-    pub fn new(state: State, leases: Option<LeaseFile>, keep: Keep, news: SyncSender<News>) -> Self {
-        Self { state: Mutex::new(state), leases: Mutex::new(leases), keep, news }
-    }
-
-    /// Stores a report.
+    /// Creates a server with the leases, tokens and reports in a directory, which no other server may use.
     ///
     /// # Errors
-    /// When it cannot be written.
-    pub fn keep(&self, reported: &AcceptedReport) -> io::Result<()> {
-        (self.keep)(reported)
+    /// When they cannot be read or written.
+    pub fn open(
+        directory: &Path,
+        mut state: State,
+        trust: Trust,
+        news: SyncSender<News>,
+    ) -> Result<Self, NotOpened> {
+        let failed = |name| move |source| NotOpened { path: directory.join(name), source };
+        let now = Timestamp::now();
+        let restore = |issued| match issued {
+            Issued::Lease(lease) => state.leases.put(lease),
+            Issued::Token(token) if token.until > now => state.tokens.put(token),
+            Issued::Token(_) => {}
+        };
+        journal::read(&directory.join(ISSUED), restore).map_err(failed(ISSUED))?;
+        let issued = Journal::open(&directory.join(ISSUED)).map_err(failed(ISSUED))?;
+        let reports = Arc::new(Mutex::new(Reports::read(&directory.join(REPORTS)).map_err(failed(REPORTS))?));
+        let journal = Journal::open(&directory.join(REPORTS)).map_err(failed(REPORTS))?;
+        let (waiting, queue) = mpsc::sync_channel(WAITING_MAX);
+        let written = Arc::clone(&reports);
+        // It ends when the server is dropped.
+        thread::spawn(move || write(&queue, journal, &written, &trust));
+        let (state, issued, counts) = (Mutex::new(state), Mutex::new(issued), Mutex::default());
+        Ok(Self { state, issued, reports, waiting, counts, news })
     }
 
     /// Calls a function with the locked state. It must not block, because all requests need the state.
     pub fn with<T>(&self, work: impl FnOnce(&mut State) -> T) -> T {
-        work(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&mut lock(&self.state))
     }
 
-    /// Reports news. If the reader is too slow, news are dropped, so that no machine waits.
-    pub fn tell(&self, news: News) {
-        let _ = self.news.try_send(news);
+    /// The reports that are on disk.
+    pub fn reports(&self) -> MutexGuard<'_, Reports> {
+        lock(&self.reports)
     }
+
+    /// Changes the reports. The result arrives when the change is on disk.
+    pub fn change(&self, change: Change) -> impl Future<Output = Result<(), String>> + use<> {
+        let (tell, told) = oneshot::channel();
+        // If the queue is full, the sender is dropped with the change.
+        let _ = self.waiting.try_send((change, tell));
+        async { told.await.unwrap_or_else(|_| Err("too many reports wait for the disk".to_owned())) }
+    }
+
+    /// Counts and reports news. If the reader is too slow, news is dropped, so that no machine waits.
+    pub fn tell(&self, news: News) {
+        let mut counts = lock(&self.counts);
+        if let Some(problem) = news.problem {
+            *counts.problems.entry(problem).or_default() += 1;
+        } else if news.mac.is_some() {
+            // Other news has file names that clients choose, so their number is unlimited.
+            *counts.answers.entry(news.got.clone()).or_default() += 1;
+        }
+        counts.dropped += u64::from(self.news.try_send(news).is_err());
+    }
+
+    /// How often things have happened.
+    pub fn counts(&self) -> Counts {
+        lock(&self.counts).clone()
+    }
+
+    /// Decides what a machine starts, with a new token. `None` if there are no random numbers.
+    pub(crate) fn start(&self, booting: &Booting<'_>) -> Option<Start> {
+        let mut token = [0; 16];
+        getrandom::fill(&mut token).ok()?;
+        let token = format!("{:032x}", u128::from_be_bytes(token));
+        let (start, news) = self.with(|state| state.start(booting, token, Timestamp::now()));
+        // The machine boots anyway: the token is only lost if the server restarts.
+        if let (Start::Linux { .. }, Some(mac)) = (&start, news.mac)
+            && let Err(error) = self.record_token(mac)
+        {
+            let why = format!("its token could not be stored: {error}");
+            self.tell(News { why, ..news.clone() }.is(Problem::NotStored));
+        }
+        self.tell(news);
+        Some(start)
+    }
+
+    /// Records a lease, before the client gets it.
+    pub(crate) fn record_lease(&self, lease: Lease) -> io::Result<()> {
+        self.record(|_| Some(Issued::Lease(lease)))
+    }
+
+    /// Records the token of a machine as it is now.
+    pub(crate) fn record_token(&self, mac: MacAddr) -> io::Result<()> {
+        self.record(|state| state.tokens.of(mac).cloned().map(Issued::Token))
+    }
+
+    fn record(&self, entry: impl FnOnce(&State) -> Option<Issued>) -> io::Result<()> {
+        let mut journal = lock(&self.issued);
+        if journal.is_long() {
+            let all: Vec<Issued> = self.with(|state| {
+                let leases = state.leases.iter().copied().map(Issued::Lease);
+                leases.chain(state.tokens.iter().cloned().map(Issued::Token)).collect()
+            });
+            journal.rewrite(all);
+        }
+        journal.add(self.with(|state| entry(state)).as_slice())
+    }
+}
+
+/// Records changes of reports. All that have arrived during one write share the next one, and its wait for the disk.
+fn write(
+    queue: &mpsc::Receiver<Waiting>,
+    mut journal: Journal<Change>,
+    reports: &Mutex<Reports>,
+    trust: &Trust,
+) {
+    while let Ok(first) = queue.recv() {
+        let (changes, waiting): (Vec<Change>, Vec<_>) = [first].into_iter().chain(queue.try_iter()).unzip();
+        let done = trust(&changes).and_then(|()| reports::record(&mut journal, &changes));
+        if done.is_ok() {
+            let mut reports = lock(reports);
+            changes.iter().for_each(|change| reports.apply(change));
+        }
+        for tell in waiting {
+            // The client may be gone.
+            let _ = tell.send(done.as_ref().map_err(ToString::to_string).copied());
+        }
+        if journal.is_long() {
+            let all = lock(reports).all();
+            journal.rewrite(all.into_iter().map(Change::Reported));
+        }
+    }
+}
+
+/// Locks what threads share. A thread that panicked has left it whole.
+pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::net::SocketAddrV4;
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use jiff::SignedDuration;
 use jiff::Timestamp;
+use lru::LruCache;
 use nix8s_core::model::DhcpMode;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
 use nix8s_core::tool::on_node::report;
 
-use crate::cpu::Cpu;
 use crate::dhcp;
 use crate::dhcp::Port;
 use crate::dhcp::client::Client;
@@ -23,30 +23,34 @@ use crate::dhcp::packet::option;
 use crate::image;
 use crate::image::Image;
 use crate::image::Images;
+use crate::kernel::Cpu;
 use crate::known::Boots;
 use crate::known::Discovers;
 use crate::known::Fleet;
 use crate::known::Known;
 use crate::known::Life;
-use crate::known::boots;
+use crate::loader;
 use crate::loader::Loaders;
 use crate::loader::architecture;
 use crate::news::News;
+use crate::reports::AcceptedReport;
 use crate::script;
+use crate::script::Start;
+use crate::token::Token;
 use crate::token::Tokens;
-
-/// Requests within this time belong to one boot: firmware repeats them for minutes, with each card.
-const ONE_BOOT: SignedDuration = SignedDuration::from_mins(2);
-
-/// An installation that was not seen to end, and whose machine asks again later than this, has probably succeeded: firmware asks
-/// again at once if the disk does not start.
-const STARTED: SignedDuration = SignedDuration::from_mins(15);
+use crate::token::Usage;
+use crate::trial::Trial;
 
 /// Unused offers after which the firmware probably listens to the first server only: it asks at 0, 4, 12 and 28 seconds.
 const IGNORED_OFFERS: u32 = 3;
 
-/// The number of network cards that are remembered.
-const SEEN_MAX: usize = 10_000;
+/// Why offers are not used, with and without another DHCP server in sight.
+const ONE_SERVER: &str = "its firmware seems to receive only the other DHCP server's answers: `nix8s pxe settings` prints the settings for that server";
+const NO_SERVER: &str =
+    "no DHCP server seems to give it an address: start one, or set `provisioning.pxe.dhcp.range`";
+
+/// The number of network cards whose unused offers are counted.
+const SEEN_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("it is not zero");
 
 /// The settings of the server.
 #[derive(Debug, Clone)]
@@ -55,6 +59,10 @@ pub struct Settings {
     pub dhcp: dhcp::Settings,
     /// The address of the HTTP server.
     pub http: SocketAddrV4,
+    /// The address of the HTTPS server.
+    pub https: SocketAddrV4,
+    /// The digest of its certificate.
+    pub pin: String,
     /// Whether TFTP is on.
     pub tftp: bool,
     /// Whether unknown machines boot the discovery image.
@@ -65,23 +73,28 @@ pub struct Settings {
 
 /// What a machine boots, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Choice {
+struct Choice {
     /// What it boots.
-    pub boots: Boots,
+    boots: Boots,
     /// The reason, for messages.
-    pub why: String,
+    why: String,
     /// The machine, if it is configured.
-    pub machine: Option<MachineName>,
+    machine: Option<MachineName>,
 }
 
-/// The recent requests of a network card.
-#[derive(Debug, Clone, Default)]
-struct Seen {
-    last: Timestamp,
-    /// The unfinished installation during which the machine was first sent to its disk, and when.
-    tried: Option<(String, Timestamp)>,
-    /// The number of offers since the last one that it used.
-    ignored: u32,
+/// A machine that asks for its script.
+#[derive(Debug, Clone, Copy)]
+pub struct Booting<'a> {
+    /// The name of the program that asks.
+    pub loader: &'static str,
+    /// The card that it boots from.
+    pub mac: MacAddr,
+    /// Its other cards.
+    pub others: &'a [MacAddr],
+    /// Its processor, if its loader says it.
+    pub cpu: Option<Cpu>,
+    /// Whether Secure Boot is on.
+    pub is_secure: bool,
 }
 
 /// The state of the server.
@@ -93,9 +106,14 @@ pub struct State {
     pub loaders: Loaders,
     /// Kernels and initrds.
     pub images: Images,
-    leases: Leases,
-    fleet: Fleet,
-    seen: BTreeMap<MacAddr, Seen>,
+    /// The addresses of clients.
+    pub leases: Leases,
+    /// The machines.
+    pub fleet: Fleet,
+    /// Machines that were sent to a disk of which it is not known that it boots.
+    tried: BTreeMap<MacAddr, Trial>,
+    /// The number of offers since the last one that a card used.
+    ignored: LruCache<MacAddr, u32>,
     /// Whether a client has chosen another DHCP server.
     other_server: bool,
     /// The tokens for reports.
@@ -103,18 +121,24 @@ pub struct State {
 }
 
 impl State {
-    /// The state of a new server, with the leases from before a restart.
-    pub fn new(settings: Settings, loaders: Loaders, leases: Leases) -> Self {
-        // UEFI builds of iPXE look for it in their own directory, and in the root.
-        let loaders = loaders.with("autoexec.ipxe", script::first(settings.http).as_bytes());
-        let tokens = Tokens::new(settings.boot_timeout);
-        let (images, fleet, seen) = (Images::default(), Fleet::default(), BTreeMap::new());
-        Self { settings, loaders, images, leases, fleet, seen, other_server: false, tokens }
+    /// The state of a new server, which assigns the addresses of a range.
+    pub fn new(settings: Settings, loaders: Loaders, range: Option<(Ipv4Addr, Ipv4Addr)>) -> Self {
+        Self {
+            loaders: loaders.with(loader::SCRIPT, script::first(settings.http).as_bytes()),
+            settings,
+            images: Images::default(),
+            leases: Leases::new(range, []),
+            fleet: Fleet::default(),
+            tried: BTreeMap::new(),
+            ignored: LruCache::sparse(SEEN_MAX),
+            other_server: false,
+            tokens: Tokens::default(),
+        }
     }
 
     /// Replaces the machines and images after a change.
     pub fn update(&mut self, fleet: Fleet, images: Images) {
-        if fleet != self.fleet {
+        if fleet != self.fleet || fleet.machines.is_empty() {
             let own = [self.settings.dhcp.server, self.settings.dhcp.subnet.broadcast()];
             let others = [self.settings.dhcp.subnet.network()].into_iter().chain(self.settings.dhcp.gateway);
             let kept = own.into_iter().chain(others).chain(fleet.taken.iter().copied());
@@ -123,6 +147,7 @@ impl State {
             reserved.retain(|_, ip| is_here(ip));
             self.leases.reserve(reserved, kept.collect());
         }
+        self.tried.retain(|mac, _| fleet.machines.contains_key(mac) || fleet.marked.contains_key(mac));
         (self.fleet, self.images) = (fleet, images);
     }
 
@@ -134,47 +159,49 @@ impl State {
     /// Reports machines that booted an installer and did not report in time.
     pub fn late(&mut self, now: Timestamp) -> Vec<News> {
         let timeout = self.settings.boot_timeout.as_secs() / 60;
-        let news = |mac: MacAddr| News {
-            mac: Some(mac),
-            ip: None,
-            machine: self.fleet.machines.get(&mac).map(|known| known.name.clone()),
-            asked: "its installer".to_owned(),
-            got: "no report to the server".to_owned(),
-            why: format!("it has not reported for {timeout} minutes: look at its console"),
-        };
-        self.tokens.late(now).into_iter().map(news).collect()
+        let why = format!("it has not reported for {timeout} minutes: look at its console");
+        let late = self.tokens.late(now).into_iter();
+        late.map(|mac| News::new("its installer", "no report to the server", &why).of(mac, self.name(mac)))
+            .collect()
     }
 
-    /// All configured machines, by MAC address.
-    pub fn machines(&self) -> impl Iterator<Item = (&MacAddr, &Known)> {
-        self.fleet.machines.iter()
+    fn name(&self, mac: MacAddr) -> Option<MachineName> {
+        self.machine(mac).map(|known| known.name.clone())
     }
 
-    /// Decides what a machine boots.
-    pub fn choose(&mut self, mac: MacAddr, now: Timestamp) -> Choice {
-        let mac = self.fleet.configured(mac);
+    /// Notes that an installer has found the identity mark, and returns whether the machine is to boot its disk instead.
+    pub fn send_to_disk(&mut self, reported: &AcceptedReport) -> bool {
+        let mac = self.fleet.configured(reported.mac);
+        self.fleet.marked.insert(mac, reported.at);
+        !self.machine(mac).is_some_and(|known| matches!(known.life, Life::Approved | Life::Installing(_)))
+    }
+
+    /// Decides what a machine boots, when this client asks with this card.
+    fn choose(&mut self, card: MacAddr, client: Client, now: Timestamp) -> Choice {
+        let mac = self.fleet.configured(card);
         let known = self.fleet.machines.get(&mac);
         let discovers = match (self.settings.discovers, self.images.first([image::ANY], None)) {
             (false, _) => Discovers::No("provisioning.pxe.discovery.enable is false"),
             (true, None) => Discovers::No("there is no image `installer`"),
             (true, Some(_)) => Discovers::Yes,
         };
-        let (mut boots, mut why) = boots(known, discovers);
+        let (mut boots, mut why) = self.fleet.boots(mac, discovers);
         let machine = known.map(|known| known.name.clone());
-        let life = known.map(|known| known.life.clone());
-        if let Some(Life::Installing(id)) = life {
-            let seen = remember(&mut self.seen, mac, now);
-            // The machine boots its new system before the end of the installation is recorded, so its disk is tried
-            // first. After an interrupted installation the disk does not boot and the machine asks again. It then gets
-            // its installer, which checks again what may be erased.
-            match &seen.tried {
-                Some((tried, at)) if *tried == id && now.duration_since(*at) <= ONE_BOOT => {}
-                Some((tried, at)) if *tried == id && now.duration_since(*at) <= STARTED => {
-                    boots = Boots::Installer;
-                    why = "its installation was interrupted, and it did not boot from its disk".to_owned();
-                }
-                Some(_) | None => seen.tried = Some((id, now)),
+        // The machine boots its new system before the end of the installation is recorded, and a disk with a mark may have been
+        // replaced since. So the disk is tried first. If it does not boot, the machine asks again and gets its installer, which
+        // checks again what may be erased.
+        let unconfirmed = match known.map(|known| &known.life) {
+            Some(Life::Installing(id)) => Some(id.clone()),
+            Some(Life::New) | None => self.fleet.marked.get(&mac).map(Timestamp::to_string),
+            Some(Life::Installed | Life::Approved | Life::LeftAlone(_)) => None,
+        };
+        if let Some(installation) = unconfirmed {
+            let trial = Trial::after(self.tried.remove(&mac), installation, (card, client), now);
+            if trial.has_failed && (known.is_some() || discovers == Discovers::Yes) {
+                boots = if known.is_some() { Boots::Installer } else { Boots::Discovery };
+                why = "it does not seem to boot from its disk".to_owned();
             }
+            self.tried.insert(mac, trial);
         }
         if boots == Boots::Installer && self.image(machine.as_ref(), None).is_none() {
             boots = Boots::Nothing;
@@ -203,14 +230,17 @@ impl State {
         let chosen = packet.ip(option::SERVER_ID).filter(|_| matches!(packet.kind, MessageType::Request));
         self.other_server |= chosen.is_some_and(|server| server != self.settings.dhcp.server);
         let client = Client::of(packet);
-        let choice = (client != Client::Other).then(|| self.choose(packet.mac, now));
+        let choice = (client != Client::Other).then(|| self.choose(packet.mac, client, now));
         let boots = choice.as_ref().map_or(Boots::Nothing, |choice| choice.boots);
-        let file = match client {
-            Client::Pxe(0) if is_raspberry(packet.mac) && boots != Boots::Disk => Err(Missing::Raspberry),
-            client => self.file(client, boots),
-        };
+        let file = self.file(client, boots);
         let request = dhcp::Request { packet, from, port, file: file.as_deref().ok() };
         let answer = dhcp::answer(&request, &self.settings.dhcp, &mut self.leases, now);
+        if let Some((problem, why)) = &answer.problem {
+            let news = News::new("a DHCP client", "no address", why)
+                .of(packet.mac, self.name(packet.mac))
+                .is(*problem);
+            return (answer, Some(news));
+        }
         let is_boot = matches!(packet.kind, MessageType::Discover) || port == Port::Boot;
         let Some(choice) = choice.filter(|_| is_boot && self.settings.dhcp.mode != DhcpMode::Off) else {
             return (answer, None);
@@ -218,54 +248,37 @@ impl State {
         let asked = match client {
             Client::Pxe(number) => format!("{} firmware", architecture(number)),
             Client::Http(number) => format!("{} firmware (HTTP boot)", architecture(number)),
+            Client::UBoot => "U-Boot".to_owned(),
+            Client::Raspberry => "Raspberry Pi firmware".to_owned(),
             Client::Ipxe | Client::Other => "iPXE".to_owned(),
         };
-        let news = |got: String, why: String| News {
-            mac: Some(packet.mac),
-            ip: None,
-            machine: choice.machine.clone(),
-            asked: asked.clone(),
-            got,
-            why,
-        };
-        let news = match &file {
-            Ok(_) if self.ignores(packet, port, now) => news(
-                "the same offer again".to_owned(),
-                match self.other_server {
-                    true => "its firmware seems to receive only the other DHCP server's answers: `nix8s pxe settings` prints the settings for that server",
-                    false => "no DHCP server seems to give it an address: start one, or set `provisioning.pxe.dhcp.range`",
-                }
-                .to_owned(),
-            ),
-            Ok(file) => news(file.clone(), choice.why),
-            Err(Missing::Loader) => news("nothing".to_owned(), "there is no loader for its architecture".to_owned()),
-            Err(Missing::Raspberry) => {
-                let why = "it is a Raspberry Pi, whose firmware loads its own files: boot it from a stick (docs/provisioning.md)";
-                news("nothing".to_owned(), why.to_owned())
+        let (got, why) = match file.as_deref() {
+            Ok(_) if self.ignores(packet, port) => {
+                ("the same offer again", if self.other_server { ONE_SERVER } else { NO_SERVER })
             }
-            Err(Missing::Tftp) => news("nothing".to_owned(), "its firmware needs TFTP, and provisioning.pxe.tftp.enable is false".to_owned()),
-            Err(Missing::Boot) => news(nothing(choice.boots).to_owned(), choice.why),
+            Ok(file) => (file, choice.why.as_str()),
+            Err(Missing::Boot) => (nothing(choice.boots), choice.why.as_str()),
+            Err(Missing::Loader) => ("nothing", "there is no loader for it (docs/network-boot.md#firmware)"),
+            Err(Missing::Tftp) => {
+                ("nothing", "its firmware needs TFTP, and provisioning.pxe.tftp.enable is false")
+            }
         };
+        let news = News::new(asked, got, why).of(packet.mac, choice.machine.clone());
         (answer, Some(news))
     }
 
     /// Counts offers that were not accepted. They only matter next to another DHCP server, which a client may prefer.
-    fn ignores(&mut self, packet: &Packet, port: Port, now: Timestamp) -> bool {
+    fn ignores(&mut self, packet: &Packet, port: Port) -> bool {
         if self.settings.dhcp.mode != DhcpMode::Proxy
             || port == Port::Boot
             || Client::of(packet) == Client::Ipxe
         {
-            self.took(packet.mac, now);
+            self.ignored.pop(&packet.mac);
             return false;
         }
-        let seen = remember(&mut self.seen, packet.mac, now);
-        seen.ignored += 1;
-        seen.ignored > IGNORED_OFFERS
-    }
-
-    /// Records that a machine has loaded something, so that it has received an offer.
-    pub fn took(&mut self, mac: MacAddr, now: Timestamp) {
-        remember(&mut self.seen, mac, now).ignored = 0;
+        let count = self.ignored.get_or_insert_mut(packet.mac, || 0);
+        *count = count.saturating_add(1);
+        *count > IGNORED_OFFERS
     }
 
     /// The file name in the answer, in the form that the client can load.
@@ -274,7 +287,14 @@ impl State {
         match (client, boots) {
             (_, Boots::Disk | Boots::Nothing) | (Client::Other, _) => Err(Missing::Boot),
             (Client::Ipxe, _) => Ok(format!("http://{http}/autoexec.ipxe")),
-            (Client::Pxe(_), _) if !self.settings.tftp => Err(Missing::Tftp),
+            (Client::Pxe(_) | Client::Raspberry | Client::UBoot, _) if !self.settings.tftp => {
+                Err(Missing::Tftp)
+            }
+            // It looks for its menu next to this file, which it does not need.
+            (Client::UBoot, _) => Ok("pxelinux.0".to_owned()),
+            (Client::Raspberry, _) => {
+                self.loaders.has_raspberry().then(|| "bootcode.bin".to_owned()).ok_or(Missing::Loader)
+            }
             (Client::Pxe(number), _) => self.loaders.of(number).map(str::to_owned).ok_or(Missing::Loader),
             (Client::Http(number), _) => {
                 let name = self.loaders.of(number).ok_or(Missing::Loader)?;
@@ -283,60 +303,63 @@ impl State {
         }
     }
 
-    /// The script for the machine that has these cards, of which the first is the one that it boots from. `token` is
-    /// unique to this boot.
-    pub fn script(
-        &mut self,
-        macs: &[MacAddr],
-        cpu: Option<Cpu>,
-        token: String,
-        now: Timestamp,
-    ) -> Option<(String, News)> {
-        let first = *macs.first()?;
-        let mut configured = macs.iter().map(|mac| self.fleet.configured(*mac));
-        let mac = configured.find(|mac| self.fleet.machines.contains_key(mac)).unwrap_or(first);
-        self.took(first, now);
-        let mut choice = self.choose(mac, now);
-        if let (Boots::Installer | Boots::Discovery, Some(cpu)) = (choice.boots, cpu)
-            && self.image(choice.machine.as_ref(), Some(cpu)).is_none()
-        {
-            choice.boots = Boots::Nothing;
-            choice.why = format!(
+    /// What a machine starts. `token` is unique to this boot.
+    pub fn start(&mut self, booting: &Booting<'_>, token: String, now: Timestamp) -> (Start, News) {
+        let mut configured =
+            [&booting.mac].into_iter().chain(booting.others).map(|mac| self.fleet.configured(*mac));
+        let mac = configured.find(|mac| self.fleet.machines.contains_key(mac)).unwrap_or(booting.mac);
+        self.ignored.pop(&booting.mac);
+        let Choice { boots, why, machine } = self.choose(mac, Client::Ipxe, now);
+        let name = machine.as_ref().map_or_else(|| mac.to_string(), ToString::to_string);
+        let image = match boots {
+            Boots::Installer | Boots::Discovery => {
+                self.bootable(machine.as_ref(), booting).map_err(|why| ("nothing", why))
+            }
+            Boots::Disk | Boots::Nothing => Err((nothing(boots), why.clone())),
+        };
+        let logins = self.fleet.logins.keys(self.machine(mac).map(|known| &known.cluster));
+        let (start, got, why) = match (image, logins) {
+            (Ok(_), None) => {
+                let why = "it waits for the deploy key, which `nix8s secrets generate` makes";
+                (Start::Wait(why), "nothing yet", why.to_owned())
+            }
+            (Ok(image), Some(logins)) => {
+                let got = if boots == Boots::Installer { "its installer" } else { "the discovery image" };
+                let Settings { https, pin, boot_timeout, .. } = &self.settings;
+                let path = format!("/v1/nodes/{}/{token}/discovered", script::dashed(mac));
+                let to = report::Receiver { address: &https.to_string(), path: &path, pin };
+                let arguments = format!("{} {}", image.arguments, report::arguments(&to, &logins));
+                let start = Start::Linux {
+                    title: format!("{name} boots {got}"),
+                    image: image.name.to_string(),
+                    arguments,
+                };
+                let (is_configured, until) = (machine.is_some(), now + *boot_timeout);
+                self.tokens.put(Token { mac, is_configured, text: token, until, usage: Usage::Unused });
+                (start, got, why)
+            }
+            (Err((got, why)), _) => {
+                (Start::Next(format!("{name}: {got} from here, because {why}")), got, why)
+            }
+        };
+        (start, News::new(booting.loader, got, why).of(mac, machine))
+    }
+
+    /// The image that a machine can start, or why there is none.
+    fn bootable(&self, machine: Option<&MachineName>, booting: &Booting<'_>) -> Result<&Image, String> {
+        let Some(image) = self.image(machine, booting.cpu) else {
+            let cpu = booting.cpu.map_or_else(|| "it".to_owned(), |cpu| cpu.to_string());
+            return Err(format!(
                 "there is no image for {cpu}: `nix8s pxe images` makes one for each `system` of machines with `provisioner: pxe`"
-            );
+            ));
+        };
+        if booting.is_secure && !image.header.is_some_and(|header| header.is_signed) {
+            return Err(format!(
+                "Secure Boot is on, and the kernel of `{}` is not signed: switch it off, or sign the kernel (docs/network-boot.md)",
+                image.name
+            ));
         }
-        let name = choice.machine.as_ref().map_or_else(|| mac.to_string(), ToString::to_string);
-        let http = self.settings.http;
-        let what = match choice.boots {
-            Boots::Installer => Some("its installer"),
-            Boots::Discovery => Some("the discovery image"),
-            Boots::Disk | Boots::Nothing => None,
-        };
-        let image = self.image(choice.machine.as_ref(), cpu).zip(what);
-        let (script, got) = match image {
-            Some((image, what)) => {
-                let title = format!("{name} boots {what}");
-                let address = format!("http://{http}/v1/nodes/{}/{token}/discovered", script::dashed(mac));
-                let arguments =
-                    format!("{} {}", image.arguments, report::arguments(&address, &self.fleet.logins));
-                let script = script::linux(http, mac, &title, image.name.as_str(), &arguments);
-                self.tokens.give(mac, token, now);
-                (script, what)
-            }
-            None => {
-                let what = nothing(choice.boots);
-                (script::next(&format!("{name}: {what} from here, because {}", choice.why)), what)
-            }
-        };
-        let news = News {
-            mac: Some(mac),
-            ip: None,
-            machine: choice.machine,
-            asked: "iPXE".to_owned(),
-            got: got.to_owned(),
-            why: choice.why,
-        };
-        Some((script, news))
+        Ok(image)
     }
 }
 
@@ -348,30 +371,10 @@ enum Missing {
     Loader,
     /// It needs TFTP, which is off.
     Tftp,
-    /// It is a Raspberry Pi, which says that it is a BIOS.
-    Raspberry,
-}
-
-/// Whether a card is that of a Raspberry Pi, by the prefixes of its makers (IEEE's list of vendors).
-fn is_raspberry(mac: MacAddr) -> bool {
-    const PREFIXES: [&str; 6] = ["b8:27:eb", "dc:a6:32", "e4:5f:01", "28:cd:c1", "d8:3a:dd", "2c:cf:67"];
-    let mac = mac.to_string();
-    PREFIXES.iter().any(|prefix| mac.starts_with(prefix))
 }
 
 fn nothing(boots: Boots) -> &'static str {
     if boots == Boots::Disk { "its own disk" } else { "nothing" }
-}
-
-/// The recent requests of a card. If there are too many cards, the one with the oldest request is removed.
-fn remember(seen: &mut BTreeMap<MacAddr, Seen>, mac: MacAddr, now: Timestamp) -> &mut Seen {
-    if seen.len() >= SEEN_MAX && !seen.contains_key(&mac) {
-        let oldest = seen.iter().min_by_key(|(_, seen)| seen.last).map(|(mac, _)| *mac);
-        oldest.and_then(|oldest| seen.remove(&oldest));
-    }
-    let entry = seen.entry(mac).or_default();
-    entry.last = now;
-    entry
 }
 
 #[cfg(test)]

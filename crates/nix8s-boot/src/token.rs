@@ -1,31 +1,58 @@
 //! Tokens prove that a report comes from the current boot of a machine.
 //!
-//! A token is in a script that is sent over HTTP, so everyone on the boot network can read it. It is therefore valid
-//! for one card, one boot and one report, and expires after the boot timeout. A second report with it is refused and logged.
+//! A token is in a script that is sent over HTTP, so everyone on the boot network can read it. It is therefore valid for one card,
+//! one boot and one report, and expires after the boot timeout. If two host keys are reported with it, neither is trusted.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::num::NonZeroUsize;
 
 use jiff::Timestamp;
+use lru::LruCache;
 use nix8s_core::model::MacAddr;
+use serde::Deserialize;
+use serde::Serialize;
 
-/// The number of tokens that are kept. The oldest ones are removed first.
-const TOKENS_MAX: usize = 10_000;
+/// The number of tokens of unknown machines that are kept. The oldest ones are removed first.
+const UNKNOWN_MAX: NonZeroUsize = NonZeroUsize::new(16_384).expect("it is not zero");
 
-/// The issued tokens.
-#[derive(Debug)]
-pub struct Tokens {
-    all: BTreeMap<MacAddr, Token>,
-    time: Duration,
+/// The token of a boot.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Token {
+    /// The machine's card.
+    pub mac: MacAddr,
+    /// Whether the machine is configured.
+    pub is_configured: bool,
+    /// The random text.
+    pub text: String,
+    /// When it expires.
+    pub until: Timestamp,
+    /// What has become of it.
+    pub usage: Usage,
 }
 
-#[derive(Debug)]
-struct Token {
-    text: String,
-    until: Timestamp,
-    is_used: bool,
-    /// Whether it was reported that the token was not used in time.
-    is_reported: bool,
+/// What has become of a token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Usage {
+    /// No report has come yet.
+    Unused,
+    /// It has expired without a report, which was reported.
+    Late,
+    /// It belongs to this report.
+    Used(Claim),
+    /// Two machines have used it.
+    Contested,
+}
+
+/// What identifies a report.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Claim {
+    /// The host key in it.
+    pub host_key: String,
+    /// The digest of its sender's address and its content.
+    pub digest: String,
 }
 
 /// Why a report is refused.
@@ -37,55 +64,81 @@ pub enum Refused {
     /// It has expired: booting took too long, or the token was kept for another use.
     #[error("the token has expired: the machine took longer than provisioning.pxe.bootTimeout")]
     Ended,
-    /// It was used for an earlier report.
+    /// It was used for another report with the same host key.
     #[error("the token was used already")]
     Used,
+    /// It was used for a report with another host key.
+    #[error(
+        "two machines have used its token, so neither is trusted: find out who else is on the network, and boot it again"
+    )]
+    Contested,
+}
+
+/// The issued tokens. However many unknown machines ask, those of configured ones stay.
+#[derive(Debug)]
+pub struct Tokens {
+    configured: BTreeMap<MacAddr, Token>,
+    unknown: LruCache<MacAddr, Token>,
+}
+
+impl Default for Tokens {
+    fn default() -> Self {
+        Self { configured: BTreeMap::new(), unknown: LruCache::sparse(UNKNOWN_MAX) }
+    }
 }
 
 impl Tokens {
-    /// No tokens yet; each one will be valid for this time.
-    pub fn new(time: Duration) -> Self {
-        Self { all: BTreeMap::new(), time }
-    }
-
-    /// Issues a token for a new boot of a machine. Its earlier token becomes invalid.
-    pub fn give(&mut self, mac: MacAddr, text: String, now: Timestamp) {
-        if self.all.len() >= TOKENS_MAX && !self.all.contains_key(&mac) {
-            let oldest = self.all.iter().min_by_key(|(_, token)| token.until).map(|(mac, _)| *mac);
-            oldest.and_then(|oldest| self.all.remove(&oldest));
+    /// Adds a token. An earlier one of the same machine becomes invalid.
+    pub fn put(&mut self, token: Token) {
+        self.configured.remove(&token.mac);
+        self.unknown.pop(&token.mac);
+        if token.is_configured {
+            self.configured.insert(token.mac, token);
+        } else {
+            self.unknown.put(token.mac, token);
         }
-        self.all.insert(mac, Token { text, until: now + self.time, is_used: false, is_reported: false });
     }
 
-    /// Uses a token for a report.
+    /// The token of a machine's last boot.
+    pub fn of(&self, mac: MacAddr) -> Option<&Token> {
+        self.configured.get(&mac).or_else(|| self.unknown.peek(&mac))
+    }
+
+    /// All tokens, in the order in which they would be added again.
+    pub fn iter(&self) -> impl Iterator<Item = &Token> {
+        self.configured.values().chain(self.unknown.iter().rev().map(|(_, token)| token))
+    }
+
+    /// Uses a token for a report. The same report may come again, because the answer may be lost.
     ///
     /// # Errors
-    /// When it is invalid, expired or already used.
-    pub fn take(&mut self, mac: MacAddr, text: &str, now: Timestamp) -> Result<(), Refused> {
-        let token = self.all.get_mut(&mac).filter(|token| token.text == text).ok_or(Refused::Wrong)?;
-        if token.is_used {
-            return Err(Refused::Used);
-        }
+    /// When it is invalid or expired, or belongs to another report.
+    pub fn take(&mut self, mac: MacAddr, text: &str, claim: Claim, now: Timestamp) -> Result<(), Refused> {
+        let token = self.configured.get_mut(&mac).or_else(|| self.unknown.peek_mut(&mac));
+        let token = token.filter(|token| token.text == text).ok_or(Refused::Wrong)?;
         if token.until < now {
             return Err(Refused::Ended);
         }
-        token.is_used = true;
+        match &token.usage {
+            Usage::Unused => token.usage = Usage::Used(claim),
+            Usage::Used(first) if *first == claim => {}
+            Usage::Used(first) if first.host_key == claim.host_key => return Err(Refused::Used),
+            Usage::Used(_) | Usage::Contested => {
+                token.usage = Usage::Contested;
+                return Err(Refused::Contested);
+            }
+            Usage::Late => return Err(Refused::Ended),
+        }
         Ok(())
     }
 
-    /// Makes a token valid again, whose report could not be stored.
-    pub fn give_back(&mut self, mac: MacAddr, text: &str) {
-        if let Some(token) = self.all.get_mut(&mac).filter(|token| token.text == text) {
-            token.is_used = false;
-        }
-    }
-
-    /// Machines that did not report in time, each reported once.
+    /// Machines that did not report in time, each returned once.
     pub fn late(&mut self, now: Timestamp) -> Vec<MacAddr> {
-        let late = self.all.iter_mut().filter(|(_, it)| it.until < now && !it.is_used && !it.is_reported);
-        late.map(|(mac, token)| {
-            token.is_reported = true;
-            *mac
+        let all = self.configured.values_mut().chain(self.unknown.iter_mut().map(|(_, token)| token));
+        let late = all.filter(|token| token.until < now && token.usage == Usage::Unused);
+        late.map(|token| {
+            token.usage = Usage::Late;
+            token.mac
         })
         .collect()
     }
@@ -95,23 +148,53 @@ impl Tokens {
 mod tests {
     use super::*;
 
+    fn at(seconds: i64) -> Timestamp {
+        Timestamp::from_second(seconds).unwrap()
+    }
+
+    fn mac(number: u16) -> MacAddr {
+        let [high, low] = number.to_be_bytes();
+        MacAddr::new([2, 0, 0, 0, high, low])
+    }
+
+    /// Only the first machine is configured.
+    fn token(number: u16, text: &str) -> Token {
+        Token {
+            mac: mac(number),
+            is_configured: number == 0,
+            text: text.to_owned(),
+            until: at(600),
+            usage: Usage::Unused,
+        }
+    }
+
+    fn claim(host_key: &str, digest: &str) -> Claim {
+        Claim { host_key: host_key.to_owned(), digest: digest.to_owned() }
+    }
+
     #[test]
     fn a_token_is_good_for_one_report_of_one_boot_of_one_machine() {
-        let at = |seconds| Timestamp::from_second(seconds).unwrap();
-        let [one, other] = [1, 2].map(|last| MacAddr::new([2, 0, 0, 0, 0, last]));
-        let mut tokens = Tokens::new(Duration::from_secs(600));
-        tokens.give(one, "first".to_owned(), at(0));
-        tokens.give(one, "second".to_owned(), at(10));
-        assert_eq!(tokens.take(one, "first", at(20)), Err(Refused::Wrong));
-        assert_eq!(tokens.take(other, "second", at(20)), Err(Refused::Wrong));
-        assert_eq!(tokens.take(one, "second", at(20)), Ok(()));
-        assert_eq!(tokens.take(one, "second", at(21)), Err(Refused::Used));
-        tokens.give_back(one, "first");
-        assert_eq!(tokens.take(one, "second", at(21)), Err(Refused::Used));
-        tokens.give_back(one, "second");
-        assert_eq!(tokens.take(one, "second", at(21)), Ok(()));
-        tokens.give(other, "third".to_owned(), at(30));
-        assert_eq!(tokens.take(other, "third", at(631)), Err(Refused::Ended));
-        assert_eq!((tokens.late(at(631)), tokens.late(at(632))), (vec![other], vec![]));
+        let mut tokens = Tokens::default();
+        [token(0, "first"), token(0, "second"), token(1, "third")]
+            .into_iter()
+            .for_each(|token| tokens.put(token));
+        let mut take = |number, text, claim, seconds| tokens.take(mac(number), text, claim, at(seconds));
+        assert_eq!(take(0, "first", claim("key", "a"), 20), Err(Refused::Wrong));
+        assert_eq!(take(1, "second", claim("key", "a"), 20), Err(Refused::Wrong));
+        assert_eq!(take(0, "second", claim("key", "a"), 20), Ok(()));
+        assert_eq!(take(0, "second", claim("key", "b"), 21), Err(Refused::Used));
+        assert_eq!(take(0, "second", claim("key", "a"), 22), Ok(()));
+        assert_eq!(take(0, "second", claim("other", "c"), 23), Err(Refused::Contested));
+        assert_eq!(take(0, "second", claim("key", "a"), 24), Err(Refused::Contested));
+        assert_eq!(take(1, "third", claim("key", "a"), 601), Err(Refused::Ended));
+        assert_eq!((tokens.late(at(601)), tokens.late(at(602))), (vec![mac(1)], vec![]));
+    }
+
+    #[test]
+    fn unknown_machines_do_not_displace_configured_ones() {
+        let mut tokens = Tokens::default();
+        (0..20_000).for_each(|number| tokens.put(token(number, "text")));
+        assert_eq!(tokens.iter().count(), UNKNOWN_MAX.get() + 1);
+        assert_eq!(tokens.take(mac(0), "text", claim("key", "a"), at(1)), Ok(()));
     }
 }

@@ -3,11 +3,15 @@
 
 use std::net::IpAddr;
 
+use serde_json::Value;
+
+use crate::export;
 use crate::model::ClusterName;
 use crate::model::DiscoveryRule;
 use crate::model::MacAddr;
 use crate::model::MemberName;
 use crate::model::Role;
+use crate::tool::nix::quoted;
 use crate::tool::on_node::discover::Discovered;
 use crate::tool::on_node::discover::Firmware;
 
@@ -127,30 +131,67 @@ pub struct Proposal<'a> {
     pub disk: Option<&'a str>,
 }
 
-/// The configuration that makes it a member. Text from the hardware is quoted or put into a one-line comment,
-/// so that it cannot be read as configuration.
+/// The configuration that makes it a member, as YAML. Text from the hardware is quoted or put into a one-line comment, so that it cannot
+/// be read as configuration (X-05).
 pub fn fragment(proposal: &Proposal<'_>) -> String {
-    let Proposal { cluster, member, template, ip, mac, hardware, role, disk } = proposal;
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let name = [&hardware.vendor, &hardware.product].map(|name| name.replace(char::is_control, "")).join(" ");
+    let Proposal { cluster, member, .. } = proposal;
+    let line = |(path, value): (&str, String)| match (path.split_once('.'), Value::from(value)) {
+        (Some((table, key)), value) => format!("        {table}: {{ {key}: {value} }}\n"),
+        (None, value) => format!("        {path}: {value}\n"),
+    };
+    let lines: String = settings(proposal).map(line).collect();
+    // Quoted if YAML would read it as a number or a truth.
+    let key = |name: &str| {
+        if name.starts_with(char::is_numeric) || ["true", "false", "null"].contains(&name) {
+            format!("\"{name}\"")
+        } else {
+            name.to_owned()
+        }
+    };
+    format!(
+        "{}clusters:\n  {}:\n    members:\n      {}:\n{lines}",
+        comment(proposal),
+        key(cluster.as_str()),
+        key(member.as_str())
+    )
+}
+
+/// The configuration that makes it a member, as a module for a flake.
+pub fn module(proposal: &Proposal<'_>) -> String {
+    let [cluster, member] = [proposal.cluster.as_str(), proposal.member.as_str()].map(export::nix::name);
+    let lines: String =
+        settings(proposal).map(|(path, value)| format!("    {path} = {};\n", quoted(&value))).collect();
+    format!("{}{{\n  nix8s.clusters.{cluster}.members.{member} = {{\n{lines}  }};\n}}\n", comment(proposal))
+}
+
+fn comment(proposal: &Proposal<'_>) -> String {
+    let hardware = proposal.hardware;
+    // YAML ends lines at further characters than ASCII has.
+    let name: String = format!("{} {}", hardware.vendor, hardware.product)
+        .chars()
+        .filter(|c| matches!(c, ' '..='~'))
+        .take(120)
+        .collect();
     let name = if name.trim().is_empty() { String::new() } else { format!("{}: ", name.trim()) };
-    let mut text = format!(
-        "# {name}{hardware}\nclusters:\n  {cluster}:\n    members:\n      {member}:\n        node: {}\n        provisioner: pxe\n        \
-         ip: {}\n        network: {{ mac: \"{mac}\" }}\n",
-        quoted(template),
-        quoted(&ip.to_string()),
-    );
-    let mut line = |key: &str, value: &str| text.push_str(&format!("        {key}: {value}\n"));
-    match role {
-        Some(Role::ControlPlane) => line("role", "control-plane"),
-        Some(Role::Worker) => line("role", "worker"),
-        Some(Role::None) => line("role", "none"),
-        None => {}
-    }
-    if let Some(disk) = disk {
-        line("install", &format!("{{ disk: {} }}", quoted(disk)));
-    }
-    text
+    format!("# {name}{hardware}\n")
+}
+
+fn settings(proposal: &Proposal<'_>) -> impl Iterator<Item = (&'static str, String)> {
+    let Proposal { template, ip, mac, role, disk, .. } = proposal;
+    let role = role.map(|role| match role {
+        Role::ControlPlane => "control-plane",
+        Role::Worker => "worker",
+        Role::None => "none",
+    });
+    let all = [
+        ("node", Some((*template).to_owned())),
+        ("provisioner", Some("pxe".to_owned())),
+        ("ip", Some(ip.to_string())),
+        ("network.mac", Some(mac.to_string())),
+        ("role", role.map(str::to_owned)),
+        ("install.disk", disk.map(str::to_owned)),
+    ];
+    all.into_iter().filter_map(|(path, value)| Some((path, value?)))
 }
 
 #[cfg(test)]
@@ -214,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn hardware_cannot_write_configuration() {
+    fn x_05_hardware_cannot_write_configuration() {
         let proposal = Proposal {
             cluster: &"prod".parse().unwrap(),
             member: &"w7".parse().unwrap(),
@@ -233,12 +274,19 @@ clusters:
     members:
       w7:
         node: "storage"
-        provisioner: pxe
+        provisioner: "pxe"
         ip: "10.0.0.57"
         network: { mac: "52:54:00:12:34:56" }
-        role: worker
+        role: "worker"
         install: { disk: "/dev/disk/by-id/x\" }, a: {" }
 "#
         );
+        let module =
+            module(&Proposal { disk: Some("${x}\"; y = \""), member: &"7".parse().unwrap(), ..proposal });
+        assert!(
+            module.contains("  nix8s.clusters.prod.members.\"7\" = {\n    node = \"storage\";\n"),
+            "{module}"
+        );
+        assert!(module.ends_with(concat!(r#"install.disk = "\${x}\"; y = \"";"#, "\n  };\n}\n")), "{module}");
     }
 }

@@ -88,9 +88,6 @@ fn deprecated_keys_and_secrets_are_marked() {
     assert_eq!(cluster["secrets"]["properties"]["token"]["writeOnly"], true);
     assert_eq!(cluster["secrets"]["properties"]["file"].get("writeOnly"), None);
     let printed = |key: &str| cluster[key]["description"].as_str().unwrap_or_default().to_owned();
-    let http = &schema["properties"]["provisioning"]["properties"]["pxe"]["properties"]["http"]["properties"];
-    let text = http["tlsPort"]["description"].as_str().unwrap_or_default();
-    assert!(text.contains("a later version carries it out"), "{text}");
     assert!(printed("helmPackages").contains("today: helm"), "{}", printed("helmPackages"));
 }
 

@@ -70,7 +70,15 @@ impl Lab {
             .arg(number.to_string())
             .arg(if firmware == Firmware::Uefi { "uefi" } else { "bios" })
             .args(stick);
-        let mut machine = self.operator(&machine);
+        self.console(&machine)
+    }
+
+    /// Starts a virtual machine with this command of the operator.
+    ///
+    /// # Panics
+    /// If it does not start.
+    pub fn console(&self, machine: &Command) -> Console {
+        let mut machine = self.operator(machine);
         let started = machine.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit()).spawn();
         let mut machine = started.expect("nsenter runs");
         let typed = machine.stdin.take().expect("it is piped");

@@ -17,6 +17,7 @@ use crate::host::Machine;
 use crate::image;
 use crate::key;
 use crate::missing;
+use crate::netboot;
 use crate::nixos;
 use crate::operator;
 use crate::programs;
@@ -213,6 +214,15 @@ impl Lab {
     pub fn with_virtual_machines_or_skip(version: &str) -> Option<(Self, PathBuf)> {
         let lab = Self::over(virtual_machine::root, &[], Some(&[version]));
         Self::or_skip(lab.and_then(|lab| lab.virtual_machines().map(|image| (lab, image))))
+    }
+
+    /// A lab without hosts whose operator switches empty virtual machines on with `power-on`, for a test. Their installer is in
+    /// /srv/installer.
+    ///
+    /// # Panics
+    /// If the lab could have been started and did not start.
+    pub fn with_bare_machines_or_skip() -> Option<Self> {
+        Self::or_skip(Self::over(netboot::root, &[], None).and_then(|lab| lab.bare_machines().map(|()| lab)))
     }
 
     /// Gives the operator a program of this computer, for a test. Returns whether this computer has it.

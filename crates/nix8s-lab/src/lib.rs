@@ -14,6 +14,7 @@ mod image;
 mod key;
 mod lab;
 mod missing;
+mod netboot;
 mod nixos;
 mod operator;
 mod programs;

@@ -1,6 +1,7 @@
 //! The nix8s command line.
 
 mod archive;
+mod certificate;
 mod commands;
 mod error;
 mod explain;

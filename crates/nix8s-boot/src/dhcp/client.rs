@@ -10,6 +10,10 @@ pub enum Client {
     Pxe(u16),
     /// Firmware that loads it over HTTP (UEFI HTTP boot), with its architecture.
     Http(u16),
+    /// The firmware of a Raspberry Pi, which says that it is a BIOS, and loads files with fixed names.
+    Raspberry,
+    /// U-Boot, which loads a menu and the kernel over TFTP.
+    UBoot,
     /// iPXE, which is running already and needs a script.
     Ipxe,
     /// A system that has booted.
@@ -26,15 +30,26 @@ impl Client {
         let [pxe, http, u_boot] =
             [&b"PXEClient"[..], b"HTTPClient", b"U-Boot"].map(|name| class.starts_with(name));
         // A system that U-Boot has started may send its class, too, and no architecture.
-        let wants = [pxe || (u_boot && packet.option(option::ARCHITECTURE).is_some()), http];
-        match (is_ipxe, wants) {
-            // Raspberry Pi and old firmware do not send the architecture. 0 is a BIOS.
-            (false, [true, _]) => Self::Pxe(architecture(packet).unwrap_or(0)),
+        if u_boot && packet.option(option::ARCHITECTURE).is_some() {
+            return Self::UBoot;
+        }
+        match (is_ipxe, [pxe, http]) {
+            // Old firmware does not send the architecture. 0 is a BIOS.
+            (false, [true, _]) => match architecture(packet).unwrap_or(0) {
+                0 if is_raspberry(packet) => Self::Raspberry,
+                number => Self::Pxe(number),
+            },
             (false, [_, true]) => Self::Http(architecture(packet).unwrap_or(16)),
             (true, _) => Self::Ipxe,
             (false, [false, false]) => Self::Other,
         }
     }
+}
+
+/// Since model 4, its id begins with `RPi` (Raspberry Pi documentation, `DHCP_OPTION97`). Earlier ones have one vendor prefix.
+fn is_raspberry(packet: &Packet) -> bool {
+    packet.option(option::MACHINE_ID).is_some_and(|id| id.starts_with(b"\0RPi"))
+        || packet.mac.bytes().starts_with(&[0xb8, 0x27, 0xeb])
 }
 
 /// The first architecture in the option, or the one in the vendor class: `PXEClient:Arch:00007:UNDI:003016`.
@@ -69,7 +84,11 @@ mod tests {
         let http = (option::VENDOR_CLASS, &b"HTTPClient:Arch:00016:UNDI:003001"[..]);
         assert_eq!(client(&[http]), Client::Http(16));
         let u_boot = (option::VENDOR_CLASS, &b"U-Boot.armv8"[..]);
-        assert_eq!(client(&[u_boot, (option::ARCHITECTURE, &[0, 22])]), Client::Pxe(22));
+        assert_eq!(client(&[u_boot, (option::ARCHITECTURE, &[0, 22])]), Client::UBoot);
+        let bios = (option::ARCHITECTURE, &[0, 0][..]);
+        assert_eq!(client(&[pxe, bios]), Client::Pxe(0));
+        assert_eq!(client(&[pxe, bios, (option::MACHINE_ID, b"\0RPi4")]), Client::Raspberry);
+        assert_eq!(client(&[pxe, (option::MACHINE_ID, b"\0RPi4")]), Client::Pxe(7));
         assert_eq!(client(&[(option::VENDOR_CLASS, b"MSFT 5.0")]), Client::Other);
         assert_eq!(client(&[]), Client::Other);
     }

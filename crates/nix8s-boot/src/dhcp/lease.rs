@@ -1,6 +1,7 @@
 //! Assigns addresses: reservations, leases, and addresses that other machines use.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -30,12 +31,14 @@ pub struct Leases {
     range: Option<(Ipv4Addr, Ipv4Addr)>,
     /// Addresses reserved for configured machines.
     reserved: BTreeMap<MacAddr, Ipv4Addr>,
-    /// Addresses that are never leased.
-    kept: Vec<Ipv4Addr>,
+    /// Addresses that are not for any client: reserved ones, and those that are never leased.
+    kept: BTreeSet<Ipv4Addr>,
     by_ip: BTreeMap<Ipv4Addr, Lease>,
     by_mac: BTreeMap<MacAddr, Ipv4Addr>,
-    /// The address at which the next search for a free one starts.
-    next: Option<Ipv4Addr>,
+    /// All leases, the one that expires first at the beginning.
+    by_end: BTreeSet<(Timestamp, Ipv4Addr)>,
+    /// How many addresses at the beginning of the range were leased before, or are kept.
+    searched: u64,
 }
 
 impl Leases {
@@ -50,7 +53,8 @@ impl Leases {
 
     /// Sets which addresses are reserved for configured machines, and which are never leased.
     pub fn reserve(&mut self, reserved: BTreeMap<MacAddr, Ipv4Addr>, kept: Vec<Ipv4Addr>) {
-        (self.reserved, self.kept) = (reserved, kept);
+        self.kept = kept.into_iter().chain(reserved.values().copied()).collect();
+        (self.reserved, self.searched) = (reserved, 0);
     }
 
     /// Offers an address: the reserved one, the previous one, the requested one, or a free one.
@@ -91,16 +95,16 @@ impl Leases {
 
     /// Ends a client's lease.
     pub fn release(&mut self, mac: MacAddr, ip: Ipv4Addr, now: Timestamp) -> Option<Lease> {
-        let lease = self.by_ip.get_mut(&ip).filter(|lease| lease.mac == Some(mac))?;
-        lease.until = now;
-        Some(*lease)
+        self.by_ip.get(&ip).filter(|lease| lease.mac == Some(mac))?;
+        let lease = Lease { ip, mac: Some(mac), until: now };
+        self.put(lease);
+        Some(lease)
     }
 
     /// Takes an address out of use because a client found another machine that uses it.
     pub fn decline(&mut self, mac: MacAddr, ip: Ipv4Addr, time: Duration, now: Timestamp) -> Option<Lease> {
         self.by_ip.get(&ip).filter(|lease| lease.mac == Some(mac))?;
         let lease = Lease { ip, mac: None, until: now + time };
-        self.by_mac.remove(&mac);
         self.put(lease);
         Some(lease)
     }
@@ -110,16 +114,18 @@ impl Leases {
         self.by_ip.values()
     }
 
-    fn put(&mut self, lease: Lease) {
-        let before = self.by_ip.insert(lease.ip, lease).and_then(|before| before.mac);
-        if let Some(before) = before.filter(|before| lease.mac != Some(*before)) {
-            self.by_mac.remove(&before);
+    /// Adds a lease, in place of earlier ones of its address and of its client.
+    pub fn put(&mut self, lease: Lease) {
+        if let Some(before) = self.by_ip.insert(lease.ip, lease) {
+            self.by_end.remove(&(before.until, before.ip));
+            if let Some(mac) = before.mac.filter(|mac| self.by_mac.get(mac) == Some(&lease.ip)) {
+                self.by_mac.remove(&mac);
+            }
         }
-        if let Some(mac) = lease.mac
-            && let Some(other) = self.by_mac.insert(mac, lease.ip).filter(|other| *other != lease.ip)
-        {
-            // A client has only one address.
-            self.by_ip.remove(&other);
+        self.by_end.insert((lease.until, lease.ip));
+        // A client has only one address.
+        if let Some(other) = lease.mac.and_then(|mac| self.by_mac.insert(mac, lease.ip)) {
+            self.put(Lease { ip: other, mac: None, until: Timestamp::UNIX_EPOCH });
         }
     }
 
@@ -127,31 +133,28 @@ impl Leases {
         let is_given = |lease: &Lease| lease.mac != Some(mac) && lease.until > now;
         self.range.is_some_and(|(first, last)| first <= ip && ip <= last)
             && !self.kept.contains(&ip)
-            && !self.reserved.values().any(|reserved| *reserved == ip)
             && !self.by_ip.get(&ip).is_some_and(is_given)
     }
 
     /// The next free address. Those that were never leased come first, so that former clients can get theirs again.
     fn search(&mut self, mac: MacAddr, now: Timestamp) -> Option<Ipv4Addr> {
         let (first, last) = self.range?;
-        let next = self.next.filter(|next| first <= *next && *next <= last).unwrap_or(first);
-        let all = || {
-            (u32::from(next)..=u32::from(last)).chain(u32::from(first)..u32::from(next)).map(Ipv4Addr::from)
-        };
-        let unused = all().find(|ip| !self.by_ip.contains_key(ip) && self.is_free(*ip, mac, now));
-        let found = unused.or_else(|| {
-            let mut over: Vec<&Lease> =
-                self.by_ip.values().filter(|lease| self.is_free(lease.ip, mac, now)).collect();
-            over.sort_by_key(|lease| lease.until);
-            over.first().map(|lease| lease.ip)
-        });
-        self.next = found.map(|ip| Ipv4Addr::from(u32::from(ip).saturating_add(1)));
-        found
+        let at = |offset: u64| u32::try_from(u64::from(first.to_bits()) + offset).ok().map(Ipv4Addr::from);
+        while let Some(ip) = at(self.searched).filter(|ip| *ip <= last) {
+            self.searched += 1;
+            if !self.by_ip.contains_key(&ip) && !self.kept.contains(&ip) {
+                return Some(ip);
+            }
+        }
+        let expired = self.by_end.iter().take_while(|(until, _)| *until <= now);
+        expired.map(|(_, ip)| *ip).find(|ip| self.is_free(*ip, mac, now))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     const HOUR: Duration = Duration::from_secs(3600);
@@ -214,5 +217,35 @@ mod tests {
         assert_eq!(leases.offer(mac(1), None, at(1)).unwrap().ip, ip(11));
         assert_eq!(leases.grant(mac(1), ip(10), HOUR, at(1)), None);
         assert!(leases.grant(mac(1), ip(10), HOUR, at(4000)).is_some());
+    }
+
+    proptest! {
+        /// Clients ask in any order, and the server restarts from what it has recorded.
+        #[test]
+        fn no_address_has_two_clients_and_none_is_lost(steps in proptest::collection::vec((0..5, 0..5_u8, 10..13_u8), 0..60)) {
+            let (mut leases, mut recorded, mut held) = (leases(), Vec::new(), BTreeMap::new());
+            for (now, (step, client, wanted)) in (0..).map(|count| at(count * 500)).zip(steps) {
+                let (client, wanted) = (mac(client), ip(wanted));
+                held.retain(|_, (_, until): &mut (MacAddr, Timestamp)| *until > now);
+                let changed = match step {
+                    0 => {
+                        let offered = leases.offer(client, None, now).map(|lease| lease.ip);
+                        prop_assert!(offered.is_some() || held.len() == 3);
+                        offered.and_then(|ip| leases.grant(client, ip, HOUR, now))
+                    }
+                    1 | 2 => leases.grant(client, wanted, HOUR, now),
+                    3 => leases.release(client, wanted, now),
+                    _ => {
+                        leases = Leases::new(leases.range, recorded.clone());
+                        None
+                    }
+                };
+                if let Some(lease) = changed {
+                    recorded.push(lease);
+                    held.retain(|_, (holder, _)| *holder != client);
+                    prop_assert_eq!(held.insert(lease.ip, (client, lease.until)), None);
+                }
+            }
+        }
     }
 }

@@ -20,6 +20,7 @@ use self::lease::Leases;
 use self::packet::MessageType;
 use self::packet::Packet;
 use self::packet::option;
+use crate::news::Problem;
 
 /// The port of servers and relays.
 pub const SERVER_PORT: u16 = 67;
@@ -31,6 +32,9 @@ pub const BOOT_PORT: u16 = 4011;
 /// PXE options that make firmware load the offered file at once, without a search for boot servers. EDK2 reads the menu
 /// prompt too.
 const LOAD_AT_ONCE: [u8; 10] = [6, 1, 8, 10, 4, 0, b'P', b'X', b'E', option::END];
+
+/// A Raspberry Pi only accepts a server whose boot menu (9) has this entry.
+const RASPBERRY: &[u8] = b"\x06\x01\x03\x0a\x04\0PXE\x09\x14\0\0\x11Raspberry Pi Boot\xff";
 
 /// The settings of the DHCP server.
 #[derive(Debug, Clone)]
@@ -78,6 +82,14 @@ pub struct Answer {
     pub reply: Option<(Packet, SocketAddrV4)>,
     /// A lease that must be on disk before the reply is sent.
     pub lease: Option<Lease>,
+    /// What is wrong in the network, and a sentence about it.
+    pub problem: Option<(Problem, String)>,
+}
+
+impl Answer {
+    fn problem(problem: Problem, why: String) -> Self {
+        Self { problem: Some((problem, why)), ..Self::default() }
+    }
 }
 
 /// Answers a message.
@@ -89,6 +101,7 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
     let with = |kind, lease: Option<Lease>| Answer {
         reply: Some(reply(request, settings, kind, lease.as_ref())),
         lease,
+        problem: None,
     };
     let is_managed = packet.ip(option::SERVER_ID).is_none_or(|server| server == settings.server);
     match (settings.mode, request.port, packet.kind) {
@@ -97,7 +110,7 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
             with(MessageType::Ack, None)
         }
         (_, Port::Boot, _) => Answer::default(),
-        // Machines without a boot file get no answer, so that they start from their disk without delay.
+        // Machines without a boot file get no answer, and their firmware goes on as it would without this server.
         (DhcpMode::Proxy, _, MessageType::Discover) if request.file.is_some() => {
             with(MessageType::Offer, None)
         }
@@ -107,15 +120,29 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
             with(MessageType::Ack, None)
         }
         (DhcpMode::Proxy, ..) => Answer::default(),
+        // A client that has an address sends to the server directly, also from the network of a relay.
+        (DhcpMode::Full, ..)
+            if packet.client.is_unspecified() && !settings.subnet.contains(&near(packet, settings)) =>
+        {
+            Answer::default()
+        }
         (DhcpMode::Full, _, MessageType::Discover) => {
-            if !settings.subnet.contains(&near(packet, settings)) {
-                return Answer::default();
-            }
             match leases.offer(packet.mac, packet.ip(option::REQUESTED_IP), now) {
                 // An offer need not survive a restart.
                 Some(lease) => Answer { lease: None, ..with(MessageType::Offer, Some(lease)) },
-                None => Answer::default(),
+                None => Answer::problem(
+                    Problem::NoAddress,
+                    "provisioning.pxe.dhcp.range has no free address".to_owned(),
+                ),
             }
+        }
+        // Clients send their choice of a server to all servers.
+        (DhcpMode::Full, _, MessageType::Request) if !is_managed => {
+            let other = packet.ip(option::SERVER_ID).unwrap_or(Ipv4Addr::UNSPECIFIED);
+            let why = format!(
+                "it has chosen the DHCP server {other}: stop that one, or set provisioning.pxe.dhcp.mode to proxy"
+            );
+            Answer::problem(Problem::OtherServer, why)
         }
         (DhcpMode::Full, _, MessageType::Request) => match requested(packet, settings, leases, now) {
             Asked::Granted(lease) => with(MessageType::Ack, Some(lease)),
@@ -124,11 +151,15 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
         },
         (DhcpMode::Full, _, MessageType::Inform) => with(MessageType::Ack, None),
         (DhcpMode::Full, _, MessageType::Release) if is_managed => {
-            Answer { reply: None, lease: leases.release(packet.mac, packet.client, now) }
+            Answer { lease: leases.release(packet.mac, packet.client, now), ..Answer::default() }
         }
         (DhcpMode::Full, _, MessageType::Decline) if is_managed => {
             let ip = packet.ip(option::REQUESTED_IP).unwrap_or(packet.client);
-            Answer { reply: None, lease: leases.decline(packet.mac, ip, settings.lease, now) }
+            let lease = leases.decline(packet.mac, ip, settings.lease, now);
+            Answer {
+                lease,
+                ..Answer::problem(Problem::AddressInUse, format!("it says that another machine uses {ip}"))
+            }
         }
         (
             DhcpMode::Full,
@@ -146,15 +177,12 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
 enum Asked {
     Granted(Lease),
     Refused,
-    /// It is for another server, or the lease is unknown.
+    /// The lease is unknown.
     Unmanaged,
 }
 
 fn requested(packet: &Packet, settings: &Settings, leases: &mut Leases, now: Timestamp) -> Asked {
     let server = packet.ip(option::SERVER_ID);
-    if server.is_some_and(|server| server != settings.server) {
-        return Asked::Unmanaged;
-    }
     let keeps = !packet.client.is_unspecified();
     let wanted = if keeps { Some(packet.client) } else { packet.ip(option::REQUESTED_IP) };
     let Some(ip) = wanted else { return Asked::Unmanaged };
@@ -258,9 +286,10 @@ fn boot(client: Client, file: &str, settings: &Settings, options: &mut BTreeMap<
         Client::Http(_) => {
             options.insert(option::VENDOR_CLASS, b"HTTPClient".to_vec());
         }
-        Client::Pxe(_) | Client::Ipxe => {
+        Client::Pxe(_) | Client::Raspberry | Client::UBoot | Client::Ipxe => {
+            let menu = if client == Client::Raspberry { RASPBERRY } else { &LOAD_AT_ONCE };
             options.insert(option::VENDOR_CLASS, b"PXEClient".to_vec());
-            options.insert(option::VENDOR, LOAD_AT_ONCE.to_vec());
+            options.insert(option::VENDOR, menu.to_vec());
             options.insert(option::TFTP_SERVER, settings.server.to_string().into_bytes());
         }
         Client::Other => {}

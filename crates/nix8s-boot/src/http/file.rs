@@ -1,8 +1,11 @@
-//! Sends files over HTTP: streamed, so that none is in memory as a whole (N-22), with ranges and entity tags.
+//! Answers requests for files, with ranges and entity tags.
 
+use std::fs::File;
 use std::io;
-use std::io::SeekFrom;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use axum::body::Body;
@@ -12,32 +15,67 @@ use axum::http::StatusCode;
 use axum::http::header;
 use axum::response::IntoResponse;
 use axum::response::Response;
-use tokio::fs::File;
-use tokio::io::AsyncReadExt;
-use tokio::io::AsyncSeekExt;
-use tokio_util::io::ReaderStream;
+use tokio::io::Interest;
+use tokio::net::TcpStream;
 
 use super::range::Part;
 use super::range::part;
 
-/// The buffer of each download. A thousand downloads take 64 MB.
-const CHUNK: usize = 64 << 10;
+/// How much is sent before other connections get their turn.
+const TURN: u64 = 1 << 20;
+
+/// The part of a file that is the body of a response, in the extensions of that response.
+#[derive(Debug, Clone)]
+pub struct Download {
+    file: Arc<File>,
+    bytes: Range<u64>,
+}
+
+impl Download {
+    /// Sends it.
+    pub async fn send(&self, stream: &TcpStream) -> io::Result<()> {
+        let mut at = self.bytes.start;
+        while at < self.bytes.end {
+            let count = (self.bytes.end - at).min(TURN) as usize;
+            match stream.async_io(Interest::WRITABLE, || send_some(&self.file, at, count, stream)).await? {
+                // The file has become shorter.
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                sent => at += sent as u64,
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn send_some(file: &File, mut at: u64, count: usize, stream: &TcpStream) -> io::Result<usize> {
+    Ok(rustix::fs::sendfile(stream, file, Some(&mut at), count)?)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn send_some(file: &File, at: u64, count: usize, stream: &TcpStream) -> io::Result<usize> {
+    let mut bytes = vec![0; count];
+    let read = std::os::unix::fs::FileExt::read_at(file, &mut bytes, at)?;
+    socket2::SockRef::from(stream).send(&bytes[..read])
+}
 
 /// Answers a request for a file.
-pub async fn file(path: &Path, method: &Method, headers: &HeaderMap) -> Response {
-    match sent(path, method, headers).await {
+pub fn file(path: &Path, method: &Method, headers: &HeaderMap) -> Response {
+    match answer(path, method, headers) {
         Ok(response) => response,
         Err(error) if error.kind() == io::ErrorKind::NotFound => StatusCode::NOT_FOUND.into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }
 
-async fn sent(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Response> {
-    let mut file = File::open(path).await?;
-    let about = file.metadata().await?;
+fn answer(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Response> {
+    let file = File::open(path)?;
+    let about = file.metadata()?;
     let (size, changed) = (about.len(), about.modified()?);
     let changed = changed.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
-    let tag = format!("\"{size:x}-{changed:x}\"");
+    // All files in the Nix store have the same time.
+    let tag = format!("\"{:x}-{size:x}-{changed:x}\"", about.ino());
     let reported = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if reported(header::IF_NONE_MATCH).is_some_and(|known| known.contains(&tag)) {
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
@@ -53,12 +91,6 @@ async fn sent(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<R
             return Ok((StatusCode::RANGE_NOT_SATISFIABLE, [(header::CONTENT_RANGE, size)]).into_response());
         }
     };
-    let body = if method == Method::HEAD {
-        Body::empty()
-    } else {
-        file.seek(SeekFrom::Start(from)).await?;
-        Body::from_stream(ReaderStream::with_capacity(file.take(to - from), CHUNK))
-    };
     let mut response = Response::builder()
         .status(status)
         .header(header::CONTENT_TYPE, "application/octet-stream")
@@ -68,5 +100,8 @@ async fn sent(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<R
     if status == StatusCode::PARTIAL_CONTENT {
         response = response.header(header::CONTENT_RANGE, format!("bytes {from}-{}/{size}", to - 1));
     }
-    response.body(body).map_err(io::Error::other)
+    if method != Method::HEAD && from < to {
+        response = response.extension(Download { file: Arc::new(file), bytes: from..to });
+    }
+    response.body(Body::empty()).map_err(io::Error::other)
 }

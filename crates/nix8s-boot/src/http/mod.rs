@@ -1,15 +1,17 @@
-//! The HTTP server for loaders, scripts, kernels and initrds. It has no redirects, because firmware does not follow them.
+//! HTTP for loaders, scripts, kernels and initrds, and HTTPS for reports. There are no redirects, because firmware does not follow them.
 
+mod accept;
+mod callback;
+mod connection;
 mod file;
 mod range;
 
-use std::net::SocketAddr;
+use std::io;
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::ConnectInfo;
-use axum::extract::DefaultBodyLimit;
 use axum::extract::Path;
 use axum::extract::Query;
 use axum::extract::State;
@@ -21,45 +23,50 @@ use axum::response::IntoResponse;
 use axum::response::Response;
 use axum::routing::get;
 use axum::routing::post;
-use jiff::Timestamp;
 use nix8s_core::model::MacAddr;
-use nix8s_core::tool::on_node::report::Report;
 use serde::Deserialize;
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
 
-use crate::cpu::Cpu;
+use self::connection::Client;
 use crate::image::Part;
+use crate::kernel::Cpu;
+use crate::loader::SCRIPT;
 use crate::news::News;
-use crate::server::AcceptedReport;
+use crate::news::Problem;
 use crate::server::Server;
-use crate::token::Refused;
+use crate::state::Booting;
+use crate::tls::Identity;
 
-/// The longest report, which is that of a machine with several hundred disks.
-const REPORT_MAX: usize = 256 << 10;
-
-/// The routes of the server.
-pub fn router(server: Arc<Server>) -> Router {
-    Router::new()
+/// Serves what machines boot.
+pub async fn files(server: Arc<Server>, listener: TcpListener) -> io::Result<()> {
+    let routes = Router::new()
         .route("/autoexec.ipxe", get(first))
         .route("/boot/{mac}", get(script))
         .route("/image/{name}/{part}", get(image))
         .route("/loader/{*name}", get(loader))
-        .route("/v1/nodes/{mac}/{token}/discovered", post(discovered))
-        .layer(DefaultBodyLimit::max(REPORT_MAX))
-        .with_state(server)
+        .with_state(Arc::clone(&server));
+    accept::each(&server, listener, |stream, client| connection::plain(stream, client, routes.clone())).await
 }
 
-async fn first(State(server): State<Arc<Server>>) -> Response {
-    send_loader(&server, "autoexec.ipxe")
+/// Accepts the reports of installers.
+pub async fn reports(server: Arc<Server>, listener: TcpListener, identity: Identity) -> io::Result<()> {
+    let routes = Router::new()
+        .route("/v1/nodes/{mac}/{token}/discovered", post(callback::discovered))
+        .with_state(Arc::clone(&server));
+    let tls = TlsAcceptor::from(identity.config);
+    accept::each(&server, listener, |stream, client| {
+        connection::secure(tls.accept(stream), client, routes.clone())
+    })
+    .await
+}
+
+async fn first(server: State<Arc<Server>>) -> Response {
+    loader(server, Path(SCRIPT.to_owned())).await
 }
 
 async fn loader(State(server): State<Arc<Server>>, Path(name): Path<String>) -> Response {
-    // iPXE looks for its script in the directory that it was loaded from.
-    let name = if name.ends_with("/autoexec.ipxe") { "autoexec.ipxe" } else { &name };
-    send_loader(&server, name)
-}
-
-fn send_loader(server: &Server, name: &str) -> Response {
-    let Some(bytes) = server.with(|state| state.loaders.get(name).cloned()) else {
+    let Some(bytes) = server.with(|state| state.loaders.get(&name).cloned()) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     // UEFI does not start files of another type.
@@ -67,37 +74,36 @@ fn send_loader(server: &Server, name: &str) -> Response {
     ([(CONTENT_TYPE, kind)], Bytes::from_owner(bytes)).into_response()
 }
 
-/// What iPXE says of the machine.
+/// What iPXE says of the machine. What it does not know is an empty string.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Asked {
     others: String,
     arch: String,
+    secure: String,
 }
 
 async fn script(
     State(server): State<Arc<Server>>,
+    Extension(Client(from)): Extension<Client>,
     Path(mac): Path<String>,
     Query(asked): Query<Asked>,
 ) -> Response {
-    // Cards that a machine does not have are empty strings.
-    let others = asked.others.split(',').filter_map(|mac| mac.parse().ok());
     let Ok(mac) = mac.parse::<MacAddr>() else {
-        return (StatusCode::BAD_REQUEST, "that is not a MAC address\n").into_response();
+        let why = "that is not a MAC address";
+        server.tell(News::new("a request for a script", "refused", why).at(from).is(Problem::Malformed));
+        return (StatusCode::BAD_REQUEST, format!("{why}\n")).into_response();
     };
-    let macs: Vec<MacAddr> = std::iter::once(mac).chain(others).collect();
-    let mut token = [0; 16];
-    if getrandom::fill(&mut token).is_err() {
-        return StatusCode::SERVICE_UNAVAILABLE.into_response();
-    }
-    let token = format!("{:032x}", u128::from_be_bytes(token));
-    match server.with(|state| state.script(&macs, Cpu::of_ipxe(&asked.arch), token, Timestamp::now())) {
-        Some((script, news)) => {
-            server.tell(news);
-            ([(CONTENT_TYPE, "text/plain")], script).into_response()
-        }
-        None => StatusCode::NOT_FOUND.into_response(),
-    }
+    let others: Vec<MacAddr> = asked.others.split(',').filter_map(|mac| mac.parse().ok()).collect();
+    let booting = Booting {
+        loader: "iPXE",
+        mac,
+        others: &others,
+        cpu: Cpu::of_ipxe(&asked.arch),
+        is_secure: asked.secure == "1",
+    };
+    let Some(start) = server.start(&booting) else { return StatusCode::SERVICE_UNAVAILABLE.into_response() };
+    ([(CONTENT_TYPE, "text/plain")], start.for_ipxe(server.with(|state| state.settings.http))).into_response()
 }
 
 async fn image(
@@ -108,57 +114,7 @@ async fn image(
 ) -> Response {
     let path = Part::of(&part).and_then(|part| server.with(|state| state.images.path(&name, part)));
     match path {
-        Some(path) => file::file(&path, &method, &headers).await,
+        Some(path) => file::file(&path, &method, &headers),
         None => StatusCode::NOT_FOUND.into_response(),
-    }
-}
-
-/// Accepts a report, and stores it before the machine gets an answer.
-async fn discovered(
-    State(server): State<Arc<Server>>,
-    ConnectInfo(from): ConnectInfo<SocketAddr>,
-    Path((mac, token)): Path<(String, String)>,
-    body: Bytes,
-) -> Response {
-    let refused = |status: StatusCode, why: String| (status, why + "\n").into_response();
-    let Ok(mac) = mac.parse::<MacAddr>() else {
-        return refused(StatusCode::BAD_REQUEST, "that is not a MAC address".to_owned());
-    };
-    let report: Report = match serde_json::from_slice(&body) {
-        Ok(report) => report,
-        Err(error) => {
-            return refused(StatusCode::BAD_REQUEST, format!("the report is not understood: {error}"));
-        }
-    };
-    let (taken, machine) = server.with(|state| {
-        let machine = state.machine(mac).map(|known| (known.cluster.clone(), known.name.clone()));
-        (state.tokens.take(mac, &token, Timestamp::now()), machine)
-    });
-    let name = machine.as_ref().map(|(_, name)| name.clone());
-    let news = |got: &str, why: String| News {
-        mac: Some(mac),
-        ip: Some(from.ip()),
-        machine: name.clone(),
-        asked: "a report".to_owned(),
-        got: got.to_owned(),
-        why,
-    };
-    if let Err(why) = taken {
-        server.tell(news("refused", why.to_string()));
-        let status = if why == Refused::Used { StatusCode::CONFLICT } else { StatusCode::FORBIDDEN };
-        return refused(status, why.to_string());
-    }
-    let hardware = report.hardware.to_string();
-    match server.keep(&AcceptedReport { mac, machine, ip: from.ip(), at: Timestamp::now(), report }) {
-        Ok(()) => {
-            server.tell(news("taken", hardware));
-            StatusCode::NO_CONTENT.into_response()
-        }
-        Err(error) => {
-            // The machine tries again.
-            server.with(|state| state.tokens.give_back(mac, &token));
-            server.tell(news("not kept", error.to_string()));
-            refused(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
-        }
     }
 }

@@ -8,9 +8,11 @@ use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::model::EraseScope;
+use serde_json::json;
 
 use super::*;
 use crate::dhcp::packet::option;
+use crate::news::Problem;
 
 const CONFIGURATION: &str = r#"
 nodes: { any: { role: worker, install: { disk: /dev/vda } } }
@@ -67,19 +69,42 @@ fn state(mode: DhcpMode) -> State {
     let settings = Settings {
         dhcp,
         http: SocketAddrV4::new(server, 8080),
+        https: SocketAddrV4::new(server, 8443),
+        pin: "pin".to_owned(),
         tftp: true,
         discovers: true,
         boot_timeout: Duration::from_secs(600),
     };
     let loaders = Loaders::default().with("snponly.efi", b"x");
     let range = Some((Ipv4Addr::new(10, 0, 0, 100), Ipv4Addr::new(10, 0, 0, 109)));
-    let mut state = State::new(settings, loaders, Leases::new(range, []));
+    let mut state = State::new(settings, loaders, range);
     state.update(fleet(|_| {}, &[]), images(&["installer"]));
     state
 }
 
 fn boots(state: &mut State, last: u8, seconds: i64) -> Boots {
-    state.choose(mac(last), at(seconds)).boots
+    state.choose(mac(last), Client::Ipxe, at(seconds)).boots
+}
+
+fn booting(last: u8, cpu: Option<Cpu>) -> Booting<'static> {
+    Booting { loader: "iPXE", mac: mac(last), others: &[], cpu, is_secure: false }
+}
+
+fn reported(last: u8, other: u8, is_installed: bool) -> AcceptedReport {
+    let nic = json!({ "name": "eth1", "mac": mac(other), "driver": "", "link": true });
+    let cpu = json!({ "vendor": "", "model": "", "sockets": 1, "cores": 1, "threads": 1 });
+    let hardware = json!({
+        "system": "", "firmware": "uefi", "vendor": "", "product": "", "serial": "", "uuid": "", "cpu": cpu, "memory": 1,
+        "disks": [], "nics": [nic], "gpus": [],
+    });
+    let report = json!({ "hardware": hardware, "hostKey": "ssh-ed25519 AAAA", "isInstalled": is_installed });
+    serde_json::from_value(json!({ "mac": mac(last), "ip": "10.0.0.50", "at": at(0), "report": report }))
+        .unwrap()
+}
+
+fn script_of(state: &mut State, booting: &Booting<'_>) -> (String, News) {
+    let (start, news) = state.start(booting, "token".to_owned(), at(0));
+    (start.for_ipxe(state.settings.http), news)
 }
 
 fn provisioned() -> Option<Provisioned> {
@@ -94,7 +119,7 @@ fn what_a_machine_boots_depends_on_its_configuration() {
     state.settings.discovers = false;
     assert_eq!(boots(&mut state, 9, 0), Boots::Nothing);
     state.update(fleet(|_| {}, &[]), images(&[]));
-    let choice = state.choose(mac(1), at(0));
+    let choice = state.choose(mac(1), Client::Ipxe, at(0));
     assert_eq!(choice.boots, Boots::Nothing);
     assert!(choice.why.contains("neither an image `lab-cp` nor `installer`"), "{}", choice.why);
 }
@@ -124,6 +149,19 @@ fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved()
     assert_eq!(boots(&mut state, 1, 0), Boots::Installer);
 }
 
+/// The event log is lost, or is that of another project.
+#[test]
+fn x_02_x_03_a_machine_with_a_mark_boots_its_disk_unless_that_fails_or_erasing_it_is_approved() {
+    let mut state = state(DhcpMode::Full);
+    let reports = [reported(1, 1, true), reported(9, 9, true)];
+    state.update(fleet(|_| {}, &[]).with_reports(&reports), images(&["installer"]));
+    let mut both = |seconds| [1, 9].map(|last| boots(&mut state, last, seconds));
+    assert_eq!([0, 60, 9000].map(&mut both), [[Boots::Disk; 2]; 3]);
+    assert_eq!(both(9200), [Boots::Installer, Boots::Discovery]);
+    state.update(fleet(|_| {}, &["lab-cp"]).with_reports(&reports), images(&["installer"]));
+    assert_eq!(boots(&mut state, 1, 20_000), Boots::Installer);
+}
+
 /// The new system boots before the end of the installation is recorded. After an interrupted one, the disk does not boot.
 #[test]
 fn a_machine_that_is_being_installed_tries_its_disk_first() {
@@ -143,16 +181,32 @@ fn a_machine_that_is_being_installed_tries_its_disk_first() {
 #[test]
 fn a_machine_is_known_by_any_of_its_cards() {
     let mut state = state(DhcpMode::Full);
-    let (script, news) = state.script(&[mac(9), mac(1)], Some(Cpu::X86), "token".to_owned(), at(0)).unwrap();
+    let (script, news) = script_of(&mut state, &Booting { others: &[mac(1)], ..booting(9, None) });
     assert!(script.contains("lab-cp boots its installer"), "{script}");
-    assert!(script.contains("nix8s.report=http://10.0.0.1:8080/v1/nodes/02-00-00-00-00-01/token/discovered"));
+    assert!(
+        script.contains("nix8s.report=https://10.0.0.1:8443/v1/nodes/02-00-00-00-00-01/token/discovered")
+    );
     assert_eq!(news.got, "its installer");
-    let (script, _) = state.script(&[mac(2)], None, "token".to_owned(), at(0)).unwrap();
+    let (script, _) = script_of(&mut state, &booting(2, None));
     assert!(script.contains("its own disk") && script.ends_with("exit 1\n"), "{script}");
 }
 
 #[test]
-fn a_machine_without_an_image_for_its_processor_is_reported() {
+fn a_machine_waits_until_nix8s_could_log_in_and_lets_only_its_own_cluster_in() {
+    let mut state = state(DhcpMode::Full);
+    let key = |text: &str| Some(format!("ssh-ed25519 {text}").try_into().unwrap());
+    let mut ask = |last, own, other| {
+        state.fleet.logins.of = [("lab".parse().unwrap(), own), ("other".parse().unwrap(), other)].into();
+        let (script, _) = script_of(&mut state, &booting(last, None));
+        let keys: String = script.split(' ').filter_map(|word| word.strip_prefix("nix8s.key=")).collect();
+        (!script.contains("waits for the deploy key")).then_some(keys)
+    };
+    assert_eq!([ask(1, None, key("B")), ask(9, None, None)], [None, None]);
+    assert_eq!([ask(1, key("A"), key("B")), ask(9, key("A"), key("B"))].map(Option::unwrap), ["A", "AB"]);
+}
+
+#[test]
+fn a_machine_that_could_not_start_the_kernel_is_told_why() {
     let directory = tempfile::tempdir().unwrap();
     let image = directory.path().join("installer");
     std::fs::create_dir(&image).unwrap();
@@ -161,7 +215,12 @@ fn a_machine_without_an_image_for_its_processor_is_reported() {
         .unwrap();
     let mut state = state(DhcpMode::Full);
     state.update(fleet(|_| {}, &[]), Images::read(directory.path()).unwrap());
-    let mut ask = |cpu| state.script(&[mac(1)], cpu, "token".to_owned(), at(0)).unwrap();
+    let (_, news) = script_of(&mut state, &Booting { is_secure: true, ..booting(1, None) });
+    assert!(
+        news.why.starts_with("Secure Boot is on, and the kernel of `installer` is not signed"),
+        "{news:?}"
+    );
+    let mut ask = |cpu| script_of(&mut state, &booting(1, cpu));
     assert_eq!(ask(Some(Cpu::X86)).1.got, "its installer");
     let (script, news) = ask(Some(Cpu::Arm64));
     assert!(
@@ -181,18 +240,25 @@ fn firmware_that_ignores_every_offer_is_reported_with_advice() {
     let reported = [0, 4, 12, 28].map(&mut ask);
     assert_eq!([&*reported[0].got, &*reported[2].got], ["snponly.efi"; 2]);
     assert!(reported[3].why.contains("`nix8s pxe settings`"), "{:?}", reported[3]);
-    state.took(mac(1), at(30));
+    script_of(&mut state, &booting(1, None));
     assert_eq!(state.dhcp(&packet, from, Port::Dhcp, at(99)).1.unwrap().got, "snponly.efi");
 }
 
 #[test]
-fn the_number_of_remembered_network_cards_is_limited() {
+fn a_full_range_and_another_server_are_reported_and_configured_machines_keep_their_addresses() {
     let mut state = state(DhcpMode::Full);
-    for at_second in 0..12_000_u32 {
-        let [_, _, a, b] = at_second.to_be_bytes();
-        state.took(MacAddr::new([6, 0, 0, 0, a, b]), at(at_second.into()));
-    }
-    assert_eq!(state.seen.len(), SEEN_MAX);
+    let from = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 68);
+    let mut ask = |packet: Packet| {
+        let (answer, news) = state.dhcp(&packet, from, Port::Dhcp, at(0));
+        answer.reply.map(|(reply, _)| reply.yours).ok_or(news.and_then(|news| news.problem))
+    };
+    let offered = (10..250).filter(|last| ask(dhcp::tests::discover(*last)).is_ok());
+    assert_eq!(offered.count(), 10);
+    assert_eq!(ask(dhcp::tests::discover(9)), Err(Some(Problem::NoAddress)));
+    assert_eq!(ask(dhcp::tests::discover(1)), Ok(Ipv4Addr::new(10, 0, 0, 11)));
+    let options = BTreeMap::from([(option::SERVER_ID, vec![10, 0, 0, 2])]);
+    let chosen = Packet { kind: MessageType::Request, options, ..dhcp::tests::discover(1) };
+    assert_eq!(ask(chosen), Err(Some(Problem::OtherServer)));
 }
 
 /// Firmware tries each card in turn, and some loaders only see the one that they were started from.
@@ -200,8 +266,8 @@ fn the_number_of_remembered_network_cards_is_limited() {
 fn a_machine_is_recognised_by_every_card_that_it_has_reported() {
     let mut state = state(DhcpMode::Full);
     assert_eq!(boots(&mut state, 9, 0), Boots::Discovery);
-    let cards = [vec![mac(9), mac(2)], vec![mac(7)]];
-    state.update(fleet(|_| {}, &[]).with_cards(&cards), images(&["installer"]));
+    let reports = [reported(9, 2, false), reported(7, 7, false)];
+    state.update(fleet(|_| {}, &[]).with_reports(&reports), images(&["installer"]));
     assert_eq!(boots(&mut state, 9, 0), Boots::Disk);
     assert_eq!(boots(&mut state, 7, 0), Boots::Discovery);
     assert_eq!(state.machine(mac(9)).unwrap().name.as_str(), "lab-by-hand");

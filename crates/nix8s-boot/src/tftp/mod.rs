@@ -1,6 +1,7 @@
-//! The TFTP server: read-only, from memory, with the options for block size, file size, timeout and window (RFC 2348,
+//! The TFTP server: read-only, with the options for block size, file size, timeout and window (RFC 2348,
 //! 2349, 7440). All transfers use one port: clients are distinguished by their address and port.
 
+pub mod content;
 pub mod packet;
 pub mod transfer;
 
@@ -8,16 +9,18 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use self::content::Content;
 use self::packet::Code;
 use self::packet::Packet;
 use self::transfer::Step;
 use self::transfer::Transfer;
-use crate::loader::Loaders;
+use crate::news::News;
+use crate::news::Problem;
 
 /// The port of TFTP.
 pub const PORT: u16 = 69;
 
-/// Concurrent transfers. They share the files in memory, so that each only needs the window that is being sent.
+/// Concurrent transfers. They share the files, so that each only needs the window that is being sent.
 const TRANSFERS_MAX: usize = 4096;
 
 /// The running transfers.
@@ -26,61 +29,63 @@ pub struct Transfers {
     all: BTreeMap<SocketAddr, Transfer>,
 }
 
-/// The result of a packet, for messages.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum News {
-    /// Nothing to report.
-    None,
-    /// The file with this name was sent completely.
-    Sent(String),
-    /// The file with this name was refused, for this reason.
-    Refused(String, &'static str),
-}
-
 impl Transfers {
     /// Handles a packet; calls `send` with each reply.
     pub fn hear(
         &mut self,
         bytes: &[u8],
         from: SocketAddr,
-        files: &Loaders,
+        find: impl FnOnce(&str) -> Option<Content>,
         now: Duration,
         send: &mut dyn FnMut(&[u8]),
-    ) -> News {
+    ) -> Option<News> {
+        let news = |got: String, why: &str| News::new("TFTP", got, why).at(from.ip());
+        let mut refuse = |name: &str, code, why| {
+            send(&packet::error(code, why));
+            news(format!("no {}", shown(name)), why)
+        };
         match Packet::parse(bytes) {
             Some(Packet::Read { name, mode, options }) => {
                 if !mode.eq_ignore_ascii_case("octet") {
-                    send(&packet::error(Code::Illegal, "files come in mode octet only"));
-                    return News::Refused(shown(name), "it was asked for as text: use mode octet (binary)");
+                    return Some(refuse(
+                        name,
+                        Code::Illegal,
+                        "it was asked for as text: use mode octet (binary)",
+                    ));
                 }
-                let Some(file) = files.get(name) else {
-                    send(&packet::error(Code::NotFound, "there is no such file"));
-                    return News::Refused(shown(name), "there is no such file");
+                match self.all.get(&from) {
+                    None if self.all.len() >= TRANSFERS_MAX => {
+                        return Some(
+                            refuse(name, Code::Full, "too many transfers run already").is(Problem::Limit),
+                        );
+                    }
+                    // A late copy of the request must not take a transfer back to its beginning.
+                    Some(running) if running.is_flowing() && running.name == shown(name) => return None,
+                    Some(_) | None => {}
+                }
+                let Some(file) = find(name) else {
+                    return Some(refuse(name, Code::NotFound, "there is no such file"));
                 };
-                if self.all.len() >= TRANSFERS_MAX && !self.all.contains_key(&from) {
-                    send(&packet::error(Code::Full, "too many transfers: try again"));
-                    return News::Refused(shown(name), "too many transfers run already");
-                }
-                // A client that repeats its request has not received the reply.
-                let transfer = Transfer::begin(name, file, &options, now, send);
-                self.all.insert(from, transfer);
-                News::None
+                self.all.insert(from, Transfer::begin(name, &file, &options, now, send));
+                None
             }
-            Some(Packet::Ack(block)) => match self.all.get_mut(&from).map(|it| it.ack(block, now, send)) {
-                Some(Step::Done) => News::Sent(self.all.remove(&from).map(|it| it.name).unwrap_or_default()),
-                Some(Step::GoesOn) | None => News::None,
+            Some(Packet::Ack(block)) => match self.all.get_mut(&from)?.ack(block, now, send) {
+                Step::Done => Some(news(self.all.remove(&from)?.name, "the transfer is complete")),
+                Step::GoesOn => None,
             },
             // Some firmware first asks for the size, and cancels the transfer when it has that.
             Some(Packet::Error(_)) => {
                 self.all.remove(&from);
-                News::None
+                None
             }
-            Some(Packet::Write) => {
-                send(&packet::error(Code::Access, "nothing is written here"));
-                News::None
-            }
-            None => News::None,
+            Some(Packet::Write) => Some(refuse("upload", Code::Access, "nothing is written here")),
+            None => Some(news("no answer".to_owned(), "its packet is damaged").is(Problem::Malformed)),
         }
+    }
+
+    /// Whether no transfer is running.
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty()
     }
 
     /// Repeats packets that were not acknowledged in time, and removes transfers of clients that are gone.
@@ -92,4 +97,43 @@ impl Transfers {
 /// A name for messages. Clients can send any characters.
 fn shown(name: &str) -> String {
     name.chars().take(80).map(|c| if c.is_control() { '?' } else { c }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REQUEST: &[u8] = b"\0\x01loader\0octet\0";
+
+    /// The replies to a packet, and the problem that it is.
+    fn hear(transfers: &mut Transfers, port: u16, bytes: &[u8]) -> (Vec<Vec<u8>>, Option<Problem>) {
+        let (files, mut sent) = (|_: &str| Some(Content::Bytes([7; 2000].into())), Vec::new());
+        let from = SocketAddr::from(([10, 0, 0, 2], port));
+        let news =
+            transfers.hear(bytes, from, files, Duration::ZERO, &mut |bytes| sent.push(bytes[..4].to_vec()));
+        (sent, news.and_then(|news| news.problem))
+    }
+
+    #[test]
+    fn a_late_copy_of_the_request_does_not_restart_a_transfer() {
+        let mut transfers = Transfers::default();
+        let packets = [REQUEST, REQUEST, &[0, 4, 0, 1], REQUEST, &[0, 4, 0, 2]];
+        let sent = packets.map(|packet| hear(&mut transfers, 1, packet).0.concat());
+        assert_eq!(sent, [&[0, 3, 0, 1][..], &[0, 3, 0, 1], &[0, 3, 0, 2], &[], &[0, 3, 0, 3]]);
+    }
+
+    #[test]
+    fn forged_requests_cause_few_packets_and_do_not_disturb_a_running_transfer() {
+        let mut transfers = Transfers::default();
+        hear(&mut transfers, 0, REQUEST);
+        hear(&mut transfers, 0, &[0, 4, 0, 1]);
+        let refused = (1..5000).filter(|port| hear(&mut transfers, *port, REQUEST).1 == Some(Problem::Limit));
+        assert_eq!(refused.count(), 5000 - TRANSFERS_MAX);
+        let mut repeated = 0;
+        for seconds in 1..=6 {
+            transfers.tick(Duration::from_secs(seconds), &mut |to, _| repeated += u32::from(to.port() == 1));
+        }
+        assert_eq!((repeated, transfers.all.len()), (3, 1));
+        assert_eq!(hear(&mut transfers, 0, &[0, 4, 0, 2]).0, [[0, 3, 0, 3]]);
+    }
 }

@@ -1,8 +1,8 @@
 //! The transfer of a file to a client: which packets to send next, which to repeat, and when it is over.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use super::content::Content;
 use super::packet;
 
 /// The first timeout, unless the client sets one. It doubles with each repetition.
@@ -11,6 +11,10 @@ const PATIENCE: Duration = Duration::from_millis(250);
 const PATIENCE_MAX: Duration = Duration::from_secs(4);
 /// Attempts without an answer after which the client counts as gone.
 const TRIES_MAX: u32 = 12;
+/// Attempts before the first answer. The request may be forged, and a real client repeats it.
+const FIRST_TRIES_MAX: u32 = 4;
+/// The largest block that fits into an Ethernet frame. Some firmware cannot join fragments.
+const BLOCK_MAX: usize = 1468;
 /// Blocks that are sent without an acknowledgement. Network cards drop what does not fit into their buffers.
 const WINDOW_MAX: usize = 64;
 
@@ -28,7 +32,7 @@ pub enum Step {
 pub struct Transfer {
     /// The name in the request.
     pub name: String,
-    file: Arc<[u8]>,
+    file: Content,
     block: usize,
     window: usize,
     patience: Duration,
@@ -38,6 +42,7 @@ pub struct Transfer {
     had: usize,
     sent: usize,
     tries: u32,
+    is_answered: bool,
     again_at: Duration,
     /// The last block from which a window was repeated because the client had missed one.
     repeated: Option<usize>,
@@ -47,7 +52,7 @@ impl Transfer {
     /// Starts a transfer with the requested options, as far as they are supported.
     pub fn begin(
         name: &str,
-        file: &Arc<[u8]>,
+        file: &Content,
         options: &[(String, &str)],
         now: Duration,
         send: &mut dyn FnMut(&[u8]),
@@ -56,16 +61,16 @@ impl Transfer {
             let (_, value) = options.iter().find(|(option, _)| option == name)?;
             value.parse::<usize>().ok().filter(|value| *value >= least).map(|value| value.min(most))
         };
-        let block = asked("blksize", 8, 65_464);
+        let block = asked("blksize", 8, BLOCK_MAX);
         let window = asked("windowsize", 1, WINDOW_MAX);
         let seconds = asked("timeout", 1, 255);
-        let size = options.iter().any(|(name, _)| name == "tsize").then_some(file.len());
+        let size = options.iter().any(|(name, _)| name == "tsize").then_some(file.size());
         let granted = [("blksize", block), ("tsize", size), ("timeout", seconds), ("windowsize", window)];
         let granted: Vec<(&str, usize)> =
             granted.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
         let mut transfer = Self {
             name: super::shown(name),
-            file: Arc::clone(file),
+            file: file.clone(),
             block: block.unwrap_or(512),
             window: window.unwrap_or(1),
             patience: seconds.map_or(PATIENCE, |seconds| Duration::from_secs(seconds as u64)),
@@ -73,6 +78,7 @@ impl Transfer {
             had: 0,
             sent: 0,
             tries: 0,
+            is_answered: false,
             again_at: now,
             repeated: None,
         };
@@ -80,9 +86,14 @@ impl Transfer {
         transfer
     }
 
+    /// Whether the client has answered, and no packet has been repeated since.
+    pub fn is_flowing(&self) -> bool {
+        self.is_answered && self.tries <= 1
+    }
+
     /// The number of blocks. The last one is never full, and may be empty.
     fn blocks(&self) -> usize {
-        self.file.len() / self.block + 1
+        self.file.size() / self.block + 1
     }
 
     /// Handles the acknowledgement of all blocks up to this one. Block numbers wrap around after 65535.
@@ -125,7 +136,7 @@ impl Transfer {
         if now < self.again_at {
             return Step::GoesOn;
         }
-        if self.tries >= TRIES_MAX {
+        if self.tries >= if self.is_answered { TRIES_MAX } else { FIRST_TRIES_MAX } {
             return Step::Done;
         }
         self.sent = self.had;
@@ -134,7 +145,7 @@ impl Transfer {
     }
 
     fn answered(&mut self, now: Duration, send: &mut dyn FnMut(&[u8])) {
-        self.tries = 0;
+        (self.tries, self.is_answered) = (0, true);
         self.send(now, send);
     }
 
@@ -148,10 +159,11 @@ impl Transfer {
         }
         let last = (self.had + self.window).min(self.blocks());
         for at in self.sent..last {
-            let begins = (at * self.block).min(self.file.len());
-            let ends = (begins + self.block).min(self.file.len());
+            let Some(bytes) = self.file.part(at * self.block, self.block) else {
+                return send(&packet::error(packet::Code::Access, "the file cannot be read"));
+            };
             // Block numbers start at 1, and wrap around to 0.
-            send(&packet::data((at + 1) as u16, &self.file[begins..ends]));
+            send(&packet::data((at + 1) as u16, &bytes));
         }
         self.sent = last;
     }
@@ -163,7 +175,7 @@ mod tests {
 
     /// Simulates a client with a connection that loses one of `loses` packets, and returns the received file.
     fn receive(size: usize, options: &[(&str, &str)], loses: usize) -> Vec<u8> {
-        let file: Arc<[u8]> = (0..size).map(|at| (at % 251) as u8).collect::<Vec<u8>>().into();
+        let file = Content::Bytes((0..size).map(|at| (at % 251) as u8).collect::<Vec<u8>>().into());
         let options: Vec<(String, &str)> =
             options.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect();
         let option = |wanted: &str, otherwise: usize| {
@@ -231,18 +243,18 @@ mod tests {
 
     #[test]
     fn only_requested_options_are_accepted() {
-        let file: Arc<[u8]> = vec![0; 1000].into();
+        let file = Content::Bytes(vec![0; 1000].into());
         let options = [("blksize", "99999"), ("tsize", "0"), ("rollover", "1"), ("windowsize", "0")];
         let options = options.map(|(name, value)| (name.to_owned(), value));
         let mut sent = Vec::new();
         Transfer::begin("f", &file, &options, Duration::ZERO, &mut |bytes| sent.push(bytes.to_vec()));
-        assert_eq!(sent, [b"\0\x06blksize\x0065464\0tsize\x001000\0".to_vec()]);
+        assert_eq!(sent, [b"\0\x06blksize\x001468\0tsize\x001000\0".to_vec()]);
     }
 
     /// atftp acknowledges duplicates, and then received every further window twice.
     #[test]
     fn a_duplicate_acknowledgement_does_not_repeat_every_window() {
-        let file: Arc<[u8]> = vec![0; 50_000].into();
+        let file = Content::Bytes(vec![0; 50_000].into());
         let options = [("windowsize".to_owned(), "4")];
         let mut sent = Vec::new();
         let mut transfer = Transfer::begin("f", &file, &options, Duration::ZERO, &mut |_| {});
@@ -256,7 +268,7 @@ mod tests {
 
     #[test]
     fn duplicate_acknowledgements_are_ignored_and_transfers_of_silent_clients_end() {
-        let file: Arc<[u8]> = vec![0; 5000].into();
+        let file = Content::Bytes(vec![0; 5000].into());
         let mut sent = 0;
         let mut transfer = Transfer::begin("f", &file, &[], Duration::ZERO, &mut |_| sent += 1);
         transfer.ack(1, Duration::ZERO, &mut |_| sent += 1);

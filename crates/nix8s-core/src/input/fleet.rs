@@ -6,7 +6,6 @@ pub mod cluster;
 pub mod cni;
 pub mod cozystack;
 pub mod gpu;
-pub mod later_version;
 pub mod linstor;
 pub mod local_storage;
 pub mod machine;

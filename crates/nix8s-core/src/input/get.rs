@@ -7,6 +7,7 @@ use super::schema::DOCUMENT;
 use crate::provision::Provisioner;
 use crate::setting::Kind;
 use crate::syntax::tree::Tree;
+use crate::syntax::tree::Value;
 use crate::value::size::parse_duration;
 
 /// A string.
@@ -106,5 +107,15 @@ impl<'a> Table<'a> {
     ) -> T {
         let own = self.written.and_then(|tree| written(tree.get(key)?));
         own.or_else(|| default(self.schema.default_of(key))).expect("the defaults of the schema are valid")
+    }
+}
+
+/// Whether a feature is configured: anything but `null`, an empty map or list, or `enable: false`.
+pub fn is_asked_for(tree: &Tree) -> bool {
+    match &tree.value {
+        Value::Null => false,
+        Value::Map(entries) => !entries.is_empty() && flag(tree, &["enable"]) != Some(false),
+        Value::List(items) => !items.is_empty(),
+        Value::Bool(_) | Value::Integer(_) | Value::Float(..) | Value::Text(_) => true,
     }
 }

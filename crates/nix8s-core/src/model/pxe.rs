@@ -22,6 +22,8 @@ pub struct Pxe {
     pub tftp: bool,
     /// The port of its HTTP server (default: 8080).
     pub http_port: u16,
+    /// The port at which installers report (default: 8443).
+    pub tls_port: u16,
     /// How long a machine may take from fetching its boot script to its first report (default: 10m).
     pub boot_timeout: Duration,
     /// What happens to machines that are not configured.

@@ -10,7 +10,6 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::key;
 use crate::setting::key_or;
-use crate::setting::later;
 use crate::setting::ROLE;
 use crate::setting::older;
 
@@ -62,7 +61,7 @@ const TFTP: Kind = Kind::Table(&[&[
 
 const HTTP: Kind = Kind::Table(&[&[
     key_or("port", PORT, "8080", "The port of the HTTP server."),
-    later("tlsPort", PORT, "The port of an HTTPS server.", "HTTPS for network boot"),
+    key_or("tlsPort", PORT, "8443", "The port at which installers report, over HTTPS."),
 ]]);
 
 const PORT: Kind = Kind::Int(1, 65_535);

@@ -17,10 +17,19 @@ const INSTALLER: &str = "nix8s-installer:";
 
 /// The file with the host key of a machine's installer, which replaces that of an earlier one.
 pub fn booted(existing: &str, machine: &Machine, key: &str) -> String {
+    format!(
+        "{}{} {key} {INSTALLER}{}\n",
+        distrusted(existing, machine),
+        names(machine).join(","),
+        machine.name
+    )
+}
+
+/// The file without the host key of a machine's installer.
+pub fn distrusted(existing: &str, machine: &Machine) -> String {
     let managed = format!("{INSTALLER}{}", machine.name);
     let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
-    let line = format!("{} {key} {managed}", names(machine).join(","));
-    kept.chain([&*line]).map(|line| format!("{line}\n")).collect()
+    kept.flat_map(|line| [line, "\n"]).collect()
 }
 
 /// The file with the host key of a virtual machine that was just created, in place of the key of the one before.

@@ -52,8 +52,6 @@ pub struct Key {
 pub enum Note {
     /// This release carries it out.
     Now,
-    /// Checked now, and implemented in a later version. The plan lists the feature under this name.
-    Later(&'static str),
     /// A deprecated spelling of this key.
     Older(&'static str),
     /// A secret, which is never shown.
@@ -68,11 +66,6 @@ pub const fn key(name: &'static str, kind: Kind, about: &'static str) -> Key {
 /// A supported key with a default.
 pub const fn key_or(name: &'static str, kind: Kind, default: &'static str, about: &'static str) -> Key {
     Key { name, kind, default: Some(default), about, note: Note::Now }
-}
-
-/// A key that is checked now and implemented later; `what` is the name of the feature in the plan.
-pub const fn later(name: &'static str, kind: Kind, about: &'static str, what: &'static str) -> Key {
-    Key { name, kind, default: None, about, note: Note::Later(what) }
 }
 
 /// A deprecated spelling of the key `now`, which has the description.

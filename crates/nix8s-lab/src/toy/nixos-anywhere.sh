@@ -86,6 +86,7 @@ if has disko; then
   # shellcheck disable=SC2016
   remote 'rm -rf /boot/entry /boot/loader /nix/var/nix/profiles/system* /var/lib/nix8s /var/lib/rancher /var/lib/kubelet /etc/rancher /etc/NIXOS
     rm -f /etc/systemd/system/multi-user.target.wants/k3s.service /etc/systemd/system/k3s.service
+    [ -e /etc/lab/disks.json ] || exit 0
     disks=$(jq ".blockdevices[0] |= (.pttype = \"gpt\" | .children = [{path: (.path + \"1\"), type: \"part\", size: .size,
       serial: null, wwn: null, fstype: \"ext4\", pttype: \"gpt\", parttype: null, partlabel: \"nix8s-root\", label: null}])" \
       /etc/lab/disks.json)
@@ -107,11 +108,13 @@ if has install; then
   done
   echo '### Installing NixOS ###' >&2
   remote "nix-env -p /nix/var/nix/profiles/system --set '$system' && '$system/bin/switch-to-configuration' boot"
+  # Machines that boot over the network have a real disk.
+  remote '[ ! -x /usr/local/bin/lab-write-disk ] || lab-write-disk'
 fi
 
 if has reboot; then
   echo '### Waiting for the machine to become unreachable due to reboot ###' >&2
-  remote 'nohup sh -c "sleep 1; systemctl reboot" > /dev/null 2>&1 &'
+  remote 'nohup sh -c "sleep 1; reboot" > /dev/null 2>&1 &'
   while timeout 5 ssh "${options[@]}" -o ConnectTimeout=2 -p "$port" "$host" -- true 2> /dev/null; do sleep 0.2; done
 fi
 echo '### Done! ###' >&2

@@ -1,6 +1,6 @@
 //! `nix8s discover`: lists machines that booted over the network and are not configured.
 
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::discovery;
 use nix8s_core::model::Fleet;
 use serde_json::json;
@@ -36,7 +36,7 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
     let templates = found.iter().map(|it| template(&fleet, it)).collect::<Result<Vec<_>, _>>()?;
     if cx.out.format == Format::Json {
         let machines = found.iter().zip(&templates).map(|(it, template)| {
-            json!({ "mac": it.mac, "ip": it.ip, "at": it.at, "template": template, "hardware": it.report.hardware })
+            json!({ "mac": it.mac, "ip": it.ip, "at": it.at, "template": template, "hardware": it.report.hardware, "installed": it.report.is_installed })
         });
         cx.out.json(&json!({ "version": document::VERSION, "machines": machines.collect::<Vec<_>>() }));
         return Ok(Exit::Done);
@@ -55,7 +55,11 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
             Cell::new(it.ip.to_string()),
             Cell::new(it.at.strftime("%Y-%m-%d %H:%M UTC").to_string()),
             Cell::new(template.as_deref().unwrap_or("-")),
-            Cell::new(it.report.hardware.to_string()),
+            Cell::new(format!(
+                "{}{}",
+                it.report.hardware,
+                if it.report.is_installed { ", with a system of nix8s" } else { "" }
+            )),
         ]
     };
     let rows: Vec<_> = found.iter().zip(&templates).map(row).collect();

@@ -6,9 +6,10 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::discovery::Proposal;
 use nix8s_core::discovery::fragment;
+use nix8s_core::discovery::module;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
@@ -65,8 +66,8 @@ pub struct Draft {
     pub path: PathBuf,
     /// Its content. The whole configuration is valid with it.
     pub text: String,
-    /// Whether the configuration is a flake, to which only the user can add the machine.
-    pub is_flake: bool,
+    /// What the user has to do after it is written, before `apply` can install the machine.
+    pub next: Vec<String>,
     /// The new machine.
     pub machine: Arc<Machine>,
     cluster: ClusterName,
@@ -106,21 +107,29 @@ pub fn draft(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
         ip: ip.unwrap_or(found.ip),
         found: &found,
         role: role(&fleet),
+        write: if is_flake { module } else { fragment },
     };
     let (text, machine) = accepted(cx, &wanted, &sources)?;
-    let path = directory.join(FRAGMENTS).join(format!("{name}.yaml"));
-    Ok(Draft { path, text, is_flake, cluster: cluster.name.clone(), machine, found })
+    let file = format!("{FRAGMENTS}/{name}.{}", if is_flake { "nix" } else { "yaml" });
+    let mut next = Vec::new();
+    if is_flake {
+        next.push(format!(
+            "Add `./{file}` to `imports` in flake.nix, and to Git if the flake is in a repository."
+        ));
+    }
+    if wanted.ip != found.ip && !found.report.is_installed {
+        next.push(format!("The machine has {} now: restart it, so that it gets {}.", found.ip, wanted.ip));
+    }
+    if found.report.is_installed {
+        next.push(format!("Its disk has a system of nix8s: to erase that, restart it while `nix8s apply --serve --erase {}` runs.", machine.name));
+    }
+    Ok(Draft { path: directory.join(file), text, next, cluster: cluster.name.clone(), machine, found })
 }
 
 impl Draft {
     /// Writes the file. The machine may still run the installer that reported it, so the host key of that installer is
     /// accepted from now on.
     pub fn write(&self, cx: &Cx<'_>) -> Result<(), CliError> {
-        if self.is_flake {
-            let message = "the configuration is a flake, which nix8s does not edit";
-            return Err(CliError::new(ErrorKind::Usage, message)
-                .hint("Add it by hand: --print shows it without an error."));
-        }
         if let Some(directory) = self.path.parent() {
             std::fs::create_dir_all(directory).map_err(|error| {
                 CliError::new(ErrorKind::File, format!("could not create {}", directory.display()))
@@ -158,9 +167,13 @@ pub fn automatic(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<MacAddr>) -> V
             continue;
         }
         let wish = Wish { mac, name: None, cluster: None, template: None, ip: None };
-        let written = draft(cx, &wish).and_then(|draft| draft.write(cx).map(|()| draft.machine));
+        let written = draft(cx, &wish).and_then(|draft| draft.write(cx).map(|()| draft));
         reported.push(match written {
-            Ok(machine) => format!("{mac} is approved as {}: discovery.autoApprove is set.", machine.name),
+            Ok(Draft { machine, next, .. }) => {
+                [vec![format!("{mac} is approved as {}: discovery.autoApprove is set.", machine.name)], next]
+                    .concat()
+                    .join(" ")
+            }
             Err(error) => format!("{mac} needs approval despite discovery.autoApprove: {error}"),
         });
     }
@@ -192,6 +205,8 @@ struct Wanted<'a> {
     ip: IpAddr,
     found: &'a AcceptedReport,
     role: Role,
+    /// Writes them in the language of the configuration.
+    write: fn(&Proposal<'_>) -> String,
 }
 
 /// The shortest file with which the configuration is valid and names an existing disk of the machine. It contains a
@@ -216,9 +231,8 @@ fn accepted(
             role,
             disk,
         };
-        let text = fragment(&proposal);
         let name = format!("{FRAGMENTS}/{}.yaml", wanted.name);
-        let part = Source { name, at: At::Document, bytes: text.clone().into_bytes() };
+        let part = Source { name, at: At::Document, bytes: fragment(&proposal).into_bytes() };
         let all: Vec<Source> = sources.iter().cloned().chain([part]).collect();
         let loaded = load(&all);
         let machine = loaded.fleet.as_ref().and_then(|fleet| {
@@ -226,7 +240,9 @@ fn accepted(
             machines.values().find(|machine| machine.member == *wanted.name).cloned()
         });
         match machine {
-            Some(machine) if disk.is_some() || has_disk(hardware, &machine) => return Ok((text, machine)),
+            Some(machine) if disk.is_some() || has_disk(hardware, &machine) => {
+                return Ok(((wanted.write)(&proposal), machine));
+            }
             Some(_) => {}
             None => last = Some((loaded, all)),
         }

@@ -113,6 +113,11 @@ pub fn prepare(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), 
     if cx.global.simulate || observed_machines(cluster, history).is_empty() {
         return Ok(());
     }
+    prepare_flake(cx, cluster, history)
+}
+
+/// Prepares the flake even if the cluster has no machines yet: it has the image that discovers them.
+pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
     if let Some(flake) = &cluster.flake {
         let flake = elsewhere(cx, flake)?;
         return if flake.starts_with('/') {

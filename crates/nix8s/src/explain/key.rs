@@ -99,10 +99,6 @@ fn page(KeyAtPath { path, key, about }: &KeyAtPath, tree: Option<&Tree>, default
             ));
             see.push(now.to_owned());
         }
-        Note::Later(what) => text.push(format!(
-            "It is read and checked now, and carried out by a later version: until then the plan lists {what} as \
-             later-version."
-        )),
         Note::Secret => text.push("It is never shown, nor written anywhere by nix8s.".to_owned()),
         Note::Now => {}
     }

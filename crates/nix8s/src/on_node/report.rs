@@ -7,55 +7,86 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
+use nix8s_boot::tls;
 use nix8s_core::tool::on_node::discover::Discovered;
+use nix8s_core::tool::on_node::report::Receiver;
 use nix8s_core::tool::on_node::report::Report;
-use nix8s_core::tool::on_node::report::address;
+use nix8s_core::tool::on_node::report::receiver;
 
 use super::failed;
 use super::machine::Machine;
 use crate::error::CliError;
 
-/// DHCP may assign the address a little later than everything else is ready.
-const TRIES: u32 = 10;
+/// For ten minutes, as long as a token is valid by default: the address may come late, and the server may be restarting.
+const TRIES: u32 = 200;
 const PAUSE: Duration = Duration::from_secs(3);
 /// How long the server may take to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// The boot server's answers are shorter.
 const ANSWER_MAX: u64 = 4096;
 
+/// The program that restarts NixOS.
+const REBOOT: &str = "/run/current-system/sw/bin/reboot";
+
+/// What the server tells an installer.
+enum Next {
+    Wait,
+    Reboot,
+}
+
 /// Reports, if the kernel's arguments contain the server's address.
 pub fn report(machine: &Machine, hardware: Discovered) -> Result<(), CliError> {
     let read = |path| std::fs::read_to_string(machine.at(path));
     let arguments = read("/proc/cmdline").unwrap_or_default();
-    let Some((server, path)) = address(&arguments) else { return Ok(()) };
+    let Some(to) = receiver(&arguments) else { return Ok(()) };
     let key = "/etc/ssh/ssh_host_ed25519_key.pub";
     let host_key = read(key).map_err(|error| failed(format!("could not read {key}")).because(error))?;
     let host_key = host_key.try_into().map_err(|why: String| failed(format!("{key}: {why}")))?;
-    let body = serde_json::to_string(&Report { hardware, host_key }).expect("plain data");
+    // Disks that cannot be read keep the machine here, where `apply` reports them and erases nothing.
+    let is_installed = machine.probe().is_ok_and(|probe| probe.mark.is_some_and(|mark| mark.booted));
+    let body = serde_json::to_string(&Report { hardware, host_key, is_installed }).expect("plain data");
     let mut tries = 0;
     loop {
         tries += 1;
-        match send(server, path, &body) {
-            Ok(()) => return Ok(()),
-            Err(error) if tries == TRIES => {
-                return Err(failed(format!("could not report to the boot server {server}")).because(error));
+        match send(&to, &body) {
+            Ok(Next::Wait) => return Ok(()),
+            Ok(Next::Reboot) => {
+                eprintln!(
+                    "This machine is installed, and installing it again is not approved: it restarts from its disk."
+                );
+                return machine.run(&[&machine.at(REBOOT).to_string_lossy()]);
             }
-            Err(_) => thread::sleep(PAUSE),
+            Err(error) if tries < TRIES && !is_final(&error) => thread::sleep(PAUSE),
+            Err(error) => {
+                let message = format!("could not report to the boot server {}", to.address);
+                return Err(failed(message).because(error).hint("Restart this machine to try again."));
+            }
         }
     }
 }
 
-fn send(server: &str, path: &str, body: &str) -> io::Result<()> {
-    let mut stream = TcpStream::connect(server)?;
+/// Whether the server has refused the report, or is another one.
+fn is_final(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidData)
+}
+
+fn send(to: &Receiver<'_>, body: &str) -> io::Result<Next> {
+    let Receiver { address, path, pin } = to;
+    let socket = address.parse().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+    let stream = TcpStream::connect_timeout(&socket, PATIENCE)?;
     stream.set_read_timeout(Some(PATIENCE))?;
-    let length = body.len();
-    write!(
-        stream,
-        "POST {path} HTTP/1.1\r\nHost: {server}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-    )?;
+    let (mut stream, length) = (tls::pinned(stream, pin)?, body.len());
+    let head = format!(
+        "Host: {address}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\nConnection: close"
+    );
+    stream.write_all(format!("POST {path} HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes())?;
     let mut answer = String::new();
     stream.take(ANSWER_MAX).read_to_string(&mut answer)?;
-    let status = answer.split(' ').nth(1).unwrap_or_default();
-    // 409: the server has the report already, and its answer was lost.
-    if status.starts_with('2') || status == "409" { Ok(()) } else { Err(io::Error::other(answer)) }
+    let why = answer.split_once("\r\n\r\n").map_or("it does not answer", |(_, body)| body.trim());
+    match answer.split(' ').nth(1) {
+        Some("204") => Ok(Next::Wait),
+        Some("205") => Ok(Next::Reboot),
+        Some("400" | "403" | "409") => Err(io::Error::new(io::ErrorKind::PermissionDenied, why)),
+        _ => Err(io::Error::other(why)),
+    }
 }

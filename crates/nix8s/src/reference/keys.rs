@@ -86,8 +86,7 @@ pub fn page() -> String {
          [configuration](../configuration.md); [examples/every-key.yaml](../../examples/every-key.yaml) shows every key \
          in its place.\n\n`*` is a name that you choose, `[]` each item of a list. A default is what holds \
          where neither the document nor a template says anything. Where none is given, its sentence says what holds, or \
-         nothing is set. *Later* means: read and \
-         checked now, carried out by a later version, and until then listed in the plan. Keys that begin with `x-` are \
+         nothing is set. Keys that begin with `x-` are \
          ignored everywhere.\n"
     );
     let defaults = Defaults::resolved();
@@ -137,7 +136,6 @@ fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath,
     let default = defaults.of(&asked, key).map(|value| format!("`{value}`")).unwrap_or_default();
     let mut what = about.unwrap_or_default().to_owned();
     match key.note {
-        Note::Later(_) => what.push_str(" *Later.*"),
         Note::Secret => what.push_str(" Never shown."),
         Note::Now | Note::Older(_) => {}
     }

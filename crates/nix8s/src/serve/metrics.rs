@@ -3,9 +3,10 @@
 //!
 //! No metric has a label for machines, because a fleet of thousands would have as many series. `status` lists machines.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 
+use nix8s_boot::news::Problem;
+use nix8s_boot::server::Counts;
 use nix8s_core::backup::LastBackup;
 use nix8s_core::effect::EffectKind;
 use nix8s_engine::state::overview::Overview;
@@ -133,11 +134,11 @@ fn seconds(at: Option<jiff::Timestamp>) -> i64 {
     at.map_or(0, jiff::Timestamp::as_second)
 }
 
-/// The metrics of the boot server as text: how often each answer was sent.
-pub fn boots(answers: &BTreeMap<String, u64>) -> String {
+/// The metrics of the boot server as text: how often each answer was sent, and each problem occurred.
+pub fn boots(counts: &Counts) -> String {
     let mut all = Registry::default();
     let family = Family::<Got, Counter>::default();
-    for (got, number) in answers {
+    for (got, number) in &counts.answers {
         family.get_or_create(&Got { got: got.clone() }).inc_by(*number);
     }
     all.register(
@@ -145,6 +146,12 @@ pub fn boots(answers: &BTreeMap<String, u64>) -> String {
         "Responses to machines that boot over the network, by content",
         family,
     );
+    let family = Family::<[(&str, &str); 1], Counter>::default();
+    for problem in Problem::ALL {
+        let number = counts.problems.get(&problem).copied().unwrap_or_default();
+        family.get_or_create(&[("problem", problem.into())]).inc_by(number);
+    }
+    all.register("nix8s_boot_problems", "Problems of the boot server and its network, by kind", family);
     let mut text = String::new();
     encode(&mut text, &all).expect("writing into a string does not fail");
     text

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use nix8s_boot::news::Problem;
+use nix8s_boot::server::Counts;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::Effect;
@@ -109,9 +111,17 @@ fn an_observation_with_a_new_wait_ends_convergence() {
 
 #[test]
 fn answers_of_the_boot_server_are_counted_by_kind() {
-    let text = metrics::boots(&[("its installer".to_owned(), 3)].into());
+    let (answers, problems) = ([("its installer".to_owned(), 3)].into(), [(Problem::Limit, 2)].into());
+    let text = metrics::boots(&Counts { answers, problems, dropped: 0 });
     assert!(text.contains("nix8s_boot_answers_total{got=\"its installer\"} 3"), "{text}");
-    assert!(include_str!("../../../../docs/network-boot.md").contains("`nix8s_boot_answers_total`"));
+    assert!(text.contains("nix8s_boot_problems_total{problem=\"limit\"} 2"), "{text}");
+    for name in Problem::ALL
+        .map(<&str>::from)
+        .into_iter()
+        .chain(["nix8s_boot_answers_total", "nix8s_boot_problems_total"])
+    {
+        assert!(include_str!("../../../../docs/network-boot.md").contains(&format!("`{name}`")), "{name}");
+    }
 }
 
 #[test]

@@ -31,11 +31,16 @@ pub struct Browser {
 impl Browser {
     /// Starts the browser; `None` if Chromium is not installed.
     pub fn open() -> Option<Self> {
+        Self::open_with(Command::new("sh"))
+    }
+
+    /// Starts the browser with a command that runs `sh` somewhere else.
+    pub fn open_with(mut shell: Command) -> Option<Self> {
         let name =
             ["chromium", "chromium-browser", "google-chrome"].into_iter().find(|name| is_there(name))?;
         let profile = tempfile::tempdir().unwrap();
         // It reads commands from file descriptor 3, and answers on 4.
-        let mut child = Command::new("sh")
+        let mut child = shell
             .args(["-c", "exec \"$0\" \"$@\" 3<&0 4>&1 </dev/null >/dev/null 2>&1", name])
             .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--remote-debugging-pipe"])
             .args([
@@ -106,7 +111,8 @@ impl Browser {
 
     fn wait_until(&mut self, condition: &str) {
         self.ask(&format!(
-            "new Promise((done) => {{ const look = () => {condition} ? done(true) : setTimeout(look, 50); look(); }})"
+            "new Promise((done, failed) => {{ const look = () => {condition} ? done(true) : setTimeout(look, 50); look(); \
+             setTimeout(() => failed(document.body.innerText), 300000); }})"
         ));
     }
 

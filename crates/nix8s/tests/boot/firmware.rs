@@ -1,151 +1,69 @@
-//! Firmware in QEMU boots over DHCP, TFTP and HTTP into a running kernel.
+//! Firmware in QEMU finds its loader and its script. `install.rs` has BIOS and UEFI over TFTP.
 
-use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
-use std::process::Command;
+use crate::place::FULL;
+use crate::place::Place;
 
-use super::place::Place;
-use super::place::is_root;
-use super::place::is_there;
-
-const QEMU: &str = "qemu-system-x86_64";
-/// UEFI for virtual machines, from Debian's package `ovmf`.
-const OVMF: &str = "/usr/share/OVMF/OVMF_CODE.fd";
-const QEMU_ARM64: &str = "qemu-system-aarch64";
-/// UEFI for arm64, from Debian's package `qemu-efi-aarch64`.
-const AAVMF: &str = "/usr/share/qemu-efi-aarch64/QEMU_EFI.fd";
-/// A statically linked shell, from Debian's package `busybox-static`.
-const SHELL: &str = "/bin/busybox";
-
-/// Starts a virtual machine on the test's network, waits until it ends, and prints the output of its serial port. It
-/// does not use KVM, which some computers that run tests do not have.
-const POWER_ON: &str = r#"
-    ip tuntap add machine mode tap
-    ip link set machine master lan up
-    power_on() {
-        timeout 600 qemu-system-x86_64 -accel tcg -machine q35,graphics=off -m 1024 -display none -serial stdio -no-reboot -boot n \
-            -netdev tap,id=lan,ifname=machine,script=no,downscript=no "$@" </dev/null 2>>qemu | tr -d '\000\r' | tee said
+/// `switch_on FIRMWARE TEXT` runs the configured machine until its console shows a string.
+const SWITCH_ON: &str = r#"
+    mkfifo keys
+    switch_on() {
+        power-on $1 52:54:00:00:00:01 <>keys >console 2>&1 &
+        # Boards have this target, and QEMU does not.
+        if [ $1 = u-boot ]; then until_in console 'any key'; printf ' \nsetenv boot_targets pxe; boot\n' >keys; fi
+        until_in console "$2"
+        kill $!
+        wait $! || true
+        rm console
     }
 "#;
 
-/// The kernel of this computer, or the one that `NIX8S_KERNEL` names.
-fn kernel() -> Option<PathBuf> {
-    let named = std::env::var_os("NIX8S_KERNEL").map(PathBuf::from);
-    let here = fs::read_dir("/boot").into_iter().flatten().flatten().map(|entry| entry.path());
-    let mut here = here
-        .filter(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("vmlinuz")));
-    let found = named.or_else(|| here.next()).filter(|path| fs::File::open(path).is_ok());
-    if found.is_none() {
-        nix8s_lab::skipped("there is no kernel, neither in /boot nor in $NIX8S_KERNEL");
-    }
-    found
-}
-
-/// Creates an image for this computer's processor.
-fn put_image(place: &Place) -> Option<()> {
-    if std::env::var_os("NIX8S_LAB").is_some_and(|lab| lab == "off") {
-        nix8s_lab::skipped("NIX8S_LAB is off, and virtual machines take minutes");
-        return None;
-    }
-    let kernel = kernel()?;
-    if let Some(program) = [SHELL, "cpio"].iter().find(|program| !is_there(program)) {
-        nix8s_lab::skipped(&format!("{program} is not installed"));
-        return None;
-    }
-    put(place, "files/installer", &kernel, Path::new(SHELL), "ttyS0");
-    Some(())
-}
-
-/// Creates an image whose system prints its kernel arguments and then reboots, which ends QEMU.
-fn put(place: &Place, image: &str, kernel: &Path, shell: &Path, console: &str) {
-    place.put("root/init", "#!/bin/busybox sh\n/bin/busybox mkdir /proc\n/bin/busybox mount -t proc proc /proc\necho RUNS $(/bin/busybox cat /proc/cmdline)\n/bin/busybox reboot -f\n");
-    place.put("root/bin/busybox", fs::read(shell).unwrap());
-    let pack = "chmod +x init bin/busybox; find . | cpio --quiet -o -H newc";
-    let packed = Command::new("sh").args(["-c", pack]).current_dir(place.at("root")).output().unwrap();
-    assert!(packed.status.success());
-    place.put(&format!("{image}/initrd"), packed.stdout);
-    place.put(&format!("{image}/kernel"), fs::read(kernel).unwrap());
-    place.put(&format!("{image}/cmdline"), format!("console={console} panic=1 quiet no_timer_check\n"));
-}
-
-const FULL: &str = "{ range: 10.77.0.100-10.77.0.120 }";
-
-#[test]
-fn a_bios_machine_boots_its_installer() {
-    let place = Place::new(FULL);
-    if put_image(&place).is_none() {
-        return;
-    }
-    let script = format!(
-        "{POWER_ON}\nserve --files files\npower_on -device virtio-net-pci,netdev=lan,mac=52:54:00:00:00:01"
-    );
-    let Some(printed) = place.run(&[QEMU], &script) else { return };
-    assert!(
-        printed.contains("RUNS")
-            && printed.contains("nix8s.report=http://10.77.0.1:8080/v1/nodes/52-54-00-00-00-01/"),
-        "{printed}"
-    );
-    assert!(
-        place
-            .served()
-            .contains("lab-one (52:54:00:00:00:01): iPXE gets its installer: it was never installed"),
-        "{}",
-        place.served()
-    );
+/// Runs a script, and returns what the server printed.
+fn served(place: &Place, script: &str) -> String {
+    place.run(&[], &[SWITCH_ON, script].concat());
+    place.served()
 }
 
 #[test]
-fn a_uefi_machine_boots_its_installer_next_to_another_dhcp_server() {
-    if !is_root() {
-        return nix8s_lab::skipped("dnsmasq runs as root only");
-    }
-    let place = Place::new("{ mode: proxy }");
-    if put_image(&place).is_none() {
-        return;
-    }
-    let script = format!(
-        "{POWER_ON}
-        cp /usr/share/OVMF/OVMF_VARS.fd variables
-        ip netns add other
-        ip link add port2 type veth peer name eth0 netns other
-        ip link set port2 master lan up
-        ip -n other link set eth0 up
-        ip -n other address add 10.77.0.2/24 dev eth0
-        ip netns exec other dnsmasq --port=0 --interface=eth0 --bind-interfaces --user=root --group=root --pid-file= \
-            --dhcp-range=10.77.0.50,10.77.0.60 --dhcp-leasefile=\"$PWD/leases\"
+fn uefi_boots_over_http_next_to_kea() {
+    let Some(place) = Place::in_lab("{ mode: proxy }") else { return };
+    let served = served(&place, "kea; serve --files files; switch_on uefi-http 'the installer has reported'");
+    assert!(
+        served.contains("(HTTP boot) gets http://10.77.0.1:8080/loader/snponly.efi")
+            && !served.contains("TFTP"),
+        "{served}"
+    );
+}
+
+/// The firmware trusts a key for tests, not Microsoft's. Debian's shim loads the next file by another name than that of iPXE.
+#[test]
+fn with_secure_boot_a_signed_chain_starts_a_signed_kernel_and_says_that_another_one_is_not() {
+    let Some(place) = Place::in_lab(FULL) else { return };
+    let script = r#"
+        openssl rsa -passin pass:snakeoil -in /usr/share/ovmf/PkKek-1-snakeoil.key -out key
+        sign() { sbsign --key key --cert /usr/share/ovmf/PkKek-1-snakeoil.pem --output "$2" "$1"; }
+        mkdir -p files/ipxe/x86_64-sb
+        sign /usr/lib/shim/shimx64.efi files/ipxe/x86_64-sb/snponly-shim.efi
+        sign /usr/lib/ipxe/snponly.efi files/ipxe/x86_64-sb/grubx64.efi
+        sbattach --remove files/installer/kernel
         serve --files files
-        power_on -device virtio-net-pci,netdev=lan,mac=52:54:00:00:00:01,romfile= -device virtio-rng-pci \
-            -drive if=pflash,format=raw,readonly=on,file={OVMF} -drive if=pflash,format=raw,file=variables"
-    );
-    let Some(printed) = place.run(&[QEMU, OVMF, "dnsmasq", "/usr/lib/ipxe/snponly.efi"], &script) else {
-        return;
-    };
-    assert!(printed.contains("RUNS"), "{printed}\n{}", place.served());
-    assert!(place.served().contains("UEFI x86-64 firmware gets snponly.efi"), "{}", place.served());
+        switch_on secure-boot 'is not signed'
+        sign files/installer/kernel files/installer/kernel
+        switch_on secure-boot 'the installer has reported'
+    "#;
+    let served = served(&place, script);
+    assert!(served.contains("UEFI x86-64 firmware gets x86_64-sb/snponly-shim.efi"), "{served}");
 }
 
-/// `NIX8S_ARM64` names a directory with `kernel`, `busybox` (Debian's linux-image-cloud-arm64 and busybox-static) and iPXE's `snponly.efi`
-/// for arm64, which Debian does not have.
 #[test]
-fn an_arm64_machine_boots_the_installer_for_its_processor() {
-    let Some(files) = std::env::var_os("NIX8S_ARM64").map(PathBuf::from) else {
-        return nix8s_lab::skipped("NIX8S_ARM64 is not set");
-    };
-    let place = Place::new(FULL);
-    if put_image(&place).is_none() {
-        return;
+fn x_29_u_boot_and_uefi_on_arm64_boot_the_image_for_their_processor() {
+    for (firmware, got) in
+        [("u-boot", "U-Boot gets its installer"), ("arm64", "UEFI arm64 firmware gets ipxe-arm64.efi")]
+    {
+        let Some(place) = Place::in_lab(FULL) else { return };
+        let served = served(
+            &place,
+            &format!("serve --files files; switch_on {firmware} 'runs with.*nix8s.report=.*nix8s.key='"),
+        );
+        assert!(served.contains(got), "{served}");
     }
-    let (kernel, shell) = (files.join("kernel"), files.join("busybox"));
-    put(&place, "files/installer/aarch64", &kernel, &shell, "ttyAMA0");
-    place.put("files/ipxe/arm64/snponly.efi", fs::read(files.join("snponly.efi")).unwrap());
-    let script = format!(
-        "{POWER_ON}\nserve --files files
-        timeout 900 {QEMU_ARM64} -machine virt -cpu cortex-a57 -m 1024 -display none -serial stdio -no-reboot -bios {AAVMF} \
-            -netdev tap,id=lan,ifname=machine,script=no,downscript=no -device virtio-rng-pci \
-            -device virtio-net-pci,netdev=lan,mac=52:54:00:00:00:01,romfile= </dev/null 2>>qemu | tr -d '\\000\\r' | tee said"
-    );
-    let Some(printed) = place.run(&[QEMU_ARM64, AAVMF], &script) else { return };
-    assert!(printed.contains("RUNS"), "{printed}\n{}", place.served());
-    assert!(place.served().contains("UEFI arm64 firmware gets arm64/snponly.efi"), "{}", place.served());
 }

@@ -1,17 +1,19 @@
-//! `nix8s pxe serve` with real clients in network namespaces: udhcpc, dhclient, curl, atftp, and firmware in QEMU.
+//! `nix8s pxe serve` with real clients in network namespaces: clients and servers of DHCP and TFTP, curl, a browser, and firmware in QEMU.
 //! Tests print SKIPPED if something that they need is missing.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
+mod bad_input;
 mod browser;
 mod firmware;
+mod install;
+mod neighbours;
 mod page;
 mod place;
+mod reports;
 
+use place::FULL;
 use place::Place;
-
-/// The DHCP settings of a server that is the only one on its network.
-const FULL: &str = "{ range: 10.77.0.100-10.77.0.120, gateway: 10.77.0.1, dns: 10.77.0.1 }";
 
 /// A script for udhcpc and dhclient that prints the settings that they received.
 const SAYS: &str = "#!/bin/sh\nif [ \"$1\" = bound ]; then echo \"$ip/$mask $router $dns $lease\"; fi\n";
@@ -61,8 +63,9 @@ fn dhclient_keeps_its_address() {
     assert_eq!(printed, "bound to 10.77.0.11\n".repeat(2));
 }
 
+/// N-05: a path with `..` led to a private key.
 #[test]
-fn tftp_and_http_serve_whole_files_and_nothing_else() {
+fn n_05_tftp_and_http_serve_whole_files_and_nothing_else() {
     let place = Place::new(FULL);
     let loader: Vec<u8> = (0..1_000_003_u32).map(|at| (at % 251) as u8).collect();
     place.put("files/ipxe/undionly.kpxe", &loader);
@@ -80,23 +83,26 @@ fn tftp_and_http_serve_whole_files_and_nothing_else() {
         client atftp --get --remote-file ../secret --local-file none 10.77.0.1 && exit 1 || true
         at=http://10.77.0.1:8080
         get $at/image/installer/kernel | cmp - files/installer/kernel
+        # One connection: a file, a script, and the file again.
+        get --write-out '%{num_connects}' --output one $at/image/installer/kernel --output first $at/autoexec.ipxe --output two $at/image/installer/kernel
+        cmp one two
         get --range 1000000-1000001 $at/image/installer/kernel | od -An -tu1
         get --head $at/image/installer/kernel | tr -d '\r' | grep -i '^content-length\|^http'
-        tag=$(get --head $at/image/installer/kernel | tr -d '\r' | sed -n 's/^etag: //p')
+        tag=$(get --head $at/image/installer/kernel | tr -d '\r' | sed -n 's/^Etag: //p')
         for path in /image/installer/../../secret /image/..%2f/secret /loader/../secret /image/installer/%2e%2e /boot/..%2f..%2fx /; do
             get --path-as-is --output /dev/null --write-out '%{http_code} ' $at$path
         done
         get --header "If-None-Match: $tag" --output /dev/null --write-out '%{http_code}\n' $at/image/installer/kernel
     "#;
     let Some(printed) = place.run(&["atftp"], script) else { return };
-    let expected = "  16  17\nHTTP/1.1 200 OK\ncontent-length: 1000003\n404 404 404 404 400 404 304\n";
+    let expected = "100  16  17\nHTTP/1.1 200 OK\nContent-Length: 1000003\n404 404 404 404 400 404 304\n";
     assert_eq!(printed, expected);
     assert!(place.served().contains("TFTP gets no ../secret: there is no such file"), "{}", place.served());
 }
 
 /// X-21: one slow download blocked everything else.
 #[test]
-fn a_slow_client_does_not_delay_others() {
+fn x_21_n_22_a_slow_client_does_not_delay_others() {
     let place = Place::new(FULL);
     place.put("files/installer/kernel", vec![7; 50_000_000]);
     place.put("files/installer/initrd", "x");
@@ -106,93 +112,13 @@ fn a_slow_client_does_not_delay_others() {
         for _ in 1 2 3 4 5 6 7 8; do
             client curl --silent --limit-rate 1k --output /dev/null http://10.77.0.1:8080/image/installer/kernel &
         done
-        sleep 0.5
+        until [ "$(ss --no-header --tcp state established | wc -l)" = 8 ]; do sleep 0.1; done
         for _ in 1 2 3; do
-            client curl --silent --max-time 1 http://10.77.0.1:8080/boot/52-54-00-00-00-01 | head -n 2 | tail -n 1
+            client curl --silent http://10.77.0.1:8080/boot/52-54-00-00-00-01 | head -n 2 | tail -n 1
         done
         # N-22: whole files were in memory.
         test $(awk '/VmRSS/ { print $2 }' /proc/$server/status) -lt 100000
     "#;
     let Some(printed) = place.run(&[], script) else { return };
     assert_eq!(printed, "echo nix8s: lab-one boots its installer\n".repeat(3));
-}
-
-/// It is asked for the host key that it has reported, so that another machine at its address does not count.
-#[test]
-fn a_discovered_machine_is_forgotten_when_it_has_been_away() {
-    let place = Place::new(
-        "{ range: 10.77.0.100-10.77.0.120 }\n    discovery: { ttl: 6s, heartbeat: { interval: 1s, timeout: 2s } }",
-    );
-    place.put("files/installer/kernel", "x");
-    place.put("files/installer/initrd", "x");
-    let script = r#"
-        mkdir -p root/proc root/etc/ssh /run/sshd
-        cp /proc/cpuinfo /proc/meminfo root/proc
-        ssh-keygen -q -t ed25519 -N '' -C '' -f root/etc/ssh/ssh_host_ed25519_key
-        serve --files files
-        client ip address add 10.77.0.50/24 dev eth0
-        client ip link set lo up
-        client curl --silent http://10.77.0.1:8080/boot/52-54-00-00-00-09 | grep -o 'nix8s.report=[^ ]*' >root/proc/cmdline
-        client "$NIX8S" on-node discover --root root >/dev/null
-        # Not through the function, which would be another process.
-        ip netns exec client "$(command -v sshd)" -D -f /dev/null -h "$PWD/root/etc/ssh/ssh_host_ed25519_key" -o PidFile=none &
-        daemon=$!
-        known() { "$NIX8S" -o json discover | grep -c '"mac": "52:54:00:00:00:09"' || true; }
-        until_served() { timeout 60 sh -c 'until grep -q "$1" served; do sleep 0.1; done' sh "$1"; }
-        # Longer than it would be remembered.
-        sleep 8
-        known
-        kill $daemon
-        until_served 'no more answers'
-        known
-        until_served forgotten
-        known
-    "#;
-    let Some(printed) = place.run(&["ssh-keygen", "ssh-keyscan", "sshd"], script) else { return };
-    assert_eq!(printed, "1\n1\n0\n", "{}", place.served());
-}
-
-/// X-04, X-05, N-06: every client could report any machine, and its report became configuration.
-#[test]
-fn a_machine_reports_once_and_becomes_a_member_when_it_is_approved() {
-    let place = Place::new(FULL);
-    place.put("files/installer/kernel", "x");
-    place.put("files/installer/initrd", "x");
-    place.put("root/etc/ssh/ssh_host_ed25519_key.pub", "ssh-ed25519 AAAAhost root@installer\n");
-    let script = r#"
-        mkdir root/proc
-        cp /proc/cpuinfo /proc/meminfo root/proc
-        serve --files files
-        client ip address add 10.77.0.50/24 dev eth0
-        at=http://10.77.0.1:8080
-        report() {
-            client curl --silent "$at/boot/$1" | grep -o 'nix8s.report=[^ ]*' >root/proc/cmdline
-            client "$NIX8S" on-node discover --root root >/dev/null
-        }
-        report 52-54-00-00-00-01
-        cut -d ' ' -f 1-3 state/lab/known_hosts
-        report 52-54-00-00-00-09
-        again=$(sed 's/nix8s.report=//' root/proc/cmdline)
-        echo quiet >root/proc/cmdline
-        body="{\"hardware\":$("$NIX8S" on-node discover --root root),\"hostKey\":\"ssh-ed25519 AAAA\"}"
-        status() { client curl --silent --output /dev/null --write-out '%{http_code}\n' --data-binary "$body" "$@"; }
-        status "$again"
-        status "$at/v1/nodes/52-54-00-00-00-09/00/discovered"
-        status "$at/v1/nodes/..%2F..%2Fx/00/discovered"
-        "$NIX8S" -o json discover | grep -o '"mac": "52[^"]*"'
-        "$NIX8S" node approve 52:54:00:00:00:09 --name w7 --template any --ip 10.77.0.19 --yes >/dev/null
-        "$NIX8S" validate | grep -o 'valid: .* machines'
-        "$NIX8S" discover
-        sleep 2
-        client curl --silent "$at/boot/52-54-00-00-00-09" | sed -n 2p
-    "#;
-    let Some(printed) = place.run(&[], script) else { return };
-    let expected = "lab-one,10.77.0.11 ssh-ed25519 AAAAhost\n409\n403\n400\n\"mac\": \"52:54:00:00:00:09\"\n\
-                    valid: 1 cluster, 3 machines\necho nix8s: lab-w7 boots its installer\n";
-    assert_eq!(printed, expected, "{}", place.served());
-    assert!(
-        place.served().contains("a report gets refused: the token was used already"),
-        "{}",
-        place.served()
-    );
 }

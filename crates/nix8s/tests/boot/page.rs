@@ -30,7 +30,7 @@ clusters:
 provisioning:
   pxe:
     server: { interface: lo }
-    http: { port: PORT }
+    http: { port: PORT, tlsPort: 8443 }
     tftp: { enable: false }
     dhcp: { mode: "off" }
     discovery: { rules: [{ match: { memoryGb: ">= 16" }, assign: storage }] }
@@ -57,8 +57,13 @@ impl Served {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         };
-        let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        put("nix8s.yaml", &CONFIGURATION.replace("PORT", &free.to_string()));
+        let [free, other] = [(); 2]
+            .map(|()| TcpListener::bind("127.0.0.1:0").unwrap())
+            .map(|free| free.local_addr().unwrap().port());
+        put(
+            "nix8s.yaml",
+            &CONFIGURATION.replace("8443", &other.to_string()).replace("PORT", &free.to_string()),
+        );
         for part in ["kernel", "initrd"] {
             put(&format!("files/installer/{part}"), "x");
         }
@@ -66,6 +71,7 @@ impl Served {
         put("root/proc/cpuinfo", "processor : 0\nvendor_id : GenuineIntel\n");
         put("root/proc/meminfo", "MemTotal: 32000000 kB\n");
         put("root/sys/class/dmi/id/sys_vendor", HOSTILE);
+        assert!(nix8s(&dir).args(["secrets", "generate"]).output().unwrap().status.success());
         let mut serve = nix8s(&dir);
         serve.args(["pxe", "serve", "--files", "files", "--listen", "127.0.0.1:0"]).stdout(Stdio::null());
         Self::wait(dir, serve, format!("127.0.0.1:{free}"))
@@ -97,8 +103,7 @@ impl Served {
     /// Boots a machine with this network card, which reports its hardware.
     fn report(&self, mac: &str) {
         let script = ask(&self.boot, &format!("GET /boot/{mac}"), &[], "");
-        let report = script.split_whitespace().find(|word| word.starts_with("nix8s.report=")).unwrap();
-        fs::write(self.at("root/proc/cmdline"), report).unwrap();
+        fs::write(self.at("root/proc/cmdline"), script).unwrap();
         let reported = nix8s(&self.dir).args(["on-node", "discover", "--root", "root"]).output().unwrap();
         assert!(reported.status.success(), "{}", String::from_utf8_lossy(&reported.stderr));
     }
@@ -114,6 +119,7 @@ impl Drop for Served {
 fn nix8s(dir: &TempDir) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_nix8s"));
     command.current_dir(dir.path()).env("NIX8S_STATE_DIR", dir.path().join("state"));
+    command.env("HOME", dir.path()).env("XDG_CONFIG_HOME", dir.path().join(".config"));
     command
 }
 

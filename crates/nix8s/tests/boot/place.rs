@@ -5,11 +5,17 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::process::Command;
 
+use nix8s_lab::Lab;
 use tempfile::TempDir;
+
+/// The DHCP settings of a server that is the only one on its network.
+pub const FULL: &str = "{ range: 10.77.0.100-10.77.0.120, gateway: 10.77.0.1, dns: 10.77.0.1 }";
 
 /// A project, with the files that a test creates.
 pub struct Place {
     dir: TempDir,
+    /// Has the programs, unless they are this computer's.
+    lab: Option<Lab>,
 }
 
 /// The configuration: one machine that boots over the network, and one that the user installs.
@@ -31,9 +37,33 @@ clusters:
 impl Place {
     /// A project with these DHCP settings.
     pub fn new(dhcp: &str) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        Self::of(tempfile::tempdir().unwrap(), None, dhcp)
+    }
+
+    /// A project in a lab, which has virtual machines and more programs. `files` has an installer for them.
+    pub fn in_lab(dhcp: &str) -> Option<Self> {
+        let lab = Lab::with_bare_machines_or_skip()?;
+        let dir = tempfile::tempdir_in(lab.home()).unwrap();
+        let copied =
+            lab.operator(Command::new("cp").args(["-r", "/srv"]).arg(dir.path().join("files"))).status();
+        assert!(copied.unwrap().success());
+        Some(Self::of(dir, Some(lab), dhcp))
+    }
+
+    fn of(dir: TempDir, lab: Option<Lab>, dhcp: &str) -> Self {
         fs::write(dir.path().join("nix8s.yaml"), CONFIGURATION.replace("DHCP", dhcp)).unwrap();
-        Self { dir }
+        Self { dir, lab }
+    }
+
+    /// Writes what the server and `report` need: an image that no machine could boot, and the root of its installer.
+    pub fn with_installer(self) -> Self {
+        for part in ["kernel", "initrd"] {
+            self.put(&format!("files/installer/{part}"), "x");
+        }
+        self.put("root/etc/ssh/ssh_host_ed25519_key.pub", "ssh-ed25519 AAAAhost root@installer\n");
+        self.put("root/proc/cpuinfo", "processor : 0\nvendor_id : GenuineIntel\n");
+        self.put("root/proc/meminfo", "MemTotal: 32000000 kB\n");
+        self
     }
 
     /// A path in the project.
@@ -57,15 +87,24 @@ impl Place {
             return None;
         }
         let whole = format!("{}\n{script}", include_str!("network.sh"));
-        let output = Command::new("unshare")
+        let mut command = Command::new("unshare");
+        command
             .args((!is_root()).then_some("--map-root-user"))
-            .args(["--net", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child", "sh", "-c", &whole])
+            .args(["--net", "--mount", "--pid", "--mount-proc", "--fork", "--kill-child"])
+            .args(["timeout", "600", "sh", "-c", &whole])
             .current_dir(self.dir.path())
             .env("NIX8S", env!("CARGO_BIN_EXE_nix8s"))
+            .env("HOME", self.dir.path())
+            .env("XDG_CONFIG_HOME", self.at(".config"))
             .env("NIX8S_STATE_DIR", self.at("state"))
-            .env("PATH", format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap()))
-            .output()
-            .unwrap();
+            .env("PATH", format!("{}:/usr/sbin:/sbin", std::env::var("PATH").unwrap()));
+        if let Some(lab) = &self.lab {
+            let built = Path::new(env!("CARGO_BIN_EXE_nix8s")).parent().unwrap();
+            command = lab.operator(
+                command.env("PATH", format!("/usr/local/bin:/usr/sbin:/usr/bin:{}", built.display())),
+            );
+        }
+        let output = command.output().unwrap();
         let [stdout, stderr] =
             [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         if stderr.contains("Operation not permitted") && !self.at("served").exists() {
@@ -83,8 +122,7 @@ impl Place {
     }
 }
 
-/// Whether programs can switch to other users, which some of them require.
-pub fn is_root() -> bool {
+fn is_root() -> bool {
     rustix::process::getuid().is_root()
 }
 

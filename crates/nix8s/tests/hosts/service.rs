@@ -38,3 +38,21 @@ fn a_loop_is_started_watched_and_stopped_by_systemd() {
     host.sh("systemctl stop nix8s-sim");
     assert_eq!((show("Result").as_str(), show("ExecMainStatus").as_str()), ("success", "0"));
 }
+
+#[test]
+fn the_boot_server_runs_confined_as_a_user_without_privileges() {
+    let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
+    let host = lab.host("w1");
+    host.put(Path::new(env!("CARGO_BIN_EXE_nix8s")), "/usr/local/bin/nix8s");
+    let pxe = "provisioning: { pxe: { server: { interface: eth0 } } }";
+    host.sh(&format!(
+        "useradd --create-home user; cat > /home/user/nix8s.yaml << 'END'\n{CONFIGURATION}{pxe}\nEND"
+    ));
+    host.sh("su --login user --command 'nix8s pxe serve --unit' > /etc/systemd/system/nix8s-boot.service");
+    assert_eq!(host.sh("systemd-analyze verify nix8s-boot.service 2>&1"), "");
+    host.sh("systemctl daemon-reload; systemctl start nix8s-boot || ! journalctl --unit nix8s-boot >&2");
+    assert_eq!(host.sh("ss --no-header --listening --udp '( sport = 67 or sport = 69 )' | wc -l"), "2");
+    host.sh(&format!("curl --silent --fail http://{}:8080/autoexec.ipxe", host.address()));
+    let sets = "awk '/^Cap(Prm|Eff|Amb)/ { print $2 }' /proc/$(pidof nix8s)/task/*/status | sort --unique";
+    assert_eq!(host.sh(sets), "0000000000000000");
+}

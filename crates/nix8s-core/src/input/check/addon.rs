@@ -1,11 +1,11 @@
 //! Checks that local storage, MetalLB, monitoring and the device plugin fit the cluster and its machines.
 
 use super::super::fleet::gpu;
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::local_storage;
 use super::super::fleet::machine::Member;
 use super::super::fleet::monitoring;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use super::distribution::say;
 use crate::model::Distribution;

@@ -6,12 +6,12 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::super::fleet::cozystack::join_network;
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::fleet::machine::addresses;
 use super::super::fleet::network;
 use super::super::fleet::network::DistributionSetting;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use super::route;
 use crate::model::Ha;

@@ -1,9 +1,9 @@
 //! Checks that exactly one load balancer gives addresses to Services of type `LoadBalancer`, unless the user wants none.
 
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::metallb;
 use super::super::fleet::objects;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use crate::model::Distribution;
 use crate::syntax::code;

@@ -1,8 +1,8 @@
 //! Checks a cluster as a whole: control planes, high availability, secrets, settings without effect.
 
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::super::resolve::suggest;
 use super::context::CheckContext;
 use crate::distribution::DistributionRow;

@@ -2,9 +2,9 @@
 
 use super::super::fleet::cni::Facts;
 use super::super::fleet::cni::row;
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::network::FLANNEL;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use super::distribution::say;
 use crate::model::Distribution;

@@ -1,9 +1,9 @@
 //! Checks the contents of a cluster: health checks, charts, manifests, MetalLB, snapshots, certificates.
 
 use super::super::fleet::cni;
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::objects;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::super::resolve::suggest;
 use super::context::CheckContext;
 use crate::syntax::code;

@@ -1,6 +1,6 @@
 //! Refuses settings of k0s that its systems do not support. `nix/distributions/k0s` refuses the same.
 
-use super::super::fleet::later_version::is_asked_for;
+use super::super::get::is_asked_for;
 use super::super::resolve::suggest;
 use super::context::CheckContext;
 use super::distribution::say;

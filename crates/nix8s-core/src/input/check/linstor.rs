@@ -1,9 +1,9 @@
 //! Checks that LINSTOR has what it needs: disks on enough machines.
 
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::linstor;
 use super::super::fleet::linstor::Source;
 use super::super::fleet::machine::Member;
+use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use crate::syntax::code;
 use crate::syntax::report::Problem;

@@ -1,8 +1,8 @@
 //! Checks a machine: its disks, hardware and NixOS options, and swap that kubeadm refuses.
 
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::super::schema::validate::is_extension;
 use super::context::CheckContext;
 use crate::model::Role;

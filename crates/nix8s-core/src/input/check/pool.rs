@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::fleet::machine::addresses;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use super::route;
 use crate::model::Ha;

@@ -2,11 +2,11 @@
 
 use ipnet::IpNet;
 
-use super::super::fleet::later_version::is_asked_for;
 use super::super::fleet::machine::Member;
 use super::super::fleet::network;
 use super::super::fleet::network::DistributionSetting;
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use crate::distribution::k3s::flags;
 use crate::model::Distribution;

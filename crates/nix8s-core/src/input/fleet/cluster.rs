@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::super::check;
 use super::super::get;
 use super::super::get::Table;
+use super::super::get::is_asked_for;
 use super::super::schema::cluster as schema;
 use super::super::schema::platform::COZYSTACK;
 use super::super::table;
@@ -15,8 +16,6 @@ use super::FleetContext;
 use super::cni;
 use super::cozystack;
 use super::gpu;
-use super::later_version::Features;
-use super::later_version::is_asked_for;
 use super::linstor;
 use super::local_storage;
 use super::machine::Member;
@@ -41,11 +40,11 @@ use crate::model::Provisioner;
 use crate::model::Role;
 use crate::model::SecretProvider;
 use crate::model::SecretSettings;
+use crate::model::Unimplemented;
 use crate::model::Upgrade;
 use crate::model::Version;
 use crate::platform;
 use crate::redacted::Redacted;
-use crate::setting::Kind;
 use crate::setting::form::percentage;
 use crate::syntax::code;
 use crate::syntax::report::Path;
@@ -93,13 +92,8 @@ pub fn build(
     let gates = table::read(tree.get("gates"), &schema::GATES);
     let platform = wanted_platform(tree, &facts, &version, path, report);
     let bootstrap = script::read(cx.document, tree, path, &members.all, &ha.first_server, report);
-    let mut features = Features::default();
-    note_features(tree, path, &mut features);
     let kinds: BTreeSet<Provisioner> = members.all.iter().map(|member| member.machine.provisioner).collect();
     let flake = kinds.contains(&Provisioner::NixosRebuild).then(|| flake(cx.document)).flatten();
-    for kind in kinds {
-        features.of_provisioning(cx.document, kind);
-    }
     let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
     Some(Cluster {
         secrets: secrets(tree, &name),
@@ -119,7 +113,7 @@ pub fn build(
         flake,
         terraform: super::terraform::read(cx.document),
         bootstrap,
-        later: features.all(),
+        later: unimplemented(tree, path),
         machines: machines_of(members.all, has_cozystack),
         reconciler: cx.reconciler.clone(),
         policy: cx.policy,
@@ -143,11 +137,14 @@ fn flake(document: &Tree) -> Option<String> {
     (!["", ".", "./"].contains(&flake)).then(|| flake.to_owned())
 }
 
-fn note_features(tree: &Tree, path: &Path<'_>, features: &mut Features) {
-    if let Kind::Table(tables) = schema::CLUSTER {
-        features.in_tables(tree, tables, path);
-    }
-    features.of_values(tree, path);
+/// Settings that are checked now and carried out by a later version. The plan lists them.
+fn unimplemented(tree: &Tree, path: &Path<'_>) -> Vec<Unimplemented> {
+    let is_remote = get::text(tree, &["build"]).as_deref() == Some("remote");
+    let remote = || Unimplemented {
+        path: path.key("build").to_string(),
+        what: "building updates on the machines".to_owned(),
+    };
+    is_remote.then(remote).into_iter().collect()
 }
 
 fn distribution(tree: &Tree) -> Distribution {

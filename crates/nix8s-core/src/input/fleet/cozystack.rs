@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
+use super::super::get::is_asked_for;
 use super::super::schema::platform::COZYSTACK;
 use super::cni::Facts;
-use super::later_version::is_asked_for;
 use crate::model::Machine;
 use crate::model::ObjectSet;
 use crate::platform::PACKAGE;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::json;
 
 use super::super::get;
-use super::later_version::is_asked_for;
+use super::super::get::is_asked_for;
 use super::machine::Member;
 use crate::model::ObjectSet;
 use crate::model::Role;

@@ -7,11 +7,11 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
+use super::super::get::is_asked_for;
 use super::super::schema::platform::LINSTOR;
 use super::super::schema::platform::STORAGE_POOL;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
-use super::later_version::is_asked_for;
 use super::machine::Member;
 use crate::model::MachineName;
 use crate::model::ObjectSet;

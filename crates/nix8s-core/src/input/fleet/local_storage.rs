@@ -5,8 +5,8 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
+use super::super::get::is_asked_for;
 use super::super::schema::platform::LOCAL_STORAGE;
-use super::later_version::is_asked_for;
 use super::linstor;
 use crate::model::Distribution;
 use crate::model::ObjectSet;

@@ -5,11 +5,11 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::Table;
+use super::super::get::is_asked_for;
 use super::super::schema::platform::METALLB;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
 use super::cozystack;
-use super::later_version::is_asked_for;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;
 use crate::syntax::tree::Tree;

@@ -4,9 +4,9 @@ use serde_json::Value as Json;
 use serde_json::json;
 
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
-use super::later_version::is_asked_for;
 use crate::model::ObjectSet;
 use crate::monitoring;
 use crate::syntax::tree::Tree;

@@ -3,10 +3,10 @@
 use std::net::IpAddr;
 
 use super::super::get;
+use super::super::get::is_asked_for;
 use super::super::schema::cluster::NETWORK;
 use super::cni;
 use super::cozystack;
-use super::later_version::is_asked_for;
 use crate::distribution::k3s::flags;
 use crate::model::ClusterNetwork;
 use crate::model::Distribution;

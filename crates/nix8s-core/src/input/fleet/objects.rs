@@ -2,11 +2,11 @@
 
 use super::super::get;
 use super::super::get::Table;
+use super::super::get::is_asked_for;
 use super::super::schema::platform::CHART;
 use super::super::schema::platform::MANIFEST;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
-use super::later_version::is_asked_for;
 use super::linstor;
 use super::metallb;
 use super::monitoring;

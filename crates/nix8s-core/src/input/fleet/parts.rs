@@ -3,7 +3,7 @@
 //! They leave out what depends on other members, and what needs no new system, such as labels and taints.
 
 use super::super::get;
-use super::later_version::is_asked_for;
+use super::super::get::is_asked_for;
 use super::linstor;
 use super::monitoring;
 use super::settings::Settings;

@@ -47,6 +47,7 @@ pub fn read(document: &Tree) -> Pxe {
         },
         tftp: table.below("tftp").flag("enable"),
         http_port: table.below("http").number("port"),
+        tls_port: table.below("http").number("tlsPort"),
         boot_timeout: table.duration("bootTimeout"),
         discovery: discovery(pxe.get("discovery").unwrap_or(&none), table.below("discovery")),
     }

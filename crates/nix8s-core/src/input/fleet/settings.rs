@@ -6,11 +6,11 @@ use std::sync::LazyLock;
 
 use super::super::get;
 use super::super::get::Table;
+use super::super::get::is_asked_for;
 use super::super::schema::node::FILESYSTEM;
 use super::super::schema::node::INSTALL;
 use super::super::schema::node::SSH;
 use super::super::table;
-use super::later_version::is_asked_for;
 use crate::model::Disks;
 use crate::model::MacAddr;
 use crate::model::NodeMeta;

@@ -119,9 +119,6 @@ fn property(key: &Key, sentences: Sentences) -> Value {
     }
     match key.note {
         Note::Now => {}
-        Note::Later(what) => {
-            sentences.push(format!("Read and checked; a later version carries it out ({what})."));
-        }
         Note::Older(now) => {
             schema["deprecated"] = true.into();
             sentences.push(format!("An older spelling; today: {now}."));

@@ -1,7 +1,7 @@
 //! The report that an installer, booted over the network, sends to the boot server: its hardware and its host
 //! key.
 //!
-//! The kernel arguments contain the URL for reports and the keys that may log in.
+//! The kernel arguments contain the URL for reports, the digest of the server's certificate, and the keys that may log in.
 
 use serde::Deserialize;
 use serde::Serialize;
@@ -9,7 +9,9 @@ use serde::Serialize;
 use super::discover::Discovered;
 
 /// The kernel argument with the URL for reports.
-const ADDRESS: &str = "nix8s.report=";
+const ADDRESS: &str = "nix8s.report=https://";
+/// The kernel argument with the SHA-256 of the server's certificate.
+const PIN: &str = "nix8s.pin=";
 /// The kernel argument for each key that may log in; a unit of the image reads it
 /// (`nix/provisioners/netboot.nix`).
 const KEY: &str = "nix8s.key=";
@@ -24,6 +26,9 @@ pub struct Report {
     pub hardware: Discovered,
     /// Its SSH host key.
     pub host_key: PublicKey,
+    /// Whether a disk has the identity mark of a system that nix8s installed.
+    #[serde(default)]
+    pub is_installed: bool,
 }
 
 /// A public SSH key: `ssh-ed25519 AAAA…`.
@@ -62,18 +67,31 @@ fn is_base64(text: &str) -> bool {
     !text.is_empty() && text.len() <= 100 && text.bytes().all(is_it)
 }
 
-/// The kernel arguments of an image: where it reports, and which keys (`ssh-ed25519 AAAA…`) may log in.
-pub fn arguments(address: &str, logins: &[PublicKey]) -> String {
-    let keys = logins.iter().filter_map(|key| key.0.split(' ').nth(1));
-    let keys: String = keys.map(|key| format!(" {KEY}{key}")).collect();
-    format!("{ADDRESS}{address}{keys}")
+/// Where a machine reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Receiver<'a> {
+    /// The server's address with its port.
+    pub address: &'a str,
+    /// The path, with the token.
+    pub path: &'a str,
+    /// The SHA-256 of the server's certificate.
+    pub pin: &'a str,
 }
 
-/// Where a machine reports: the server's address with its port, and the path.
-pub fn address(arguments: &str) -> Option<(&str, &str)> {
-    let url = arguments.split_whitespace().find_map(|word| word.strip_prefix(ADDRESS))?;
-    let rest = url.strip_prefix("http://")?;
-    Some(rest.split_at(rest.find('/')?))
+/// The kernel arguments of an image: where it reports, and which keys (`ssh-ed25519 AAAA…`) may log in.
+pub fn arguments(to: &Receiver<'_>, logins: &[PublicKey]) -> String {
+    let Receiver { address, path, pin } = to;
+    let keys = logins.iter().filter_map(|key| key.0.split(' ').nth(1));
+    let keys: String = keys.map(|key| format!(" {KEY}{key}")).collect();
+    format!("{ADDRESS}{address}{path} {PIN}{pin}{keys}")
+}
+
+/// Where a machine reports, by its kernel's arguments. Without a digest, no server is trusted.
+pub fn receiver(arguments: &str) -> Option<Receiver<'_>> {
+    let value = |name| arguments.split_whitespace().find_map(|word| word.strip_prefix(name));
+    let url = value(ADDRESS)?;
+    let (address, path) = url.split_at(url.find('/')?);
+    Some(Receiver { address, path, pin: value(PIN).unwrap_or_default() })
 }
 
 #[cfg(test)]
@@ -84,10 +102,11 @@ mod tests {
     fn the_address_for_reports_is_read_from_kernel_arguments() {
         let key = |text: &str| PublicKey::try_from(text.to_owned());
         let login = key("ssh-ed25519 AAAAC3Nz+/= deploy").unwrap();
-        let text = arguments("http://10.0.0.1:8080/v1/nodes/x/y/discovered", &[login]);
-        assert_eq!(text, "nix8s.report=http://10.0.0.1:8080/v1/nodes/x/y/discovered nix8s.key=AAAAC3Nz+/=");
-        assert_eq!(address(&format!("quiet {text}")), Some(("10.0.0.1:8080", "/v1/nodes/x/y/discovered")));
-        assert_eq!(address("quiet"), None);
+        let to = Receiver { address: "10.0.0.1:8443", path: "/v1/x", pin: "ab" };
+        let text = arguments(&to, &[login]);
+        assert_eq!(text, "nix8s.report=https://10.0.0.1:8443/v1/x nix8s.pin=ab nix8s.key=AAAAC3Nz+/=");
+        assert_eq!(receiver(&format!("quiet {text}")), Some(to));
+        assert_eq!(receiver("quiet"), None);
         for wrong in
             ["", "ssh-rsa AAAA", "ssh-ed25519", "ssh-ed25519 $(id)", "ssh-ed25519 A\n* ssh-ed25519 B;"]
         {

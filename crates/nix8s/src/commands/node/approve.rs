@@ -57,11 +57,10 @@ pub fn run(cx: &Cx<'_>, args: &ApproveArgs) -> Result<Exit, CliError> {
     if *print {
         return Ok(Exit::Done);
     }
-    if !draft.is_flake {
-        agreed(cx, *yes, &draft.path)?;
-    }
+    agreed(cx, *yes, &draft.path)?;
     draft.write(cx)?;
-    cx.out.say(&format!("Wrote {}. `nix8s apply` installs the machine.", draft.path.display()));
+    let next: String = draft.next.iter().map(|next| format!("{next} ")).collect();
+    cx.out.say(&format!("Wrote {}. {next}`nix8s apply` installs the machine.", draft.path.display()));
     Ok(Exit::Done)
 }
 

@@ -1,11 +1,12 @@
 //! The last request of each machine to the boot server, and the answer. They are in the state directory, so that every
 //! process can show them.
 
-use std::collections::BTreeMap;
 use std::io;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use jiff::Timestamp;
+use lru::LruCache;
 use nix8s_boot::news::News;
 use nix8s_core::model::MacAddr;
 use nix8s_engine::state::dir::Durability;
@@ -22,7 +23,7 @@ use crate::error::ErrorKind;
 const FILE: &str = "asked.json";
 
 /// How many machines are recorded. The one with the oldest request is removed first.
-const MACHINES_MAX: usize = 1000;
+const MACHINES_MAX: NonZeroUsize = NonZeroUsize::new(2000).expect("it is not zero");
 
 /// The last request of a machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,25 +41,24 @@ pub struct Asked {
 /// The recorded requests, and their file.
 pub struct Log {
     path: PathBuf,
-    all: BTreeMap<MacAddr, Asked>,
+    all: LruCache<MacAddr, Asked>,
     is_written: bool,
 }
 
 impl Log {
     /// Reads the recorded requests.
     pub fn open(cx: &Cx<'_>) -> Result<Self, CliError> {
-        let all = read(cx)?.into_iter().map(|asked| (asked.mac, asked)).collect();
+        let mut all = LruCache::sparse(MACHINES_MAX);
+        for asked in read(cx)? {
+            all.put(asked.mac, asked);
+        }
         Ok(Self { path: path(cx)?, all, is_written: true })
     }
 
     /// Records a request.
     pub fn hear(&mut self, news: &News, now: Timestamp) {
         let Some(mac) = news.mac else { return };
-        if self.all.len() >= MACHINES_MAX && !self.all.contains_key(&mac) {
-            let oldest = self.all.values().min_by_key(|asked| asked.at).map(|asked| asked.mac);
-            oldest.and_then(|oldest| self.all.remove(&oldest));
-        }
-        self.all.insert(mac, Asked { mac, at: now, got: news.got.clone(), why: news.why.clone() });
+        self.all.put(mac, Asked { mac, at: now, got: news.got.clone(), why: news.why.clone() });
         self.is_written = false;
     }
 
@@ -67,7 +67,8 @@ impl Log {
         if self.is_written {
             return Ok(());
         }
-        let text = serde_json::to_vec(&self.all.values().collect::<Vec<_>>()).map_err(io::Error::other)?;
+        let text = serde_json::to_vec(&self.all.iter().rev().map(|(_, asked)| asked).collect::<Vec<_>>())
+            .map_err(io::Error::other)?;
         self.path.parent().map_or(Ok(()), file::make_directory)?;
         file::replace(&[(self.path.clone(), &text)], Durability::PageCache)?;
         self.is_written = true;

@@ -64,7 +64,11 @@ pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
         CliError::new(ErrorKind::File, format!("could not create {}", directory.display())).because(error)
     })?;
     for (cluster, configuration, name) in wanted {
-        systems::prepare(cx, &cluster, &state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?)?;
+        systems::prepare_flake(
+            cx,
+            &cluster,
+            &state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
+        )?;
         systems::add_program(cx, &cluster)?;
         cx.out.say(&format!("Building the image {name}, which takes minutes."));
         build(&systems::flake(cx, &cluster)?, &configuration, &directory.join(&name))?;

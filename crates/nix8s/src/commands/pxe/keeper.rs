@@ -1,7 +1,7 @@
 //! Runs a boot server, and updates it when the configuration or the state of a machine changes.
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -25,15 +25,18 @@ use jiff::Timestamp;
 use nix8s_boot::image::Images;
 use nix8s_boot::interface::Interface;
 use nix8s_boot::known;
+use nix8s_boot::known::Logins;
 use nix8s_boot::news::News;
 use nix8s_boot::serve::NotBound;
 use nix8s_boot::serve::Sockets;
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::serve::drop_privileges;
 use nix8s_boot::server::Server;
+use nix8s_boot::server::lock;
+use nix8s_boot::state::State;
+use nix8s_boot::tls::Identity;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
-use nix8s_core::tool::on_node::report::PublicKey;
 use tokio::sync::oneshot;
 
 use super::asked;
@@ -42,9 +45,7 @@ use super::reported::Reported;
 use super::reported::line_now;
 use super::reports;
 use super::reports::Current;
-use super::reports::lock;
 use super::server;
-use super::server::Files;
 use crate::commands::Cx;
 use crate::commands::new_member;
 use crate::commands::project;
@@ -58,10 +59,12 @@ use crate::serve::metrics;
 const POLL: Duration = Duration::from_secs(1);
 /// How long it takes to react to a request to stop.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How often it looks for login keys while there are none.
+/// How often it looks for login keys while one is missing.
 const KEYS_AGAIN: Duration = Duration::from_secs(5);
 /// The maximum number of queued messages. Powering on a rack causes a few for each machine.
-const NEWS_MAX: usize = 4096;
+const NEWS_MAX: usize = 16_384;
+/// Threads that answer machines: DHCP, TFTP and downloads each get one, if there are that many processors.
+const THREADS_MAX: usize = 4;
 
 /// A boot server on its own thread.
 pub struct Keeper {
@@ -75,13 +78,11 @@ pub struct Keeper {
     files: PathBuf,
     approved: BTreeSet<MachineName>,
     current: Current,
-    /// How often each answer was sent.
-    answers: Arc<Mutex<BTreeMap<String, u64>>>,
+    /// The lock on the server's directory.
+    _held: File,
     /// The public keys that installers accept for logins, and when they were last read.
-    logins: Vec<PublicKey>,
+    logins: Logins,
     asked: Option<Instant>,
-    /// The network cards of each machine that has reported, and the time of the last report among them.
-    cards: (Option<SystemTime>, Vec<Vec<MacAddr>>),
     /// The interface on which it listens.
     pub interface: Interface,
 }
@@ -95,48 +96,44 @@ impl Keeper {
         approved: BTreeSet<MachineName>,
     ) -> Result<Self, CliError> {
         let interface = server::interface(&fleet.pxe)?;
-        let (mut state, leases) = server::state(cx, &fleet.pxe, &interface, &Files { directory: files })?;
-        state.update(server::known(cx, fleet, &approved)?, images(files)?);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| {
-            CliError::new(ErrorKind::Computer, "could not start the runtime").because(error)
+        let directory = server::directory(cx)?;
+        let held = server::hold(&directory)?;
+        let identity = server::identity(&directory)?;
+        let (settings, range) = server::settings(&fleet.pxe, &interface, &identity)?;
+        let sockets = Sockets::open(&interface, &settings).map_err(unbound)?;
+        drop_privileges().map_err(|error| {
+            CliError::new(ErrorKind::Computer, "could not drop privileges").because(error)
         })?;
-        let sockets = runtime.block_on(Sockets::open(&interface, &state.settings)).map_err(unbound)?;
+        let mut state = State::new(settings, server::loaders(files)?, range);
+        state.update(server::known(cx, fleet, &approved)?, images(files)?);
         let (tell, news) = mpsc::sync_channel(NEWS_MAX);
         let current: Current = Arc::new(Mutex::new(fleet.clone()));
+        let server = Server::open(&directory, state, reports::trust(cx, &current)?, tell);
+        let server = Arc::new(server.map_err(|error| server::unwritable(&error.path, error.source))?);
         let presence = Presence {
-            reports: reports::directory(cx)?,
+            server: Arc::clone(&server),
             fleet: Arc::clone(&current),
             settings: fleet.pxe.discovery.clone(),
-            news: tell.clone(),
         };
-        let server = Arc::new(Server::new(state, leases, reports::keep(cx, &current)?, tell));
         let (stop, stopped) = oneshot::channel();
-        let serve = Arc::clone(&server).serve(sockets);
-        let serving = thread::spawn(move || {
-            runtime.block_on(async {
-                // An interrupted answer needs no cleanup, because machines repeat their requests.
-                tokio::select! {
-                    ended = serve => ended,
-                    _ = stopped => Ok(()),
-                }
-            })
-        });
-        Ok(Self {
+        let mut keeper = Self {
             server,
-            serving: Some(serving),
+            serving: None,
             _stop: stop,
             _presence: presence.watch(),
             news,
             files: files.to_owned(),
             approved,
             current,
-            answers: Arc::default(),
-            logins: Vec::new(),
+            _held: held,
+            logins: Logins::default(),
             asked: None,
-            cards: (None, Vec::new()),
             interface,
-        })
+        };
+        // The first machine needs the keys, and must be recognised by all its cards.
+        keeper.inspect(cx);
+        keeper.serving = Some(serve(Arc::clone(&keeper.server), sockets, identity, stopped)?);
+        Ok(keeper)
     }
 
     /// The server.
@@ -154,7 +151,12 @@ impl Keeper {
              start this again.",
         );
         let images = (!images).then_some("There is no installer yet: `nix8s pxe images` builds one.");
-        loaders.into_iter().chain(images).collect()
+        let key = self
+            .logins
+            .keys(None)
+            .is_none()
+            .then_some("There is no deploy key yet: `nix8s secrets generate` makes it.");
+        loaders.into_iter().chain(images).chain(key).collect()
     }
 
     /// Reports requests and keeps the server's data up to date until `is_over` returns true.
@@ -166,16 +168,12 @@ impl Keeper {
     ) -> Result<(), CliError> {
         let (mut reported, mut read, mut probed) = (Reported::default(), stamps(cx), None::<Instant>);
         let mut log = asked::Log::open(cx)?;
-        // The time of the last report that was handled, and the machines that were tried.
-        let (mut approved, mut tried) = (None, BTreeSet::new());
+        // The number of changes to reports that were handled, and the machines that were tried.
+        let (mut approved, mut tried, mut dropped) = (None, BTreeSet::new(), 0);
         while !is_over() {
             if let Ok(news) = self.news.recv_timeout(PAUSE) {
                 log.hear(&news, Timestamp::now());
-                // Other messages contain file names that clients choose, so their number is unlimited.
-                if news.mac.is_some() {
-                    *lock(&self.answers).entry(news.got.clone()).or_default() += 1;
-                }
-                if reported.is_new(&news) {
+                if reported.is_new(&news, Instant::now()) {
                     tell(&news);
                 }
             }
@@ -193,13 +191,23 @@ impl Keeper {
                 self.again(cx);
                 (approved, tried) = (None, BTreeSet::new());
             }
-            let reported = reports::stamp(cx);
+            let reported = Some(self.server.reports().changes);
             if reported != approved {
                 approved = reported;
                 self.approve(cx, &mut tried);
             }
             self.inspect(cx);
-            self.server.with(|state| state.late(Timestamp::now())).iter().for_each(&mut tell);
+            self.server
+                .with(|state| state.late(Timestamp::now()))
+                .into_iter()
+                .for_each(|late| self.server.tell(late));
+            let before = std::mem::replace(&mut dropped, self.server.counts().dropped);
+            if dropped > before {
+                cx.out.say_meanwhile(&format!(
+                    "{} requests were answered and not printed: they came too fast.",
+                    dropped - before
+                ));
+            }
             // It is only displayed, and the next request writes it again.
             let _ = log.write();
             probed = Some(Instant::now());
@@ -209,9 +217,9 @@ impl Keeper {
 
     /// Serves the web page until the process ends.
     pub fn show(&self, cx: &Cx<'_>, listen: Option<SocketAddr>) -> Result<(), CliError> {
-        let answers = Arc::clone(&self.answers);
+        let server = Arc::clone(&self.server);
         let measured = move || {
-            let text = metrics::boots(&lock(&answers));
+            let text = metrics::boots(&server.counts());
             async { ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text) }
         };
         let more = Router::new().route("/metrics", get(measured));
@@ -254,33 +262,60 @@ impl Keeper {
         }
     }
 
+    /// Reads the deploy keys that are missing: `apply` may generate them at the same time. Decrypting them takes a moment.
+    fn find_logins(&mut self, cx: &Cx<'_>) {
+        let is_first = self.asked.replace(Instant::now()).is_none();
+        let clusters = self.fleet().clusters.clone();
+        for (name, cluster) in &clusters {
+            if matches!(self.logins.of.get(name), Some(Some(_))) {
+                continue;
+            }
+            match server::login(cx, cluster) {
+                Ok(key) => drop(self.logins.of.insert(name.clone(), key)),
+                Err(error) if is_first => cx.out.say_meanwhile(&format!(
+                    "Installers of {name} accept only the keys in their image, because its deploy key is not available: {error}"
+                )),
+                Err(_) => {}
+            }
+        }
+    }
+
     /// Updates the server's data about machines. If the state cannot be read, the previous data is kept, so that
     /// installed machines still count as installed.
     fn inspect(&mut self, cx: &Cx<'_>) {
-        // The first `apply` generates the keys, possibly at the same time. Decrypting them takes a moment.
-        if self.logins.is_empty() && self.asked.is_none_or(|asked| asked.elapsed() > KEYS_AGAIN) {
-            self.asked = Some(Instant::now());
-            let found = server::logins(cx, &self.fleet());
-            self.logins = found.unwrap_or_default();
-        }
-        let last = reports::stamp(cx);
-        if last != self.cards.0
-            && let Ok(reports) = reports::read(cx)
-        {
-            let cards = |it: AcceptedReport| {
-                let cards = it.report.hardware.nics.iter().filter_map(|nic| nic.mac.parse().ok());
-                cards.chain([it.mac]).collect()
-            };
-            self.cards = (last, reports.into_iter().map(cards).collect());
+        if self.asked.is_none_or(|asked| asked.elapsed() > KEYS_AGAIN) {
+            self.find_logins(cx);
         }
         let known = server::known(cx, &self.fleet(), &self.approved);
         if let (Ok(known), Ok(images)) = (known, images(&self.files)) {
             let logins = self.logins.clone();
-            self.server.with(|state| {
-                state.update(known::Fleet { logins, ..known }.with_cards(&self.cards.1), images);
-            });
+            let reports = self.server.reports().all();
+            let known = known::Fleet { logins, ..known }.with_reports(reports.iter().map(Arc::as_ref));
+            self.server.with(|state| state.update(known, images));
         }
     }
+}
+
+/// Answers machines in the background, until the sender of `stopped` is dropped.
+fn serve(
+    server: Arc<Server>,
+    sockets: Sockets,
+    identity: Identity,
+    stopped: oneshot::Receiver<()>,
+) -> Result<JoinHandle<io::Result<()>>, CliError> {
+    let threads = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build();
+    let runtime = runtime
+        .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
+    Ok(thread::spawn(move || {
+        runtime.block_on(async {
+            // Neither needs a cleanup.
+            tokio::select! {
+                ended = server.serve(sockets, identity) => ended,
+                _ = stopped => Ok(()),
+            }
+        })
+    }))
 }
 
 fn images(directory: &Path) -> Result<Images, CliError> {
@@ -295,6 +330,9 @@ fn unbound(error: NotBound) -> CliError {
         std::io::ErrorKind::PermissionDenied => {
             "Ports below 1024 need a privilege: `sudo setcap cap_net_bind_service,cap_net_raw=ep $(command \
              -v nix8s)`, or `sudo sysctl net.ipv4.ip_unprivileged_port_start=67`."
+        }
+        std::io::ErrorKind::AddrInUse if error.what.starts_with("HTTP") => {
+            "Another program uses this port: choose others with `port` and `tlsPort` in provisioning.pxe.http."
         }
         std::io::ErrorKind::AddrInUse => {
             "Another server uses this port: stop it, or run this one on another computer. With \

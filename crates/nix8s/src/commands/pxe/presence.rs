@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::process::Command;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::sync::mpsc;
 use std::sync::mpsc::RecvTimeoutError;
 use std::thread;
@@ -14,6 +14,9 @@ use std::thread;
 use jiff::SignedDuration;
 use jiff::Timestamp;
 use nix8s_boot::news::News;
+use nix8s_boot::reports::Change;
+use nix8s_boot::server::Server;
+use nix8s_boot::server::lock;
 use nix8s_core::model::Discovery;
 use nix8s_core::model::MacAddr;
 
@@ -25,14 +28,12 @@ const PATIENCE: &str = "5";
 
 /// What is asked, how often, and who hears of it.
 pub struct Presence {
-    /// The directory with the reports of machines.
-    pub reports: PathBuf,
+    /// The server, which has the reports.
+    pub server: Arc<Server>,
     /// The current configuration: its machines are not discovered ones.
     pub fleet: Current,
     /// How often they are asked, and how long they are remembered.
     pub settings: Discovery,
-    /// Receives what has changed.
-    pub news: mpsc::SyncSender<News>,
 }
 
 /// What the last answer of a machine means.
@@ -59,12 +60,15 @@ impl Presence {
 
     /// Asks every discovered machine once. `answered` has the time of each last answer, or of the first question.
     fn ask(&self, answered: &mut BTreeMap<MacAddr, Timestamp>, gone: &mut BTreeSet<MacAddr>, now: Timestamp) {
-        // Other readers report damaged files and directories.
-        let mut found = reports::all(&self.reports).unwrap_or_default();
-        let is_unknown = reports::unknown_in(&reports::lock(&self.fleet));
-        found.retain(|(_, report)| is_unknown(report));
-        let Some(keys) = host_keys(found.iter().map(|(_, report)| report.ip)) else { return };
-        for (path, report) in &found {
+        let mut found = self.server.reports().all();
+        let is_unknown = reports::unknown_in(&lock(&self.fleet));
+        found.retain(|report| is_unknown(report));
+        let Some(keys) = host_keys(found.iter().map(|report| report.ip)) else { return };
+        // Asking takes time, in which a machine may be approved, or report again.
+        let is_unknown = reports::unknown_in(&lock(&self.fleet));
+        let mut found = self.server.reports().all();
+        found.retain(|report| is_unknown(report));
+        for report in &found {
             let key = report.report.host_key.as_str().to_owned();
             let last = answered.entry(report.mac).or_insert(now);
             // A machine that has just booted again may not show its key yet.
@@ -73,16 +77,7 @@ impl Presence {
                 *last = now;
             }
             let news = |got: &str, why: String| {
-                let news = News {
-                    mac: Some(report.mac),
-                    ip: None,
-                    machine: None,
-                    asked: "a discovered machine".to_owned(),
-                    got: got.to_owned(),
-                    why,
-                };
-                // Without a receiver, the server has ended.
-                let _ = self.news.try_send(news);
+                self.server.tell(News::new("a discovered machine", got, why).of(report.mac, None));
             };
             match stay(*last, now, &self.settings) {
                 Stay::Here => {
@@ -94,9 +89,9 @@ impl Presence {
                     }
                 }
                 Stay::Forgotten => {
-                    if std::fs::remove_file(path).is_ok() {
-                        news("forgotten", "it did not answer for provisioning.pxe.discovery.ttl".to_owned());
-                    }
+                    // If that cannot be stored, the report stays and expires again.
+                    drop(self.server.change(Change::Forgotten(report.mac)));
+                    news("forgotten", "it did not answer for provisioning.pxe.discovery.ttl".to_owned());
                     answered.remove(&report.mac);
                     gone.remove(&report.mac);
                 }
@@ -119,15 +114,20 @@ fn stay(answered: Timestamp, now: Timestamp, settings: &Discovery) -> Stay {
 
 /// The SSH host keys at these addresses; `None` if they could not be asked.
 fn host_keys(addresses: impl Iterator<Item = IpAddr>) -> Option<BTreeSet<(IpAddr, String)>> {
-    let list: String = addresses.map(|ip| format!("{ip}\n")).collect();
+    let addresses: BTreeSet<IpAddr> = addresses.collect();
+    let list: String = addresses.iter().map(|ip| format!("{ip}\n")).collect();
     if list.is_empty() {
         return Some(BTreeSet::new());
     }
     let mut scan = Command::new("ssh-keyscan");
     scan.args(["-T", PATIENCE, "-t", "ed25519", "-f", "-"]);
     let mut running = scan.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
-    running.stdin.take()?.write_all(list.as_bytes()).ok()?;
-    let output = running.wait_with_output().ok()?;
+    let mut input = running.stdin.take()?;
+    // It answers before it has read a long list.
+    let output = thread::scope(|scope| {
+        scope.spawn(move || input.write_all(list.as_bytes()));
+        running.wait_with_output().ok()
+    })?;
     let shown = String::from_utf8_lossy(&output.stdout);
     let key = |line: &str| {
         let (address, key) = line.split_once(' ')?;

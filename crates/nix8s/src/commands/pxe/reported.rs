@@ -1,30 +1,46 @@
 //! Requests of machines as lines for people. Firmware repeats its requests, and each is printed once.
 
-use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::time::Duration;
 use std::time::Instant;
 
 use jiff::Timestamp;
+use lru::LruCache;
 use nix8s_boot::news::News;
 
 use crate::output::clean;
 use crate::report::lines::clock;
 
-/// A message is printed again after it has not occurred for this long.
+/// A message is printed again after this time.
 const REPEATED: Duration = Duration::from_secs(60);
 
-/// The messages of the last minute.
-#[derive(Default)]
+/// How many messages are remembered.
+const MESSAGES_MAX: NonZeroUsize = NonZeroUsize::new(8192).expect("it is not zero");
+
+/// The latest messages, and when each was printed.
 pub struct Reported {
-    last: BTreeMap<String, Instant>,
+    last: LruCache<String, Instant>,
+}
+
+impl Default for Reported {
+    fn default() -> Self {
+        Self { last: LruCache::sparse(MESSAGES_MAX) }
+    }
 }
 
 impl Reported {
-    /// Whether a message is new, and should be printed.
-    pub fn is_new(&mut self, news: &News) -> bool {
-        let now = Instant::now();
-        self.last.retain(|_, at| now.duration_since(*at) < REPEATED);
-        self.last.insert(line(news), now).is_none()
+    /// Whether a message is new, and should be printed. Senders without a name share their problems, because a flood can make up any
+    /// number of them.
+    pub fn is_new(&mut self, news: &News, now: Instant) -> bool {
+        let key = match (news.problem, &news.machine) {
+            (Some(problem), None) => format!("{} {} {}", <&str>::from(problem), news.asked, news.got),
+            (Some(_), Some(_)) | (None, _) => line(news),
+        };
+        let is_new = self.last.get(&key).is_none_or(|at| now.duration_since(*at) >= REPEATED);
+        if is_new {
+            self.last.put(key, now);
+        }
+        is_new
     }
 }
 
@@ -42,4 +58,25 @@ fn line(news: &News) -> String {
 /// A message as a line for people, with the time.
 pub fn line_now(news: &News) -> String {
     format!("{} {}", clock(Timestamp::now()), line(news))
+}
+
+#[cfg(test)]
+mod tests {
+    use nix8s_boot::news::Problem;
+    use nix8s_core::model::MacAddr;
+
+    use super::*;
+
+    #[test]
+    fn a_problem_of_many_unknown_senders_is_printed_once_a_minute() {
+        let (mut reported, begin) = (Reported::default(), Instant::now());
+        let news =
+            |last| News::new("a DHCP client", "no address", "").of(MacAddr::new([2, 0, 0, 0, 0, last]), None);
+        let mut is_new =
+            |news: News, second: u8| reported.is_new(&news, begin + Duration::from_secs(second.into()));
+        let printed: Vec<u8> =
+            (0..150).filter(|second| is_new(news(*second).is(Problem::NoAddress), *second)).collect();
+        assert_eq!(printed, [0, 60, 120]);
+        assert_eq!([1, 1, 2].map(|last| is_new(news(last), 150)), [true, false, true]);
+    }
 }

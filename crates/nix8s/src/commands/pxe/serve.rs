@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use nix8s_boot::known::Discovers;
-use nix8s_boot::known::boots;
 use nix8s_core::model::DhcpMode;
 use nix8s_core::model::Fleet;
 use nix8s_engine::state::file;
@@ -103,9 +102,11 @@ fn begin(cx: &Cx<'_>, fleet: &Fleet, keeper: &Keeper) {
             cx.out.say(&format!("Boot loaders: {}.", loaders.join(", ")));
         }
         let rows: Vec<Vec<Cell>> = state
-            .machines()
+            .fleet
+            .machines
+            .iter()
             .map(|(mac, known)| {
-                let (boots, why) = boots(Some(known), Discovers::Yes);
+                let (boots, why) = state.fleet.boots(*mac, Discovers::Yes);
                 vec![
                     Cell::new(known.name.as_str()),
                     Cell::new(mac.to_string()),

@@ -1,34 +1,40 @@
 //! Creates the boot server from `provisioning.pxe`, or reports why that is not possible.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::fs::TryLockError;
+use std::io;
 use std::net::IpAddr;
 use std::net::Ipv4Addr;
+use std::net::SocketAddrV4;
 use std::path::Path;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use ipnet::Ipv4Net;
-use jiff::Timestamp;
 use nix8s_boot::dhcp;
-use nix8s_boot::dhcp::lease::Leases;
 use nix8s_boot::image::ANY;
 use nix8s_boot::interface;
 use nix8s_boot::interface::Interface;
 use nix8s_boot::interface::NoInterface;
 use nix8s_boot::known;
 use nix8s_boot::known::Boots;
-use nix8s_boot::lease_file::LeaseFile;
 use nix8s_boot::loader::Loaders;
-use nix8s_boot::serve::http_at;
 use nix8s_boot::state::Settings;
-use nix8s_boot::state::State;
+use nix8s_boot::tls::Identity;
+use nix8s_core::model::Cluster;
 use nix8s_core::model::DhcpMode;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Pxe;
+use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::on_node::report::PublicKey;
+use nix8s_engine::state::dir::Durability;
+use nix8s_engine::state::file;
 
+use crate::certificate;
 use crate::commands::Cx;
 use crate::commands::owner;
 use crate::commands::state_dir;
@@ -38,8 +44,8 @@ use crate::error::ErrorKind;
 
 /// The boot server's directory, next to the clusters' state directories. No cluster can have this name.
 const DIRECTORY: &str = "boot.d";
-/// The file with leases in it.
-const LEASES: &str = "leases.jsonl";
+/// The certificate and the key of the HTTPS server.
+const IDENTITY: &str = "tls.pem";
 /// The directory with loaders, next to the images or in the general one.
 const LOADERS: &str = "ipxe";
 /// Where Debian's package `ipxe` installs them.
@@ -50,30 +56,57 @@ pub fn directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
     Ok(state_dir::state_base(cx.global)?.join(DIRECTORY))
 }
 
-/// The files that are served to machines.
-pub struct Files<'a> {
-    /// Images, and loaders in `ipxe`.
-    pub directory: &'a Path,
+/// The loaders next to these images. For each architecture, the user's own come first, and those of the system last.
+pub fn loaders(images: &Path) -> Result<Loaders, CliError> {
+    let mut loaders = Loaders::default();
+    for directory in [images.join(LOADERS), images.join(ANY).join(LOADERS), PACKAGED.into()] {
+        loaders.read(&directory).map_err(|error| {
+            CliError::new(
+                ErrorKind::File,
+                format!("could not read the boot loaders in {}", directory.display()),
+            )
+            .because(error)
+        })?;
+    }
+    Ok(loaders)
 }
 
-impl Files<'_> {
-    /// The loaders: the user's own, or those of the system.
-    pub fn loaders(&self) -> Result<Loaders, CliError> {
-        let read = |directory: &Path| {
-            Loaders::read(directory).map_err(|error| {
-                let message = format!("could not read the boot loaders in {}", directory.display());
-                CliError::new(ErrorKind::File, message).because(error)
-            })
-        };
-        let image = self.directory.join(ANY).join(LOADERS);
-        for directory in [self.directory.join(LOADERS), image] {
-            let found = read(&directory)?;
-            if !found.served().is_empty() {
-                return Ok(found);
-            }
-        }
-        read(Path::new(PACKAGED))
+/// Locks the server's directory until the file is dropped: two servers would overwrite each other's leases.
+pub fn hold(directory: &Path) -> Result<File, CliError> {
+    let failed = |error| unwritable(directory, error);
+    let held = file::make_directory(directory).and_then(|()| File::open(directory)).map_err(failed)?;
+    match held.try_lock() {
+        Ok(()) => Ok(held),
+        Err(TryLockError::Error(error)) => Err(failed(error)),
+        Err(TryLockError::WouldBlock) => Err(CliError::new(
+            ErrorKind::Computer,
+            format!("another boot server uses {}", directory.display()),
+        )
+        .hint("Stop it, or leave it running and use `nix8s apply` without --serve.")),
     }
+}
+
+/// The server's certificate. It is kept, because machines that are booting trust no other.
+pub fn identity(directory: &Path) -> Result<Identity, CliError> {
+    let path = directory.join(IDENTITY);
+    // A damaged file is replaced: that only makes those machines boot again.
+    if let Ok(kept) = std::fs::read_to_string(&path).and_then(|pem| Identity::of(&Redacted::new(pem))) {
+        return Ok(kept);
+    }
+    let made = || {
+        let (certificate, key) = certificate::unrelated("nix8s boot server").map_err(io::Error::other)?;
+        let pem = Redacted::new(certificate + key.expose());
+        file::replace(&[(path.clone(), pem.expose().as_bytes())], Durability::Fsync)?;
+        Identity::of(&pem)
+    };
+    made().map_err(|error| unwritable(&path, error))
+}
+
+/// The error for a file of the server that cannot be written.
+pub fn unwritable(path: &Path, error: io::Error) -> CliError {
+    let hint = state_dir::no_room(&error);
+    let wrong = CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error);
+    hint.into_iter().fold(wrong, CliError::hint)
 }
 
 /// The interface that machines are reached through.
@@ -106,6 +139,7 @@ fn v4(key: &str, ip: IpAddr) -> Result<Ipv4Addr, CliError> {
 pub fn settings(
     pxe: &Pxe,
     interface: &Interface,
+    identity: &Identity,
 ) -> Result<(Settings, Option<(Ipv4Addr, Ipv4Addr)>), CliError> {
     let subnet: Ipv4Net = match pxe.dhcp.subnet {
         Some(IpNet::V4(net)) => net.trunc(),
@@ -120,9 +154,9 @@ pub fn settings(
         .map(|(first, last)| Ok::<_, CliError>((v4("dhcp.range", first)?, v4("dhcp.range", last)?)));
     let range = range.transpose()?;
     if pxe.dhcp.mode == DhcpMode::Full {
-        if !subnet.contains(&interface.ip()) {
+        if !subnet.contains(&interface.ip()) && pxe.dhcp.gateway.is_none() {
             let why = format!(
-                "{} of {} is not in {subnet}, so no machine there would get an address",
+                "{} of {} is not in {subnet}: correct it, or set dhcp.gateway if the machines are behind a relay",
                 interface.ip(),
                 interface.name
             );
@@ -143,40 +177,22 @@ pub fn settings(
         dns,
         lease: pxe.dhcp.lease,
     };
-    let http = http_at(interface, pxe.http_port);
+    if pxe.http_port == pxe.tls_port {
+        return Err(refused(
+            "http.tlsPort",
+            &format!("{} is also http.port: choose another one", pxe.tls_port),
+        ));
+    }
     let settings = Settings {
         dhcp,
-        http,
+        http: SocketAddrV4::new(interface.ip(), pxe.http_port),
+        https: SocketAddrV4::new(interface.ip(), pxe.tls_port),
+        pin: identity.pin.clone(),
         tftp: pxe.tftp,
         discovers: pxe.discovery.enable,
         boot_timeout: pxe.boot_timeout,
     };
     Ok((settings, range))
-}
-
-/// The initial state of the server, and the file with its leases if it assigns addresses.
-pub fn state(
-    cx: &Cx<'_>,
-    pxe: &Pxe,
-    interface: &Interface,
-    files: &Files<'_>,
-) -> Result<(State, Option<LeaseFile>), CliError> {
-    let (settings, range) = settings(pxe, interface)?;
-    let loaders = files.loaders()?;
-    let (file, before) = match settings.dhcp.mode {
-        DhcpMode::Full => {
-            let path = directory(cx)?.join(LEASES);
-            let opened = LeaseFile::open(&path, Timestamp::now()).map_err(|error| {
-                let hint = state_dir::no_room(&error);
-                let wrong = CliError::new(ErrorKind::File, format!("could not open {}", path.display()))
-                    .because(error);
-                hint.into_iter().fold(wrong, CliError::hint)
-            })?;
-            (Some(opened.0), opened.1)
-        }
-        DhcpMode::Proxy | DhcpMode::Off => (None, Vec::new()),
-    };
-    Ok((State::new(settings, loaders, Leases::new(range, before)), file))
 }
 
 /// A short name for what a machine boots.
@@ -199,15 +215,9 @@ pub fn known(cx: &Cx<'_>, fleet: &Fleet, approved: &BTreeSet<MachineName>) -> Re
     Ok(all)
 }
 
-/// The public keys that nix8s logs in with, which installers accept. A cluster without one gets it from its first
-/// `apply`.
-pub fn logins(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<PublicKey>, CliError> {
-    let mut all = Vec::new();
-    for cluster in fleet.clusters.values() {
-        let vault = vault::open(cx, cluster)?;
-        let publics = vault.publics(&vault.read()?.all())?;
-        let key = publics.get(&Secret::DeployKey).map(|key| PublicKey::try_from(key.now.to_string()));
-        all.extend(key.and_then(Result::ok));
-    }
-    Ok(all)
+/// The public key that nix8s logs in with; `None` if it has not been generated yet.
+pub fn login(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Option<PublicKey>, CliError> {
+    let vault = vault::open(cx, cluster)?;
+    let publics = vault.publics(&vault.read()?.all())?;
+    Ok(publics.get(&Secret::DeployKey).and_then(|key| PublicKey::try_from(key.now.to_string()).ok()))
 }

@@ -7,7 +7,6 @@ use nix8s_boot::dhcp::advice;
 use nix8s_boot::dhcp::advice::Other;
 
 use super::server;
-use super::server::Files;
 use crate::commands::Cx;
 use crate::commands::project;
 use crate::error::CliError;
@@ -51,7 +50,7 @@ pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
     let SettingsArgs { server, files } = args;
     let fleet = project::fleet(cx)?;
     let files = files.clone().map_or_else(|| server::directory(cx), Ok)?;
-    let loaders = Files { directory: &files }.loaders()?;
+    let loaders = server::loaders(&files)?;
     if loaders.served().is_empty() {
         return Err(CliError::new(
             ErrorKind::File,

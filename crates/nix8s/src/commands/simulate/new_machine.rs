@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::net::Ipv4Addr;
 
 use jiff::Timestamp;
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use nix8s_core::tool::on_node::discover::Cpu;
@@ -103,7 +103,7 @@ fn machine(fleet: &Fleet, before: &[AcceptedReport]) -> Option<AcceptedReport> {
         machine: None,
         ip,
         at: Timestamp::now(),
-        report: Report { hardware, host_key },
+        report: Report { hardware, host_key, is_installed: false },
     })
 }
 

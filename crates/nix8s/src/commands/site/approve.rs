@@ -14,7 +14,7 @@ use axum::response::IntoResponse;
 use axum::response::Redirect;
 use axum::response::Response;
 use axum_extra::extract::CookieJar;
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::digest::sha256;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MemberName;
@@ -154,11 +154,11 @@ fn page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) -> Stri
         // `drafted` prints problems of the configuration, which are shown on the page instead.
         let out = cx.out.kept();
         match drafted(&Cx { global: cx.global, out: &out }, &asked) {
-            Ok(draft) if draft.is_flake => Change::ByHand(draft.text),
             Ok(draft) => Change::Written {
                 path: draft.path.display().to_string(),
                 digest: sha256(draft.text.as_bytes()),
                 text: draft.text,
+                next: draft.next,
             },
             Err(error) => {
                 let reported = out.into_messages();

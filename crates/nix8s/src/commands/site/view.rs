@@ -7,8 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use nix8s_boot::known::Discovers;
 use nix8s_boot::known::Life;
-use nix8s_boot::known::boots;
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
@@ -23,6 +22,7 @@ use crate::commands::known_clusters;
 use crate::commands::known_clusters::RecordedCluster;
 use crate::commands::pxe::asked;
 use crate::commands::pxe::asked::Asked;
+use crate::commands::pxe::reports;
 use crate::commands::pxe::server;
 use crate::commands::state_dir;
 use crate::error::CliError;
@@ -78,7 +78,7 @@ pub fn home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Option<&str>
             Err(error) => wrong.push(format!("{name}: {error}")),
         }
     }
-    let found = discover::unknown(cx, &fleet).unwrap_or_else(|error| {
+    let mut found = reports::read(cx).unwrap_or_else(|error| {
         wrong.push(error.to_string());
         Vec::new()
     });
@@ -86,6 +86,7 @@ pub fn home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Option<&str>
         wrong.push(error.to_string());
         Vec::new()
     });
+    found.retain(reports::unknown_in(&fleet));
     let template = |found: &AcceptedReport| discover::template(&fleet, found).ok().flatten();
     let mut machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.keys());
     let approved = approved.filter(|name| machines.any(|machine| machine.as_str() == *name));
@@ -123,17 +124,17 @@ fn got(asked: Asked) -> String {
 }
 
 /// What machines boot: the configured ones, and others that have sent a request.
-fn booting(cx: &Cx<'_>, fleet: &Fleet, found: &[AcceptedReport]) -> Result<Vec<Boots>, CliError> {
+fn booting(cx: &Cx<'_>, fleet: &Fleet, reports: &[AcceptedReport]) -> Result<Vec<Boots>, CliError> {
     let mut asked: BTreeMap<MacAddr, _> =
         asked::read(cx)?.into_iter().map(|asked| (asked.mac, asked)).collect();
-    let known = server::known(cx, fleet, &BTreeSet::new())?;
+    let fleet = server::known(cx, fleet, &BTreeSet::new())?.with_reports(reports);
     let mut all = Vec::new();
-    for (mac, known) in &known.machines {
+    for (mac, known) in &fleet.machines {
         let last = asked.remove(mac);
         if last.is_none() && matches!(known.life, Life::LeftAlone(_)) {
             continue;
         }
-        let (boots, why) = boots(Some(known), Discovers::Yes);
+        let (boots, why) = fleet.boots(*mac, Discovers::Yes);
         all.push(Boots {
             name: Some(known.name.to_string()),
             mac: *mac,
@@ -143,9 +144,9 @@ fn booting(cx: &Cx<'_>, fleet: &Fleet, found: &[AcceptedReport]) -> Result<Vec<B
             asked: last.map(|asked| (asked.at, got(asked))),
         });
     }
-    let reported: BTreeSet<MacAddr> = found.iter().map(|found| found.mac).collect();
+    let reported: BTreeSet<MacAddr> = reports.iter().map(|found| found.mac).collect();
     let silent = asked.into_values().filter(|asked| !reported.contains(&asked.mac));
-    all.extend(silent.map(|asked| Boots {
+    all.extend(silent.take(live::UNKNOWN_MAX).map(|asked| Boots {
         name: None,
         mac: asked.mac,
         boots: asked.got.clone(),

@@ -8,7 +8,7 @@ use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k0s::NEXT_AUTHORITIES;
 use nix8s_engine::state::file::PRIVATE;
 
-use super::make;
+use crate::certificate;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::on_node::failed;
@@ -28,7 +28,7 @@ pub fn next() -> Result<Exit, CliError> {
     let mut files = BTreeMap::new();
     for (file, name) in AUTHORITIES {
         let cannot = |error| failed(format!("could not create the authority {name}")).because(error);
-        let (certificate, key) = make::unrelated(name).map_err(cannot)?;
+        let (certificate, key) = certificate::unrelated(name).map_err(cannot)?;
         files.insert(format!("{file}.crt"), Redacted::new(certificate));
         files.insert(format!("{file}.key"), key);
     }

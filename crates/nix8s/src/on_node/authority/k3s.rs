@@ -7,7 +7,7 @@ use std::io;
 use nix8s_core::authority::Goal;
 use nix8s_core::redacted::Redacted;
 
-use super::make;
+use crate::certificate;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::on_node::backup::Directory;
@@ -74,14 +74,19 @@ fn names_no_authority(machine: &Machine) -> Result<(), CliError> {
 }
 
 /// The certificates and the key of an authority for this goal.
-fn next(goal: Goal, now: &str, key: Redacted, called: &str) -> Result<(String, Redacted), make::NotMade> {
+fn next(
+    goal: Goal,
+    now: &str,
+    key: Redacted,
+    called: &str,
+) -> Result<(String, Redacted), certificate::NotMade> {
     match goal {
         Goal::New => {
-            let made = make::successor(now, &key, called)?;
+            let made = certificate::successor(now, &key, called)?;
             // k3s signs with the first one, and adds the chain to what it signs, so clients that trust only the
             // previous one accept it too.
             Ok((format!("{}{}{now}", made.vouched, made.own), made.key))
         }
-        Goal::NewAlone => Ok((make::alone(now)?, key)),
+        Goal::NewAlone => Ok((certificate::alone(now)?, key)),
     }
 }

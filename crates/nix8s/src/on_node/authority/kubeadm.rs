@@ -20,7 +20,7 @@ use x509_cert::Certificate;
 use x509_cert::der::EncodePem;
 use x509_cert::der::pem::LineEnding;
 
-use super::make;
+use crate::certificate;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::on_node::failed;
@@ -86,9 +86,9 @@ pub fn next(machine: &Machine, goal: Goal) -> Result<Exit, CliError> {
         };
         let is_rotated = Trust::of(&certificates).is_some_and(|trust| trust.former);
         let (certificates, key) = match (goal, is_rotated) {
-            (Goal::New, false) => make::successor(&certificates, &Redacted::new(key), name)
+            (Goal::New, false) => certificate::successor(&certificates, &Redacted::new(key), name)
                 .map(|made| (format!("{}{}{certificates}", made.own, made.vouched), made.key)),
-            (Goal::NewAlone, true) => make::alone(&certificates).map(|own| (own, Redacted::new(key))),
+            (Goal::NewAlone, true) => certificate::alone(&certificates).map(|own| (own, Redacted::new(key))),
             (Goal::New, true) | (Goal::NewAlone, false) => Ok((certificates, Redacted::new(key))),
         }
         .map_err(|error| failed(format!("could not change the authority {PKI}/{file}.crt")).because(error))?;

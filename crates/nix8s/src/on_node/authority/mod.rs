@@ -3,4 +3,3 @@
 pub mod k0s;
 pub mod k3s;
 pub mod kubeadm;
-mod make;

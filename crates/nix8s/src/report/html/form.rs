@@ -2,7 +2,7 @@
 
 use maud::Markup;
 use maud::html;
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::MacAddr;
 
 use super::frame;
@@ -84,9 +84,9 @@ pub enum Change {
         text: String,
         /// The digest of the content, so that only this text can be approved.
         digest: String,
+        /// What the user has to do afterwards.
+        next: Vec<String>,
     },
-    /// The configuration is a flake, to which only the user can add this text.
-    ByHand(String),
     /// A value is missing or wrong; with messages.
     Wrong(Vec<String>),
 }
@@ -125,9 +125,10 @@ pub fn approval(approval: &Approval<'_>) -> String {
             }
             h2 { "The change" }
             @match change {
-                Change::Written { path, text, digest } => {
+                Change::Written { path, text, digest, next } => {
                     p { "A new file, " code { (path) } ":" }
                     (added(text))
+                    @for next in next { p.notice.warn-edge { "After approving: " (prose(next)) } }
                     form.fields method="post" action=(action) {
                         input type="hidden" name="form" value=(form);
                         input type="hidden" name="seen" value=(digest);
@@ -137,10 +138,6 @@ pub fn approval(approval: &Approval<'_>) -> String {
                         button #approve { "Approve" }
                     }
                     p.soft.small { "nix8s looks at its disks before it installs anything: what is on them is erased only after another approval." }
-                },
-                Change::ByHand(text) => {
-                    p { "The configuration is a flake: add this to it." }
-                    (added(text))
                 },
                 Change::Wrong(lines) => {
                     @for line in lines { p.notice.warn-edge.lines { (prose(line)) } }

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use maud::Markup;
 use maud::html;
-use nix8s_boot::server::AcceptedReport;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::MacAddr;
 
 use super::Page;
@@ -21,6 +21,9 @@ pub const SCRIPT: &str = include_str!("live.js");
 
 /// How many machines are shown at once. If there are more, those that boot from their own disks are folded.
 const MACHINES_MAX: usize = 12;
+
+/// How many unknown machines are shown: anyone on the network can make up more.
+pub const UNKNOWN_MAX: usize = 100;
 
 /// The user who looks at a page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -167,7 +170,7 @@ fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Marku
         @if !found.is_empty() {
             h2 { "New machines" }
             ul.list {
-                @for (found, template) in found {
+                @for (found, template) in found.iter().take(UNKNOWN_MAX) {
                     @let name = super::form::named(found);
                     li.warn-edge {
                         b { (name) } ": " (found.report.hardware)
@@ -177,6 +180,7 @@ fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Marku
                                 Some(template) => { "It would be " code { (template) } "." },
                                 None => { "No rule assigns a template to it." },
                             }
+                            @if found.report.is_installed { " Its disk has a system of nix8s, which it boots." }
                         }
                         @match reader {
                             Reader::Anyone => {
@@ -188,6 +192,9 @@ fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Marku
                         }
                     }
                 }
+            }
+            @if found.len() > UNKNOWN_MAX {
+                p.soft { "And " (found.len() - UNKNOWN_MAX) " more: " code { "nix8s discover" } " lists all." }
             }
         }
     }

@@ -1,5 +1,4 @@
-//! Creates a certificate authority that is signed by the previous one: clients that trust the previous one trust the
-//! new one too.
+//! Creates certificates: self-signed ones, and authorities that are signed by the previous one, so that its clients trust them too.
 
 use std::time::SystemTime;
 

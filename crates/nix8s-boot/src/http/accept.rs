@@ -1,0 +1,87 @@
+//! Accepts connections, within limits: one client cannot use up those of the others, and all together not the files of the process.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use rustix::process::Resource;
+use rustix::process::Rlimit;
+use tokio::net::TcpListener;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+use super::connection::Client;
+use crate::news::News;
+use crate::news::Problem;
+use crate::server::Server;
+
+/// Connections of one port. Further ones wait in the kernel.
+const CONNECTIONS_MAX: u64 = 2048;
+/// Connections of one address. A machine that boots needs one or two.
+const OF_CLIENT_MAX: usize = 32;
+/// Files for each connection: a socket of either port, a download, and as many again for the rest of the process.
+const FILES_EACH: u64 = 4;
+/// The pause after a connection could not be accepted.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Serves each connection in a task of its own, until the future is dropped.
+pub async fn each<F>(
+    server: &Server,
+    listener: TcpListener,
+    serve: impl Fn(TcpStream, Client) -> F,
+) -> io::Result<()>
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let most = usize::try_from(files(CONNECTIONS_MAX * FILES_EACH) / FILES_EACH).unwrap_or(usize::MAX);
+    let (mut tasks, mut open) = (JoinSet::new(), BTreeMap::<IpAddr, usize>::new());
+    let limit = |got: &str, why: String| News::new("a connection", got, why).is(Problem::Limit);
+    loop {
+        // Both can be dropped: a connection stays in the kernel, and a result in the set.
+        let accepted = tokio::select! {
+            biased;
+            Some(ended) = tasks.join_next() => {
+                if let Entry::Occupied(mut count) = open.entry(ended?) {
+                    *count.get_mut() -= 1;
+                    if *count.get() == 0 {
+                        count.remove();
+                    }
+                }
+                continue;
+            }
+            accepted = listener.accept(), if tasks.len() < most => accepted,
+        };
+        let (stream, ip) = match accepted {
+            Ok((stream, from)) => (stream, from.ip()),
+            Err(error) => {
+                server.tell(limit("no answer", error.to_string()).at(listener.local_addr()?.ip()));
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
+        };
+        let count = open.entry(ip).or_default();
+        if *count >= OF_CLIENT_MAX {
+            server.tell(limit("closed", format!("this address has {OF_CLIENT_MAX} already")).at(ip));
+            continue;
+        }
+        *count += 1;
+        let served = serve(stream, Client(ip));
+        tasks.spawn(async move {
+            served.await;
+            ip
+        });
+        if tasks.len() == most {
+            server.tell(limit("the last place", format!("{most} are open, and further ones wait")).at(ip));
+        }
+    }
+}
+
+/// Raises the limit on open files to this number if that is allowed, and returns how many of them there may be.
+fn files(wanted: u64) -> u64 {
+    let Rlimit { current, maximum } = rustix::process::getrlimit(Resource::Nofile);
+    let (current, possible) = (current.unwrap_or(u64::MAX), maximum.map_or(wanted, |most| most.min(wanted)));
+    let raise = || rustix::process::setrlimit(Resource::Nofile, Rlimit { current: Some(possible), maximum });
+    if current >= possible || raise().is_ok() { possible } else { current }
+}

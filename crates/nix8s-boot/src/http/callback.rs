@@ -1,0 +1,129 @@
+//! Accepts the report of an installer, and answers when it is on disk.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::Path;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use axum::response::Response;
+use jiff::Timestamp;
+use nix8s_core::digest;
+use nix8s_core::model::MacAddr;
+use nix8s_core::tool::on_node::report::Report;
+
+use super::connection::Client;
+use super::connection::PATIENCE;
+use crate::news::News;
+use crate::news::Problem;
+use crate::reports::AcceptedReport;
+use crate::reports::Change;
+use crate::server::Server;
+use crate::token::Claim;
+use crate::token::Refused;
+use crate::token::Usage;
+
+/// The longest report, which is that of a machine with two hundred disks.
+const REPORT_MAX: usize = 64 << 10;
+
+/// Why a report is not accepted: for the machine, for the metrics, and for people.
+struct Refusal(StatusCode, Problem, String);
+
+/// Answers a report.
+pub async fn discovered(
+    State(server): State<Arc<Server>>,
+    Extension(Client(from)): Extension<Client>,
+    Path((mac, token)): Path<(String, String)>,
+    body: Body,
+) -> Response {
+    let mac = mac.parse::<MacAddr>().ok();
+    let outcome = match mac {
+        Some(mac) => accept(&server, (mac, &token), from, body).await,
+        None => Err(malformed("that is not a MAC address".to_owned())),
+    };
+    let machine = mac.and_then(|mac| server.with(|state| Some(state.machine(mac)?.name.clone())));
+    let news = |got, why| News { mac, machine, ..News::new("a report", got, why).at(from) };
+    match outcome {
+        Ok(reported)
+            if reported.report.is_installed && server.with(|state| state.send_to_disk(&reported)) =>
+        {
+            server.tell(news(
+                "its own disk",
+                "its installer has found a system of nix8s there, and restarts".to_owned(),
+            ));
+            StatusCode::RESET_CONTENT.into_response()
+        }
+        Ok(reported) => {
+            server.tell(news("accepted", reported.report.hardware.to_string()));
+            StatusCode::NO_CONTENT.into_response()
+        }
+        Err(Refusal(status, problem, why)) => {
+            server.tell(news("refused", why.clone()).is(problem));
+            (status, why + "\n").into_response()
+        }
+    }
+}
+
+/// Stores a report.
+async fn accept(
+    server: &Server,
+    (mac, token): (MacAddr, &str),
+    ip: IpAddr,
+    body: Body,
+) -> Result<Arc<AcceptedReport>, Refusal> {
+    let body = tokio::time::timeout(PATIENCE, axum::body::to_bytes(body, REPORT_MAX)).await;
+    let Ok(Ok(body)) = body else {
+        return Err(malformed(format!("it is incomplete, or longer than {} KiB", REPORT_MAX >> 10)));
+    };
+    // The message of the parser would repeat what the client sent.
+    let report: Report = serde_json::from_slice(&body).map_err(|error| {
+        malformed(format!("it is invalid at line {}, column {}", error.line(), error.column()))
+    })?;
+    let digest = digest::of(&[ip.to_string().as_bytes(), &body].concat());
+    let (claim, at) = (Claim { host_key: report.host_key.as_str().to_owned(), digest }, Timestamp::now());
+    let (taken, machine) = server.with(|state| {
+        let machine = state.machine(mac).map(|known| (known.cluster.clone(), known.name.clone()));
+        (state.tokens.take(mac, token, claim, at), machine)
+    });
+    let not_stored = |why: String| {
+        Refusal(
+            StatusCode::INSUFFICIENT_STORAGE,
+            Problem::NotStored,
+            format!("it could not be stored: {why}"),
+        )
+    };
+    let refused = |status, why: Refused| Refusal(status, Problem::Token, why.to_string());
+    match taken {
+        Ok(()) => server.record_token(mac).map_err(|error| not_stored(error.to_string()))?,
+        Err(why @ (Refused::Wrong | Refused::Ended)) => return Err(refused(StatusCode::FORBIDDEN, why)),
+        Err(why @ Refused::Used) => return Err(refused(StatusCode::CONFLICT, why)),
+        Err(why @ Refused::Contested) => {
+            server
+                .change(Change::Forgotten(mac))
+                .await
+                .map_err(|error| not_stored(format!("{error}; {why}")))?;
+            server.record_token(mac).map_err(|error| not_stored(format!("{error}; {why}")))?;
+            return Err(refused(StatusCode::CONFLICT, why));
+        }
+    }
+    let reported = Arc::new(AcceptedReport { mac, machine, ip, at, report });
+    if !server.reports().has_room(&reported) {
+        let why =
+            "too many unknown machines wait for approval; those that stop answering are forgotten".to_owned();
+        return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, Problem::Limit, why));
+    }
+    server.change(Change::Reported(Arc::clone(&reported))).await.map_err(not_stored)?;
+    // Another machine may have used the token meanwhile, and its change may have come first.
+    if server.with(|state| state.tokens.of(mac).is_some_and(|token| token.usage == Usage::Contested)) {
+        server.change(Change::Forgotten(mac)).await.map_err(not_stored)?;
+        return Err(refused(StatusCode::CONFLICT, Refused::Contested));
+    }
+    Ok(reported)
+}
+
+fn malformed(why: String) -> Refusal {
+    Refusal(StatusCode::BAD_REQUEST, Problem::Malformed, why)
+}

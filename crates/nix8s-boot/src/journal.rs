@@ -1,0 +1,160 @@
+//! A file with a line of JSON for each change, from which leases, tokens and reports are restored after a restart.
+
+use std::fs;
+use std::fs::File;
+use std::io;
+use std::io::BufRead;
+use std::io::BufReader;
+use std::io::BufWriter;
+use std::io::Write;
+use std::marker::PhantomData;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+use std::path::PathBuf;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// How much a file may grow, beyond twice its size, before it is rewritten.
+const SLACK: u64 = 4 << 20;
+
+/// The file, open for appending. Only one process may have it.
+#[derive(Debug)]
+pub struct Journal<T> {
+    path: PathBuf,
+    file: File,
+    bytes: u64,
+    /// The size at which it is worth rewriting.
+    long: u64,
+    entries: PhantomData<T>,
+}
+
+/// Calls `each` for every entry of a file, the oldest first. Incomplete lines are skipped: what they record was never confirmed to
+/// a client.
+///
+/// # Errors
+/// When the file exists and cannot be read.
+pub fn read<T: DeserializeOwned>(path: &Path, mut each: impl FnMut(T)) -> io::Result<()> {
+    let file = match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        opened => opened?,
+    };
+    for line in BufReader::new(file).split(b'\n') {
+        let line = line?;
+        if let Ok(entry) = serde_json::from_slice(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line)) {
+            each(entry);
+        }
+    }
+    Ok(())
+}
+
+impl<T: Serialize> Journal<T> {
+    /// Opens a file, or creates it.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let file = File::options().create(true).append(true).mode(0o600).open(path)?;
+        sync_directory_of(path)?;
+        let bytes = file.metadata()?.len();
+        Ok(Self { path: path.to_owned(), file, bytes, long: SLACK, entries: PhantomData })
+    }
+
+    /// Appends entries. When this returns, they survive the end of this process.
+    ///
+    /// # Errors
+    /// When the disk is full, for example.
+    pub fn add(&mut self, entries: &[T]) -> io::Result<()> {
+        let mut lines = Vec::new();
+        entries.iter().try_for_each(|entry| line(entry, &mut lines))?;
+        self.bytes += lines.len() as u64;
+        self.file.write_all(&lines)
+    }
+
+    /// Makes the entries survive a loss of power.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub fn sync(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+
+    /// Whether it has grown so much that it should be rewritten.
+    pub fn is_long(&self) -> bool {
+        self.bytes >= self.long
+    }
+
+    /// Replaces all entries with those that still matter. If that fails, the file stays as it is, which loses nothing.
+    pub fn rewrite(&mut self, entries: impl IntoIterator<Item = T>) {
+        let new = self.path.with_extension("new");
+        if self.replace(&new, entries).is_err() {
+            let _ = fs::remove_file(new);
+        }
+        self.long = 2 * self.bytes + SLACK;
+    }
+
+    fn replace(&mut self, new: &Path, entries: impl IntoIterator<Item = T>) -> io::Result<()> {
+        let file = File::options().create(true).append(true).mode(0o600).open(new)?;
+        file.set_len(0)?;
+        let mut lines = BufWriter::new(file);
+        entries.into_iter().try_for_each(|entry| line(&entry, &mut lines))?;
+        let file = lines.into_inner()?;
+        file.sync_data()?;
+        let bytes = file.metadata()?.len();
+        fs::rename(new, &self.path)?;
+        (self.file, self.bytes) = (file, bytes);
+        sync_directory_of(&self.path)
+    }
+}
+
+/// The line break comes first: a full disk may have left half a line, which must not damage this one.
+fn line(entry: &impl Serialize, to: &mut impl Write) -> io::Result<()> {
+    to.write_all(b"\n")?;
+    Ok(serde_json::to_writer(to, entry)?)
+}
+
+fn sync_directory_of(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn all(path: &Path) -> Vec<String> {
+        let mut all = Vec::new();
+        read(path, |entry| all.push(entry)).unwrap();
+        all
+    }
+
+    #[test]
+    fn entries_survive_incomplete_lines() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("journal");
+        assert_eq!(all(&path), [""; 0]);
+        for entry in ["one", "two"] {
+            let mut journal = Journal::open(&path).unwrap();
+            journal.add(&[entry]).unwrap();
+            journal.file.write_all(b"\n\"ha\xff").unwrap();
+        }
+        assert_eq!(all(&path), ["one", "two"]);
+    }
+
+    #[test]
+    fn a_long_file_is_rewritten_or_stays_as_it_is() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("journal");
+        let mut journal = Journal::open(&path).unwrap();
+        let large = "x".repeat(1 << 20);
+        while !journal.is_long() {
+            journal.add(&[large.as_str()]).unwrap();
+        }
+        fs::create_dir(path.with_extension("new")).unwrap();
+        journal.rewrite(["kept"]);
+        assert_eq!(all(&path).len(), 4);
+        fs::remove_dir(path.with_extension("new")).unwrap();
+        journal.rewrite(["kept"]);
+        journal.add(&["added"]).unwrap();
+        assert_eq!(all(&path), ["kept", "added"]);
+    }
+}

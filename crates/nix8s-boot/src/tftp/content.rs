@@ -1,0 +1,77 @@
+//! What a name means over TFTP: a loader, or for U-Boot a menu, a kernel or an initrd.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::Weak;
+
+use crate::image::Part;
+use crate::kernel::Cpu;
+use crate::server::Server;
+use crate::state::Booting;
+
+/// The bytes of a transfer.
+#[derive(Debug, Clone)]
+pub enum Content {
+    /// They are in memory.
+    Bytes(Arc<[u8]>),
+    /// They are in a file of this size.
+    File(Arc<File>, usize),
+}
+
+impl Content {
+    /// The number of bytes.
+    pub fn size(&self) -> usize {
+        match self {
+            Self::Bytes(bytes) => bytes.len(),
+            Self::File(_, size) => *size,
+        }
+    }
+
+    /// Up to `count` bytes from a position. `None` if the file cannot be read.
+    pub fn part(&self, at: usize, count: usize) -> Option<Cow<'_, [u8]>> {
+        let count = count.min(self.size().saturating_sub(at));
+        match self {
+            Self::Bytes(bytes) => bytes.get(at..at + count).map(Cow::Borrowed),
+            Self::File(file, _) => {
+                let mut bytes = vec![0; count];
+                file.read_exact_at(&mut bytes, at as u64).ok().map(|()| bytes.into())
+            }
+        }
+    }
+}
+
+/// The files of images that are being sent. Each is open once, however many clients ask.
+#[derive(Debug, Default)]
+pub struct Files {
+    open: BTreeMap<PathBuf, Weak<File>>,
+}
+
+impl Files {
+    /// The content with this name.
+    pub fn find(&mut self, server: &Server, name: &str) -> Option<Content> {
+        match name.trim_start_matches('/').split('/').collect::<Vec<_>>()[..] {
+            // 01 is Ethernet.
+            ["pxelinux.cfg", card] => {
+                let mac = card.strip_prefix("01-")?.parse().ok()?;
+                let booting =
+                    Booting { loader: "U-Boot", mac, others: &[], cpu: Some(Cpu::Arm64), is_secure: false };
+                Some(Content::Bytes(server.start(&booting)?.for_u_boot()?.as_bytes().into()))
+            }
+            ["image", image, part] => {
+                let path =
+                    server.with(|state| state.images.path(image, Part::of(part)?))?.canonicalize().ok()?;
+                self.open.retain(|_, file| file.strong_count() > 0);
+                let shared = self.open.get(&path).and_then(Weak::upgrade);
+                let file = shared.or_else(|| File::open(&path).ok().map(Arc::new))?;
+                self.open.insert(path, Arc::downgrade(&file));
+                let size = file.metadata().ok()?.len().try_into().ok()?;
+                Some(Content::File(file, size))
+            }
+            _ => server.with(|state| state.loaders.get(name).cloned()).map(Content::Bytes),
+        }
+    }
+}
