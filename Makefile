@@ -74,7 +74,7 @@ docs: needs ## make a book of docs/ in target/book/html, with mdBook if it is in
 	$(CARGO) xtask book
 
 bench: needs ## measure time, memory and size of what is published, next to their limits
-	$(CARGO) build --profile published --locked --package nix8s
+	$(CARGO) build --profile published --locked --package nix8s --package nix8s-boot --bins --examples
 	$(CARGO) xtask bench
 
 mutate: needs ## take each rule out of the planner and show that this is noticed

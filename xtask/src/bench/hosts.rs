@@ -40,20 +40,14 @@ const PROGRAMS: &[(&str, &str)] = &[
 ];
 
 /// The namespaces of the script: everything in it ends with them.
-const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
+pub const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
 /// The cost of each run, by program and by whether connections were open already.
 type Costs = BTreeMap<(String, String), Vec<Result<Cost, Failure>>>;
 
 /// Runs the measurements, if this computer has the programs.
 pub fn hosts(scratch: &Scratch, report: &mut Report) {
-    if let Some((_, package)) = PROGRAMS.iter().find(|(program, _)| !is_there(program)) {
-        println!("SKIPPED hosts: Debian's {package} is not installed");
-        return;
-    }
-    let may = Command::new("unshare").args(NAMESPACES).arg("true").stderr(Stdio::null()).status();
-    if !may.is_ok_and(|status| status.success()) {
-        println!("SKIPPED hosts: only root can make networks");
+    if !is_possible("hosts", PROGRAMS) {
         return;
     }
     match tried(scratch, HOSTS.0, HOSTS.1) {
@@ -72,6 +66,22 @@ pub fn hosts(scratch: &Scratch, report: &mut Report) {
         }
         Err(why) => report.row(&what, Err(why), None),
     }
+}
+
+/// Whether this computer has these programs, and can make networks. Otherwise says that the group is skipped.
+pub fn is_possible(group: &str, programs: &[(&str, &str)]) -> bool {
+    let missing: Vec<&str> =
+        programs.iter().filter(|(program, _)| !is_there(program)).map(|(_, package)| *package).collect();
+    if !missing.is_empty() {
+        println!("SKIPPED {group}: it needs Debian's {}", missing.join(", "));
+        return false;
+    }
+    let may = Command::new("unshare").args(NAMESPACES).arg("true").stderr(Stdio::null()).status();
+    let may = may.is_ok_and(|status| status.success());
+    if !may {
+        println!("SKIPPED {group}: only root can make networks");
+    }
+    may
 }
 
 fn compared(costs: Costs, report: &mut Report) {

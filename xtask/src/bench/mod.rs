@@ -2,6 +2,7 @@
 //! its limit.
 
 mod again;
+mod boot;
 mod fleet;
 mod hosts;
 mod machine;
@@ -54,6 +55,7 @@ const GROUPS: &[Group] = &[
     Group { name: "converging", run: converging },
     Group { name: "hosts", run: hosts::hosts },
     Group { name: "again", run: again::again },
+    Group { name: "boot", run: boot::boot },
 ];
 
 /// Runs these groups of measurements, or all, with the binary that `make bench` created.
