@@ -74,6 +74,9 @@ let
           (lib.getExe cfg.package)
           "pxe"
           "serve"
+          # The state of the others is not in this directory.
+          "--cluster"
+          name
           "--config"
           "${cluster.configuration}"
         ];

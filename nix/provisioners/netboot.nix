@@ -11,15 +11,17 @@
   ...
 }:
 let
-  # iPXE for firmware of this processor, with the names that the boot server looks for.
+  # iPXE for firmware of this processor, with the names that the boot server looks for. `snponly.efi` uses the firmware's driver:
+  # those of `ipxe.efi` hang on some cards (siderolabs/sidero#447).
+  ipxe = target: pkgs.ipxe.override { additionalTargets."${target}/snponly.efi" = null; };
   loaders =
     if pkgs.stdenv.hostPlatform.isx86 then
       {
-        "undionly.kpxe" = "${pkgs.ipxe}/undionly.kpxe";
-        "ipxe.efi" = "${pkgs.ipxe}/ipxe.efi";
+        "undionly.kpxe" = "${ipxe "bin-x86_64-efi"}/undionly.kpxe";
+        "snponly.efi" = "${ipxe "bin-x86_64-efi"}/snponly.efi";
       }
     else
-      { "arm64/ipxe.efi" = "${pkgs.ipxe}/ipxe.efi"; };
+      { "arm64/snponly.efi" = "${ipxe "bin-arm64-efi"}/snponly.efi"; };
 in
 {
   imports = [

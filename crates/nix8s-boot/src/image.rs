@@ -8,6 +8,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use nix8s_core::model::MachineName;
+use nix8s_core::syntax::text;
 
 use crate::kernel::Cpu;
 use crate::kernel::Header;
@@ -15,8 +16,8 @@ use crate::kernel::Header;
 /// The image for unknown machines, and for those without an image of their own.
 pub const ANY: &str = "installer";
 
-/// The longest command line of x86 kernels.
-const ARGUMENTS_MAX: usize = 2048;
+/// Kernels cut their command line at 2,048 characters, of which loaders add a few.
+pub const ARGUMENTS_MAX: usize = 2000;
 
 /// A file of an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -105,11 +106,11 @@ impl Images {
         if !kernel.is_file() || !directory.join(Part::Initrd.as_str()).is_file() {
             return Ok(());
         }
-        let arguments = match std::fs::read_to_string(directory.join("cmdline")) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        let arguments = match std::fs::read(directory.join("cmdline")) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read?,
         };
-        let Some(arguments) = one_line(&arguments) else {
+        let Some(arguments) = one_line(&text::decode_all(&arguments)) else {
             let message = format!("{name}/cmdline is not one line of at most {ARGUMENTS_MAX} characters");
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         };
@@ -157,7 +158,9 @@ mod tests {
         for (name, parts) in [("lab-w1", &["kernel", "initrd", "cmdline"][..]), ("half", &["kernel"])] {
             let image = directory.path().join(name);
             std::fs::create_dir(&image).unwrap();
-            parts.iter().for_each(|part| std::fs::write(image.join(part), "init=/x quiet\n").unwrap());
+            parts
+                .iter()
+                .for_each(|part| std::fs::write(image.join(part), "\u{feff}init=/x quiet\r\n").unwrap());
         }
         std::fs::write(directory.path().join("secret"), "x").unwrap();
         let images = Images::read(directory.path()).unwrap();

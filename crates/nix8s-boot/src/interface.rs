@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
+use nix::net::if_::if_nametoindex;
 
 /// An interface of this computer with one of its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,12 +14,40 @@ pub struct Interface {
     pub name: String,
     /// The address and its network.
     pub net: Ipv4Net,
+    /// The kernel's number for it. Sockets are bound to that, and an interface that is made again has a new one.
+    index: u32,
+    is_up: bool,
+}
+
+/// Whether sockets that were opened on an interface work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Condition {
+    /// They work.
+    Usable,
+    /// It is down or has no address. They work again when that ends.
+    Down,
+    /// It was made again or has another address, which needs new sockets.
+    Replaced,
 }
 
 impl Interface {
     /// The address.
     pub fn ip(&self) -> Ipv4Addr {
         self.net.addr()
+    }
+
+    /// What has become of it.
+    pub fn condition(&self) -> Condition {
+        all(Some(&self.name)).map_or(Condition::Usable, |there| self.among(&there))
+    }
+
+    fn among(&self, there: &[Self]) -> Condition {
+        let mut named = there.iter().filter(|it| it.name == self.name);
+        match named.clone().find(|it| (it.index, it.ip()) == (self.index, self.ip())) {
+            Some(same) if same.is_up => Condition::Usable,
+            None if named.next().is_some() => Condition::Replaced,
+            Some(_) | None => Condition::Down,
+        }
     }
 }
 
@@ -51,15 +80,25 @@ fn listed(there: &[Interface]) -> String {
 
 /// Finds the interface with this name or address, or the only one. The loopback interface is only used if the user names it.
 pub fn find(name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInterface> {
-    let all = getifaddrs().map_err(|error| NoInterface::List(error.into()))?;
+    choose(all(name).map_err(NoInterface::List)?, name, ip)
+}
+
+fn all(name: Option<&str>) -> std::io::Result<Vec<Interface>> {
+    let all = getifaddrs()?;
     let leads_out = |flags: InterfaceFlags| !flags.contains(InterfaceFlags::IFF_LOOPBACK);
     let named = all.filter(|it| leads_out(it.flags) || name == Some(it.interface_name.as_str()));
     let there = named.filter_map(|it| {
         let ip = it.address?.as_sockaddr_in()?.ip();
         let mask = it.netmask?.as_sockaddr_in()?.ip();
-        Some(Interface { name: it.interface_name, net: Ipv4Net::with_netmask(ip, mask).ok()? })
+        let (net, is_up) = (Ipv4Net::with_netmask(ip, mask).ok()?, it.flags.contains(InterfaceFlags::IFF_UP));
+        Some(Interface {
+            index: if_nametoindex(it.interface_name.as_str()).ok()?,
+            name: it.interface_name,
+            net,
+            is_up,
+        })
     });
-    choose(there.collect(), name, ip)
+    Ok(there.collect())
 }
 
 fn choose(there: Vec<Interface>, name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInterface> {
@@ -84,8 +123,23 @@ mod tests {
     use super::*;
 
     fn there() -> Vec<Interface> {
-        let of = |name: &str, net: &str| Interface { name: name.to_owned(), net: net.parse().unwrap() };
+        let of = |name: &str, net: &str| Interface {
+            name: name.to_owned(),
+            net: net.parse().unwrap(),
+            index: 2,
+            is_up: true,
+        };
         vec![of("eno1", "10.0.0.2/24"), of("eno2", "192.168.1.2/24"), of("eno2", "192.168.1.3/24")]
+    }
+
+    #[test]
+    fn sockets_outlast_a_pause_but_not_a_new_interface_or_address() {
+        let own = &there()[0];
+        assert_eq!(own.among(&there()), Condition::Usable);
+        assert_eq!(own.among(&there()[1..]), Condition::Down);
+        assert_eq!(own.among(&[Interface { is_up: false, ..own.clone() }]), Condition::Down);
+        assert_eq!(own.among(&[Interface { index: 9, ..own.clone() }]), Condition::Replaced);
+        assert_eq!(own.among(&[Interface { net: there()[1].net, ..own.clone() }]), Condition::Replaced);
     }
 
     /// Earlier, the address of another interface was announced (N-20).

@@ -8,6 +8,7 @@ use std::io::BufReader;
 use std::io::BufWriter;
 use std::io::Write;
 use std::marker::PhantomData;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::path::PathBuf;
@@ -29,23 +30,26 @@ pub struct Journal<T> {
     entries: PhantomData<T>,
 }
 
-/// Calls `each` for every entry of a file, the oldest first. Incomplete lines are skipped: what they record was never confirmed to
-/// a client.
+/// Calls `each` for every entry of a file, the oldest first. Returns whether lines were skipped, which a full disk or a loss of power
+/// leaves incomplete.
 ///
 /// # Errors
 /// When the file exists and cannot be read.
-pub fn read<T: DeserializeOwned>(path: &Path, mut each: impl FnMut(T)) -> io::Result<()> {
+pub fn read<T: DeserializeOwned>(path: &Path, mut each: impl FnMut(T)) -> io::Result<bool> {
     let file = match File::open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         opened => opened?,
     };
+    let mut is_damaged = false;
     for line in BufReader::new(file).split(b'\n') {
         let line = line?;
-        if let Ok(entry) = serde_json::from_slice(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line)) {
-            each(entry);
+        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line);
+        match serde_json::from_slice(line) {
+            Ok(entry) => each(entry),
+            Err(_) => is_damaged |= !line.trim_ascii().is_empty(),
         }
     }
-    Ok(())
+    Ok(is_damaged)
 }
 
 impl<T: Serialize> Journal<T> {
@@ -65,6 +69,12 @@ impl<T: Serialize> Journal<T> {
     /// # Errors
     /// When the disk is full, for example.
     pub fn add(&mut self, entries: &[T]) -> io::Result<()> {
+        if self.file.metadata()?.nlink() == 0 {
+            return Err(io::Error::other(format!(
+                "{} was deleted: restart the boot server",
+                self.path.display()
+            )));
+        }
         let mut lines = Vec::new();
         entries.iter().try_for_each(|entry| line(entry, &mut lines))?;
         self.bytes += lines.len() as u64;
@@ -138,6 +148,16 @@ mod tests {
             journal.file.write_all(b"\n\"ha\xff").unwrap();
         }
         assert_eq!(all(&path), ["one", "two"]);
+        assert!(read::<String>(&path, drop).unwrap());
+    }
+
+    #[test]
+    fn nothing_is_added_to_a_deleted_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("journal");
+        let mut journal = Journal::open(&path).unwrap();
+        fs::remove_file(path).unwrap();
+        assert!(journal.add(&["lost"]).is_err());
     }
 
     #[test]

@@ -105,6 +105,13 @@ impl Fleet {
         }
     }
 
+    /// Leaves the machines of all other clusters to their disks: their state is not in this directory.
+    pub fn keep_only(&mut self, cluster: &ClusterName) {
+        for known in self.machines.values_mut().filter(|known| known.cluster != *cluster) {
+            known.life = Life::LeftAlone(format!("this server is for the cluster {cluster}"));
+        }
+    }
+
     /// Adds what machines have reported: their marks, and all their cards. Firmware tries each card, and some loaders only see the one
     /// that they were started from.
     pub fn with_reports<'a>(mut self, reports: impl IntoIterator<Item = &'a AcceptedReport>) -> Self {

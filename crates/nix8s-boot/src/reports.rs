@@ -61,6 +61,8 @@ pub struct Reports {
     bytes: usize,
     /// The number of changes since they were read.
     pub changes: u64,
+    /// Whether the journal had damaged lines.
+    pub was_damaged: bool,
 }
 
 impl Reports {
@@ -70,7 +72,7 @@ impl Reports {
     /// When it exists and cannot be read.
     pub fn read(path: &Path) -> io::Result<Self> {
         let mut reports = Self::default();
-        journal::read(path, |change| reports.apply(&change))?;
+        reports.was_damaged = journal::read(path, |change| reports.apply(&change))?;
         Ok(reports)
     }
 

@@ -194,7 +194,7 @@ impl Server {
             tokio::select! {
                 heard = socket.recv_from(&mut buffer) => {
                     let (length, from) = heard?;
-                    let find = |name: &str| files.find(&self, name);
+                    let find = |name: &str| files.find(&self, from.ip(), name);
                     let news = transfers.hear(&buffer[..length], from, find, began.elapsed(), &mut |bytes| send(from, bytes));
                     news.into_iter().for_each(|news| self.tell(news));
                 }

@@ -50,6 +50,18 @@ enum Issued {
     Token(Token),
 }
 
+impl Issued {
+    fn all(state: &State) -> Vec<Self> {
+        state
+            .leases
+            .iter()
+            .copied()
+            .map(Self::Lease)
+            .chain(state.tokens.iter().cloned().map(Self::Token))
+            .collect()
+    }
+}
+
 /// A change, and who waits until it is on disk.
 type Waiting = (Change, oneshot::Sender<Result<(), String>>);
 
@@ -84,6 +96,8 @@ pub struct Server {
     waiting: SyncSender<Waiting>,
     counts: Mutex<Counts>,
     news: SyncSender<News>,
+    /// The journals that had damaged lines at the start.
+    pub damaged: Vec<PathBuf>,
 }
 
 impl Server {
@@ -104,16 +118,26 @@ impl Server {
             Issued::Token(token) if token.until > now => state.tokens.put(token),
             Issued::Token(_) => {}
         };
-        journal::read(&directory.join(ISSUED), restore).map_err(failed(ISSUED))?;
-        let issued = Journal::open(&directory.join(ISSUED)).map_err(failed(ISSUED))?;
-        let reports = Arc::new(Mutex::new(Reports::read(&directory.join(REPORTS)).map_err(failed(REPORTS))?));
-        let journal = Journal::open(&directory.join(REPORTS)).map_err(failed(REPORTS))?;
+        let was_damaged = journal::read(&directory.join(ISSUED), restore).map_err(failed(ISSUED))?;
+        let mut issued = Journal::open(&directory.join(ISSUED)).map_err(failed(ISSUED))?;
+        let reports = Reports::read(&directory.join(REPORTS)).map_err(failed(REPORTS))?;
+        let mut journal = Journal::open(&directory.join(REPORTS)).map_err(failed(REPORTS))?;
+        let mut damaged = Vec::new();
+        if was_damaged {
+            issued.rewrite(Issued::all(&state));
+            damaged.push(directory.join(ISSUED));
+        }
+        if reports.was_damaged {
+            journal.rewrite(reports.all().into_iter().map(Change::Reported));
+            damaged.push(directory.join(REPORTS));
+        }
+        let reports = Arc::new(Mutex::new(reports));
         let (waiting, queue) = mpsc::sync_channel(WAITING_MAX);
         let written = Arc::clone(&reports);
         // It ends when the server is dropped.
         thread::spawn(move || write(&queue, journal, &written, &trust));
         let (state, issued, counts) = (Mutex::new(state), Mutex::new(issued), Mutex::default());
-        Ok(Self { state, issued, reports, waiting, counts, news })
+        Ok(Self { state, issued, reports, waiting, counts, news, damaged })
     }
 
     /// Calls a function with the locked state. It must not block, because all requests need the state.
@@ -181,11 +205,7 @@ impl Server {
     fn record(&self, entry: impl FnOnce(&State) -> Option<Issued>) -> io::Result<()> {
         let mut journal = lock(&self.issued);
         if journal.is_long() {
-            let all: Vec<Issued> = self.with(|state| {
-                let leases = state.leases.iter().copied().map(Issued::Lease);
-                leases.chain(state.tokens.iter().cloned().map(Issued::Token)).collect()
-            });
-            journal.rewrite(all);
+            journal.rewrite(self.with(|state| Issued::all(state)));
         }
         journal.add(self.with(|state| entry(state)).as_slice())
     }

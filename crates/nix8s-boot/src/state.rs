@@ -329,6 +329,12 @@ impl State {
                 let path = format!("/v1/nodes/{}/{token}/discovered", script::dashed(mac));
                 let to = report::Receiver { address: &https.to_string(), path: &path, pin };
                 let arguments = format!("{} {}", image.arguments, report::arguments(&to, &logins));
+                if arguments.len() > image::ARGUMENTS_MAX {
+                    let why =
+                        format!("the kernel would cut off its arguments: shorten {}/cmdline", image.name);
+                    let news = News::new(booting.loader, "nothing", &why).of(mac, machine);
+                    return (Start::Next(format!("{name}: nothing from here, because {why}")), news);
+                }
                 let start = Start::Linux {
                     title: format!("{name} boots {got}"),
                     image: image.name.to_string(),

@@ -280,8 +280,8 @@ each "X-07: there is no login without a key" (
     in
     first [
       (t.equal (builtins.attrNames image.system.build.nix8sLoaders) [
-        "arm64/ipxe.efi"
-        "ipxe.efi"
+        "arm64/snponly.efi"
+        "snponly.efi"
         "undionly.kpxe"
       ])
       (built image [ "nix8sBoot" ])

@@ -60,7 +60,8 @@ impl Leases {
     /// Offers an address: the reserved one, the previous one, the requested one, or a free one.
     pub fn offer(&mut self, mac: MacAddr, asked: Option<Ipv4Addr>, now: Timestamp) -> Option<Lease> {
         if let Some(ip) = self.reserved.get(&mac) {
-            return Some(Lease { ip: *ip, mac: Some(mac), until: now + OFFER });
+            let lease = Lease { ip: *ip, mac: Some(mac), until: now + OFFER };
+            return (!self.is_given(*ip, mac, now)).then_some(lease);
         }
         let had = self.by_mac.get(&mac).copied();
         let free = had.into_iter().chain(asked).find(|ip| self.is_free(*ip, mac, now));
@@ -80,12 +81,17 @@ impl Leases {
     pub fn grant(&mut self, mac: MacAddr, ip: Ipv4Addr, time: Duration, now: Timestamp) -> Option<Lease> {
         let is_own = self.reserved.get(&mac) == Some(&ip);
         let is_other = self.reserved.contains_key(&mac) && !is_own;
-        if is_other || !(is_own || self.is_free(ip, mac, now)) {
+        if is_other || self.is_given(ip, mac, now) || !(is_own || self.is_free(ip, mac, now)) {
             return None;
         }
         let lease = Lease { ip, mac: Some(mac), until: now + time };
         self.put(lease);
         Some(lease)
+    }
+
+    /// The address that is reserved for a client.
+    pub fn reserved(&self, mac: MacAddr) -> Option<Ipv4Addr> {
+        self.reserved.get(&mac).copied()
     }
 
     /// The address of a client, even if its lease has expired.
@@ -130,10 +136,17 @@ impl Leases {
     }
 
     fn is_free(&self, ip: Ipv4Addr, mac: MacAddr, now: Timestamp) -> bool {
-        let is_given = |lease: &Lease| lease.mac != Some(mac) && lease.until > now;
+        self.is_in_range(ip) && !self.kept.contains(&ip) && !self.is_given(ip, mac, now)
+    }
+
+    fn is_in_range(&self, ip: Ipv4Addr) -> bool {
         self.range.is_some_and(|(first, last)| first <= ip && ip <= last)
-            && !self.kept.contains(&ip)
-            && !self.by_ip.get(&ip).is_some_and(is_given)
+    }
+
+    /// Whether another client has an address of the range. Outside of it, such a lease is that of a card that was replaced.
+    fn is_given(&self, ip: Ipv4Addr, mac: MacAddr, now: Timestamp) -> bool {
+        self.is_in_range(ip)
+            && self.by_ip.get(&ip).is_some_and(|lease| lease.mac != Some(mac) && lease.until > now)
     }
 
     /// The next free address. Those that were never leased come first, so that former clients can get theirs again.
@@ -173,6 +186,20 @@ mod tests {
 
     fn leases() -> Leases {
         Leases::new(Some((ip(10), ip(12))), [])
+    }
+
+    #[test]
+    fn a_new_reservation_waits_for_the_lease_of_another_client() {
+        let mut leases = leases();
+        leases.grant(mac(1), ip(10), HOUR, at(0)).unwrap();
+        leases.reserve([(mac(2), ip(10))].into(), Vec::new());
+        assert_eq!(
+            (leases.offer(mac(2), None, at(1)), leases.grant(mac(2), ip(10), HOUR, at(1))),
+            (None, None)
+        );
+        assert_eq!(leases.grant(mac(1), ip(10), HOUR, at(1800)), None);
+        assert_eq!(leases.offer(mac(1), None, at(1800)).unwrap().ip, ip(11));
+        assert_eq!(leases.offer(mac(2), None, at(1801)).unwrap().ip, ip(10));
     }
 
     #[test]

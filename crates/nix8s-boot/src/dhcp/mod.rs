@@ -130,10 +130,7 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
             match leases.offer(packet.mac, packet.ip(option::REQUESTED_IP), now) {
                 // An offer need not survive a restart.
                 Some(lease) => Answer { lease: None, ..with(MessageType::Offer, Some(lease)) },
-                None => Answer::problem(
-                    Problem::NoAddress,
-                    "provisioning.pxe.dhcp.range has no free address".to_owned(),
-                ),
+                None => no_address(leases.reserved(packet.mac)),
             }
         }
         // Clients send their choice of a server to all servers.
@@ -170,6 +167,17 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
             | MessageType::Ack
             | MessageType::Nak,
         ) => Answer::default(),
+    }
+}
+
+fn no_address(reserved: Option<Ipv4Addr>) -> Answer {
+    match reserved {
+        Some(ip) => {
+            Answer::problem(Problem::AddressInUse, format!("another machine has {ip} until its lease ends"))
+        }
+        None => {
+            Answer::problem(Problem::NoAddress, "provisioning.pxe.dhcp.range has no free address".to_owned())
+        }
     }
 }
 

@@ -3,10 +3,14 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::net::IpAddr;
+use std::num::NonZeroUsize;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::Weak;
+
+use lru::LruCache;
 
 use crate::image::Part;
 use crate::kernel::Cpu;
@@ -44,15 +48,28 @@ impl Content {
     }
 }
 
-/// The files of images that are being sent. Each is open once, however many clients ask.
-#[derive(Debug, Default)]
+/// How many clients with a shim are remembered.
+const SHIMS_MAX: NonZeroUsize = NonZeroUsize::new(4096).expect("it is not zero");
+
+/// Finds what clients request.
+#[derive(Debug)]
 pub struct Files {
+    /// The files of images that are being sent. Each is open once, however many clients ask.
     open: BTreeMap<PathBuf, Weak<File>>,
+    /// The directory of the shim that a client has loaded. On some firmware, a shim looks for iPXE at the top instead
+    /// (ipxe/ipxe#1684, rhboot/shim#300).
+    shims: LruCache<IpAddr, String>,
+}
+
+impl Default for Files {
+    fn default() -> Self {
+        Self { open: BTreeMap::new(), shims: LruCache::sparse(SHIMS_MAX) }
+    }
 }
 
 impl Files {
     /// The content with this name.
-    pub fn find(&mut self, server: &Server, name: &str) -> Option<Content> {
+    pub fn find(&mut self, server: &Server, client: IpAddr, name: &str) -> Option<Content> {
         match name.trim_start_matches('/').split('/').collect::<Vec<_>>()[..] {
             // 01 is Ethernet.
             ["pxelinux.cfg", card] => {
@@ -71,7 +88,18 @@ impl Files {
                 let size = file.metadata().ok()?.len().try_into().ok()?;
                 Some(Content::File(file, size))
             }
-            _ => server.with(|state| state.loaders.get(name).cloned()).map(Content::Bytes),
+            ref parts => {
+                let loader = |name: &str| server.with(|state| state.loaders.get(name).cloned());
+                let near_shim =
+                    self.shims.get(&client).and_then(|folder| loader(&format!("{folder}/{name}")));
+                let bytes = near_shim.or_else(|| loader(name))?;
+                if let [folder, file] = parts
+                    && file.contains("shim")
+                {
+                    self.shims.put(client, (*folder).to_owned());
+                }
+                Some(Content::Bytes(bytes))
+            }
         }
     }
 }

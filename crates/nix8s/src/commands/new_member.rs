@@ -16,6 +16,7 @@ use nix8s_core::input::load;
 use nix8s_core::input::written_document;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
+use nix8s_core::model::DhcpMode;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::Machine;
@@ -27,6 +28,7 @@ use nix8s_core::tool::on_node::discover::Disk;
 use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
 
+use super::pxe::server;
 use crate::commands::Cx;
 use crate::commands::discover;
 use crate::commands::known_hosts;
@@ -79,6 +81,7 @@ pub fn draft(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
     let Wish { mac, name, cluster, template, ip } = wish;
     let sources = sources::read(cx)?;
     let fleet = project::fleet(cx)?;
+    refuse_configured(&fleet, *mac)?;
     let mut found = discover::unknown(cx, &fleet)?;
     let Some(at) = found.iter().position(|it| it.mac == *mac) else {
         let known = found.iter().map(|it| it.mac.to_string()).collect();
@@ -96,6 +99,11 @@ pub fn draft(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
         })?,
     };
     let name = name.clone().unwrap_or_else(|| usual_name(*mac));
+    if cluster.machines.values().any(|machine| machine.member == name) {
+        let message = format!("{} already has a member {name}: choose another name", cluster.name);
+        return Err(CliError::new(ErrorKind::Exists, message));
+    }
+    ip.map_or(Ok(()), |ip| refuse_special(&fleet, ip))?;
     let directory = sources::directory(cx).map_err(|error| {
         CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
     })?;
@@ -118,12 +126,39 @@ pub fn draft(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
         ));
     }
     if wanted.ip != found.ip && !found.report.is_installed {
-        next.push(format!("The machine has {} now: restart it, so that it gets {}.", found.ip, wanted.ip));
+        let first = if fleet.pxe.dhcp.mode == DhcpMode::Full {
+            ""
+        } else {
+            "reserve the new address in your DHCP server and "
+        };
+        next.push(format!(
+            "The machine has {} now: {first}restart it, so that it gets {}.",
+            found.ip, wanted.ip
+        ));
     }
     if found.report.is_installed {
         next.push(format!("Its disk has a system of nix8s: to erase that, restart it while `nix8s apply --serve --erase {}` runs.", machine.name));
     }
     Ok(Draft { path: directory.join(file), text, next, cluster: cluster.name.clone(), machine, found })
+}
+
+fn refuse_configured(fleet: &Fleet, mac: MacAddr) -> Result<(), CliError> {
+    let mut machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
+    let Some(there) = machines.find(|machine| machine.mac == Some(mac)) else { return Ok(()) };
+    Err(CliError::new(ErrorKind::Exists, format!("{mac} is already {} in the configuration", there.name)))
+}
+
+/// Refuses an address that has another purpose in the boot server's network.
+fn refuse_special(fleet: &Fleet, ip: IpAddr) -> Result<(), CliError> {
+    let net = server::interface(&fleet.pxe).ok().map(|interface| interface.net);
+    let special = [
+        (net.map(|net| net.addr().into()), "the boot server"),
+        (net.map(|net| net.network().into()), "the network"),
+        (net.map(|net| net.broadcast().into()), "the network's broadcasts"),
+        (fleet.pxe.dhcp.gateway, "the gateway"),
+    ];
+    let Some((_, whose)) = special.iter().find(|(address, _)| *address == Some(ip)) else { return Ok(()) };
+    Err(CliError::new(ErrorKind::Usage, format!("{ip} is the address of {whose}: choose another one")))
 }
 
 impl Draft {
@@ -141,12 +176,7 @@ impl Draft {
         let _held = held.map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not write {}", self.path.display())).because(error)
         })?;
-        let fleet = project::fleet(cx)?;
-        let machines = || fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
-        if let Some(there) = machines().find(|machine| machine.mac == Some(self.found.mac)) {
-            let message = format!("{} is already {} in the configuration", self.found.mac, there.name);
-            return Err(CliError::new(ErrorKind::Exists, message));
-        }
+        refuse_configured(&project::fleet(cx)?, self.found.mac)?;
         user_file::create(&self.path, self.text.as_bytes())?;
         if cx.global.simulate {
             return Ok(());
@@ -163,7 +193,10 @@ pub fn automatic(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<MacAddr>) -> V
     let mut reported = Vec::new();
     for found in discover::unknown(cx, fleet).unwrap_or_default() {
         let mac = found.mac;
-        if !matches!(discover::template(fleet, &found), Ok(Some(_))) || !tried.insert(mac) {
+        // A machine with a mark belongs to another project.
+        let is_wanted =
+            !found.report.is_installed && matches!(discover::template(fleet, &found), Ok(Some(_)));
+        if !is_wanted || !tried.insert(mac) {
             continue;
         }
         let wish = Wish { mac, name: None, cluster: None, template: None, ip: None };

@@ -139,7 +139,9 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
     }
     let lock_inputs = nix::lock(&nix::directory(&dir.display().to_string()));
     run(&lock_inputs, "could not look up the inputs of the systems").map_err(|error| match error.kind {
-        ErrorKind::NoProgram => error.hint("`--simulate` tries everything on simulated machines instead."),
+        ErrorKind::NoProgram => {
+            error.hint("`nix8s apply --simulate` works without Nix, on simulated machines.")
+        }
         _ => error,
     })?;
     let made = dir.join("flake.lock");

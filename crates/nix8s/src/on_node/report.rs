@@ -6,6 +6,7 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
+use std::time::Instant;
 
 use nix8s_boot::tls;
 use nix8s_core::tool::on_node::discover::Discovered;
@@ -17,8 +18,8 @@ use super::failed;
 use super::machine::Machine;
 use crate::error::CliError;
 
-/// For ten minutes, as long as a token is valid by default: the address may come late, and the server may be restarting.
-const TRIES: u32 = 200;
+/// As long as a token is valid by default: the address may come late, and the server may be restarting.
+const TRYING: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_secs(3);
 /// How long the server may take to answer.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -31,7 +32,8 @@ const REBOOT: &str = "/run/current-system/sw/bin/reboot";
 /// What the server tells an installer.
 enum Next {
     Wait,
-    Reboot,
+    /// It restarts, for this reason.
+    Reboot(String),
 }
 
 /// Reports, if the kernel's arguments contain the server's address.
@@ -45,18 +47,20 @@ pub fn report(machine: &Machine, hardware: Discovered) -> Result<(), CliError> {
     // Disks that cannot be read keep the machine here, where `apply` reports them and erases nothing.
     let is_installed = machine.probe().is_ok_and(|probe| probe.mark.is_some_and(|mark| mark.booted));
     let body = serde_json::to_string(&Report { hardware, host_key, is_installed }).expect("plain data");
-    let mut tries = 0;
+    let (began, mut said) = (Instant::now(), String::new());
     loop {
-        tries += 1;
         match send(&to, &body) {
             Ok(Next::Wait) => return Ok(()),
-            Ok(Next::Reboot) => {
-                eprintln!(
-                    "This machine is installed, and installing it again is not approved: it restarts from its disk."
-                );
+            Ok(Next::Reboot(why)) => {
+                eprintln!("This machine restarts: {why}.");
                 return machine.run(&[&machine.at(REBOOT).to_string_lossy()]);
             }
-            Err(error) if tries < TRIES && !is_final(&error) => thread::sleep(PAUSE),
+            Err(error) if began.elapsed() < TRYING && !is_final(&error) => {
+                if std::mem::replace(&mut said, error.to_string()) != said {
+                    eprintln!("The boot server {} does not have the report yet: {said}", to.address);
+                }
+                thread::sleep(PAUSE);
+            }
             Err(error) => {
                 let message = format!("could not report to the boot server {}", to.address);
                 return Err(failed(message).because(error).hint("Restart this machine to try again."));
@@ -85,8 +89,12 @@ fn send(to: &Receiver<'_>, body: &str) -> io::Result<Next> {
     let why = answer.split_once("\r\n\r\n").map_or("it does not answer", |(_, body)| body.trim());
     match answer.split(' ').nth(1) {
         Some("204") => Ok(Next::Wait),
-        Some("205") => Ok(Next::Reboot),
-        Some("400" | "403" | "409") => Err(io::Error::new(io::ErrorKind::PermissionDenied, why)),
+        Some("205") => {
+            Ok(Next::Reboot("it is installed, and installing it again is not approved".to_owned()))
+        }
+        // The next boot gets a new token. In a large rack, the downloads alone can outlast one.
+        Some("403") => Ok(Next::Reboot(why.to_owned())),
+        Some("400" | "409") => Err(io::Error::new(io::ErrorKind::PermissionDenied, why)),
         _ => Err(io::Error::other(why)),
     }
 }

@@ -197,10 +197,11 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
     for machine in overview.machines.values() {
         *stages.entry(machine.stage).or_default() += 1;
     }
-    let stages: Vec<String> = stages
+    let mut stages: Vec<String> = stages
         .iter()
         .map(|(stage, n)| stage_paint(*stage)(paint, format!("{} {stage}", thousands(*n))))
         .collect();
+    stages.extend(overview.machines.is_empty().then(|| "no machines".to_owned()));
     let todo = match overview.steps {
         0 => String::new(),
         steps => format!(" {} were ready to run.", count(steps, "step")),

@@ -16,6 +16,7 @@ use axum::http::header::ORIGIN;
 use jiff::SignedDuration;
 use jiff::Timestamp;
 use nix8s_core::digest::sha256;
+use nix8s_core::syntax::text;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 
@@ -40,7 +41,7 @@ pub struct Logins {
 }
 
 impl Logins {
-    /// Reads the password from a state directory, or creates one.
+    /// Reads the password from a state directory, or creates one if it is missing or damaged.
     ///
     /// # Errors
     /// When it cannot be read or written.
@@ -48,8 +49,11 @@ impl Logins {
         let place = state.join(FILE);
         // Two servers may start at the same time.
         let _held = file::hold(state)?;
-        let password = match std::fs::read_to_string(&place) {
-            Ok(text) if !text.trim().is_empty() => text.trim().to_owned(),
+        let is_typed = |word: &str| {
+            !word.is_empty() && !word.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER)
+        };
+        let password = match std::fs::read(&place).map(|bytes| text::decode_all(&bytes).trim().to_owned()) {
+            Ok(password) if is_typed(&password) => password,
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => {
                 let password = word(&random()?);

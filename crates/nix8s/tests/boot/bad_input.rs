@@ -108,3 +108,45 @@ fn a_second_server_does_not_touch_the_files_of_the_first_which_has_dropped_its_p
     let Some(printed) = run(&place, &[], script) else { return };
     assert_eq!(printed, "another boot server uses\n0\n");
 }
+
+#[test]
+fn damaged_files_are_reported_and_machines_go_on_being_updated() {
+    let place = Place::new(FULL).with_installer();
+    let script = r#"
+        boot 52-54-00-00-00-09; report
+        printf 'quiet\nshell' >files/installer/cmdline
+        until_in served 'cmdline is not one line'
+        "$NIX8S" node approve 52:54:00:00:00:09 --name new --template any --ip 10.77.0.1 --yes 2>&1 | grep -o 'address of the boot server'
+        "$NIX8S" node approve 52:54:00:00:00:09 --name one --template any --yes 2>&1 | grep -o 'already has a member one'
+        "$NIX8S" node approve 52:54:00:00:00:09 --name new --template any --yes >/dev/null 2>&1
+        until client curl --silent http://10.77.0.1:8080/boot/52-54-00-00-00-09 | grep -o 'lab-new boots its installer'; do sleep 0.1; done
+        kill -KILL $server; wait $server || true
+        rm files/installer/cmdline
+        for file in state/page.password state/boot.d/tls.pem state/boot.d/*.jsonl; do printf '\377\376\0junk' >$file; done
+        serve --files files
+        until [ "$(grep -c Page: served)" = 2 ]; do sleep 0.1; done
+        grep -ci 'damaged' served
+        boot 52-54-00-00-00-01
+        rm -r state/boot.d
+        status "$url" AAAAhost
+    "#;
+    let Some(printed) = run(&place, &[], script) else { return };
+    let expected =
+        "address of the boot server\nalready has a member one\nlab-new boots its installer\n3\n507 ";
+    assert_eq!(printed, expected, "{}", place.served());
+}
+
+#[test]
+fn the_server_waits_for_an_interface_that_is_down_and_ends_when_it_is_replaced() {
+    let place = Place::new(FULL).with_installer();
+    let script = r#"
+        ip link set lan down
+        until_in served 'lan is down'
+        ip link set lan up
+        boot 52-54-00-00-00-01
+        ip link delete lan; ip link add lan type bridge; ip address add 10.77.0.1/24 dev lan
+        wait $server || grep -o 'lan was made again' served
+    "#;
+    let Some(printed) = run(&place, &[], script) else { return };
+    assert_eq!(printed, "lan was made again\n");
+}

@@ -59,7 +59,7 @@ impl Rack {
         let mut machine = self.lab.console(Command::new("power-on").args([firmware, CARD]));
         machine.until("boots the discovery image");
         machine.until("the installer has reported");
-        self.browser.wait_for("1 threads, 1 GB of memory, 42 GB");
+        self.browser.wait_for("1 thread, 1 GB of memory, 42 GB");
         let found: serde_json::Value =
             serde_json::from_str(&run(&self.lab, "nix8s discover -o json")).unwrap();
         assert_eq!(found["machines"][0]["hardware"]["firmware"], firmware, "{found}");

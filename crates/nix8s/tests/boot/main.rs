@@ -122,3 +122,37 @@ fn x_21_n_22_a_slow_client_does_not_delay_others() {
     let Some(printed) = place.run(&[], script) else { return };
     assert_eq!(printed, "echo nix8s: lab-one boots its installer\n".repeat(3));
 }
+
+#[test]
+fn a_shim_finds_the_signed_ipxe_of_its_processor_at_the_top() {
+    let place = Place::new(FULL).with_installer();
+    for name in
+        ["x86_64-sb/snponly-shim.efi", "x86_64-sb/ipxe.efi", "arm64-sb/snponly-shim.efi", "arm64-sb/ipxe.efi"]
+    {
+        place.put(&format!("files/ipxe/{name}"), format!("{name}\n"));
+    }
+    let script = r#"
+        serve --files files
+        for cpu in arm64 x86_64; do curl --silent "tftp://10.77.0.1/{$cpu-sb/snponly-shim.efi,ipxe.efi}" | tail -n 1; done
+    "#;
+    let Some(printed) = place.run(&[], script) else { return };
+    assert_eq!(printed, "arm64-sb/ipxe.efi\nx86_64-sb/ipxe.efi\n");
+}
+
+#[test]
+fn a_server_for_one_cluster_leaves_the_machines_of_another_to_their_disks() {
+    let place = Place::new(FULL).with_installer();
+    let member = r#"{ node: any, provisioner: pxe, ip: 10.77.0.21, network: { mac: "52:54:00:00:00:21" } }"#;
+    place.put(
+        "nix8s.d/other.yaml",
+        format!("clusters: {{ other: {{ version: \"1.34\", members: {{ cp: {member} }} }} }}"),
+    );
+    let script = r#"
+        "$NIX8S" secrets generate lab >/dev/null 2>&1
+        "$NIX8S" pxe serve --files files --cluster lab >served 2>&1 &
+        until_in served Page:
+        curl --silent 'http://10.77.0.1:8080/boot/52-54-00-00-00-{01,21}' | grep -o 'lab-one boots its installer\|other-cp: its own disk'
+    "#;
+    let Some(printed) = place.run(&[], script) else { return };
+    assert_eq!(printed, "lab-one boots its installer\nother-cp: its own disk\n");
+}

@@ -33,6 +33,7 @@ fn a_machine_that_is_switched_on_and_approved_becomes_a_ready_node() {
     );
     let advice = "`nix8s node approve 52:54:00:5e:00:01 --template NAME --simulate` adds it to the cluster";
     assert!(ran.stderr.contains(advice), "{}", ran.all());
+    assert_eq!(project.run(&["discover"]).stdout, "", "it is not a real one");
     let found = project.run(&["discover", "--simulate", "-o", "json"]);
     let found: serde_json::Value = serde_json::from_str(&found.stdout).unwrap();
     assert_eq!(found["machines"][0]["ip"], "10.0.0.100");

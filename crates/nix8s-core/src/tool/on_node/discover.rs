@@ -75,7 +75,8 @@ impl std::fmt::Display for Discovered {
         let disks: Vec<String> =
             self.disks.iter().map(|disk| format!("{} GB", disk.size / 1_000_000_000)).collect();
         let disks = if disks.is_empty() { "no disk".to_owned() } else { disks.join(" + ") };
-        write!(f, "{} threads, {} GB of memory, {disks}", self.cpu.threads, self.memory_gb())
+        let threads = if self.cpu.threads == 1 { "thread" } else { "threads" };
+        write!(f, "{} {threads}, {} GB of memory, {disks}", self.cpu.threads, self.memory_gb())
     }
 }
 

@@ -22,7 +22,9 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use jiff::Timestamp;
+use nix8s_boot::image::ANY;
 use nix8s_boot::image::Images;
+use nix8s_boot::interface::Condition;
 use nix8s_boot::interface::Interface;
 use nix8s_boot::known;
 use nix8s_boot::known::Logins;
@@ -34,6 +36,7 @@ use nix8s_boot::server::Server;
 use nix8s_boot::server::lock;
 use nix8s_boot::state::State;
 use nix8s_boot::tls::Identity;
+use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
@@ -66,6 +69,16 @@ const NEWS_MAX: usize = 16_384;
 /// Threads that answer machines: DHCP, TFTP and downloads each get one, if there are that many processors.
 const THREADS_MAX: usize = 4;
 
+/// What a boot server offers, and to which machines.
+pub struct Offer {
+    /// The directory with loaders and images.
+    pub files: PathBuf,
+    /// Machines that may be installed again.
+    pub approved: BTreeSet<MachineName>,
+    /// The only cluster whose machines get installers.
+    pub cluster: Option<ClusterName>,
+}
+
 /// A boot server on its own thread.
 pub struct Keeper {
     server: Arc<Server>,
@@ -75,8 +88,9 @@ pub struct Keeper {
     /// Dropping it stops asking discovered machines.
     _presence: mpsc::Sender<()>,
     news: mpsc::Receiver<News>,
-    files: PathBuf,
-    approved: BTreeSet<MachineName>,
+    offer: Offer,
+    /// What keeps machines from booting, as it was last printed.
+    troubles: Vec<String>,
     current: Current,
     /// The lock on the server's directory.
     _held: File,
@@ -89,27 +103,28 @@ pub struct Keeper {
 
 impl Keeper {
     /// Starts the server.
-    pub fn start(
-        cx: &Cx<'_>,
-        fleet: &Fleet,
-        files: &Path,
-        approved: BTreeSet<MachineName>,
-    ) -> Result<Self, CliError> {
+    pub fn start(cx: &Cx<'_>, fleet: &Fleet, offer: Offer) -> Result<Self, CliError> {
         let interface = server::interface(&fleet.pxe)?;
         let directory = server::directory(cx)?;
         let held = server::hold(&directory)?;
-        let identity = server::identity(&directory)?;
+        let identity = server::identity(cx, &directory)?;
         let (settings, range) = server::settings(&fleet.pxe, &interface, &identity)?;
         let sockets = Sockets::open(&interface, &settings).map_err(unbound)?;
         drop_privileges().map_err(|error| {
             CliError::new(ErrorKind::Computer, "could not drop privileges").because(error)
         })?;
-        let mut state = State::new(settings, server::loaders(files)?, range);
-        state.update(server::known(cx, fleet, &approved)?, images(files)?);
+        let mut state = State::new(settings, server::loaders(&offer.files)?, range);
+        state.update(server::known(cx, fleet, &offer.approved)?, images(&offer.files)?);
         let (tell, news) = mpsc::sync_channel(NEWS_MAX);
         let current: Current = Arc::new(Mutex::new(fleet.clone()));
         let server = Server::open(&directory, state, reports::trust(cx, &current)?, tell);
         let server = Arc::new(server.map_err(|error| server::unwritable(&error.path, error.source))?);
+        for path in &server.damaged {
+            cx.out.say(&format!(
+                "Damaged lines were removed from {}: restart machines that are missing.",
+                path.display()
+            ));
+        }
         let presence = Presence {
             server: Arc::clone(&server),
             fleet: Arc::clone(&current),
@@ -122,8 +137,8 @@ impl Keeper {
             _stop: stop,
             _presence: presence.watch(),
             news,
-            files: files.to_owned(),
-            approved,
+            offer,
+            troubles: Vec::new(),
             current,
             _held: held,
             logins: Logins::default(),
@@ -131,7 +146,7 @@ impl Keeper {
             interface,
         };
         // The first machine needs the keys, and must be recognised by all its cards.
-        keeper.inspect(cx);
+        keeper.inspect(cx)?;
         keeper.serving = Some(serve(Arc::clone(&keeper.server), sockets, identity, stopped)?);
         Ok(keeper)
     }
@@ -142,7 +157,7 @@ impl Keeper {
     }
 
     /// Messages about files that machines need and that do not exist.
-    pub fn missing(&self) -> Vec<&'static str> {
+    pub fn missing(&self) -> Vec<String> {
         let (loaders, images) = self
             .server
             .with(|state| (!state.loaders.served().is_empty(), state.images.names().next().is_some()));
@@ -150,13 +165,16 @@ impl Keeper {
             "There are no boot loaders: install your system's package `ipxe` or run `nix8s pxe images`, and \
              start this again.",
         );
-        let images = (!images).then_some("There is no installer yet: `nix8s pxe images` builds one.");
+        let image = self.offer.files.join(ANY);
+        let image =
+            format!("There is no installer in {} yet: `nix8s pxe images` builds one.", image.display());
+        let images = (!images).then_some(image.as_str());
         let key = self
             .logins
             .keys(None)
             .is_none()
             .then_some("There is no deploy key yet: `nix8s secrets generate` makes it.");
-        loaders.into_iter().chain(images).chain(key).collect()
+        loaders.into_iter().chain(images).chain(key).map(str::to_owned).collect()
     }
 
     /// Reports requests and keeps the server's data up to date until `is_over` returns true.
@@ -196,7 +214,7 @@ impl Keeper {
                 approved = reported;
                 self.approve(cx, &mut tried);
             }
-            self.inspect(cx);
+            self.inspect(cx)?;
             self.server
                 .with(|state| state.late(Timestamp::now()))
                 .into_iter()
@@ -267,7 +285,8 @@ impl Keeper {
         let is_first = self.asked.replace(Instant::now()).is_none();
         let clusters = self.fleet().clusters.clone();
         for (name, cluster) in &clusters {
-            if matches!(self.logins.of.get(name), Some(Some(_))) {
+            let is_other = self.offer.cluster.as_ref().is_some_and(|only| only != name);
+            if is_other || matches!(self.logins.of.get(name), Some(Some(_))) {
                 continue;
             }
             match server::login(cx, cluster) {
@@ -280,19 +299,45 @@ impl Keeper {
         }
     }
 
-    /// Updates the server's data about machines. If the state cannot be read, the previous data is kept, so that
-    /// installed machines still count as installed.
-    fn inspect(&mut self, cx: &Cx<'_>) {
+    /// Updates the server's data about machines and images. What cannot be read stays as it was, so that installed machines still
+    /// count as installed.
+    fn inspect(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
         if self.asked.is_none_or(|asked| asked.elapsed() > KEYS_AGAIN) {
             self.find_logins(cx);
         }
-        let known = server::known(cx, &self.fleet(), &self.approved);
-        if let (Ok(known), Ok(images)) = (known, images(&self.files)) {
-            let logins = self.logins.clone();
-            let reports = self.server.reports().all();
-            let known = known::Fleet { logins, ..known }.with_reports(reports.iter().map(Arc::as_ref));
-            self.server.with(|state| state.update(known, images));
+        let (mut troubles, name) = (Vec::new(), &self.interface.name);
+        match self.interface.condition() {
+            Condition::Usable => {}
+            Condition::Down => {
+                troubles.push(format!("{name} is down or has no address: machines get no answers."));
+            }
+            Condition::Replaced => {
+                let message = format!(
+                    "the boot server has stopped: {name} was made again, or no longer has {}",
+                    self.interface.ip()
+                );
+                return Err(CliError::new(ErrorKind::Computer, message).hint("Start it again."));
+            }
         }
+        let mut unread =
+            |error| troubles.push(format!("The boot server uses what it has read before: {error}"));
+        let known =
+            server::known(cx, &self.fleet(), &self.offer.approved).map_err(&mut unread).map(|mut known| {
+                self.offer.cluster.iter().for_each(|only| known.keep_only(only));
+                let reports = self.server.reports().all();
+                known::Fleet { logins: self.logins.clone(), ..known }
+                    .with_reports(reports.iter().map(Arc::as_ref))
+            });
+        let images = images(&self.offer.files).map_err(&mut unread);
+        self.server.with(|state| {
+            state.update(
+                known.unwrap_or_else(|()| state.fleet.clone()),
+                images.unwrap_or_else(|()| state.images.clone()),
+            );
+        });
+        troubles.iter().filter(|it| !self.troubles.contains(it)).for_each(|new| cx.out.say_meanwhile(new));
+        self.troubles = troubles;
+        Ok(())
     }
 }
 
@@ -361,17 +406,27 @@ pub fn with_server<T>(
     listen: Option<SocketAddr>,
     work: impl FnOnce() -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    let mut keeper = Keeper::start(cx, fleet, &server::directory(cx)?, approved)?;
+    let mut keeper =
+        Keeper::start(cx, fleet, Offer { files: server::directory(cx)?, approved, cluster: None })?;
     cx.out.say(&format!("Machines on {} can boot over the network.", keeper.interface.name));
     keeper.missing().iter().for_each(|missing| cx.out.say(missing));
     keeper.show(cx, listen)?;
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
         let kept = scope.spawn(|| {
-            keeper.keep(cx, || is_over.load(Ordering::Relaxed), |news| cx.out.say_meanwhile(&line_now(news)))
+            let kept = keeper.keep(
+                cx,
+                || is_over.load(Ordering::Relaxed),
+                |news| cx.out.say_meanwhile(&line_now(news)),
+            );
+            // The work may wait for machines for a long time.
+            kept.inspect_err(|error| cx.out.say_meanwhile(&format!("No more machines can boot: {error}")))
         });
         let done = work();
         is_over.store(true, Ordering::Relaxed);
+        cx.out.say(
+            "The boot server and its page stop now. `nix8s pxe serve` keeps them running, for new machines.",
+        );
         match kept.join() {
             Ok(Err(error)) if done.is_ok() => Err(error),
             Ok(_) | Err(_) => done,

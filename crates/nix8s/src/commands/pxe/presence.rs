@@ -14,6 +14,7 @@ use std::thread;
 use jiff::SignedDuration;
 use jiff::Timestamp;
 use nix8s_boot::news::News;
+use nix8s_boot::reports::AcceptedReport;
 use nix8s_boot::reports::Change;
 use nix8s_boot::server::Server;
 use nix8s_boot::server::lock;
@@ -58,17 +59,19 @@ impl Presence {
         stop
     }
 
+    /// The machines that wait for approval in an installer. One with a mark has left it, and its report keeps it on its disk.
+    fn waiting(&self) -> Vec<Arc<AcceptedReport>> {
+        let is_unknown = reports::unknown_in(&lock(&self.fleet));
+        let mut found = self.server.reports().all();
+        found.retain(|found| is_unknown(found) && !found.report.is_installed);
+        found
+    }
+
     /// Asks every discovered machine once. `answered` has the time of each last answer, or of the first question.
     fn ask(&self, answered: &mut BTreeMap<MacAddr, Timestamp>, gone: &mut BTreeSet<MacAddr>, now: Timestamp) {
-        let mut found = self.server.reports().all();
-        let is_unknown = reports::unknown_in(&lock(&self.fleet));
-        found.retain(|report| is_unknown(report));
-        let Some(keys) = host_keys(found.iter().map(|report| report.ip)) else { return };
+        let Some(keys) = host_keys(self.waiting().iter().map(|report| report.ip)) else { return };
         // Asking takes time, in which a machine may be approved, or report again.
-        let is_unknown = reports::unknown_in(&lock(&self.fleet));
-        let mut found = self.server.reports().all();
-        found.retain(|report| is_unknown(report));
-        for report in &found {
+        for report in &self.waiting() {
             let key = report.report.host_key.as_str().to_owned();
             let last = answered.entry(report.mac).or_insert(now);
             // A machine that has just booted again may not show its key yet.

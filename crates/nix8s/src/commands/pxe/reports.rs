@@ -32,6 +32,9 @@ use crate::commands::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
+/// The journal of simulated machines, next to that of real ones.
+const SIMULATED: &str = "simulated.jsonl";
+
 /// The current configuration, shared with other threads.
 pub type Current = Arc<Mutex<Fleet>>;
 
@@ -89,7 +92,7 @@ fn trust_in(
 /// Stores the report of a simulated machine.
 pub fn write(cx: &Cx<'_>, reported: &AcceptedReport) -> Result<(), CliError> {
     let directory = server::directory(cx)?;
-    let journal = file::make_directory(&directory).and_then(|()| Journal::open(&directory.join(REPORTS)));
+    let journal = file::make_directory(&directory).and_then(|()| Journal::open(&directory.join(SIMULATED)));
     let change = Change::Reported(Arc::new(reported.clone()));
     journal.and_then(|mut journal| reports::record(&mut journal, &[change])).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not write to {}", directory.display())).because(error)
@@ -98,7 +101,7 @@ pub fn write(cx: &Cx<'_>, reported: &AcceptedReport) -> Result<(), CliError> {
 
 /// Every report, by network card.
 pub fn read(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
-    let path = server::directory(cx)?.join(REPORTS);
+    let path = server::directory(cx)?.join(if cx.global.simulate { SIMULATED } else { REPORTS });
     let all = Reports::read(&path).map(|reports| reports.all()).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
     })?;

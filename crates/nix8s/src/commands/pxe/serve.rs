@@ -12,6 +12,7 @@ use nix8s_engine::stop::Level;
 use serde_json::json;
 
 use super::keeper::Keeper;
+use super::keeper::Offer;
 use super::reported::line_now;
 use super::server;
 use crate::commands::Cx;
@@ -34,7 +35,7 @@ Examples:
   nix8s pxe serve              while `nix8s apply` installs the machines
   nix8s pxe serve -o json      each request and its answer as JSON
 
-It needs the UDP ports 67, 69 and 4011: run it as root, or as a service (`--unit`).";
+It needs UDP 67, 69 and 4011 and TCP 8080 and 8443: docs/network-boot.md#ports-and-rights.";
 
 /// Serve machines that boot over the network, until Ctrl-C
 #[derive(Debug, clap::Args)]
@@ -43,6 +44,9 @@ pub struct ServeArgs {
     /// The directory with images, and boot loaders in `ipxe` [default: boot.d in the state directory]
     #[arg(long, value_name = "DIR")]
     files: Option<PathBuf>,
+    /// Give installers only to the configured machines of this cluster [default: of all]
+    #[arg(long, value_name = "CLUSTER")]
+    cluster: Option<String>,
     /// The address of the web page: ADDRESS:PORT [default: 127.0.0.1:8090]
     #[arg(long, value_name = "ADDR")]
     listen: Option<SocketAddr>,
@@ -53,9 +57,10 @@ pub struct ServeArgs {
 
 /// Serves until it is stopped, and prints each request, its answer and the reason.
 pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
-    let ServeArgs { files, listen, unit } = args;
+    let ServeArgs { files, cluster, listen, unit } = args;
     access::refuse_simulated(cx, "pxe serve")?;
     let fleet = project::fleet(cx)?;
+    let cluster = cluster.as_deref().map(|name| project::changing(&fleet, Some(name))).transpose()?;
     if *unit {
         let project = sources::directory(cx).map_err(|error| {
             CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
@@ -69,7 +74,8 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let files = files.clone().map_or_else(|| server::directory(cx), Ok)?;
-    let mut keeper = Keeper::start(cx, &fleet, &files, BTreeSet::new())?;
+    let offer = Offer { files, approved: BTreeSet::new(), cluster: cluster.map(|it| it.name.clone()) };
+    let mut keeper = Keeper::start(cx, &fleet, offer)?;
     begin(cx, &fleet, &keeper);
     keeper.show(cx, *listen)?;
     let stop = signal::stop(|_| {})?;

@@ -30,6 +30,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Pxe;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::Secret;
+use nix8s_core::syntax::text;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
@@ -82,16 +83,22 @@ pub fn hold(directory: &Path) -> Result<File, CliError> {
             ErrorKind::Computer,
             format!("another boot server uses {}", directory.display()),
         )
-        .hint("Stop it, or leave it running and use `nix8s apply` without --serve.")),
+        .hint("Use `nix8s apply` without --serve next to it. To erase a system of nix8s, stop it instead.")),
     }
 }
 
 /// The server's certificate. It is kept, because machines that are booting trust no other.
-pub fn identity(directory: &Path) -> Result<Identity, CliError> {
+pub fn identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, CliError> {
     let path = directory.join(IDENTITY);
-    // A damaged file is replaced: that only makes those machines boot again.
-    if let Ok(kept) = std::fs::read_to_string(&path).and_then(|pem| Identity::of(&Redacted::new(pem))) {
-        return Ok(kept);
+    match std::fs::read(&path)
+        .and_then(|pem| Identity::of(&Redacted::new(text::decode_all(&pem).into_owned())))
+    {
+        Ok(kept) => return Ok(kept),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(_) => cx.out.say(&format!(
+            "{} is damaged and is replaced: restart machines that are booting.",
+            path.display()
+        )),
     }
     let made = || {
         let (certificate, key) = certificate::unrelated("nix8s boot server").map_err(io::Error::other)?;

@@ -71,10 +71,15 @@ fn seen(site: &Site, cx: &Cx<'_>, fleet: &Fleet, name: &ClusterName) -> Result<O
 pub fn home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Option<&str>) -> String {
     let fleet = site.fleet().clone();
     let (mut clusters, mut unseen, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
-    for name in fleet.clusters.keys() {
+    for (name, cluster) in &fleet.clusters {
         match seen(site, cx, &fleet, name) {
-            Ok(Some(seen)) => clusters.push(seen),
-            Ok(None) => unseen.push(name.to_string()),
+            Ok(Some(seen)) if !seen.overview.machines.is_empty() => {
+                let new =
+                    cluster.machines.keys().filter(|machine| !seen.overview.machines.contains_key(machine));
+                unseen.extend(new.take(live::UNKNOWN_MAX).map(ToString::to_string));
+                clusters.push(seen);
+            }
+            Ok(_) => unseen.push(name.to_string()),
             Err(error) => wrong.push(format!("{name}: {error}")),
         }
     }

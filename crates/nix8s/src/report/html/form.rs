@@ -10,6 +10,7 @@ use super::live::Reader;
 use super::live::bar;
 use super::prose;
 use crate::output::clean;
+use crate::report::names::count;
 use crate::report::status;
 
 /// Why login is refused: the password would cross the network unencrypted.
@@ -176,7 +177,7 @@ fn hardware(found: &AcceptedReport) -> Markup {
         table.facts {
             tbody {
                 (row("card", &html! { span.mono { (found.mac) } " at " span.mono { (found.ip) } }))
-                (row("processor", &html! { (clean(&it.cpu.model)) ", " (it.cpu.cores) " cores, " (it.cpu.threads) " threads" }))
+                (row("processor", &html! { (clean(&it.cpu.model)) ", " (count(it.cpu.cores, "core")) ", " (count(it.cpu.threads, "thread")) }))
                 (row("memory", &html! { (it.memory_gb()) " GB" }))
                 (row("disks", &html! {
                     @if it.disks.is_empty() { "none" }
