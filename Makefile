@@ -3,7 +3,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help needs needs-lab build static dist demo lab test test-hosts test-clusters test-features lint docs bench mutate
+.PHONY: help needs needs-lab build static dist demo lab test test-hosts test-clusters test-operator test-features lint docs bench mutate
 .NOTPARALLEL:
 
 # rustup puts cargo here and asks for a new shell to find it; make does not need one.
@@ -53,9 +53,13 @@ test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds 
 	$(CARGO) test --workspace --locked --test operator --test clusters -- --test-threads=3
 	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=2 --ignored $(SCENARIOS))
 
+test-operator: needs-lab ## the operator in pods of a real cluster keeps another one (as root)
+	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make
+	$(CARGO) test --workspace --locked --test operator -- --ignored pod::
+
 test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/lab.md (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
-	$(CARGO) test --workspace --locked --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) speed::)
+	$(CARGO) test --workspace --locked --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) speed:: pod::)
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored speed::
 
 lint: needs ## formatting, clippy, tidy; shellcheck, nixfmt, deadnix and cargo-deny where they are installed

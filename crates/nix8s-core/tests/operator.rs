@@ -1,6 +1,8 @@
 //! The operator's resources become the configuration that the command line plans with, or are refused by field.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
+//!
+//! None of these tests needs an API server or a kubeconfig (C-17).
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -17,6 +19,9 @@ use nix8s_core::operator::claim::assign;
 use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::describe;
+use nix8s_core::operator::describe::Destination;
+use nix8s_core::operator::describe::Unfit;
+use nix8s_core::operator::standalone;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_json::json;
@@ -169,39 +174,76 @@ clusters:
   prod:
     version: '1.34'
     ha: { vip: 10.0.0.9, interface: eth0 }
+    secrets: { file: ../secrets.yaml, encryptionAtRest: true }
     members:
       cp1: { node: metal, role: control-plane, ip: 10.0.0.11, network: { interface: eno1 } }
-      w1: { node: metal, role: worker, ip: 10.0.0.21, kubernetes: { labels: { a: b } }, ssh: { user: ops, sudo: passwordless } }
+      w1: { node: metal, role: worker, ip: 10.0.0.21, kubernetes: { labels: { a: b } }, ssh: { user: ops, sudo: passwordless, port: 2222, keyFile: ./key } }
 ";
     let sources = [Source { name: "x".to_owned(), at: At::Document, bytes: text.into() }];
     let before = input::load(&sources).fleet.unwrap();
     let cluster = before.clusters.values().next().unwrap();
     let document = input::written_document(&sources).0.unwrap().document;
-    let described = describe::resources(&document, cluster, "default").unwrap();
-    let machines = described.machines.into_iter().map(|machine| {
-        let machine: Machine = serde_json::from_value(machine).unwrap();
-        (machine.metadata.name.clone(), machine)
+    let host_keys =
+        BTreeMap::from([("prod-w1".parse().unwrap(), "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA".to_owned())]);
+    let to = Destination { namespace: "default", repository: None, host_keys: &host_keys };
+    let described = describe::resources(&document, cluster, &to).unwrap();
+    let expected = json!({
+        "ipAddress": "10.0.0.21", "sshUser": "ops", "sshKeySecretRef": { "name": "prod-ssh-key" },
+        "hostKey": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA", "configuration": { "ssh": { "port": 2222 } },
     });
-    let mut machines: BTreeMap<String, Machine> = machines.collect();
-    machines.values_mut().for_each(|machine| machine.status.discoverable = true);
-    let resource = serde_json::from_value(described.cluster).unwrap();
-    let after = fleet(&converted(&resource, &machines).unwrap());
-    let after = after.clusters.values().next().unwrap();
-    assert_eq!(after.machines.keys().collect::<Vec<_>>(), cluster.machines.keys().collect::<Vec<_>>());
-    for (name, machine) in &cluster.machines {
-        // Only the key of the member differs.
-        let same = |machine: &nix8s_core::model::Machine| {
-            let mut value = serde_json::to_value(machine).unwrap();
-            value.as_object_mut().unwrap().remove("member");
-            value
-        };
-        assert_eq!(same(&after.machines[name]), same(machine), "{name}");
-    }
+    assert_eq!(described.machines[1]["spec"], expected);
+    assert_eq!(
+        described.cluster["spec"]["configuration"]["cluster"]["secrets"],
+        json!({ "encryptionAtRest": true })
+    );
 
-    let mut with_file = document;
-    with_file["clusters"]["prod"]["members"]["w1"]["nixosModules"] = json!(["./a.nix"]);
-    let files = describe::resources(&with_file, cluster, "default").unwrap_err();
-    assert_eq!(files, ["clusters.prod.members.w1.nixosModules"]);
+    let with = |key: &str, value: Value| {
+        let mut document = document.clone();
+        document["clusters"]["prod"]["members"]["w1"][key] = value;
+        let cluster = fleet(&document).clusters.into_values().next().unwrap();
+        let repository = json!({ "gitRepo": "https://example.com/a.git" });
+        [None, Some(&repository)].map(|repository| {
+            describe::resources(&document, &cluster, &Destination { repository, ..to }).err()
+        })
+    };
+    let files = Unfit::Files(vec!["clusters.prod.members.w1.nixosModules".to_owned()]);
+    assert_eq!(with("nixosModules", json!(["./a.nix"])), [Some(files), None]);
+    let left_out = Unfit::Differs(vec![
+        "prod-w1 would be left out: it is neither a control plane nor a worker".to_owned(),
+    ]);
+    assert_eq!(with("role", json!("none")), [Some(left_out.clone()), Some(left_out)]);
+}
+
+#[test]
+fn a_machine_that_only_the_repository_describes_is_not_in_the_cluster() {
+    let cluster =
+        json!({ "metadata": { "name": "cp" }, "spec": { "controlPlane": { "machines": ["cp-01"] } } });
+    let (cluster, machines) = (serde_json::from_value(cluster).unwrap(), machines());
+    let member = |ip| json!({ "role": "control-plane", "ip": ip, "provisioner": "manual" });
+    let base = json!({ "clusters": { "cp": { "members": { "01": member("10.0.0.1"), "02": member("10.0.0.2") } } } });
+    let claim = &assign(&[&cluster], &machines, &BTreeSet::new())["cp"];
+    let document = convert::cluster(&cluster, claim, &machines, Some(base)).unwrap();
+    let members = document["clusters"]["cp"]["members"].as_object().unwrap();
+    assert_eq!(members.keys().collect::<Vec<_>>(), ["01"]);
+    assert_eq!(members["01"]["ip"], "192.168.1.101");
+}
+
+#[test]
+fn machines_are_looked_at_with_their_own_ssh_settings_and_a_wrong_one_is_left_out() {
+    let mut machines = machines();
+    for (name, ssh) in [
+        ("cp-01", json!({ "port": 2222 })),
+        ("cp-02", json!({ "port": "x" })),
+        ("cp-03", json!({ "passwordFile": "/data/a" })),
+    ] {
+        machines.get_mut(name).unwrap().spec.configuration.insert("ssh".to_owned(), ssh);
+    }
+    let (document, left_out) = convert::inventory(&machines);
+    assert_eq!(left_out.keys().collect::<Vec<_>>(), ["cp-02", "cp-03"]);
+    assert_eq!(
+        fleet(&document).clusters.into_values().next().unwrap().machines.values().next().unwrap().ssh.port,
+        2222
+    );
 }
 
 #[test]
@@ -220,7 +262,6 @@ fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
             own(json!({ "helm": { "charts": { "a": { "chart": "./a", "valuesFile": "/data/other" } } } })),
             outside,
         ),
-        (own(json!({ "secrets": { "file": "../other/secrets.yaml" } })), outside),
         (own(json!({ "backup": { "to": "/data/other" } })), outside),
     ] {
         cluster.spec.configuration = serde_json::from_value(configuration.clone()).unwrap();
@@ -230,4 +271,25 @@ fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
             "{configuration}: {refusals:?}"
         );
     }
+    let elsewhere = own(json!({ "secrets": { "file": "../other/secrets.yaml" } }));
+    cluster.spec.configuration = serde_json::from_value(elsewhere).unwrap();
+    assert!(!converted(&cluster, &machines()).unwrap().to_string().contains("../other"));
+}
+
+#[test]
+fn n_13_the_file_with_facts_has_those_of_the_machines_status() {
+    let file = serde_json::from_value(json!({ "path": "facts.json", "valueType": "NixosFacter" })).unwrap();
+    let (_, mut machine) = machine("m1", 1, "worker");
+    assert!(standalone::content(&file, Some(&machine), None).is_err());
+    machine.status.hardware_facts = serde_json::from_value(json!({ "cores": 8 })).unwrap();
+    let facts = standalone::content(&file, Some(&machine), None).unwrap();
+    assert_eq!(serde_json::from_str::<Value>(facts.expose()).unwrap(), json!({ "cores": 8 }));
+}
+
+#[test]
+fn interruptions_wait_for_approval_unless_policy_allows_them() {
+    let mut cluster = objects::<KubernetesCluster>(NICO, "KubernetesCluster").remove(2);
+    assert!(!fleet(&converted(&cluster, &machines()).unwrap()).policy.interrupt);
+    cluster.spec.configuration.insert("policy".to_owned(), json!({ "interrupt": true }));
+    assert!(fleet(&converted(&cluster, &machines()).unwrap()).policy.interrupt);
 }

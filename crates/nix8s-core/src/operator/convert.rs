@@ -67,7 +67,16 @@ pub fn cluster(
             "the settings of this cluster are under `cluster`, and other clusters are other objects";
         refusals.push(Refusal::own("spec.configuration.clusters", message));
     }
-    let mut settings = written.remove("cluster").unwrap_or_else(|| json!({}));
+    let settings = written.remove("cluster").unwrap_or_else(|| json!({}));
+    let is_own = base.is_none();
+    let mut document = base.unwrap_or_else(|| json!({ "provisioning": { "nixos-anywhere": {} } }));
+    lay(&mut document, Value::Object(written));
+    lay(&mut document, json!({ "clusters": { name.as_str(): settings } }));
+    // The resources decide which machines the cluster has: others that the configuration describes are left out.
+    let described =
+        document["clusters"][name].as_object_mut().and_then(|settings| settings.remove("members"));
+    let described = described.as_ref().and_then(Value::as_object).cloned().unwrap_or_default();
+    let key_of = |machine: &str| member_key(&described, name, machine);
     let mut members = Map::new();
     let roles = [("control-plane", &claim.control_planes), ("worker", &claim.workers)];
     for (role, chosen) in roles {
@@ -85,28 +94,51 @@ pub fn cluster(
             refusals.extend(refused(name, &machine.spec));
             let mut member = member(name, &machine.spec);
             member.insert("role".to_owned(), role.into());
-            if base.is_none() {
-                // A flake says itself what its machines are installed on.
-                disk(&mut member, machine);
+            let key = key_of(name);
+            let mut whole = described.get(&key).cloned().unwrap_or_default();
+            lay(&mut whole, member.into());
+            // A repository says itself what its machines are installed on.
+            if let Some(member) = whole.as_object_mut().filter(|_| is_own) {
+                disk(member, machine);
             }
-            members.insert(name.clone(), member.into());
+            members.insert(key, whole);
         }
     }
     if !refusals.is_empty() {
         return Err(refusals);
     }
+    let mut settings = json!({ "members": members });
     if let Some(first) = claim.control_planes.machines.first() {
-        lay(&mut settings, json!({ "ha": { "firstServer": first } }));
+        settings["ha"] = json!({ "firstServer": key_of(first) });
     }
-    lay(&mut settings, json!({ "members": members }));
-    let mut document = base.unwrap_or_else(|| json!({ "provisioning": { "nixos-anywhere": {} } }));
-    lay(&mut document, Value::Object(written));
     lay(&mut document, json!({ "clusters": { name.as_str(): settings } }));
     accepted(document, name)
 }
 
+/// The key under which a configuration has a machine, or else the machine's name.
+fn member_key(members: &Map<String, Value>, cluster: &str, machine: &str) -> String {
+    let is_it = |(key, member): &(&String, &Value)| match member["name"].as_str() {
+        Some(name) => name == machine,
+        None => format!("{cluster}-{key}") == machine,
+    };
+    let other = members.iter().find(is_it).filter(|_| !members.contains_key(machine));
+    other.map_or(machine, |(key, _)| key).to_owned()
+}
+
+/// Removes where the secrets are kept from the settings of a cluster: the operator has its own file and key.
+pub(super) fn leave_secrets_to_operator(settings: &mut Value) {
+    if let Some(secrets) = settings.get_mut("secrets").and_then(Value::as_object_mut) {
+        secrets.retain(|key, _| !["file", "provider", "recipients"].contains(&key.as_str()));
+    }
+}
+
 /// The document, if it is in order.
-pub(super) fn accepted(document: Value, name: &str) -> Result<Value, Vec<Refusal>> {
+pub(super) fn accepted(mut document: Value, name: &str) -> Result<Value, Vec<Refusal>> {
+    leave_secrets_to_operator(&mut document["clusters"][name]);
+    // No user is there to be asked, as on the command line: interruptions wait for the annotation, unless `policy` allows them.
+    let mut with_defaults = json!({ "policy": { "interrupt": false } });
+    lay(&mut with_defaults, document);
+    let document = with_defaults;
     let bytes = document.to_string().into_bytes();
     let loaded = input::load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]);
     let problems = loaded.diagnostics.iter().filter(|problem| problem.severity == Severity::Error);
@@ -137,18 +169,28 @@ pub fn inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap<Strin
                 taken.entry(address.clone()).or_insert(name);
             }
         }
+        let mut configuration = machine.spec.configuration.clone();
+        configuration.retain(|key, _| key == "ssh");
+        let has_settings = !configuration.is_empty();
+        let mut member = member(name, &MachineSpec { configuration, ..machine.spec.clone() });
+        member.insert("role".to_owned(), "none".into());
+        // A mistake in one machine must not keep the others from being looked at.
+        if refusals.is_empty() && has_settings {
+            refusals
+                .extend(accepted(looked_at(&json!({ name: member })), INVENTORY).err().unwrap_or_default());
+        }
         if refusals.is_empty() {
-            let spec = MachineSpec { configuration: Map::new(), ..machine.spec.clone() };
-            let mut member = member(name, &spec);
-            member.insert("role".to_owned(), "none".into());
             members.insert(name.clone(), member.into());
         } else {
             let own = refusals.into_iter().map(|refusal| Refusal { object: None, ..refusal });
             left_out.insert(name.clone(), own.collect());
         }
     }
-    let clusters = json!({ INVENTORY: { "members": members } });
-    (json!({ "clusters": clusters, "provisioning": { "manual": {} } }), left_out)
+    (looked_at(&members.into()), left_out)
+}
+
+fn looked_at(members: &Value) -> Value {
+    json!({ "clusters": { INVENTORY: { "members": members } }, "provisioning": { "manual": {} } })
 }
 
 /// The name of the cluster that holds all machines of a namespace, to look at them.

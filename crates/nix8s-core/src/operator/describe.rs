@@ -1,13 +1,35 @@
 //! A cluster of a configuration as resources, for `nix8s state push`. [`super::convert`] is the way back.
 
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
 use serde_json::Map;
 use serde_json::Value;
 use serde_json::json;
 
 use super::Kind;
+use super::KubernetesCluster;
 use super::VERSION;
+use super::claim::assign;
+use super::convert;
+use crate::input;
+use crate::input::At;
+use crate::input::Source;
 use crate::model::Cluster;
+use crate::model::Machine;
+use crate::model::MachineName;
 use crate::model::Role;
+
+/// Where a cluster goes, and what the operator needs besides its configuration.
+#[derive(Debug, Clone, Copy)]
+pub struct Destination<'a> {
+    /// The namespace of its resources.
+    pub namespace: &'a str,
+    /// The fields of a KubernetesCluster that name the repository with the configuration; `None`: the resources contain it.
+    pub repository: Option<&'a Value>,
+    /// The SSH host keys of its machines.
+    pub host_keys: &'a BTreeMap<MachineName, String>,
+}
 
 /// The resources that describe a cluster.
 #[derive(Debug, Clone, PartialEq)]
@@ -16,62 +38,137 @@ pub struct Described {
     pub machines: Vec<Value>,
     /// The cluster itself, which names them.
     pub cluster: Value,
+    /// The status that the cluster begins with: it has these machines already.
+    pub status: Value,
+}
+
+/// Why resources cannot describe a cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Unfit {
+    /// These keys name files, and there is no repository.
+    Files(Vec<String>),
+    /// The operator would refuse it or change it, for these reasons.
+    Differs(Vec<String>),
+}
+
+/// The name of the Secret with the key that the machines of a cluster accept.
+pub fn key_secret(cluster: &Cluster) -> String {
+    format!("{}-ssh-key", cluster.name)
 }
 
 /// Describes a cluster by resources; `document` is the configuration as it was written.
 ///
 /// # Errors
-/// Keys that name files: resources have none.
-pub fn resources(document: &Value, cluster: &Cluster, namespace: &str) -> Result<Described, Vec<String>> {
+/// When the operator would not have the same cluster.
+pub fn resources(document: &Value, cluster: &Cluster, to: &Destination<'_>) -> Result<Described, Unfit> {
     let name = cluster.name.as_str();
-    let mut configuration = document.as_object().cloned().unwrap_or_default();
-    configuration.remove("clusters");
-    let mut settings = document["clusters"][name].as_object().cloned().unwrap_or_default();
-    let members = settings.remove("members").unwrap_or_default();
-    // The operator keeps secrets itself.
-    settings.remove("secrets");
-    let (mut machines, mut files) = (Vec::new(), Vec::new());
-    let (mut control_planes, mut workers) = (Vec::new(), Vec::new());
-    for machine in cluster.machines.values() {
-        let mut own = members[machine.member.as_str()].as_object().cloned().unwrap_or_default();
-        own.remove("name");
-        own.remove("role");
-        if let Some(Value::Object(ssh)) = own.get_mut("ssh") {
-            // Every machine accepts the deploy key, which goes with the secrets.
-            ssh.remove("keyFile");
-            ssh.remove("passwordFile");
-        }
-        match machine.role {
-            Role::ControlPlane => control_planes.push(machine.name.to_string()),
-            Role::Worker => workers.push(machine.name.to_string()),
-            Role::None => continue,
-        }
-        let mut spec = Map::new();
-        match (own.get("ip").and_then(Value::as_str).filter(|ip| *ip != "auto"), &machine.ssh.host) {
-            (Some(ip), _) if !ip.contains(',') => drop(spec.insert("ipAddress".to_owned(), ip.into())),
-            (_, Some(host)) => drop(spec.insert("hostname".to_owned(), host.as_str().into())),
-            (_, None) => {}
-        }
-        if spec.contains_key("ipAddress") {
-            own.remove("ip");
-        }
-        let own = Value::Object(own);
-        named(&own, &format!("clusters.{name}.members.{}", machine.member), &mut files);
-        spec.insert("configuration".to_owned(), own);
-        machines.push(object(Kind::Machine, machine.name.as_str(), namespace, &spec.into()));
+    let mut spec = match to.repository {
+        Some(repository) => repository.clone(),
+        None => json!({ "configuration": configuration(document, name)? }),
+    };
+    let mut all: Vec<&Machine> = cluster.machines.values().map(AsRef::as_ref).collect();
+    all.sort_by_key(|machine| machine.name != cluster.ha.first_server);
+    let of =
+        |role| -> Vec<&str> { all.iter().filter(|it| it.role == role).map(|it| it.name.as_str()).collect() };
+    let (control_planes, workers) = (of(Role::ControlPlane), of(Role::Worker));
+    spec["controlPlane"] = json!({ "machines": control_planes });
+    spec["dataPlane"] = json!({ "machines": workers });
+    let machine = |machine: &&Machine| {
+        object(Kind::Machine, machine.name.as_str(), to.namespace, &reached(cluster, machine, to))
+    };
+    let described = Described {
+        machines: all.iter().map(machine).collect(),
+        cluster: object(Kind::KubernetesCluster, name, to.namespace, &spec),
+        status: json!({ "selectedControlPlaneMachines": control_planes, "selectedDataPlaneMachines": workers }),
+    };
+    let differences = differences(&described, cluster, to.repository.map(|_| document.clone()));
+    if differences.is_empty() { Ok(described) } else { Err(Unfit::Differs(differences)) }
+}
+
+/// The configuration of one cluster, as `spec.configuration` has it.
+fn configuration(document: &Value, name: &str) -> Result<Value, Unfit> {
+    let mut configuration = document.clone();
+    let clusters = configuration.as_object_mut().and_then(|all| all.remove("clusters")).unwrap_or_default();
+    let mut settings = clusters[name].clone();
+    convert::leave_secrets_to_operator(&mut settings);
+    let mut files = Vec::new();
+    for (value, path) in [(&mut configuration, String::new()), (&mut settings, format!("clusters.{name}"))] {
+        take_files(value, &path, &mut files);
     }
-    named(&Value::Object(configuration.clone()), "", &mut files);
-    named(&Value::Object(settings.clone()), &format!("clusters.{name}"), &mut files);
-    if !files.is_empty() {
-        return Err(files);
+    configuration["cluster"] = settings;
+    if files.is_empty() { Ok(configuration) } else { Err(Unfit::Files(files)) }
+}
+
+/// Removes the files to log in with, because machines accept the deploy key, and finds other keys whose value is a path.
+fn take_files(value: &mut Value, path: &str, files: &mut Vec<String>) {
+    match value {
+        Value::String(text) if text.starts_with("./") || text.starts_with("../") => {
+            files.push(path.to_owned());
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| take_files(item, path, files)),
+        Value::Object(map) => {
+            if path.ends_with(".ssh") {
+                map.retain(|key, _| key != "keyFile" && key != "passwordFile");
+            }
+            for (key, value) in map {
+                take_files(value, format!("{path}.{key}").trim_start_matches('.'), files);
+            }
+        }
+        Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
-    configuration.insert("cluster".to_owned(), settings.into());
-    let spec = json!({
-        "controlPlane": { "machines": control_planes },
-        "dataPlane": { "machines": workers },
-        "configuration": configuration,
-    });
-    Ok(Described { machines, cluster: object(Kind::KubernetesCluster, name, namespace, &spec) })
+}
+
+/// The spec of a Machine: how it is reached, wherever the configuration says that.
+fn reached(cluster: &Cluster, machine: &Machine, to: &Destination<'_>) -> Value {
+    let mut spec = json!({ "sshUser": machine.ssh.user, "sshKeySecretRef": { "name": key_secret(cluster) } });
+    let mut ssh = Map::new();
+    match (machine.ip, &machine.ssh.host) {
+        (Some(ip), Some(host)) if *host == ip.to_string() => spec["ipAddress"] = json!(ip),
+        (_, host) => spec["hostname"] = json!(host),
+    }
+    if let Some(key) = machine.ssh.host_key.as_ref().or(to.host_keys.get(&machine.name)) {
+        spec["hostKey"] = json!(key);
+    }
+    ssh.extend((machine.ssh.port != 22).then(|| ("port".to_owned(), json!(machine.ssh.port))));
+    ssh.extend(machine.ssh.jump.as_ref().map(|jump| ("jump".to_owned(), json!(jump))));
+    if !ssh.is_empty() {
+        spec["configuration"] = json!({ "ssh": ssh });
+    }
+    spec
+}
+
+/// How the cluster that the operator makes of the resources differs from this one, apart from how it logs in and keeps secrets.
+fn differences(described: &Described, cluster: &Cluster, base: Option<Value>) -> Vec<String> {
+    let machines =
+        described.machines.iter().filter_map(|it| serde_json::from_value::<super::Machine>(it.clone()).ok());
+    let machines = machines.map(|machine| (machine.metadata.name.clone(), machine)).collect();
+    let mut resource = described.cluster.clone();
+    resource["status"] = described.status.clone();
+    let resource: KubernetesCluster = serde_json::from_value(resource).unwrap_or_default();
+    let claim = assign(&[&resource], &machines, &BTreeSet::new()).into_values().next().unwrap_or_default();
+    let bytes = match convert::cluster(&resource, &claim, &machines, base) {
+        Ok(document) => document.to_string().into_bytes(),
+        Err(refusals) => return refusals.iter().map(ToString::to_string).collect(),
+    };
+    let fleet = input::load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]).fleet;
+    let after = fleet.and_then(|mut fleet| fleet.clusters.remove(&cluster.name));
+    let comparable = |machine: &Machine| {
+        let mut machine = machine.clone();
+        (machine.ssh.key_file, machine.ssh.password_file, machine.ssh.host_key) = (None, None, None);
+        serde_json::to_value(machine).unwrap_or_default()
+    };
+    let differs = |machine: &Machine| {
+        let Some(other) = after.as_ref().and_then(|after| after.machines.get(&machine.name)) else {
+            return Some(format!(
+                "{} would be left out: it is neither a control plane nor a worker",
+                machine.name
+            ));
+        };
+        let (before, after) = (comparable(machine), comparable(other));
+        let key = before.as_object()?.keys().find(|key| before[*key] != after[*key])?;
+        Some(format!("{}: `{key}` would be {} instead of {}", machine.name, after[key], before[key]))
+    };
+    cluster.machines.values().filter_map(|machine| differs(machine)).collect()
 }
 
 fn object(kind: Kind, name: &str, namespace: &str, spec: &Value) -> Value {
@@ -82,17 +179,4 @@ fn object(kind: Kind, name: &str, namespace: &str, spec: &Value) -> Value {
         "metadata": { "name": name, "namespace": namespace },
         "spec": spec,
     })
-}
-
-/// Finds keys whose value is a path in the directory of the configuration.
-fn named(value: &Value, path: &str, files: &mut Vec<String>) {
-    let below = |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
-    match value {
-        Value::String(text) if text.starts_with("./") || text.starts_with("../") => {
-            files.push(path.to_owned());
-        }
-        Value::Array(items) => items.iter().for_each(|item| named(item, path, files)),
-        Value::Object(map) => map.iter().for_each(|(key, value)| named(value, &below(key), files)),
-        Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
-    }
 }

@@ -108,7 +108,7 @@ fn binding(settings: &Settings, namespace: &str, role: &str) -> Value {
 }
 
 fn deployment(settings: &Settings) -> Value {
-    let mut arguments = vec!["operator".to_owned(), "run".to_owned()];
+    let mut arguments = ["operator", "run", "--collect-garbage=24h"].map(str::to_owned).to_vec();
     arguments.extend(settings.watched.iter().map(|namespace| format!("--watch={namespace}")));
     arguments.extend(settings.git_repo.iter().map(|repo| format!("--default-git-repo={repo}")));
     arguments.extend([format!("--health=[::]:{HEALTH}"), format!("--metrics=[::]:{METRICS}")]);

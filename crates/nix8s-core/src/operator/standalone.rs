@@ -160,6 +160,10 @@ pub fn document(
             "clusters": { name.as_str(): { "version": VERSION, "members": members } },
         }),
     );
+    // Deleting the object approves `onRemoveFlake`.
+    if configuration.is_leaving() {
+        lay(&mut document, json!({ "policy": { "interrupt": true } }));
+    }
     convert::accepted(document, name)
 }
 

@@ -3,6 +3,7 @@
 mod machine;
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
@@ -19,6 +20,7 @@ use super::kubernetes_cluster::Machines;
 use super::kubernetes_cluster::Phase;
 use super::kubernetes_cluster::PlanStatus;
 use crate::effect::Cause;
+use crate::effect::Effect;
 use crate::effect::ResolvedBy;
 use crate::lifecycle::Stage;
 use crate::plan::Plan;
@@ -26,6 +28,7 @@ pub use machine::MachineObservation;
 pub use machine::REACHABLE;
 pub use machine::applied;
 pub use machine::machine;
+pub use machine::unchecked;
 
 /// What is known of a cluster.
 #[derive(Debug, Clone, Default)]
@@ -60,6 +63,10 @@ pub fn cluster(
         observed_generation: generation,
         selected_control_plane_machines: claim.control_planes.machines.clone(),
         selected_data_plane_machines: claim.workers.machines.clone(),
+        applied_machines: claim
+            .machines()
+            .map(|it| (it.clone(), configuration_name(&cluster.metadata.name, it)))
+            .collect(),
         ..before.clone()
     };
     if seen.has_kubeconfig {
@@ -77,6 +84,11 @@ pub fn cluster(
     status.phase = phase(cluster, &status, seen);
     status.conditions = update(&before.conditions, findings(cluster, claim, &status, seen), generation, now);
     status
+}
+
+/// The name of the NixosConfiguration of a cluster's machine.
+pub fn configuration_name(cluster: &str, machine: &str) -> String {
+    format!("{cluster}-{machine}")
 }
 
 fn count(chosen: &Chosen, stages: &BTreeMap<String, Stage>) -> Machines {
@@ -173,6 +185,7 @@ fn findings(
         control,
         data,
         up_to_date(seen),
+        rolling_out(seen),
         Finding::new("Paused", paused, pause.0, pause.1),
         Finding::new("Deleting", cluster.is_leaving(), leaves.0, leaves.1),
     ];
@@ -279,6 +292,22 @@ fn up_to_date(seen: &ClusterSeen) -> Finding {
     Finding::new("UpToDate", false, "Changing", message)
 }
 
+/// Whether members are getting another system.
+fn rolling_out(seen: &ClusterSeen) -> Finding {
+    let Some(plan) = &seen.plan else {
+        return Finding::new("RollingOut", Truth::Unknown, "NotCheckedYet", "");
+    };
+    let switched = plan.steps.iter().filter_map(|step| match &step.effect {
+        Effect::Switch { machine, .. } => Some(machine.as_str()),
+        _ => None,
+    });
+    let updating =
+        seen.stages.iter().filter(|(_, stage)| **stage == Stage::Updating).map(|(name, _)| name.as_str());
+    let names: Vec<&str> = switched.chain(updating).collect::<BTreeSet<_>>().into_iter().collect();
+    let reason = if names.is_empty() { "NotRollingOut" } else { "RollingOut" };
+    Finding::new("RollingOut", !names.is_empty(), reason, names.join(", "))
+}
+
 /// Whether machines are joining or leaving.
 fn scaling(claim: &Claim, seen: &ClusterSeen) -> [Finding; 2] {
     if seen.plan.is_none() {
@@ -322,7 +351,15 @@ mod tests {
             cluster(&KubernetesCluster::default(), &Claim::default(), &ClusterSeen::default(), at(0));
         assert_eq!(status.phase, Some(Phase::Provisioning));
         let of = |kind: &str| status.conditions.iter().find(|condition| condition.kind == kind).unwrap();
-        for kind in ["Ready", "Available", "ControlPlaneReady", "DataPlaneReady", "UpToDate", "ScalingUp"] {
+        for kind in [
+            "Ready",
+            "Available",
+            "ControlPlaneReady",
+            "DataPlaneReady",
+            "UpToDate",
+            "RollingOut",
+            "ScalingUp",
+        ] {
             assert_eq!(of(kind).status, Truth::Unknown, "{kind}");
         }
         assert!(status.conditions.iter().all(|condition| !condition.reason.is_empty()));

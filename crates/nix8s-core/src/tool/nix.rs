@@ -115,6 +115,11 @@ pub fn evaluated(stdout: &str) -> Result<BTreeMap<MachineName, System>, NotUnder
     json("nix eval", stdout)
 }
 
+/// Deletes what nothing refers to from the store, and prints how much that was.
+pub fn collect_garbage() -> Command {
+    Command::here(["nix-store", "--gc"], Duration::from_secs(3600))
+}
+
 /// Options for a Nix in which flakes are not enabled.
 pub(super) const FLAKES: [&str; 2] = ["--extra-experimental-features", "nix-command flakes"];
 

@@ -15,15 +15,27 @@ use super::error_message::permanent;
 use super::json;
 use super::on_node::report::PublicKey;
 use crate::model::ClusterName;
+use crate::model::Machine;
 use crate::model::MachineName;
 use crate::redacted::Redacted;
 use crate::secret::NoSecret;
 use crate::secret::Secret;
 use crate::secret::delivery::File;
+use crate::secret::delivery::HOST_KEY;
 
 /// Lists the secrets and whether they exist.
 pub fn check(cluster: &ClusterName) -> Command {
     Command::here(["nix8s", "-o", "json", "secrets", "check", cluster.as_str()], SHORT)
+}
+
+/// Prints the public key of a private one.
+pub fn public_key(file: &str) -> Command {
+    Command::here(["ssh-keygen", "-y", "-P", "", "-f", file], SHORT)
+}
+
+/// Prints the public host key of a machine.
+pub fn host_key(machine: &Machine) -> Command {
+    Command::on(machine, ["cat".to_owned(), format!("/{HOST_KEY}.pub")], SHORT)
 }
 
 /// What [`check`] prints.

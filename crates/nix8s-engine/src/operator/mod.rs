@@ -4,5 +4,6 @@ pub mod lease;
 pub mod mirrored;
 pub mod requests;
 pub mod resources;
+mod retry;
 pub mod state;
 mod watch;

@@ -226,22 +226,21 @@ impl Resources {
             .map(|secret| secret.data.unwrap_or_default().into_iter().map(|(k, v)| (k, text(v))).collect()))
     }
 
-    /// Writes a Secret that belongs to an object, and goes with it.
+    /// Writes a Secret. If it has an owner, it goes with that.
     ///
     /// # Errors
     /// When the API server refuses.
     pub async fn set_secret(
         &self,
-        owner: About<'_>,
-        name: &str,
+        (namespace, name): (&str, &str),
+        owner: Option<About<'_>>,
         data: &BTreeMap<String, Redacted>,
     ) -> Result<(), KubeError> {
-        let namespace = &owner.metadata.namespace;
         let bytes = |value: &Redacted| ByteString(value.expose().as_bytes().to_vec());
         let secret = Secret {
             metadata: ObjectMeta {
                 name: Some(name.to_owned()),
-                owner_references: Some(vec![owned_by(owner)]),
+                owner_references: owner.map(|owner| vec![owned_by(owner)]),
                 ..ObjectMeta::default()
             },
             data: Some(data.iter().map(|(key, value)| (key.clone(), bytes(value))).collect()),

@@ -26,6 +26,7 @@ use super::resources::About;
 use super::resources::Resources;
 use super::resources::in_time;
 use super::resources::owned_by;
+use super::retry::patiently;
 use crate::port::KubeError;
 use crate::real::failure;
 use crate::state::dir::Durability;
@@ -121,10 +122,10 @@ pub struct Opening {
     pub roots: Vec<Root>,
 }
 
-/// Writes the state of a cluster that has none there yet, from the directory on disk.
+/// Writes the state of a cluster from the directory on disk, in place of what an interrupted push has left.
 ///
 /// # Errors
-/// When there is some, or the API server does not take it.
+/// When the API server does not take it.
 pub async fn push(opening: Opening) -> io::Result<()> {
     let Opening { resources, runtime, owner, writer, roots } = opening;
     let log = roots.first().map(|root| root.path.join(layout::LOG));
@@ -134,7 +135,17 @@ pub async fn push(opening: Opening) -> io::Result<()> {
         Some(Err(error)) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Some(lines) => lines?,
     };
-    // Creating the first Secret fails if there is one.
+    let api = Api::<Secret>::namespaced(kept.resources.client.clone(), &kept.owner.1.namespace);
+    for what in ["log", "files"] {
+        let mut left = Vec::new();
+        while let Some(secret) = kept.read(&kept.name(what, left.len() + 1)).await? {
+            left.extend(secret.metadata.name);
+        }
+        for name in left.iter().rev() {
+            kept.resources.release_secret(&kept.owner.1.namespace, name).await.map_err(io::Error::other)?;
+            in_time(api.delete(name, &Default::default())).await.map_err(|error| failed(name, &error))?;
+        }
+    }
     let first = kept.replace(kept.new_secret("log", 1), |_| {}).await?;
     let mut written = Written { log: Some(first), number: 1, ..Written::default() };
     kept.put(&mut written, &lines).await
@@ -320,7 +331,7 @@ impl SavedState {
 
     async fn read(&self, name: &str) -> io::Result<Option<Secret>> {
         let api = Api::<Secret>::namespaced(self.resources.client.clone(), &self.owner.1.namespace);
-        let found = in_time(api.get_opt(name)).await.map_err(|error| failed(name, &error))?;
+        let found = patiently(|| in_time(api.get_opt(name))).await.map_err(|error| failed(name, &error))?;
         let uid = &self.owner.1.uid;
         // After a restore of the operator's cluster from a backup, it may have no owner.
         let is_managed = |secret: &Secret| {
@@ -354,8 +365,18 @@ impl SavedState {
         secret.metadata.owner_references = Some(vec![owner]);
         secret.metadata.finalizers = Some(vec![KEPT.to_owned()]);
         let name = secret.metadata.name.clone().unwrap_or_default();
-        let replaced = self.resources.replace_secret(&self.owner.1.namespace, &secret).await;
-        replaced.map_err(|error| failed(&name, &error))
+        match patiently(|| self.resources.replace_secret(&self.owner.1.namespace, &secret)).await {
+            // An earlier attempt may have been carried out although its answer was lost.
+            Err(error) if is_conflict(&error) => {
+                let content =
+                    |it: &Secret| (it.metadata.annotations.clone(), it.data.clone().unwrap_or_default());
+                self.read(&name)
+                    .await?
+                    .filter(|there| content(there) == content(&secret))
+                    .ok_or_else(|| failed(&name, &error))
+            }
+            replaced => replaced.map_err(|error| failed(&name, &error)),
+        }
     }
 
     fn new_secret(&self, what: &str, number: usize) -> Secret {
@@ -439,6 +460,10 @@ impl SavedState {
     }
 }
 
+fn is_conflict(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.code == 409)
+}
+
 fn is_full(secret: &Secret) -> bool {
     secret.metadata.annotations.as_ref().is_some_and(|annotations| annotations.contains_key(FULL))
 }
@@ -453,7 +478,7 @@ fn content<'a>(secret: &'a Secret, key: &str) -> &'a [u8] {
 }
 
 fn failed(name: &str, error: &kube::Error) -> io::Error {
-    let is_other = matches!(error, kube::Error::Api(status) if status.code == 409);
-    let why = if is_other { "another instance has written it".to_owned() } else { failure::chain(error) };
+    let why =
+        if is_conflict(error) { "another instance has written it".to_owned() } else { failure::chain(error) };
     io::Error::other(format!("the state in the Secret {name} could not be used: {why}"))
 }

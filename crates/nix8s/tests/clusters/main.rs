@@ -27,7 +27,6 @@ mod node;
 mod object_speed;
 #[path = "../hosts/place.rs"]
 mod place;
-mod pod;
 mod real;
 mod recovery;
 mod removal;

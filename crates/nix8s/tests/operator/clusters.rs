@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use nix8s_lab::Lab;
 
 use crate::Management;
+use crate::faults;
 
 const PROD: &str = "kubernetesclusters/prod";
 
@@ -38,10 +39,11 @@ spec:
 }
 
 #[test]
-fn a_cluster_becomes_ready_scales_and_releases_its_machines() {
+fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_server_is_unreliable() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(management) = Management::install(&lab) else { return };
-    let _operator = management.operator("one");
+    let _proxy = faults::proxy(&management);
+    let _operator = management.operator_at(faults::PROXY, "one", &["--simulate", "--pace", "30"]);
     management.apply(&machines()).unwrap();
     management.apply(&cluster(2)).unwrap();
     management.wait_until(PROD, r#".status.phase == "Ready""#);
@@ -64,6 +66,10 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines() {
     management
         .wait_until(PROD, r#".status | .phase == "Ready" and .dataPlaneReady == "2/2" and .plan == null"#);
 
+    assert_eq!(installations(&management), 6);
+    let refused = management.script("cut -d ' ' -f 1 proxy.txt | sort --unique");
+    assert!(["429", "500"].iter().all(|status| refused.contains(status)), "{refused}");
+
     management.kubectl(&["delete", "kcluster/prod", "--timeout=170s"]).unwrap();
     management.wait_until("machines/w1", ".status | .claimedBy == null and (.hasConfiguration | not)");
     // What belonged to it goes with it.
@@ -71,7 +77,7 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines() {
 }
 
 #[test]
-fn another_instance_goes_on_where_the_first_one_died() {
+fn n_16_another_instance_goes_on_where_the_first_one_died() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(management) = Management::install(&lab) else { return };
     let first = management.operator("one");
@@ -88,14 +94,17 @@ fn another_instance_goes_on_where_the_first_one_died() {
     std::fs::copy(from, to).unwrap();
     management.wait_until(PROD, r#".status.phase == "Ready""#);
 
-    // Every machine was installed once.
+    assert_eq!(installations(&management), 5);
+}
+
+/// How many installations the event log has.
+fn installations(management: &Management<'_>) -> usize {
     let events = management.script(
         r#"for number in 1 2 3 4 5 6 7 8 9; do
              kubectl get secret "prod-nix8s-log-$number" --output=jsonpath='{.data.events\.jsonl}' 2> /dev/null | base64 -d
            done"#,
     );
-    let installed = events.lines().filter(|line| line.contains(r#""done":{"effect":{"install":"#)).count();
-    assert_eq!(installed, 5, "{events}");
+    events.lines().filter(|line| line.contains(r#""done":{"effect":{"install":"#)).count()
 }
 
 #[test]

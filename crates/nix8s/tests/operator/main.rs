@@ -4,14 +4,18 @@
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
 mod clusters;
+mod faults;
+mod git;
 mod many;
 mod older;
-mod real;
+mod pod;
+mod push;
 mod resources;
 mod system;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::PathBuf;
 use std::process::Child;
 use std::process::Command;
 use std::process::Stdio;
@@ -119,19 +123,36 @@ impl<'lab> Management<'lab> {
 
     /// Starts an instance of the operator with the account of its manifests, and a directory of its own.
     fn operator_with(&self, name: &str, flags: &[&str]) -> Operator {
+        self.operator_at(&format!("https://{}:6443", self.server.address()), name, flags)
+    }
+
+    /// Starts an instance that reaches the API server at this address.
+    fn operator_at(&self, server: &str, name: &str, flags: &[&str]) -> Operator {
         let token = self.kubectl(&["create", "token", "nix8s-operator", "--namespace=nix8s-system"]).unwrap();
         let admin = fs::read_to_string(self.server.kubeconfig()).unwrap();
         let user = admin.lines().find(|line| line.contains("client-certificate-data")).unwrap();
         let own = admin.replace(user, &format!("  user: {{ token: {} }}", token.trim()));
         let file = self.lab.home().join(format!("{name}.kubeconfig"));
-        fs::write(&file, own).unwrap();
+        fs::write(&file, own.replace(&format!("https://{}:6443", self.server.address()), server)).unwrap();
         let log = fs::File::create(self.lab.home().join(format!("{name}.log"))).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_nix8s"));
+        let mut command = Command::new(self.program());
         command.args(flags).args(["operator", "run", "--health", "127.0.0.1:0", "--instance", name]);
         command.env("KUBECONFIG", file).env("NIX8S_STATE_DIR", self.lab.home().join(name));
         let mut command = self.lab.operator(&command);
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         Operator { process: command.spawn().unwrap() }
+    }
+
+    /// The program of the tests, or for measurements the one that `NIX8S_PROGRAM` names.
+    fn program(&self) -> PathBuf {
+        let Some(other) = std::env::var_os("NIX8S_PROGRAM") else {
+            return env!("CARGO_BIN_EXE_nix8s").into();
+        };
+        let copy = self.lab.home().join("nix8s");
+        if !copy.exists() {
+            fs::copy(other, &copy).unwrap();
+        }
+        copy
     }
 
     fn wait_until(&self, object: &str, filter: &str) {

@@ -1,12 +1,10 @@
 //! The system of a machine that belongs to no cluster: from a Git repository onto a host with a real systemd, sshd and Nix.
 
-use std::process::Command;
-use std::process::Stdio;
-
 use nix8s_lab::Lab;
 
 use crate::Management;
-use crate::Operator;
+use crate::git;
+use crate::git::HTTP;
 
 /// A flake that knows nothing of nix8s. Its systems are those of the lab's toy NixOS (docs/lab.md).
 const FLAKE: &str = r#"{
@@ -34,25 +32,14 @@ const FLAKE: &str = r#"{
 }
 "#;
 
-/// Makes the repository with a tag for each release, and serves it.
-pub const SERVE: &str = r#"
-cd "$HOME/flake"
-git init --quiet --initial-branch=main
-git config user.name lab; git config user.email lab@example.com
-for release in 26.05 26.11; do
-  echo "\"$release\"" > release.nix
-  git add --all; git commit --quiet --message "$release"; git tag "v$release"
-done
-exec git daemon --base-path="$HOME" --export-all --listen=127.0.0.1 --reuseaddr
-"#;
-
 fn configuration(reference: &str) -> String {
     format!(
         "apiVersion: nio.homystack.com/v1alpha1
 kind: NixosConfiguration
 metadata: {{ name: web }}
 spec:
-  gitRepo: git://127.0.0.1/flake
+  gitRepo: {HTTP}
+  credentialsRef: {{ name: git-http }}
   ref: {reference}
   flake: '#web'
   onRemoveFlake: '#minimal'
@@ -64,18 +51,26 @@ spec:
     )
 }
 
+/// N-01, C-04: every new commit installed the machine again.
 #[test]
-fn a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one() {
+fn n_01_c_04_a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one() {
     let Some(lab) = Lab::start_or_skip(&["m1"]) else { return };
     let Some(management) = Management::install(&lab) else { return };
     std::fs::write(lab.flake("{}").join("flake.nix"), FLAKE).unwrap();
-    let mut serve = lab.operator(Command::new("sh").args(["-euc", SERVE]));
-    let _git = Operator { process: serve.stdin(Stdio::null()).stderr(Stdio::null()).spawn().unwrap() };
+    let _git = git::serve(&lab);
+    for release in ["26.05", "26.11"] {
+        std::fs::write(lab.home().join("flake/release.nix"), format!("{release:?}")).unwrap();
+        git::tag(&lab, &format!("v{release}"));
+    }
     let _operator = management.operator_with("real", &[]);
     let host = lab.host("m1");
     management.add_keys();
     management.apply(&management.machine("m1", &host)).unwrap();
     management.apply(&configuration("v26.05")).unwrap();
+    let lacks =
+        r#".status.conditions[]? | .message | contains("spec.credentialsRef") and contains("git-http")"#;
+    management.wait_until("nixosconfigurations/web", lacks);
+    management.script(git::CREDENTIALS);
     let applied = r#".status.conditions[]? | select(.type == "Applied") | .status == "True""#;
     management.wait_until("nixosconfigurations/web", applied);
     assert!(host.read("/etc/os-release").unwrap().contains("26.05"));
@@ -87,11 +82,23 @@ fn a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one() {
     management.apply(&configuration("v26.11")).unwrap();
     management.wait_until(
         "nixosconfigurations/web",
+        r#".status.conditions[]? | .message | contains("interrupt/m1")"#,
+    );
+    management.kubectl(&["annotate", "nixconf/web", "nix8s.io/approve=interrupt/m1"]).unwrap();
+    management.wait_until(
+        "nixosconfigurations/web",
         &format!(r#"({applied}) and .status.appliedCommit != "{first}""#),
     );
     assert!(host.read("/etc/os-release").unwrap().contains("26.11"));
     assert_eq!(host.read("/var/lib/nix8s/identity.json").unwrap(), mark);
 
+    // N-12: it was deleted although its machine did not answer, which then counted as configured for ever.
+    host.sh("systemctl stop ssh");
+    management.kubectl(&["annotate", "nixconf/web", "nix8s.io/approve-"]).unwrap();
+    management.kubectl(&["delete", "nixconf/web", "--wait=false"]).unwrap();
+    let is_stuck = r#".status.conditions[]? | select(.type == "Applied") | .status != "True" and (.message | contains("m1"))"#;
+    management.wait_until("nixosconfigurations/web", is_stuck);
+    host.sh("systemctl start ssh");
     management.kubectl(&["delete", "nixconf/web", "--timeout=170s"]).unwrap();
     let system = host.run(&["readlink", "/run/current-system"]).stdout;
     assert!(system.contains("nixos-system-minimal"), "{system}");

@@ -83,6 +83,16 @@ pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Tim
     status
 }
 
+/// The status of a machine that has not been asked yet. What an earlier instance found stays.
+pub fn unchecked(machine: &Machine, now: Timestamp) -> MachineStatus {
+    let mut status = machine.status.clone();
+    if status.conditions.is_empty() {
+        let finding = Finding::new(REACHABLE, Truth::Unknown, "NotCheckedYet", "");
+        status.conditions = update(&[], vec![finding], machine.metadata.generation, now);
+    }
+    status
+}
+
 /// The condition that says whether a machine answers.
 pub const REACHABLE: &str = "Reachable";
 

@@ -13,13 +13,9 @@ use nix8s_core::operator::condition::update;
 use nix8s_core::operator::nixos_configuration::LocalRef;
 use nix8s_core::operator::nixos_configuration::NixosConfigurationSpec;
 use nix8s_core::operator::nixos_configuration::NixosConfigurationStatus;
+use nix8s_core::operator::status::configuration_name;
 use serde_json::Value;
 use serde_json::json;
-
-/// The name of a machine's configuration.
-pub fn name(cluster: &str, machine: &str) -> String {
-    format!("{cluster}-{machine}")
-}
 
 /// What the configuration of a machine says.
 pub fn spec(cluster: &KubernetesCluster, machine: &str) -> NixosConfigurationSpec {
@@ -47,7 +43,7 @@ pub fn object(cluster: &KubernetesCluster, machine: &str, role: &str) -> Value {
         "apiVersion": format!("{}/{VERSION}", row.group),
         "kind": row.kind,
         "metadata": {
-            "name": name(&metadata.name, machine),
+            "name": configuration_name(&metadata.name, machine),
             "namespace": metadata.namespace,
             "labels": { CLUSTER_LABEL: metadata.name, ROLE_LABEL: role },
             "ownerReferences": [{

@@ -7,14 +7,13 @@ use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
+use nix8s_core::operator::status::configuration_name;
 use nix8s_engine::operator::requests::Requests;
 use nix8s_engine::progress::Progress;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
-
-use super::children;
 
 /// Names and values of labels.
 pub type Labels = Vec<(&'static str, String)>;
@@ -142,7 +141,7 @@ impl Counts {
         let Some(machine) = step.effect.machine().filter(|_| SYSTEMS.contains(&kind_of_step)) else { return };
         let machine = machine.to_string();
         let configuration = match kind {
-            Kind::KubernetesCluster => children::name(&owner.name, &machine),
+            Kind::KubernetesCluster => configuration_name(&owner.name, &machine),
             Kind::NixosConfiguration | Kind::Machine => owner.name.clone(),
         };
         let place = ("namespace", owner.namespace.as_str());
@@ -236,7 +235,7 @@ mod tests {
     use crate::report::sample;
 
     #[test]
-    fn the_systems_of_a_clusters_machines_are_counted() {
+    fn n_14_the_systems_of_a_clusters_machines_are_counted() {
         let counts = Counts::new(Requests::default());
         let owner =
             Metadata { name: "prod".to_owned(), namespace: "default".to_owned(), ..Metadata::default() };

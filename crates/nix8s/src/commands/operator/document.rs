@@ -12,6 +12,8 @@ use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::standalone;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::syntax::json::lay;
+use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use serde_json::Value;
 use serde_json::json;
@@ -24,6 +26,7 @@ use super::order::Wanted;
 use super::project;
 use super::project::Workspace;
 use crate::commands::Cx;
+use crate::commands::identity;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Global;
@@ -64,7 +67,8 @@ fn of_cluster(
     let Order { machines, keys, .. } = order;
     let (mut more, mut base, mut commit) = (BTreeMap::new(), None, None);
     let mut place = workspace.place(order.subdir())?;
-    // A cluster is taken down also when its repository is gone.
+    // A cluster is taken down also when its repository is gone, by the last configuration that came from there.
+    let last = workspace.state.join(&cluster.metadata.name).join("repository.json");
     if let Some(repository) = order.repository.as_ref().filter(|_| !cluster.is_leaving()) {
         let found = check_out(repository)?;
         place = found.place;
@@ -73,11 +77,15 @@ fn of_cluster(
         project::write(&place, &json!({}), &more, keys)?;
         repository.show(&place, &["cluster.nix"])?;
         flake::lock(repository, &place)?;
-        base = Some(evaluated(workspace, global, &place, project::own)?);
+        let found = evaluated(workspace, global, &place, project::own)?;
+        remember(&last, &found)?;
+        base = Some(found);
+    } else if cluster.is_leaving() {
+        base = std::fs::read(&last).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
     }
     match convert::cluster(cluster, claim, machines, base) {
         Ok(document) => {
-            project::write(&place, &document, &more, keys)?;
+            project::write(&place, &with_secrets(document, workspace, global, order)?, &more, keys)?;
             Ok(Ok(Written { place, commit }))
         }
         Err(refusals) => Ok(Err(refusals)),
@@ -117,11 +125,38 @@ fn of_system(
     }
     match standalone::document(configuration, machines, base) {
         Ok(document) => {
-            project::write(&place, &document, &BTreeMap::new(), keys)?;
+            project::write(
+                &place,
+                &with_secrets(document, workspace, global, order)?,
+                &BTreeMap::new(),
+                keys,
+            )?;
             Ok(Ok(Written { place, commit }))
         }
         Err(refusals) => Ok(Err(refusals)),
     }
+}
+
+/// A document that says where the operator keeps the secrets.
+fn with_secrets(
+    mut document: Value,
+    workspace: &Workspace,
+    global: &Global,
+    order: &Order,
+) -> Result<Value, CliError> {
+    if !global.simulate {
+        let (name, recipient) =
+            (&order.metadata().name, identity::ensure_at(workspace.identity.clone())?.recipient);
+        let secrets = json!({ "file": workspace.secrets_of(name), "recipients": [recipient] });
+        lay(&mut document, json!({ "clusters": { name: { "secrets": secrets } } }));
+    }
+    Ok(document)
+}
+
+fn remember(path: &Path, document: &Value) -> Result<(), CliError> {
+    file::replace(&[(path.to_owned(), document.to_string().as_bytes())], Durability::PageCache).map_err(
+        |error| CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error),
+    )
 }
 
 /// Checks out the commit that a reference names now, unless it is there.

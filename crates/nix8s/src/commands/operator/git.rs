@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 use std::io::Read;
 use std::os::unix::process::CommandExt as _;
+use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 use std::process::Child;
@@ -106,10 +107,34 @@ impl Repository {
         };
         file::make_directory(directory).map_err(failed)?;
         self.run(directory, &["init", "--quiet"], ASK)?;
+        // Until this commit is accepted, the directory has none.
+        fs::write(&mark, "").map_err(failed)?;
         self.fetch(commit, directory)?;
         self.run(directory, &["checkout", "--quiet", "--force", "--detach", commit], ASK)?;
+        self.refuse_links_out(directory)?;
         fs::write(&mark, format!("{place} {commit}")).map_err(failed)?;
         Ok(true)
+    }
+
+    /// Refuses a commit with a link that leads out of it, to the secrets of other clusters for example, and removes the link.
+    fn refuse_links_out(&self, directory: &Path) -> Result<(), CliError> {
+        let files = self.run(directory, &["ls-files", "--stage", "-z"], ASK)?;
+        let links =
+            files.split('\0').filter_map(|file| Some(file.strip_prefix("120000 ")?.split_once('\t')?.1));
+        let root = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
+        let is_inside = |link: &&str| match root.join(link).canonicalize() {
+            Ok(target) => target.starts_with(&root),
+            // Its target may appear later.
+            Err(_) => fs::read_link(root.join(link))
+                .is_ok_and(|to| to.components().all(|it| matches!(it, Component::Normal(_)))),
+        };
+        let out: Vec<&str> = links.filter(|link| !is_inside(link)).collect();
+        if out.is_empty() {
+            return Ok(());
+        }
+        out.iter().for_each(|link| drop(fs::remove_file(root.join(link))));
+        let message = format!("{} has links that lead out of it: {}", self.address(), out.join(", "));
+        Err(CliError::new(ErrorKind::Configuration, message).hint("Remove them from the repository."))
     }
 
     /// Fetches a commit. Over plain SSH, many servers only give what a branch or a tag names, and its history.
@@ -307,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn n_08_exactly_the_reference_is_checked_out() {
+    fn n_08_n_15_exactly_the_reference_is_checked_out() {
         let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let head = repository(from.path());
         let tag = Repository { reference: Some("v1".to_owned()), ..head.clone() };
@@ -342,6 +367,22 @@ mod tests {
         repository.restore(to.path(), &["one".to_owned(), "new".to_owned()]).unwrap();
         assert_eq!(fs::read_to_string(to.path().join("one")).unwrap(), "one");
         assert!(!to.path().join("new").exists());
+    }
+
+    #[test]
+    fn a_link_that_leads_out_of_a_repository_is_refused() {
+        for (target, is_accepted) in
+            [("one", true), ("later", true), ("/etc/passwd", false), ("..", false), ("../identity", false)]
+        {
+            let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            std::os::unix::fs::symlink(target, from.path().join("link")).unwrap();
+            let repository = repository(from.path());
+            let commit = repository.commit(from.path()).unwrap();
+            for _ in 0..2 {
+                assert_eq!(repository.check_out(&commit, to.path()).is_ok(), is_accepted, "{target}");
+            }
+            assert_eq!(to.path().join("link").is_symlink(), is_accepted, "{target}");
+        }
     }
 
     #[test]

@@ -87,6 +87,11 @@ impl Keeper {
         }
     }
 
+    /// Whether its last plan had no steps, and is for the current order.
+    pub fn is_idle(&self) -> bool {
+        self.board.get().steps == 0 && !lock(&self.report).is_outdated
+    }
+
     /// Asks it to end after the steps that run.
     pub fn stop(&self) {
         if !self.is_stopped() {

@@ -13,13 +13,13 @@ use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
 use nix8s_core::operator::machine::MachineStatus;
+use nix8s_core::operator::machine::SecretRef;
 use nix8s_core::operator::standalone::is_standalone;
 use nix8s_core::operator::status;
 use nix8s_core::operator::status::MachineObservation;
 use nix8s_core::operator::status::REACHABLE;
 use nix8s_engine::operator::resources::About;
 
-use super::children;
 use super::inventory;
 use super::inventory::Inventory;
 use super::keeper::Keeper;
@@ -36,9 +36,19 @@ impl Operator {
     /// Brings the status of every machine up to date. Returns whether that succeeded.
     pub(super) async fn machines(&mut self, namespace: &str) -> bool {
         let Some(known) = self.known.get(namespace) else { return true };
-        let machines = known.machines.all.clone();
+        let mut machines = known.machines.all.clone();
+        let (mut keys, missing) = self.keys(namespace, &machines).await;
+        // Installed machines accept no password.
+        for (name, machine) in
+            machines.iter_mut().filter(|(_, machine)| machine.spec.ssh_key_secret_ref.is_none())
+        {
+            let (_, report) = self.keeper_of(name, machine, machine.status.claimed_by.as_deref());
+            if let Some(key) = &report.deploy_key {
+                keys.insert(name.clone(), key.clone());
+                machine.spec.ssh_key_secret_ref = Some(SecretRef::default());
+            }
+        }
         let (document, mut left_out) = convert::inventory(&machines);
-        let (keys, missing) = self.keys(namespace, &machines).await;
         for (name, refusal) in missing {
             left_out.entry(name).or_default().push(refusal);
         }
@@ -59,8 +69,8 @@ impl Operator {
                 (None, Some(seen)) => self.probed(&name, &machine, owner.as_deref(), seen),
                 (None, None) => None,
             };
-            let after =
-                MachineStatus { claimed_by: owner, ..after.unwrap_or_else(|| machine.status.clone()) };
+            let after = after.unwrap_or_else(|| status::unchecked(&machine, Timestamp::now()));
+            let after = MachineStatus { claimed_by: owner, ..after };
             let finalizers = match after.claimed_by {
                 Some(_) => machine.metadata.finalizers_with(CLAIMED),
                 None => machine.metadata.finalizers_without(CLAIMED),
@@ -134,7 +144,7 @@ impl Operator {
         let report = |place: String| self.keepers.get(&(namespace.clone(), place)).map(Keeper::report);
         if let Some(cluster) = cluster {
             let report = report(cluster.to_owned()).unwrap_or_default();
-            return (Some(children::name(cluster, name)), report);
+            return (Some(status::configuration_name(cluster, name)), report);
         }
         let configurations =
             self.known.get(namespace).into_iter().flat_map(|known| &known.configurations.all);

@@ -6,6 +6,7 @@ mod children;
 mod counts;
 mod document;
 mod flake;
+mod garbage;
 mod git;
 mod http;
 mod inventory;

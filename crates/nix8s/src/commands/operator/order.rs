@@ -14,6 +14,7 @@ use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::convert::SYSTEM_DISK;
 use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
 use nix8s_core::operator::machine::MachineStatus;
+use nix8s_core::operator::nixos_configuration::LocalRef;
 use nix8s_core::operator::nixos_configuration::NixosConfigurationStatus;
 use nix8s_core::operator::standalone;
 use nix8s_core::redacted::Redacted;
@@ -86,6 +87,8 @@ pub struct Report {
     pub systems: BTreeMap<String, String>,
     /// A kubeconfig that works from here.
     pub kubeconfig: Option<Redacted>,
+    /// The key that installed machines accept, if one of them has no key of its own.
+    pub deploy_key: Option<Redacted>,
     /// Why nothing is done.
     pub trouble: Option<String>,
     /// Values that cannot be used.
@@ -166,6 +169,21 @@ impl Operator {
             (name.clone(), Machine { metadata: Metadata::default(), spec: machine.spec.clone(), status })
         };
         found.map(machine).collect()
+    }
+
+    /// Why the repository cannot be read with this Secret. A running loop goes on with what it has.
+    pub(super) async fn credentials_refused(
+        &mut self,
+        namespace: &str,
+        named: Option<&LocalRef>,
+    ) -> Option<Refusal> {
+        let name = &named.filter(|_| !self.global.simulate)?.name;
+        let message = match self.secret(namespace, name, SETTLED_AGE).await {
+            Ok(data) if data.contains_key("token") || data.contains_key("ssh-privatekey") => return None,
+            Ok(_) => format!("the Secret {name} has neither token nor ssh-privatekey"),
+            Err(error) => error.to_string(),
+        };
+        Some(Refusal::own("spec.credentialsRef", message))
     }
 
     async fn repository(

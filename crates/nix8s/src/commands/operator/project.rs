@@ -33,6 +33,8 @@ pub struct Workspace {
     pub state: PathBuf,
     /// What its secrets are encrypted for: each cluster has its own, which is kept with its state.
     pub identity: PathBuf,
+    /// The directory with its secrets. It is not in the repository, which may have a file of that name for another key.
+    pub secrets: PathBuf,
 }
 
 /// The name of the configuration: the repository has none with it.
@@ -42,7 +44,17 @@ impl Workspace {
     /// The directories of a cluster.
     pub fn new(base: &Path, namespace: &str, cluster: &str) -> Self {
         let own = base.join(namespace).join(cluster);
-        Self { project: own.join("project"), state: own.join("state"), identity: own.join("identity") }
+        Self {
+            project: own.join("project"),
+            state: own.join("state"),
+            identity: own.join("identity"),
+            secrets: own.join("secrets"),
+        }
+    }
+
+    /// The file with the secrets of a cluster.
+    pub fn secrets_of(&self, cluster: &str) -> PathBuf {
+        self.secrets.join(format!("{cluster}.yaml"))
     }
 
     /// The flags of a command line with the configuration in this directory.

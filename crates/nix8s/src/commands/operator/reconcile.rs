@@ -133,6 +133,7 @@ impl Operator {
         let is_observed = cluster.metadata.generation == cluster.status.observed_generation;
         let mut seen = keeper.map(|keeper| keeper.seen(is_observed)).unwrap_or_default();
         seen.refusals.extend(self.taken(&cluster, &claim));
+        seen.refusals.extend(self.credentials_refused(&key.0, cluster.spec.credentials_ref.as_ref()).await);
         let after = status::cluster(&cluster, &claim, &seen, Timestamp::now());
         let metadata = cluster.metadata.clone();
         let about = About { kind: Kind::KubernetesCluster, metadata: &metadata };
@@ -164,7 +165,10 @@ impl Operator {
         };
         if let Some(kubeconfig) = report.kubeconfig.as_ref().filter(|text| !is_published(text)) {
             let data = BTreeMap::from([("kubeconfig".to_owned(), kubeconfig.clone())]);
-            let written = self.resources.set_secret(about, &format!("{}-kubeconfig", key.1), &data).await;
+            let written = self
+                .resources
+                .set_secret((&key.0, &format!("{}-kubeconfig", key.1)), Some(about), &data)
+                .await;
             self.counts.published(&key.0, &key.1, written.is_ok());
             written?;
             self.published.insert(key.clone(), (Instant::now(), kubeconfig.clone()));
@@ -294,7 +298,7 @@ impl Operator {
         let Some(known) = self.known.get(namespace).filter(|_| !cluster.is_leaving()) else {
             return Vec::new();
         };
-        let names = claim.machines().map(|machine| children::name(owner, machine));
+        let names = claim.machines().map(|machine| status::configuration_name(owner, machine));
         let is_others = |name: &String| {
             known.configurations.all.get(name).is_some_and(|child| !children::is_of(child, owner))
         };
@@ -320,7 +324,7 @@ impl Operator {
         let there = &known.configurations.all;
         for (role, chosen) in [("control-plane", &claim.control_planes), ("worker", &claim.workers)] {
             for machine in &chosen.machines {
-                let name = children::name(owner, machine);
+                let name = status::configuration_name(owner, machine);
                 if there.get(&name).is_some_and(|child| !children::is_of(child, owner)) {
                     continue;
                 }

@@ -9,6 +9,7 @@ use futures_util::StreamExt;
 use futures_util::stream::select_all;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::manifests::NAME;
+use nix8s_core::value::size::parse_duration;
 use nix8s_engine::operator::lease::Election;
 use nix8s_engine::operator::lease::Leadership;
 use nix8s_engine::operator::resources::Change;
@@ -21,6 +22,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::counts::Counts;
+use super::garbage::Schedule;
 use super::http;
 use super::http::Health;
 use super::manifests::name;
@@ -65,6 +67,9 @@ pub struct RunArgs {
     /// The Git repository for clusters without one
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
+    /// Collect garbage in this computer's Nix store this often, when no cluster has work [default: never]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    collect_garbage: Option<Duration>,
 }
 
 /// How long changes are collected before something is done: they often come together.
@@ -85,7 +90,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
 }
 
 async fn serve(cx: &Cx<'_>, args: &RunArgs, global: Global, mut stop: Stop) -> Result<Exit, CliError> {
-    let RunArgs { watch, namespace, instance, health: at, metrics, default_git_repo } = args;
+    let RunArgs { watch, namespace, instance, health: at, metrics, default_git_repo, collect_garbage } = args;
     let random = getrandom::u64().map_err(|error| {
         CliError::new(ErrorKind::Computer, "the system gives no random numbers").because(error)
     })?;
@@ -137,7 +142,7 @@ async fn serve(cx: &Cx<'_>, args: &RunArgs, global: Global, mut stop: Stop) -> R
         published: BTreeMap::new(),
         global,
     };
-    supervise(cx, &mut operator, announced, &health, &mut stop).await;
+    supervise(cx, &mut operator, announced, collect_garbage.map(Schedule::every), &health, &mut stop).await;
     end(&operator, &health, &stop).await;
     if give_back.send(()).is_ok() {
         let _ = lease.await;
@@ -163,6 +168,7 @@ async fn supervise(
     cx: &Cx<'_>,
     operator: &mut Operator,
     mut announced: UnboundedReceiver<String>,
+    mut garbage: Option<Schedule>,
     health: &Health,
     stop: &mut Stop,
 ) {
@@ -185,6 +191,7 @@ async fn supervise(
                 let is_complete = operator.known.values().all(|known| known.is_complete());
                 let unready = (!is_complete).then_some("the resources have not been read yet");
                 health.beat(unready, Some(measure::render(&operator.known, &operator.counts)));
+                garbage.iter_mut().for_each(|garbage| garbage.check(operator.keepers.values()));
                 due = Instant::now() + BEAT;
             }
             Some((namespace, kind, change)) = changes.next() => {

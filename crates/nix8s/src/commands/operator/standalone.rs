@@ -66,6 +66,8 @@ impl Operator {
         let is_observed = conditions.iter().any(|it| it.observed_generation == metadata.generation);
         let mut seen = self.keepers.get(&key).map(|keeper| keeper.seen(is_observed)).unwrap_or_default();
         seen.refusals.extend(refusal.iter().chain(&missing).cloned());
+        seen.refusals
+            .extend(self.credentials_refused(&key.0, configuration.spec.credentials_ref.as_ref()).await);
         let machine = &configuration.spec.machine_ref.name;
         // Simulated machines have no commit.
         let system = report.systems.get(machine).filter(|_| self.global.simulate);

@@ -18,6 +18,7 @@ use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::annotation;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::Secret;
 use nix8s_engine::converge;
 use nix8s_engine::converge::LoopEnd;
 use nix8s_engine::converge::PreApproved;
@@ -58,6 +59,7 @@ use crate::commands::identity;
 use crate::commands::project;
 use crate::commands::state_dir;
 use crate::commands::systems;
+use crate::commands::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Global;
@@ -142,7 +144,7 @@ impl Worker {
             let mut wake = self.caller.listen();
             let order = lock(&self.order).clone();
             if self.beginning.workspace.place(order.subdir())? != place {
-                // Its secrets are in another directory: the state is opened again.
+                // Its lock file is in another directory: the state is opened again.
                 return Ok(());
             }
             let Some((project, commit)) = self.lay(&order)? else {
@@ -222,7 +224,7 @@ impl Worker {
         let Beginning { workspace, resources, runtime, owner, instance, .. } = &self.beginning;
         let mut roots = vec![
             Root { name: "state", path: self.state_dir() },
-            Root { name: "secrets", path: place.join("secrets") },
+            Root { name: "secrets", path: workspace.secrets.clone() },
             Root { name: "lock", path: place.join("nix8s.lock") },
         ];
         let is_real = !self.beginning.global.simulate;
@@ -359,7 +361,7 @@ impl Worker {
                 let is_current = *lock(&self.order) == *work.order;
                 let is_done = matches!(progress, Progress::Rested { ending: Ending::Converged, .. });
                 let commit = work.follows.map(|(_, commit)| commit.to_owned());
-                let report = self.inspect(work.state);
+                let report = Report { deploy_key: work.deploy_key(), ..self.inspect(work.state) };
                 self.change(|before| {
                     let unknown_approvals = std::mem::take(&mut before.unknown_approvals);
                     let commit = if is_done { commit } else { before.commit.take() };
@@ -410,6 +412,12 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
+    fn deploy_key(&self) -> Option<Redacted> {
+        self.order.machines.values().find(|machine| machine.spec.ssh_key_secret_ref.is_none())?;
+        let mut all = vault::open(self.cx, self.cluster).ok()?.read().ok()?.all();
+        all.values.remove(&Secret::DeployKey).map(|key| key.text)
+    }
+
     fn environment(&self, approval: Approval) -> Result<environment::Environment, CliError> {
         let store = Mirrored { local: Arc::clone(self.state), kept: Arc::clone(self.kept) };
         environment::open_in(self.cx, self.cluster, self.state, Arc::new(store), approval)

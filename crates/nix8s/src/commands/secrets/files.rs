@@ -1,15 +1,21 @@
 //! `nix8s secrets files`: the files with secrets that an installation copies to a machine; nix8s calls it itself.
 
+use std::path::Path;
 use std::path::PathBuf;
 
+use nix8s_core::model::Machine;
 use nix8s_core::model::Provisioner;
+use nix8s_core::operator::convert::KEYS;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
+use nix8s_engine::port::Exec;
 
 use crate::commands::Cx;
 use crate::commands::project;
+use crate::commands::real_time;
+use crate::commands::systems;
 use crate::commands::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -41,6 +47,26 @@ fn lima_key() -> Result<String, (PathBuf, std::io::Error)> {
     std::fs::read_to_string(&path).map_err(|error| (path, error))
 }
 
+/// The public key of a Machine resource, if the operator runs this. The deploy key ends with its cluster, and the machine must stay
+/// reachable (C-03).
+fn resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliError> {
+    let Some(file) =
+        machine.ssh.key_file.as_ref().filter(|file| Path::new(file).starts_with(Path::new(".").join(KEYS)))
+    else {
+        return Ok(String::new());
+    };
+    let file = systems::project(cx)?.join(file);
+    let output = real_time::wait(real_time::programs().run(&secrets::public_key(&file.to_string_lossy())))?;
+    let public =
+        output.ok().filter(|output| output.status == 0).map(|output| output.stdout).ok_or_else(|| {
+            CliError::new(
+                ErrorKind::Secrets,
+                format!("the SSH key of {} is not a private key without a passphrase", machine.name),
+            )
+        })?;
+    Ok(format!("{}\n", public.trim()))
+}
+
 /// Prints the files.
 pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
     let FilesArgs { cluster, machine, installer_key } = args;
@@ -58,17 +84,18 @@ pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
         )
         .hint("`nix8s secrets generate` creates it.")
     })?;
+    let mut more = resource_key(cx, &machine)?;
     if machine.provisioner == Provisioner::Lima {
-        let lima = lima_key().map_err(|(path, error)| {
+        more += &lima_key().map_err(|(path, error)| {
             CliError::new(
                 ErrorKind::File,
                 format!("could not read {}, the key that Lima logs in with", path.display()),
             )
             .because(error)
         })?;
-        let keys = files.entry(delivery::AUTHORIZED_KEYS.to_owned()).or_insert_with(|| File::public(""));
-        keys.text = format!("{}{lima}", keys.text.expose()).into();
     }
+    let keys = files.entry(delivery::AUTHORIZED_KEYS.to_owned()).or_insert_with(|| File::public(""));
+    keys.text = format!("{}{more}", keys.text.expose()).into();
     // A line for the new key makes OpenSSH ignore what it knew under the address without a port, and prefer the
     // new key's type to a known one.
     if let Some(key) = installer_key.as_ref().filter(|_| !cluster.keeps_host_key(&machine)) {

@@ -112,7 +112,7 @@ pub fn open(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vault, CliError> {
         path: directory.join(&settings.file),
         directory,
         shown: settings.file.clone(),
-        identity: identity::there(),
+        identity: cx.global.identity.clone().or_else(identity::there),
         state: state_dir::state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name)),
         cluster: Arc::clone(cluster),
     })
