@@ -268,7 +268,7 @@ fn c_03_c_05_c_10_c_15_n_18_a_cluster_is_installed_scaled_updated_and_released_w
     for host in MACHINES.map(|name| lab.host(name)) {
         assert_eq!(
             host.sh(
-                "systemctl is-active k3s.service | grep -x active; ls -A /var/lib/rancher/k3s/server || true"
+                "systemctl is-active k3s.service | grep -x active || true; ls -A /var/lib/rancher/k3s/server || true"
             ),
             ""
         );
