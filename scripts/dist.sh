@@ -98,7 +98,7 @@ mkdir "$work/try"
 
 if builder=$(command -v docker || command -v podman) && "$builder" info >/dev/null; then
   install -D "$tree/bin/nix8s" "$work/context/target/static/bin/nix8s"
-  install -D scripts/operator/nixos-anywhere "$work/context/scripts/operator/nixos-anywhere"
+  install -D --target-directory "$work/context/scripts/operator" scripts/operator/{helm,nixos-anywhere}
   "$builder" build --file scripts/operator/Containerfile --tag "nix8s-operator:$version" "$work/context"
   "$builder" save --output "$out/nix8s-operator-$version-$architecture-image.tar" "nix8s-operator:$version"
 else

@@ -60,7 +60,15 @@ impl Approval {
     /// cluster's `policy.maxAffected`.
     pub fn affected_max(&self, cluster: &Cluster) -> u32 {
         let workers = cluster.machines.values().filter(|m| m.role == Role::Worker).count() as u32;
-        self.max_affected.or(cluster.policy.max_affected).unwrap_or((workers / 2).max(5))
+        let max = self.max_affected.or(cluster.policy.max_affected).unwrap_or((workers / 2).max(5));
+        // As many as are approved one by one.
+        max.max(self.approved.len() as u32)
+    }
+
+    /// Whether a machine may leave and join with another role, for which it has to be named.
+    pub fn allows_another_role(&self, machine: &MachineName) -> bool {
+        self.nodes.as_ref().is_some_and(|nodes| nodes.contains(machine))
+            || self.approved.get(machine).is_some_and(|approved| *approved >= Risk::Removes)
     }
 
     /// Whether they may be carried out on this machine: naming a machine to be erased also approves its

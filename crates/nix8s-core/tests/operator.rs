@@ -262,7 +262,12 @@ fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
             own(json!({ "helm": { "charts": { "a": { "chart": "./a", "valuesFile": "/data/other" } } } })),
             outside,
         ),
-        (own(json!({ "backup": { "to": "/data/other" } })), outside),
+        (
+            json!({ "provisioning": { "nixos-rebuild": { "flakeRef": "path:/data" } }, "cluster": { "provisioner": "nixos-rebuild" } }),
+            outside,
+        ),
+        (own(json!({ "backup": { "schedule": "24h" } })), "lost with the operator's pod"),
+        (own(json!({ "backup": { "to": "s3://backups/prod" } })), "add your own age key"),
     ] {
         cluster.spec.configuration = serde_json::from_value(configuration.clone()).unwrap();
         let refusals = converted(&cluster, &machines()).unwrap_err();
@@ -279,7 +284,7 @@ fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
 #[test]
 fn n_13_the_file_with_facts_has_those_of_the_machines_status() {
     let file = serde_json::from_value(json!({ "path": "facts.json", "valueType": "NixosFacter" })).unwrap();
-    let (_, mut machine) = machine("m1", 1, "worker");
+    let mut machine = Machine::default();
     assert!(standalone::content(&file, Some(&machine), None).is_err());
     machine.status.hardware_facts = serde_json::from_value(json!({ "cores": 8 })).unwrap();
     let facts = standalone::content(&file, Some(&machine), None).unwrap();

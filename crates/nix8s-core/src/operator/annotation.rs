@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use super::KubernetesCluster;
 use crate::approval::Approval;
 use crate::approval::Risk;
 use crate::history::History;
@@ -14,6 +15,9 @@ use crate::plan::Wait;
 
 /// The annotation: words with spaces or commas between them.
 pub const ANNOTATION: &str = "nix8s.io/approve";
+
+/// The beginning of the word that approves taking a cluster down.
+const DESTROY: &str = "destroy/";
 
 /// How often what each word names had happened when the word appeared. An approval is for one time: it is used when that
 /// has happened again.
@@ -55,7 +59,7 @@ fn done(word: &str, history: &History) -> u32 {
 /// Adds what the annotation approves to a approval; returns the words that are no approvals.
 pub fn grant(approval: &mut Approval, annotations: &BTreeMap<String, String>) -> Vec<String> {
     let mut unknown = Vec::new();
-    for word in words(annotations).filter(|word| gone(word).is_none()) {
+    for word in words(annotations).filter(|word| gone(word).is_none() && !word.starts_with(DESTROY)) {
         let Some((risk, machine, scope)) = read(word) else {
             unknown.push(word.to_owned());
             continue;
@@ -70,6 +74,16 @@ pub fn grant(approval: &mut Approval, annotations: &BTreeMap<String, String>) ->
     unknown
 }
 
+/// The word that a deleted cluster with machines waits for. Objects are also deleted with their namespace or their definition, and by
+/// tools that prune.
+pub fn awaited(cluster: &KubernetesCluster) -> Option<String> {
+    let (status, word) = (&cluster.status, format!("{DESTROY}{}", cluster.metadata.name));
+    let has_machines = !(status.selected_control_plane_machines.is_empty()
+        && status.selected_data_plane_machines.is_empty());
+    let is_approved = words(&cluster.metadata.annotations).any(|given| given == word);
+    (cluster.is_leaving() && has_machines && !is_approved).then_some(word)
+}
+
 /// Machines that the annotation declares to be gone for good: `lost/w3`. Nothing on them is touched.
 pub fn lost(annotations: &BTreeMap<String, String>) -> Vec<MachineName> {
     words(annotations).filter_map(gone).collect()
@@ -79,7 +93,8 @@ fn gone(word: &str) -> Option<MachineName> {
     word.strip_prefix("lost/")?.parse().ok()
 }
 
-fn words(annotations: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
+/// The words of the annotation.
+pub fn words(annotations: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
     let text = annotations.get(ANNOTATION).map(String::as_str).unwrap_or_default();
     text.split([',', ' ', '\n', '\t']).filter(|word| !word.is_empty())
 }
@@ -100,10 +115,15 @@ fn read(word: &str) -> Option<(Risk, MachineName, Option<EraseScope>)> {
 /// The word that would approve what this wait waits for, if an annotation can do that.
 pub fn asked(wait: &Wait) -> Option<String> {
     let word = match wait.reason.as_ref()? {
-        Reason::InterruptionNeedsApproval { name } | Reason::WorkNeedsApproval { name } => {
-            format!("interrupt/{name}")
+        Reason::InterruptionNeedsApproval { name }
+        | Reason::WorkNeedsApproval { name }
+        | Reason::OutageOfMembers { name, .. }
+        | Reason::OutageOfOnlyCopy { name }
+        | Reason::TooManyAreCleaned { name, .. } => format!("interrupt/{name}"),
+        Reason::TooManyAreAffected { .. } => format!("interrupt/{}", wait.machine.as_ref()?),
+        Reason::RemovalNeedsApproval { name } | Reason::GetsAnotherRole { name, .. } => {
+            format!("remove/{name}")
         }
-        Reason::RemovalNeedsApproval { name } => format!("remove/{name}"),
         Reason::ErasingNeedsApproval { name }
         | Reason::IsInstalledAs { name, .. }
         | Reason::WasInstalled { name, .. }

@@ -145,12 +145,14 @@ impl View<'_> {
         if machine.is_leaving() {
             return Some(format!("{name} is being deleted"));
         }
-        (!machine.status.discoverable).then(|| format!("{name} does not answer"))
+        (!machine.status.discoverable).then(|| format!("{name} does not answer: its Machine says why"))
     }
 
-    /// Whether a machine is still in the cluster, which does not want it any more.
+    /// Whether a machine is or was in the cluster: it has not left yet, or the cluster's object was restored without its status.
     fn has_lately(&self, machine: &Machine) -> bool {
-        machine.status.claimed_by.as_deref() == Some(self.cluster)
+        [&machine.status.claimed_by, &machine.status.installed_for]
+            .iter()
+            .any(|it| it.as_deref() == Some(self.cluster))
     }
 
     /// Whether a selector may choose this machine.
@@ -198,7 +200,7 @@ fn by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
             && view.is_free(name, machine, wanted.selector)
     });
     let more = wanted.count - machines.len();
-    // Those that have not left yet come first.
+    // Former members come first.
     let (lately, others): (Vec<_>, Vec<_>) = free.partition(|(_, machine)| view.has_lately(machine));
     let new: Vec<String> =
         lately.into_iter().chain(others).map(|(name, _)| name.clone()).take(more).collect();
@@ -280,6 +282,17 @@ mod tests {
             claims["b"].workers.lacks,
             ["9 more machines are needed, and 3 that match answer and are free"]
         );
+    }
+
+    #[test]
+    fn a_cluster_without_its_status_gets_the_machines_with_its_mark() {
+        let mut machines = machines();
+        for (name, cluster) in [("cp1", "other"), ("cp3", "prod"), ("w4", "prod")] {
+            let status = &mut machines.get_mut(name).unwrap().status;
+            (status.has_configuration, status.installed_for) = (true, Some(cluster.to_owned()));
+        }
+        let claim = &assign(&[&cluster("prod", 1, 1)], &machines, &BTreeSet::new())["prod"];
+        assert_eq!(claim.machines().collect::<Vec<_>>(), ["cp3", "w4"]);
     }
 
     #[test]

@@ -128,7 +128,7 @@ fn member_key(members: &Map<String, Value>, cluster: &str, machine: &str) -> Str
 /// Removes where the secrets are kept from the settings of a cluster: the operator has its own file and key.
 pub(super) fn leave_secrets_to_operator(settings: &mut Value) {
     if let Some(secrets) = settings.get_mut("secrets").and_then(Value::as_object_mut) {
-        secrets.retain(|key, _| !["file", "provider", "recipients"].contains(&key.as_str()));
+        secrets.retain(|key, _| !["file", "provider"].contains(&key.as_str()));
     }
 }
 
@@ -327,7 +327,10 @@ fn of(problem: &Diagnostic, cluster: &str) -> Refusal {
         rest.is_empty().then(String::new).or_else(|| rest.strip_prefix('.').map(str::to_owned))
     };
     let Some(rest) = below(&problem.path, &format!("clusters.{cluster}")) else {
-        return Refusal::own(joined("spec.configuration", &problem.path), message);
+        return Refusal::own(
+            joined("spec.configuration", &problem.path),
+            message.replace("clusters.NAME.", "cluster."),
+        );
     };
     let Some(member) = below(&rest, "members").filter(|member| !member.is_empty()) else {
         return Refusal::own(joined("spec.configuration.cluster", &rest), message);

@@ -84,6 +84,9 @@ pub struct MachineStatus {
     #[schemars(schema_with = "schema::anything")]
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub hardware_facts: Map<String, Value>,
+    /// The cluster that the mark on its disk names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub installed_for: Option<String>,
     /// The installation on it that was released: the machine is free, although its disk has that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub released_installation: Option<String>,

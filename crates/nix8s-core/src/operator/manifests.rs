@@ -148,11 +148,13 @@ fn deployment(settings: &Settings) -> Value {
         "serviceAccountName": NAME,
         // Steps that run are finished first: an installation takes a while.
         "terminationGracePeriodSeconds": 900,
+        // The pod's first process then collects the connections that ssh leaves in the background.
+        "shareProcessNamespace": true,
+        // No fsGroup: directories would be setgid, which Nix does not allow in builds.
         "securityContext": {
             "runAsNonRoot": true,
             "runAsUser": USER,
             "runAsGroup": USER,
-            "fsGroup": USER,
             "seccompProfile": { "type": "RuntimeDefault" },
         },
         "containers": [container],

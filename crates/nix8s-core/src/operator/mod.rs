@@ -156,7 +156,7 @@ impl<S, T> Resource<S, T> {
 
     /// Whether a person has paused it with an annotation.
     pub fn is_paused(&self) -> bool {
-        self.metadata.annotations.contains_key(PAUSED)
+        self.metadata.annotations.get(PAUSED).is_some_and(|value| value != "false")
     }
 }
 

@@ -17,11 +17,31 @@ pub fn refused(cluster: &Cluster) -> Vec<String> {
             "{name} would run a command in the operator's pod: scripts can run on machines, with `where: node`"
         )
     };
-    let is_outside =
-        |file: &&String| file.starts_with(['/', '~']) || file.split('/').any(|part| part == "..");
+    let is_outside = |file: &&String| {
+        file.starts_with(['/', '~'])
+            || ["path:", "file:"].iter().any(|scheme| file.contains(scheme))
+            || file.split('/').any(|part| part == "..")
+    };
     let outside = files(cluster).into_iter().filter(is_outside);
     let outside = outside.map(|file| format!("{file} is not in the directory of the configuration"));
-    commands(cluster).into_iter().map(runs).chain(outside).collect()
+    commands(cluster)
+        .into_iter()
+        .map(runs)
+        .chain(outside)
+        .chain(lost_backups(cluster).map(str::to_owned))
+        .collect()
+}
+
+/// Why backups would not outlast the pod, or the cluster's object.
+fn lost_backups(cluster: &Cluster) -> Option<&'static str> {
+    let (backup, is_local) = (&cluster.backup, |to: &Destination| matches!(to, Destination::Directory(_)));
+    if backup.is_on && (backup.to.is_empty() || backup.to.iter().any(is_local)) {
+        return Some(
+            "backups in a directory would be lost with the operator's pod: set backup.to to s3://… or ssh://…",
+        );
+    }
+    (backup.is_on && cluster.secrets.recipients.is_empty())
+        .then_some("only the operator could read the backups: add your own age key to secrets.recipients")
 }
 
 /// The names of what runs commands on the computer of nix8s.
@@ -50,15 +70,10 @@ fn files(cluster: &Cluster) -> BTreeSet<&String> {
     let machines = cluster.machines.values();
     let keys =
         machines.flat_map(|machine| [&machine.ssh.key_file, &machine.ssh.password_file, &machine.disk_key]);
-    let backups = cluster.backup.to.iter().filter_map(|place| match place {
-        Destination::Directory(directory) => Some(directory),
-        Destination::Ssh { .. } | Destination::S3 { .. } => None,
-    });
     let objects = cluster.objects.iter().flat_map(sources);
-    keys.chain([&cluster.anywhere.image])
+    keys.chain([&cluster.anywhere.image, &cluster.flake])
         .flatten()
         .chain([&cluster.secrets.file])
-        .chain(backups)
         .chain(objects)
         .collect()
 }

@@ -52,11 +52,17 @@ const FILE: &[Rule] = &[
     Rule("self.valueType != 'SecretRef' || has(self.secretRef)", "SecretRef needs `secretRef`"),
 ];
 
-const CLUSTER: &[Rule] = &[Rule(
-    "!has(self.controlPlane) || !has(self.dataPlane) || !has(self.controlPlane.machines) || !has(self.dataPlane.machines) \
+const CLUSTER: &[Rule] = &[
+    Rule(
+        "has(self.controlPlane) && (has(self.controlPlane.machines) || has(self.controlPlane.machineSelector) || has(self.controlPlane.count))",
+        "controlPlane needs machines, machineSelector or count",
+    ),
+    Rule(
+        "!has(self.controlPlane) || !has(self.dataPlane) || !has(self.controlPlane.machines) || !has(self.dataPlane.machines) \
      || self.controlPlane.machines.all(name, !(name in self.dataPlane.machines))",
-    "a machine is a control plane or a worker, and not both",
-)];
+        "a machine is a control plane or a worker, and not both",
+    ),
+];
 
 /// The definition of a kind.
 pub fn definition(kind: Kind) -> Value {

@@ -24,6 +24,7 @@ use crate::effect::Effect;
 use crate::effect::ResolvedBy;
 use crate::lifecycle::Stage;
 use crate::plan::Plan;
+use crate::plan::Wait;
 pub use machine::MachineObservation;
 pub use machine::REACHABLE;
 pub use machine::applied;
@@ -81,6 +82,10 @@ pub fn cluster(
         (status.control_plane, status.data_plane) = (Some(control), Some(data));
     }
     status.plan = seen.plan.as_ref().map(in_short).filter(|plan| *plan != PlanStatus::default());
+    if let Some(word) = annotation::awaited(cluster) {
+        let blocked = vec!["its object is deleted, and taking the cluster down removes its data".to_owned()];
+        status.plan = Some(PlanStatus { steps: Vec::new(), blocked, approve: vec![word] });
+    }
     status.phase = phase(cluster, &status, seen);
     status.conditions = update(&before.conditions, findings(cluster, claim, &status, seen), generation, now);
     status
@@ -111,11 +116,16 @@ pub(super) fn in_short(plan: &Plan) -> PlanStatus {
     let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::asked).collect();
     approve.sort();
     approve.dedup();
-    // These are copied into an annotation. The others are asked for when these are done.
-    approve.truncate(LINES_MAX);
+    // What follows the reason of such a wait is advice for the command line.
+    let text = |wait: &Wait| match (annotation::asked(wait), wait.text.split_once(": ")) {
+        (Some(word), Some((why, _))) if wait.cause == Cause::NeedsApproval => {
+            format!("{why}: approve {word}")
+        }
+        _ => wait.text.clone(),
+    };
     PlanStatus {
         steps: cut(plan.steps.iter().map(|step| format!("{}: {}", step.id, step.purpose)).collect()),
-        blocked: cut(open.map(|wait| wait.text.clone()).collect()),
+        blocked: cut(open.map(text).collect()),
         approve,
     }
 }
@@ -170,7 +180,9 @@ fn findings(
     let paused = cluster.spec.paused || cluster.is_paused();
     let pause =
         if paused { ("Paused", "Nothing is changed until the pause ends.") } else { ("NotPaused", "") };
-    let leaves = if cluster.is_leaving() {
+    let leaves = if annotation::awaited(cluster).is_some() {
+        ("WaitingForApproval", "The cluster keeps running until taking it down is approved.")
+    } else if cluster.is_leaving() {
         ("Deleting", "The machines are being released.")
     } else {
         ("NotDeleting", "")
@@ -200,9 +212,13 @@ fn ready(
     roles: [&Finding; 2],
 ) -> Finding {
     let of = |truth: Truth, reason, message: String| Finding::new("Ready", truth, reason, message);
+    if let Some(plan) = status.plan.as_ref().filter(|_| annotation::awaited(cluster).is_some()) {
+        let (reason, message) = progress(plan);
+        return of(Truth::False, reason, message);
+    }
     if cluster.is_leaving() {
         let blocked = status.plan.as_ref().and_then(|plan| plan.blocked.first());
-        let message = match seen.trouble.as_ref().or(blocked) {
+        let message = match obstacle(seen).map(|(_, why)| why).as_ref().or(blocked) {
             Some(why) => format!("The cluster is being taken down: {why}"),
             None => "The cluster is being taken down.".to_owned(),
         };
@@ -244,8 +260,9 @@ pub(super) fn obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)> {
 /// What is done next, or waited for.
 pub(super) fn progress(plan: &PlanStatus) -> (&'static str, String) {
     if !plan.approve.is_empty() {
-        let message =
-            format!("Approve with the annotation {}: {}", annotation::ANNOTATION, plan.approve.join(","));
+        let why = plan.blocked.first().map(|why| format!("Blocked: {why}. ")).unwrap_or_default();
+        let words = plan.approve[..plan.approve.len().min(LINES_MAX)].join(",");
+        let message = format!("{why}Approve with the annotation {}: {words}", annotation::ANNOTATION);
         return ("WaitingForApproval", message);
     }
     match (plan.steps.first(), plan.blocked.first()) {
@@ -270,16 +287,24 @@ fn role(kind: &'static str, chosen: &Chosen, machines: Option<&Machines>, seen: 
 
 /// Whether the API can answer: most control planes are ready.
 fn available(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Finding {
-    match status.control_plane.as_ref().filter(|_| seen.plan.is_some()) {
-        None => Finding::new("Available", Truth::Unknown, "NotCheckedYet", ""),
-        Some(control) if control.ready * 2 > control.total => {
-            Finding::new("Available", true, "Available", "")
-        }
-        Some(control) => {
-            let message = format!("{} of {} control planes are ready", control.ready, control.total);
-            Finding::new("Available", false, "NoMajority", message)
-        }
+    let Some(control) = status.control_plane.as_ref().filter(|_| seen.plan.is_some()) else {
+        return Finding::new("Available", Truth::Unknown, "NotCheckedYet", "");
+    };
+    // Those that have not joined have no vote.
+    let is_new = |stage: &Stage| {
+        matches!(stage, Stage::Pending | Stage::Discovered | Stage::Provisioning | Stage::Provisioned)
+    };
+    let chosen = status.selected_control_plane_machines.iter();
+    let members = chosen.filter(|name| !seen.stages.get(*name).is_none_or(is_new)).count();
+    if control.ready_machines.len() * 2 > members {
+        return Finding::new("Available", true, "Available", "");
     }
+    Finding::new(
+        "Available",
+        false,
+        "NoMajority",
+        format!("{} of {members} control planes are ready", control.ready),
+    )
 }
 
 fn up_to_date(seen: &ClusterSeen) -> Finding {

@@ -420,7 +420,7 @@ impl<'a> Check<'a> {
             let text = format!("without {first} {healthy} of {} etcd members are healthy", members.len());
             self.broken(Rule::EtcdQuorum, first.as_str(), text);
         }
-        if members.len() < 3 && !leaving && !self.approval.allows(Risk::Interrupts) {
+        if members.len() < 3 && !leaving && !self.approval.allows_on(first, Risk::Interrupts) {
             self.broken(Rule::EtcdQuorum, first.as_str(), "an outage of the API is not approved".to_owned());
         }
     }

@@ -156,12 +156,15 @@ pub async fn push(opening: Opening) -> io::Result<()> {
 /// # Errors
 /// When the API server refuses.
 pub async fn release(resources: &Resources, about: About<'_>) -> Result<(), KubeError> {
+    let Metadata { namespace, name: object, .. } = about.metadata;
     for what in ["log", "files"] {
-        for number in 1.. {
-            let name = name(about.kind, &about.metadata.name, what, number);
-            if !resources.release_secret(&about.metadata.namespace, &name).await? {
-                break;
-            }
+        let (name, mut count) = (|number| name(about.kind, object, what, number), 0);
+        while resources.secret(namespace, &name(count + 1)).await?.is_some() {
+            count += 1;
+        }
+        // The last one first: one may be gone at once, and the next attempt counts up to the first that is missing.
+        for number in (1..=count).rev() {
+            resources.release_secret(namespace, &name(number)).await?;
         }
     }
     Ok(())
@@ -186,7 +189,11 @@ impl SavedState {
         let mut written = Written::default();
         let mut text = Vec::new();
         for number in 1.. {
-            let Some(secret) = kept.read(&kept.name("log", number)).await? else { break };
+            let Some(mut secret) = kept.read(&kept.name("log", number)).await? else { break };
+            // Half a line, which only an edit leaves, would damage the next one.
+            if let Some(ByteString(lines)) = secret.data.as_mut().and_then(|data| data.get_mut(LOG)) {
+                lines.truncate(lines.iter().rposition(|byte| *byte == b'\n').map_or(0, |last| last + 1));
+            }
             text.extend_from_slice(content(&secret, LOG));
             (written.log, written.number) = (Some(secret), number);
         }
@@ -333,17 +340,15 @@ impl SavedState {
         let api = Api::<Secret>::namespaced(self.resources.client.clone(), &self.owner.1.namespace);
         let found = patiently(|| in_time(api.get_opt(name))).await.map_err(|error| failed(name, &error))?;
         let uid = &self.owner.1.uid;
-        // After a restore of the operator's cluster from a backup, it may have no owner.
+        // Until its machines are released, it is the state of a running cluster: also if the object was deleted by force, or
+        // restored from a backup.
         let is_managed = |secret: &Secret| {
             let owners = secret.metadata.owner_references.as_deref().unwrap_or_default();
-            owners.is_empty() || owners.iter().any(|owner| owner.uid == *uid)
+            let is_held = secret.metadata.finalizers.iter().flatten().any(|finalizer| finalizer == KEPT);
+            is_held || owners.is_empty() || owners.iter().any(|owner| owner.uid == *uid)
         };
         match found {
             Some(secret) if !is_managed(&secret) => {
-                if secret.metadata.deletion_timestamp.is_some() {
-                    let released = self.resources.release_secret(&self.owner.1.namespace, name).await;
-                    released.map_err(io::Error::other)?;
-                }
                 let message =
                     format!("the Secret {name} is of an earlier object with this name: it is deleted soon");
                 Err(io::Error::other(message))

@@ -70,7 +70,21 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_ser
     let refused = management.script("cut -d ' ' -f 1 proxy.txt | sort --unique");
     assert!(["429", "500"].iter().all(|status| refused.contains(status)), "{refused}");
 
-    management.kubectl(&["delete", "kcluster/prod", "--timeout=170s"]).unwrap();
+    // Deleting alone takes nothing down, and an object that is created again goes on with the same state.
+    management.kubectl(&["delete", "kcluster/prod", "--wait=false"]).unwrap();
+    management.wait_until(PROD, r#".status.plan.approve == ["destroy/prod"]"#);
+    management
+        .kubectl(&["patch", "kcluster/prod", "--type=merge", r#"--patch={"metadata":{"finalizers":null}}"#])
+        .unwrap();
+    management
+        .server
+        .wait_until("/api/v1/namespaces/default/secrets/prod-nix8s-log-1", ".metadata.deletionTimestamp");
+    management.apply(&cluster(2)).unwrap();
+    management.wait_until(PROD, r#".status.phase == "Ready""#);
+    assert_eq!(installations(&management), 6);
+
+    management.kubectl(&["annotate", "kcluster/prod", "nix8s.io/approve=destroy/prod"]).unwrap();
+    management.kubectl(&["delete", "kcluster/prod", "--cascade=foreground", "--timeout=170s"]).unwrap();
     management.wait_until("machines/w1", ".status | .claimedBy == null and (.hasConfiguration | not)");
     // What belonged to it goes with it.
     management.server.wait_until("/api/v1/namespaces/default/secrets", ".items | length == 0");
@@ -146,4 +160,35 @@ fn a_leader_that_is_cut_off_stops() {
     assert_eq!(operator.process.wait().unwrap().code(), Some(1));
     let log = std::fs::read_to_string(lab.home().join("one.log")).unwrap();
     assert!(log.contains("could not be renewed"), "{log}");
+}
+
+#[test]
+fn the_command_that_the_plan_prints_approves_an_upgrade_of_many_machines_and_their_only_control_plane() {
+    let Some(lab) = Lab::start_or_skip(&[]) else { return };
+    let Some(management) = Management::install(&lab) else { return };
+    let _operator = management.operator("one");
+    management.apply(&machines()).unwrap();
+    let prod = |configuration: &str| {
+        format!(
+            "{{ apiVersion: nico.homystack.com/v1alpha1, kind: KubernetesCluster, \
+             metadata: {{ name: prod }}, spec: {{ controlPlane: {{ count: 1 }}, dataPlane: {{ count: 6 }}, configuration: {configuration} }} }}"
+        )
+    };
+    let plan = format!("{} operator plan", env!("CARGO_BIN_EXE_nix8s"));
+    let approve = || management.script(&format!("{plan} | grep 'kubectl annotate' | sh"));
+    // One that never began can be deleted, although it is invalid.
+    management.apply(&prod("{ version: '1.34' }")).unwrap();
+    management.wait_until(PROD, r#".status.phase == "Failed""#);
+    assert!(management.script(&plan).contains("did you mean cluster.version"));
+    management.kubectl(&["delete", "kcluster/prod", "--wait=false"]).unwrap();
+    management.wait_until(PROD, ".status.plan.approve");
+    approve();
+    management.kubectl(&["wait", "--for=delete", "kcluster/prod", "--timeout=170s"]).unwrap();
+
+    management.apply(&prod("{ cluster: { version: '1.34' } }")).unwrap();
+    management.wait_until(PROD, r#".status.phase == "Ready""#);
+    management.apply(&prod("{ cluster: { version: '1.35' } }")).unwrap();
+    management.wait_until(PROD, ".status.plan.approve | length == 7");
+    approve();
+    management.wait_until(PROD, r#".status.phase == "Ready""#);
 }

@@ -192,7 +192,7 @@ fn change(lab: &Lab, spec: &Value, field: &str, value: &str) {
     );
 }
 
-/// Rolls out another kernel: one machine after the other, the workers first.
+/// Rolls out another kernel: one machine after the other, the workers first. Old systems leave the pod afterwards (N-25).
 fn update(lab: &Lab) {
     release(lab, "6.18");
     change(lab, &json!({ "ref": "6.18" }), r#"conditions[?(@.type=="Ready")].reason"#, "WaitingForApproval");
@@ -251,7 +251,7 @@ fn c_03_c_05_c_10_c_15_n_18_a_cluster_is_installed_scaled_updated_and_released_w
 
     change(lab, &json!({ "dataPlane": { "count": 1 } }), "plan.approve[0]", "remove/w2");
     let plugin = "mkdir plugins; ln -s $(command -v nix8s) plugins/kubectl-nix8s; PATH=$PWD/plugins:$PATH kubectl nix8s plan";
-    assert!(run(lab, plugin).ends_with("nix8s.io/approve=remove/w2"));
+    assert!(run(lab, plugin).ends_with("interrupt/w2,remove/w2"));
     run(
         lab,
         "kubectl annotate --overwrite kcluster/prod nix8s.io/approve=remove/w2; own wait --for=delete --timeout=300s node/w2",
@@ -259,7 +259,8 @@ fn c_03_c_05_c_10_c_15_n_18_a_cluster_is_installed_scaled_updated_and_released_w
 
     run(
         lab,
-        "kubectl delete kcluster/prod --timeout=600s || { logs; exit 1; }; waits 'mach --all' .status.hasConfiguration false",
+        "kubectl annotate --overwrite kcluster/prod nix8s.io/approve=destroy/prod
+        kubectl delete kcluster/prod --timeout=600s || { logs; exit 1; }; waits 'mach --all' .status.hasConfiguration false",
     );
     run(
         lab,

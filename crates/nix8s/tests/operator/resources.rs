@@ -33,6 +33,7 @@ fn resources_of_the_older_operators_are_taken_and_hostile_ones_refused() {
         )
     };
     let refused = [
+        ("KubernetesCluster", "nico", "{}", "controlPlane needs"),
         ("Machine", "nio", "{ hostname: \"a;reboot\" }", "spec.hostname"),
         ("Machine", "nio", "{ hostname: \"-oProxyCommand=x\" }", "spec.hostname"),
         ("Machine", "nio", "{ ipAddress: \"$(id)\" }", "spec.ipAddress"),

@@ -46,6 +46,7 @@ pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Tim
         let is_released = observation.is_released || installation == before.released_installation.as_ref();
         status.released_installation =
             installation.filter(|_| is_released && !observation.is_installed).cloned();
+        status.installed_for = probe.mark.as_ref().map(|mark| mark.cluster.clone());
         status.has_configuration =
             observation.is_installed || (installation.is_some() && status.released_installation.is_none());
     }
@@ -56,6 +57,7 @@ pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Tim
             finding(Truth::True, "Answers", "")
         }
         Reach::WrongKey { fingerprint } => {
+            status.host_key = Some(fingerprint.clone());
             finding(Truth::False, "WrongHostKey", &format!("It shows another SSH host key: {fingerprint}"))
         }
         Reach::UnknownKey { fingerprint } => {

@@ -58,7 +58,7 @@ impl Check<'_> {
         let roles: Vec<&MachineName> =
             self.down.iter().copied().filter(|name| self.changes_role(name)).collect();
         for name in roles {
-            if !self.approval.nodes.as_ref().is_some_and(|nodes| nodes.contains(name)) {
+            if !self.approval.allows_another_role(name) {
                 self.broken(
                     Rule::BlastRadius,
                     name.as_str(),

@@ -59,7 +59,7 @@ fn needed_by(cx: &Machines<'_>, view: &MachineView<'_>, members: &[EtcdMember]) 
     let others = cx.others_voting(members, name);
     let is_needed = match outage(members, name, others) {
         Outage::None => false,
-        Outage::Short => !cx.approval.allows(Risk::Interrupts) && cx.api.is_some(),
+        Outage::Short => !cx.approval.allows_on(name, Risk::Interrupts) && cx.api.is_some(),
         Outage::MajorityLost => true,
     };
     Rule::EtcdQuorum.forbids(is_needed).then(|| Reason::VoteIsNeeded {

@@ -147,7 +147,10 @@ fn with_secrets(
     if !global.simulate {
         let (name, recipient) =
             (&order.metadata().name, identity::ensure_at(workspace.identity.clone())?.recipient);
-        let secrets = json!({ "file": workspace.secrets_of(name), "recipients": [recipient] });
+        // The user's keys open backups when the operator's is gone.
+        let given = document["clusters"][name]["secrets"]["recipients"].as_array().into_iter().flatten();
+        let recipients: Vec<Value> = given.cloned().chain([recipient.into()]).collect();
+        let secrets = json!({ "file": workspace.secrets_of(name), "recipients": recipients });
         lay(&mut document, json!({ "clusters": { name: { "secrets": secrets } } }));
     }
     Ok(document)
@@ -169,7 +172,7 @@ fn check_out(
     file::make_directory(&workspace.project)
         .map_err(|error| CliError::new(ErrorKind::File, "could not create a directory").because(error))?;
     let began = Instant::now();
-    let fetched = from.commit(&workspace.project).and_then(|commit| {
+    let fetched = from.commit_or_last(&workspace.project).and_then(|commit| {
         let is_new = from.check_out(&commit, &workspace.project)?;
         Ok((commit, is_new))
     });

@@ -75,6 +75,30 @@ impl Repository {
         })
     }
 
+    /// The commit that the reference names, or the one that it named last if the repository does not answer: that must not keep a
+    /// cluster from being repaired.
+    ///
+    /// # Errors
+    /// When there is no such reference, or no earlier answer.
+    pub fn commit_or_last(&self, directory: &Path) -> Result<String, CliError> {
+        let asked = digest::of(format!("{} {:?}", self.url, self.reference).as_bytes());
+        let last = directory.with_extension("commit");
+        match self.commit(directory) {
+            Ok(commit) => {
+                // Without it, the next failure is reported instead.
+                let _ = fs::write(last, format!("{asked} {commit}"));
+                Ok(commit)
+            }
+            Err(error) if error.kind == ErrorKind::Configuration => Err(error),
+            Err(error) => {
+                let known = fs::read_to_string(last).unwrap_or_default();
+                let Some(commit) = known.strip_prefix(&asked).map(str::trim) else { return Err(error) };
+                println!("{} stays at {commit}: {error}", self.address());
+                Ok(commit.to_owned())
+            }
+        }
+    }
+
     /// Lets Nix see files that were added: of a repository, it reads what git knows.
     ///
     /// # Errors
@@ -353,6 +377,17 @@ mod tests {
         assert!(missing.commit(from.path()).unwrap_err().to_string().contains("has no branch or tag no"));
         let url = "https://name:t0ken@example.com/a.git".to_owned();
         assert_eq!(Repository { url, ..missing }.address(), "https://(removed)@example.com/a.git");
+    }
+
+    #[test]
+    fn a_repository_that_does_not_answer_stays_at_the_last_commit_of_its_reference() {
+        let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (head, project) = (repository(from.path()), to.path().join("project"));
+        fs::create_dir(&project).unwrap();
+        let commit = head.commit_or_last(&project).unwrap();
+        drop(from);
+        assert_eq!(head.commit_or_last(&project).unwrap(), commit);
+        assert!(Repository { reference: Some("v1".to_owned()), ..head }.commit_or_last(&project).is_err());
     }
 
     #[test]

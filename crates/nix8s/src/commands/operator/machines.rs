@@ -1,5 +1,7 @@
 //! Has the machines of a namespace observed, and writes their status.
 
+use std::collections::BTreeSet;
+
 use futures_util::StreamExt;
 use futures_util::stream;
 use jiff::Timestamp;
@@ -62,6 +64,11 @@ impl Operator {
         });
         let seen = inventory.seen();
         let mut changes = Vec::new();
+        // These get a last system when their configuration is deleted, also together with them.
+        let configurations =
+            self.known.get(namespace).into_iter().flat_map(|known| known.configurations.all.values());
+        let with_last = configurations.filter(|it| it.spec.on_remove_flake.is_some());
+        let with_last: BTreeSet<String> = with_last.map(|it| it.spec.machine_ref.name.clone()).collect();
         for (name, machine) in machines {
             let owner = self.owner(&name, &machine);
             let after = match (left_out.get(&name), &seen) {
@@ -71,22 +78,18 @@ impl Operator {
             };
             let after = after.unwrap_or_else(|| status::unchecked(&machine, Timestamp::now()));
             let after = MachineStatus { claimed_by: owner, ..after };
-            let finalizers = match after.claimed_by {
-                Some(_) => machine.metadata.finalizers_with(CLAIMED),
-                None => machine.metadata.finalizers_without(CLAIMED),
-            };
-            if after != machine.status || (machine.is_leaving() && finalizers != machine.metadata.finalizers)
-            {
-                changes.push((name, machine, after));
+            let is_held = machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIMED);
+            // None can be added to an object that is being deleted.
+            let is_needed = (after.claimed_by.is_some() || with_last.contains(&name))
+                && (is_held || !machine.is_leaving());
+            if after != machine.status || is_needed != is_held {
+                changes.push((name, machine, after, is_needed));
             }
         }
         let resources = &self.resources;
-        let written = stream::iter(changes).map(|(name, machine, after)| async move {
+        let written = stream::iter(changes).map(|(name, machine, after, is_needed)| async move {
             let about = About { kind: Kind::Machine, metadata: &machine.metadata };
             let before = &machine.metadata.finalizers;
-            let is_held = before.iter().any(|finalizer| finalizer == CLAIMED);
-            // None can be added to an object that is being deleted.
-            let is_needed = after.claimed_by.is_some() && (is_held || !machine.is_leaving());
             let finalizers = match is_needed {
                 true => machine.metadata.finalizers_with(CLAIMED),
                 false => machine.metadata.finalizers_without(CLAIMED),

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::annotation;
 use nix8s_core::operator::annotation::ANNOTATION;
 use nix8s_core::operator::kubernetes_cluster::Phase;
 use nix8s_engine::operator::resources::Resources;
@@ -76,6 +77,13 @@ fn text(cluster: &KubernetesCluster, paint: Paint) -> String {
     }
     out.push('\n');
     let plan = status.plan.clone().unwrap_or_default();
+    // Other messages repeat the plan.
+    let ready = status.conditions.iter().find(|it| it.kind == "Ready" && !it.message.is_empty());
+    if let Some(ready) =
+        ready.filter(|it| !["WaitingForApproval", "Working", "Waiting"].contains(&it.reason.as_str()))
+    {
+        let _ = writeln!(out, "  {}", clean(&ready.message));
+    }
     for (title, lines) in [("now", &plan.steps), ("blocked", &plan.blocked)] {
         if !lines.is_empty() {
             let _ = writeln!(out, "\n  {}", paint.bold(title));
@@ -85,7 +93,11 @@ fn text(cluster: &KubernetesCluster, paint: Paint) -> String {
         }
     }
     if !plan.approve.is_empty() {
-        let words = plan.approve.join(",");
+        let given = annotation::words(&metadata.annotations)
+            .filter(|word| plan.approve.iter().all(|asked| asked != word));
+        // What does not look like a word is not for a shell.
+        let given = given.filter(|word| word.chars().all(|c| c.is_ascii_alphanumeric() || "-./".contains(c)));
+        let words = given.chain(plan.approve.iter().map(String::as_str)).collect::<Vec<_>>().join(",");
         let command = format!(
             "kubectl annotate --overwrite --namespace {} kubernetescluster {} {ANNOTATION}={words}",
             metadata.namespace, metadata.name

@@ -36,6 +36,7 @@ use serde_json::json;
 use super::manifests::name;
 use super::project::Workspace;
 use crate::commands::Cx;
+use crate::commands::access;
 use crate::commands::access::output_of;
 use crate::commands::askpass;
 use crate::commands::complete;
@@ -115,6 +116,7 @@ struct Parcel {
 
 /// Hands a cluster over.
 pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
+    access::refuse_simulated(cx, "state push")?;
     let sources = sources::read(cx)?;
     let fleet = project::fleet(cx)?;
     let cluster = project::changing(&fleet, args.cluster.as_deref())?;
@@ -125,7 +127,7 @@ pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
         return Err(unfit(Unfit::Files(vec!["flake.nix".to_owned()])));
     }
     let state = state_dir::open_to_plan(cx, &cluster.name, "state push")?;
-    let host_keys = if cx.global.simulate { BTreeMap::new() } else { host_keys(cx, &cluster)? };
+    let host_keys = host_keys(cx, &cluster)?;
     let to =
         Destination { namespace: &args.namespace, repository: repository.as_ref(), host_keys: &host_keys };
     let described = describe::resources(&written.document, &cluster, &to).map_err(unfit)?;
@@ -193,9 +195,6 @@ fn add_secrets(
     workspace: &Workspace,
     parcel: &mut Parcel,
 ) -> Result<(), CliError> {
-    if cx.global.simulate {
-        return Ok(());
-    }
     let kept = vault::open(cx, cluster)?.read()?.all();
     parcel.key =
         kept.values.get(&Secret::DeployKey).map(|key| (describe::key_secret(cluster), key.text.clone()));

@@ -8,11 +8,13 @@ use std::time::Instant;
 
 use jiff::Timestamp;
 use nix8s_core::lifecycle::Stage;
+use nix8s_core::operator::CLAIMED;
 use nix8s_core::operator::FINALIZER;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::Metadata;
+use nix8s_core::operator::annotation;
 use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::claim::assign;
 use nix8s_core::operator::convert;
@@ -161,7 +163,11 @@ impl Operator {
             self.resources.set_finalizers(about, &metadata.finalizers_with(FINALIZER)).await?;
         }
         let is_published = |text: &Redacted| {
-            self.published.get(&key).is_some_and(|(at, known)| known == text && at.elapsed() < PUBLISHED_AGE)
+            is_observed
+                && self
+                    .published
+                    .get(&key)
+                    .is_some_and(|(at, known)| known == text && at.elapsed() < PUBLISHED_AGE)
         };
         if let Some(kubeconfig) = report.kubeconfig.as_ref().filter(|text| !is_published(text)) {
             let data = BTreeMap::from([("kubeconfig".to_owned(), kubeconfig.clone())]);
@@ -177,8 +183,17 @@ impl Operator {
             self.children(&cluster, &claim, &report).await?;
         }
         let is_paused = cluster.spec.paused || cluster.is_paused();
-        if is_paused || !has_begun {
+        if is_paused || !has_begun || annotation::awaited(&cluster).is_some() {
             self.keepers.get(&key).into_iter().for_each(Keeper::stop);
+            return Ok(());
+        }
+        // A Machine without its finalizer could vanish while it is installed.
+        let machines = self.known.get(&key.0).map(|known| &known.machines.all);
+        let is_loose =
+            |machine: &Machine| !machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIMED);
+        if !cluster.is_leaving()
+            && claim.machines().any(|name| machines.and_then(|all| all.get(name)).is_some_and(is_loose))
+        {
             return Ok(());
         }
         let order = self.cluster_order(cluster, claim).await?;
@@ -222,7 +237,7 @@ impl Operator {
         if ready(before).is_some_and(|before| before.reason == now.reason) && before.phase == after.phase {
             return;
         }
-        let is_bad = after.phase == Some(Phase::Failed) || now.reason == "WaitingForApproval";
+        let is_bad = after.phase == Some(Phase::Failed) || now.reason.ends_with("Approval");
         let tone = if is_bad { Tone::Warning } else { Tone::Normal };
         let phase = after.phase.map(Phase::as_str).unwrap_or_default();
         let note =

@@ -122,6 +122,11 @@ impl Worker {
                 trouble.push_str("; ");
                 trouble.push_str(line);
             });
+            if error.kind == ErrorKind::State {
+                trouble.push_str(
+                    "; the files of the state are copies of the Secrets of type nix8s.io/state: change those",
+                );
+            }
             self.say(&trouble);
             self.change(|report| report.trouble = Some(trouble));
             if self.idle(&mut wake, &mut stop, Some(pause)).is_err() {
@@ -148,6 +153,11 @@ impl Worker {
                 return Ok(());
             }
             let Some((project, commit)) = self.lay(&order)? else {
+                if order.is_leaving() && !self.state_dir().join(layout::LOG).exists() {
+                    // Nothing was ever done to its machines.
+                    self.change(|report| report.is_released = true);
+                    return Ok(());
+                }
                 self.idle(&mut wake, stop, None)?;
                 if stop.level() == Level::Go { continue } else { return Ok(()) }
             };

@@ -48,7 +48,7 @@ pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Re
     if !cx.approval.allows_on(view.name, risk) {
         return Some(Reason::denied(view.name, risk));
     }
-    let named = cx.approval.nodes.as_ref().is_some_and(|nodes| nodes.contains(view.name));
+    let named = cx.approval.allows_another_role(view.name);
     if Rule::BlastRadius.forbids(view.changes_role() && view.situation != Situation::Leave && !named) {
         let is = view.role_now().unwrap_or(Role::None);
         let wanted = view.machine.map_or(Role::None, |m| m.role);

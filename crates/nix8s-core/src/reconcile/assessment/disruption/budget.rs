@@ -181,18 +181,18 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
     if voters >= 3 || (kind == Disruption::Leave && !spare) {
         return (!spare).then_some(Reason::BreaksMajority { name, healthy, voters, needed });
     }
-    outage(cx, Reason::OutageOfMembers { name, voters })
+    outage(cx, view.name, Reason::OutageOfMembers { name, voters })
 }
 
 /// Whether the only machine with the cluster's data may be interrupted for a while; it may never be removed.
 fn alone(cx: &Machines<'_>, name: MachineName, kind: Disruption) -> Option<Reason> {
     match kind == Disruption::Leave {
         true => Some(Reason::IsOnlyCopy { name, cluster: cx.cluster.name.to_string() }),
-        false => outage(cx, Reason::OutageOfOnlyCopy { name }),
+        false => outage(cx, &name, Reason::OutageOfOnlyCopy { name: name.clone() }),
     }
 }
 
 /// Whether the API may be unavailable for a while.
-fn outage(cx: &Machines<'_>, reason: Reason) -> Option<Reason> {
-    (!cx.approval.allows(Risk::Interrupts)).then_some(reason)
+fn outage(cx: &Machines<'_>, name: &MachineName, reason: Reason) -> Option<Reason> {
+    (!cx.approval.allows_on(name, Risk::Interrupts)).then_some(reason)
 }
