@@ -58,7 +58,7 @@ in
   "machines boot from a service that may do little else" = t.equal (lib.filter
     (part: !(lib.hasInfix part keeps.systemd.units."nix8s-prod-boot.service".text))
     [
-      ''"pxe" "serve" "--config" "/srv/with blank/100%%"''
+      ''"pxe" "serve" "--cluster" "prod" "--config" "/srv/with blank/100%%"''
       "AmbientCapabilities=CAP_NET_BIND_SERVICE CAP_NET_RAW"
       "ProtectSystem=strict"
       "StateDirectory=nix8s-run/prod"

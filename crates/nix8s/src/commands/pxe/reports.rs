@@ -102,10 +102,13 @@ pub fn write(cx: &Cx<'_>, reported: &AcceptedReport) -> Result<(), CliError> {
 /// Every report, by network card.
 pub fn read(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
     let path = server::directory(cx)?.join(if cx.global.simulate { SIMULATED } else { REPORTS });
-    let all = Reports::read(&path).map(|reports| reports.all()).map_err(|error| {
+    let reports = Reports::read(&path).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
     })?;
-    Ok(all.into_iter().map(Arc::unwrap_or_clone).collect())
+    if reports.was_damaged {
+        cx.out.say(&format!("{} has damaged lines: restart machines that are missing.", path.display()));
+    }
+    Ok(reports.all().into_iter().map(Arc::unwrap_or_clone).collect())
 }
 
 /// Tells which machines that have reported are not configured, compared by all their network cards.
