@@ -4,8 +4,6 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
 
 use jiff::Timestamp;
 use nix8s_core::model::DhcpMode;
@@ -26,14 +24,10 @@ use crate::news::Problem;
 use crate::server::Server;
 use crate::state::Settings;
 use crate::tftp;
-use crate::tftp::Transfers;
-use crate::tftp::content::Files;
 use crate::tls::Identity;
 
 /// The longest packet that clients send. TFTP clients may ask for larger blocks, but only receive them.
-const PACKET_MAX: usize = 2048;
-/// The interval at which transfers without an answer are checked.
-const TICK: Duration = Duration::from_millis(50);
+pub(crate) const PACKET_MAX: usize = 2048;
 /// Room for a packet of each of some thousand machines. The kernel reduces it to `net.core.rmem_max`.
 const BUFFER: usize = 4 << 20;
 /// Connections that wait to be accepted.
@@ -144,7 +138,7 @@ impl Server {
             }
         }
         if let Some(socket) = tftp {
-            tasks.spawn(Arc::clone(&self).tftp(UdpSocket::from_std(socket.into())?));
+            tasks.spawn(tftp::socket::serve(Arc::clone(&self), socket.into()));
         }
         tasks.spawn(http::files(Arc::clone(&self), TcpListener::from_std(http.into())?));
         tasks.spawn(http::reports(self, TcpListener::from_std(https.into())?, identity));
@@ -179,27 +173,6 @@ impl Server {
                 let _ = socket.try_send_to(&reply.write(), to.into());
             }
             news.into_iter().for_each(|news| self.tell(news));
-        }
-    }
-
-    async fn tftp(self: Arc<Self>, socket: UdpSocket) -> io::Result<()> {
-        let (began, mut buffer) = (Instant::now(), [0; PACKET_MAX]);
-        let (mut files, mut transfers) = (Files::default(), Transfers::default());
-        let mut ticks = tokio::time::interval(TICK);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        // A packet that does not fit into the socket's buffer is lost, as it could be in the network.
-        let mut send = |to, bytes: &[u8]| drop(socket.try_send_to(bytes, to));
-        loop {
-            // Both can be dropped: a packet is either received completely or stays in the socket.
-            tokio::select! {
-                heard = socket.recv_from(&mut buffer) => {
-                    let (length, from) = heard?;
-                    let find = |name: &str| files.find(&self, from.ip(), name);
-                    let news = transfers.hear(&buffer[..length], from, find, began.elapsed(), &mut |bytes| send(from, bytes));
-                    news.into_iter().for_each(|news| self.tell(news));
-                }
-                _ = ticks.tick(), if !transfers.is_empty() => transfers.tick(began.elapsed(), &mut send),
-            }
         }
     }
 }

@@ -3,6 +3,7 @@
 
 pub mod content;
 pub mod packet;
+pub(crate) mod socket;
 pub mod transfer;
 
 use std::collections::BTreeMap;
@@ -81,11 +82,6 @@ impl Transfers {
             Some(Packet::Write) => Some(refuse("upload", Code::Access, "nothing is written here")),
             None => Some(news("no answer".to_owned(), "its packet is damaged").is(Problem::Malformed)),
         }
-    }
-
-    /// Whether no transfer is running.
-    pub fn is_empty(&self) -> bool {
-        self.all.is_empty()
     }
 
     /// Repeats packets that were not acknowledged in time, and removes transfers of clients that are gone.

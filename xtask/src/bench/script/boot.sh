@@ -35,8 +35,8 @@ nix8s() {
   rm -rf state secrets
   {
     echo 'provisioning: { pxe: { server: { interface: lan }, dhcp: { range: 10.77.16.0-10.77.255.250 } } }'
-    echo 'nodes: { any: { provisioner: pxe, install: { disk: /dev/sda } } }'
-    echo 'clusters: { rack: { version: "1.34", network: { podCidr: 10.128.0.0/12 }, members: {'
+    echo 'nodes: { any: { install: { disk: /dev/sda } } }'
+    echo 'clusters: { rack: { version: "1.34", provisioner: pxe, network: { podCidr: 10.128.0.0/12 }, members: {'
     for ((number = 0; number < ${1-1}; number++)); do
       printf '  m%d: { node: any, role: %s, ip: 10.77.%d.%d, network: { mac: "02:00:00:00:%02x:%02x" } },\n' $number \
         "$( ((number)) && echo worker || echo control-plane)" $((1 + number / 250)) $((1 + number % 250)) $((number >> 8)) $((number & 255))
@@ -95,7 +95,7 @@ dhcp() {
 
 loaders() {
   for name in nix8s tftpd-hpa dnsmasq; do
-    read -r complete seconds < <(with $name 69 client "$machines" tftp "$1")
+    read -r complete seconds <<< "$(with $name 69 client "$machines" tftp "$1")"
     row "TFTP, $1 downloads$2, $name" seconds "$seconds"
     if [ $name = nix8s ]; then
       ours=$seconds
@@ -126,8 +126,8 @@ downloads() {
   awk '$1 == "99%" { print $2 / ($2 ~ /us/ ? 1000000 : $2 ~ /ms/ ? 1000 : 1) }' latency
 }
 http() {
-  read -r ours latency < <(with nix8s 8080 downloads)
-  read -r theirs _ < <(with nginx 8080 downloads)
+  read -r ours latency <<< "$(with nix8s 8080 downloads)"
+  read -r theirs _ <<< "$(with nginx 8080 downloads)"
   row 'HTTP, 8 downloads of 300 MB, nix8s' seconds "$ours"
   row '  of the time of nginx' ratio "$(ratio "$ours" "$theirs")" 1.25
   row '  p99 of the script meanwhile' seconds "$latency" 0.010
@@ -135,14 +135,14 @@ http() {
 
 reports() {
   for kind in report-kept report; do
-    read -r rate latency < <(with nix8s 8443 client "$machines" $kind 10000)
+    read -r rate latency <<< "$(with nix8s 8443 client "$machines" $kind 10000)"
     row "10,000 reports, $([ $kind = report ] && echo 'a TLS handshake each' || echo 'on 32 connections')" seconds "$(ratio 10000 "$rate")" 2
     row '  p99' seconds "$(ratio "$latency" 1000)" 0.025
   done
 }
 
 switch_on() {
-  read -r complete seconds < <(client "$machines" boot 1000)
+  read -r complete seconds <<< "$(client "$machines" boot 1000)"
   row '1,000 machines boot at once' seconds "$seconds"
   row '  not complete, or with another host key' count $((2000 - complete - $(grep -c nix8s-installer: state/rack/known_hosts))) 0
   served=$(curl --silent http://127.0.0.1:8090/metrics | sed -n 's/^nix8s_boot_answers_total{got="its installer"} //p')

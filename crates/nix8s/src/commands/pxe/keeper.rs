@@ -66,7 +66,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const KEYS_AGAIN: Duration = Duration::from_secs(5);
 /// The maximum number of queued messages. Powering on a rack causes a few for each machine.
 const NEWS_MAX: usize = 16_384;
-/// Threads that answer machines: DHCP, TFTP and downloads each get one, if there are that many processors.
+/// Threads that answer machines: DHCP, downloads and reports each get one, if there are that many processors.
 const THREADS_MAX: usize = 4;
 
 /// What a boot server offers, and to which machines.
