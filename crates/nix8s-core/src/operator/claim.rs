@@ -194,6 +194,9 @@ fn by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
         !wanted.others.contains(name) && !is_deleted(name) && (view.has(name) || view.refuses(name).is_none())
     };
     let mut machines: Vec<String> = wanted.before.iter().filter(stay).take(wanted.count).cloned().collect();
+    if machines.len() == wanted.count {
+        return Chosen { machines, wanted: wanted.count, lacks: Vec::new() };
+    }
     let free = view.machines.iter().filter(|(name, machine)| {
         !machines.contains(name)
             && !wanted.others.contains(name)

@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures_util::Stream;
@@ -45,6 +49,33 @@ pub struct Resources {
     instance: String,
     /// What was asked through this.
     pub requests: Requests,
+    /// The objects that were written through this.
+    pub written: Written,
+}
+
+/// Objects as the API server has returned them after a write. A watch tells of them later, and until then a reader would repeat the
+/// write.
+#[derive(Clone, Default)]
+pub struct Written(Arc<Mutex<Vec<(Kind, Value)>>>);
+
+impl Written {
+    /// Removes and returns them, the oldest first.
+    pub fn take(&self) -> Vec<(Kind, Value)> {
+        std::mem::take(&mut self.all())
+    }
+
+    /// How many there are.
+    pub fn count(&self) -> usize {
+        self.all().len()
+    }
+
+    fn add(&self, kind: Kind, object: Value) {
+        self.all().push((kind, object));
+    }
+
+    fn all(&self) -> MutexGuard<'_, Vec<(Kind, Value)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// How long a connection may be silent: a little longer than the API server keeps a watch open.
@@ -121,7 +152,12 @@ impl Resources {
 
     /// Reaches the API server with this client.
     pub fn new(client: Client, instance: &str) -> Self {
-        Self { client, instance: instance.to_owned(), requests: Requests::default() }
+        Self {
+            client,
+            instance: instance.to_owned(),
+            requests: Requests::default(),
+            written: Written::default(),
+        }
     }
 
     fn api(&self, kind: Kind, namespace: &str) -> Api<DynamicObject> {
@@ -147,7 +183,9 @@ impl Resources {
         let patch = Patch::Merge(json!({ "metadata": { "uid": about.metadata.uid }, "status": changes }));
         let api = self.api(about.kind, &about.metadata.namespace);
         let patched = in_time(api.patch_status(&about.metadata.name, &PatchParams::default(), &patch)).await;
-        patched.map(|_| true).map_err(|error| failure::of(&about.to_string(), &error))
+        self.written
+            .add(about.kind, plain(patched.map_err(|error| failure::of(&about.to_string(), &error))?));
+        Ok(true)
     }
 
     /// Sets the finalizers of an object, unless another program has changed them since it was read: its change would be lost.
@@ -167,7 +205,7 @@ impl Resources {
         let patch = Patch::<()>::Json(operations);
         let api = self.api(about.kind, &about.metadata.namespace);
         let patched = in_time(api.patch(&about.metadata.name, &PatchParams::default(), &patch)).await;
-        patched.map(drop).map_err(|error| match error {
+        patched.map(|object| self.written.add(about.kind, plain(object))).map_err(|error| match error {
             kube::Error::Api(status) if status.code == CHANGED => {
                 let message = format!("the finalizers of {about} were changed meanwhile; it is tried again");
                 KubeError::Refused { message }
@@ -192,6 +230,7 @@ impl Resources {
         let applied = in_time(api.patch(name, &params, &Patch::Apply(object))).await;
         applied
             .map(plain)
+            .inspect(|object| self.written.add(kind, object.clone()))
             .map_err(|error| failure::of(&format!("{} {namespace}/{name}", kind.row().kind), &error))
     }
 

@@ -37,6 +37,7 @@ pub mod kubeconfig;
 pub mod lima;
 pub mod logs;
 pub mod man;
+mod memory;
 pub mod monitoring;
 mod new_member;
 pub mod node;

@@ -54,9 +54,9 @@ fn an_idle_operator_writes_nothing_and_asks_less_than_once_a_second() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(management) = Management::install(&lab) else { return };
     management.create(&resources(clusters));
-    let start = |what: &str| {
+    let start = |what: &str, pace: &str| {
         let (operator, begun) =
-            (management.operator_with("one", &["--simulate", "--pace", "1"]), Instant::now());
+            (management.operator_with("one", &["--simulate", "--pace", pace]), Instant::now());
         management.script(IS_READY);
         println!(
             "{clusters} clusters, {what}: ready after {:.1?}; {} MiB",
@@ -65,7 +65,7 @@ fn an_idle_operator_writes_nothing_and_asks_less_than_once_a_second() {
         );
         operator
     };
-    let (operator, begun) = (start("new"), Instant::now());
+    let (operator, begun) = (start("new", "1"), Instant::now());
     let all_are = |kind: &str, path: &str, value: &str| {
         let others = format!(
             "kubectl get {kind} --output=jsonpath='{{.items[?(@{path}!=\"{value}\")].metadata.name}}'"
@@ -76,7 +76,8 @@ fn an_idle_operator_writes_nothing_and_asks_less_than_once_a_second() {
     println!("all are installed after {:.0?}; {} MiB", begun.elapsed(), operator.peak_memory());
     operator.kill();
     management.kubectl(&["delete", "lease", "nix8s-operator", "--namespace=nix8s-system"]).unwrap();
-    let operator = start("installed");
+    // In real time.
+    let operator = start("installed", "0.017");
 
     // Metrics are made every 15 seconds, and machines are looked at every minute.
     let minute = Duration::from_secs(60);

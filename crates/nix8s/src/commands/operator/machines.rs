@@ -1,5 +1,6 @@
 //! Has the machines of a namespace observed, and writes their status.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use futures_util::StreamExt;
@@ -13,7 +14,6 @@ use nix8s_core::operator::condition::Finding;
 use nix8s_core::operator::condition::update;
 use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
-use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
 use nix8s_core::operator::machine::MachineStatus;
 use nix8s_core::operator::machine::SecretRef;
 use nix8s_core::operator::standalone::is_standalone;
@@ -69,8 +69,9 @@ impl Operator {
             self.known.get(namespace).into_iter().flat_map(|known| known.configurations.all.values());
         let with_last = configurations.filter(|it| it.spec.on_remove_flake.is_some());
         let with_last: BTreeSet<String> = with_last.map(|it| it.spec.machine_ref.name.clone()).collect();
+        let choices = self.choices(namespace);
         for (name, machine) in machines {
-            let owner = self.owner(&name, &machine);
+            let owner = self.owner(&name, &machine, choices.get(&name));
             let after = match (left_out.get(&name), &seen) {
                 (Some(refusals), _) => Some(refused(&machine, refusals)),
                 (None, Some(seen)) => self.probed(&name, &machine, owner.as_deref(), seen),
@@ -94,42 +95,36 @@ impl Operator {
                 true => machine.metadata.finalizers_with(CLAIMED),
                 false => machine.metadata.finalizers_without(CLAIMED),
             };
-            if finalizers != *before {
-                let held = resources.set_finalizers(about, &finalizers).await;
-                if let Err(error) = held {
-                    return (name, after, Err(error));
+            let written = async {
+                if finalizers != *before {
+                    resources.set_finalizers(about, &finalizers).await?;
                 }
-            }
-            let written = resources.set_status(about, &json(&machine.status), &json(&after)).await;
-            (name, after, written)
+                resources.set_status(about, &json(&machine.status), &json(&after)).await
+            };
+            written.await.inspect_err(|error| println!("{namespace}/{name}: {error}")).is_ok()
         });
-        let written: Vec<_> = written.buffer_unordered(REQUESTS).collect().await;
-        let known = self.known.get_mut(namespace);
-        let Some(all) = known.map(|known| &mut known.machines.all) else { return true };
-        let mut is_well = true;
-        for (name, after, result) in written {
-            match result {
-                Ok(_) => all.get_mut(&name).into_iter().for_each(|machine| machine.status = after.clone()),
-                Err(error) => {
-                    println!("{namespace}/{name}: {error}");
-                    is_well = false;
-                }
-            }
-        }
-        is_well
+        !written.buffer_unordered(REQUESTS).collect::<Vec<_>>().await.contains(&false)
+    }
+
+    /// The cluster that has chosen each machine.
+    fn choices(&self, namespace: &str) -> BTreeMap<String, String> {
+        let clusters =
+            self.known.get(namespace).into_iter().flat_map(|known| known.clusters.all.iter().rev());
+        let chosen = clusters.flat_map(|(name, cluster)| {
+            let machines = cluster
+                .status
+                .selected_control_plane_machines
+                .iter()
+                .chain(&cluster.status.selected_data_plane_machines);
+            machines.map(|machine| (machine.clone(), name.clone()))
+        });
+        chosen.collect()
     }
 
     /// The cluster that a machine is in, or is to be in.
-    fn owner(&self, name: &str, machine: &Machine) -> Option<String> {
+    fn owner(&self, name: &str, machine: &Machine, chosen: Option<&String>) -> Option<String> {
         let namespace = &machine.metadata.namespace;
         let clusters = &self.known.get(namespace)?.clusters.all;
-        let is_chosen = |status: &KubernetesClusterStatus| {
-            let mut chosen =
-                status.selected_control_plane_machines.iter().chain(&status.selected_data_plane_machines);
-            chosen.any(|chosen| chosen == name)
-        };
-        let chosen =
-            clusters.iter().find(|(_, cluster)| is_chosen(&cluster.status)).map(|(cluster, _)| cluster);
         // It is in the cluster until it has left. After a start, nothing is known of that yet.
         let has_left = |cluster: &String| {
             let report = self.keepers.get(&(namespace.clone(), cluster.clone())).map(Keeper::report);
@@ -137,7 +132,8 @@ impl Operator {
             stages.is_some_and(|stages| matches!(stages.get(name), None | Some(Stage::Gone)))
         };
         let before = machine.status.claimed_by.as_ref();
-        let before = before.filter(|cluster| clusters.contains_key(*cluster) && !has_left(cluster));
+        let before = before
+            .filter(|cluster| chosen.is_none() && clusters.contains_key(*cluster) && !has_left(cluster));
         chosen.or(before).cloned()
     }
 

@@ -102,8 +102,15 @@ impl Operator {
         is_well &= self.standalone(namespace).await;
         // What keepers reported at their end was taken in by now.
         self.forget(namespace);
+        self.take_written(namespace);
         is_well &= self.machines(namespace).await;
+        self.take_written(namespace);
         !is_well || self.secrets.lacks(namespace)
+    }
+
+    fn take_written(&mut self, namespace: &str) {
+        let Some(known) = self.known.get_mut(namespace) else { return };
+        self.resources.written.take().into_iter().for_each(|(kind, object)| known.wrote(kind, object));
     }
 
     /// Ends the keepers of clusters that are gone.
@@ -142,11 +149,6 @@ impl Operator {
         // Which machines it has is written before anything is done to them.
         if self.resources.set_status(about, &json(&cluster.status), &json(&after)).await? {
             self.tell(about, &cluster.status, &after).await;
-            if let Some(known) =
-                self.known.get_mut(&key.0).and_then(|known| known.clusters.all.get_mut(&key.1))
-            {
-                known.status = after.clone();
-            }
         }
         cluster.status = after;
         let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);

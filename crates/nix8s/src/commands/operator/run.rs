@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use nix8s_engine::operator::lease::Election;
 use nix8s_engine::operator::lease::Leadership;
 use nix8s_engine::operator::resources::Change;
 use nix8s_engine::operator::resources::Resources;
+use nix8s_engine::operator::resources::Written;
 use nix8s_engine::stop::Level;
 use nix8s_engine::stop::Stop;
 use tokio::sync::mpsc;
@@ -31,6 +33,7 @@ use super::reconcile::Operator;
 use super::secrets::Secrets;
 use crate::commands::Cx;
 use crate::commands::environment;
+use crate::commands::memory;
 use crate::commands::signal;
 use crate::commands::state_dir;
 use crate::error::CliError;
@@ -84,6 +87,7 @@ const PACE: f64 = 10.0;
 /// Runs the operator until it is asked to stop.
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     let global = Global { pace: cx.global.pace.or(cx.global.simulate.then_some(PACE)), ..cx.global.clone() };
+    memory::use_small_pages();
     let stop = signal::stop(|text| eprintln!("{text}"))?;
     environment::runtime(&Global { simulate: false, ..global.clone() })?
         .block_on(serve(cx, args, global, stop))
@@ -184,7 +188,12 @@ async fn supervise(
             () = stop.reaches(Level::AfterRunning) => return,
             () = tokio::time::sleep_until(due) => {
                 for namespace in std::mem::take(&mut open) {
-                    if operator.reconcile(&namespace).await {
+                    let written = operator.resources.written.clone();
+                    let is_open = tokio::select! {
+                        is_open = operator.reconcile(&namespace) => is_open,
+                        never = while_writing(&written, health) => match never {},
+                    };
+                    if is_open {
                         open.insert(namespace);
                     }
                 }
@@ -216,6 +225,17 @@ async fn end(operator: &Operator, health: &Health, stop: &Stop) {
     while operator.keepers.values().any(|keeper| !keeper.is_over()) && stop.level() != Level::Now {
         health.beat(Some("it is stopping"), None);
         tokio::time::sleep(TOGETHER).await;
+    }
+}
+
+/// Keeps the operator alive for Kubernetes while it writes: the first comparison of thousands of objects takes minutes.
+async fn while_writing(written: &Written, health: &Health) -> Infallible {
+    loop {
+        let before = written.count();
+        tokio::time::sleep(BEAT).await;
+        if written.count() != before {
+            health.beat(Some("it is bringing many objects up to date"), None);
+        }
     }
 }
 

@@ -17,6 +17,7 @@ use super::reported::line_now;
 use super::server;
 use crate::commands::Cx;
 use crate::commands::access;
+use crate::commands::memory;
 use crate::commands::project;
 use crate::commands::signal;
 use crate::commands::sources;
@@ -59,6 +60,7 @@ pub struct ServeArgs {
 pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
     let ServeArgs { files, cluster, listen, unit } = args;
     access::refuse_simulated(cx, "pxe serve")?;
+    memory::use_small_pages();
     let fleet = project::fleet(cx)?;
     let cluster = cluster.as_deref().map(|name| project::changing(&fleet, Some(name))).transpose()?;
     if *unit {
