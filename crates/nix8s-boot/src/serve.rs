@@ -26,8 +26,8 @@ use crate::state::Settings;
 use crate::tftp;
 use crate::tls::Identity;
 
-/// The longest packet that clients send. TFTP clients may ask for larger blocks, but only receive them.
-pub(crate) const PACKET_MAX: usize = 2048;
+/// The longest packet that DHCP clients send.
+const PACKET_MAX: usize = 2048;
 /// Room for a packet of each of some thousand machines. The kernel reduces it to `net.core.rmem_max`.
 const BUFFER: usize = 4 << 20;
 /// Connections that wait to be accepted.

@@ -15,9 +15,10 @@ use rustix::net::recvfrom;
 
 use super::Transfers;
 use super::content::Files;
-use crate::serve::PACKET_MAX;
 use crate::server::Server;
 
+/// The longest packet that clients send. They may ask for larger blocks, but only receive them.
+const PACKET_MAX: usize = 2048;
 /// The interval at which transfers without an answer are checked.
 const TICK: Duration = Duration::from_millis(50);
 /// How many packets are received before the answers are sent.

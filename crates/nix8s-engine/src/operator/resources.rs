@@ -53,7 +53,7 @@ pub struct Resources {
     pub written: Written,
 }
 
-/// Objects as the API server has returned them after a write. A watch tells of them later, and until then a reader would repeat the
+/// Objects as the API server has returned them after a write. A watch reports them later, and until then a reader would repeat the
 /// write.
 #[derive(Clone, Default)]
 pub struct Written(Arc<Mutex<Vec<(Kind, Value)>>>);

@@ -1,15 +1,24 @@
-//! Repeats requests about the state of a cluster.
+//! Limits and repeats requests about the state of a cluster.
 
 use std::time::Duration;
 
+use tokio::sync::Semaphore;
+
 /// The pauses before a request is repeated. A failure ends the steps that run, so it is worth waiting for an API server that restarts.
 const PAUSES_MS: [u64; 7] = [100, 300, 1000, 2000, 4000, 8000, 15_000];
+
+/// How many are under way at once. Hundreds of clusters would otherwise fill the API server's queue, in which the lease waits too.
+static TURNS: Semaphore = Semaphore::const_new(16);
 
 /// Repeats a request while the API server is overloaded, fails or does not answer.
 pub async fn patiently<T, F: Future<Output = Result<T, kube::Error>>>(
     request: impl Fn() -> F,
 ) -> Result<T, kube::Error> {
     let is_passing = |error: &kube::Error| !matches!(error, kube::Error::Api(status) if status.code < 500 && status.code != 429);
+    let request = || async {
+        let _turn = TURNS.acquire().await;
+        request().await
+    };
     for pause in PAUSES_MS {
         match request().await {
             Err(error) if is_passing(&error) => tokio::time::sleep(Duration::from_millis(pause)).await,

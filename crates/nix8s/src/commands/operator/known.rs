@@ -26,7 +26,7 @@ pub struct Objects<T> {
     pub is_complete: bool,
     /// What was received since a watch began again.
     announced: Option<BTreeSet<String>>,
-    /// The versions of objects that were written here, until the watch has told of them.
+    /// The versions of objects that were written here, until the watch has reported them.
     ahead: BTreeMap<String, u64>,
 }
 
@@ -58,7 +58,7 @@ fn name_and_version(object: &Value) -> (String, u64) {
 }
 
 impl<T: DeserializeOwned> Objects<T> {
-    /// Takes in an object that was written here. Earlier versions of it that the watch still has to tell are ignored.
+    /// Takes in an object that was written here. Earlier versions of it that the watch still has to report are ignored.
     pub fn wrote(&mut self, object: Value) {
         let (name, version) = name_and_version(&object);
         if let Ok(object) = serde_json::from_value(object) {
@@ -126,8 +126,8 @@ mod tests {
         let mut machines = Objects::<Machine>::default();
         let at = |version: &str| json!({ "metadata": { "name": "a", "resourceVersion": version }, "spec": { "hostname": version } });
         machines.wrote(at("10"));
-        for (told, known) in [("9", "10"), ("11", "11")] {
-            machines.hear(Change::Is(at(told)));
+        for (heard, known) in [("9", "10"), ("11", "11")] {
+            machines.hear(Change::Is(at(heard)));
             assert_eq!(machines.all["a"].spec.hostname.as_deref(), Some(known));
         }
     }
