@@ -28,6 +28,7 @@ use hyper_util::rt::TokioTimer;
 use hyper_util::service::TowerToHyperService;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncWrite;
+use tokio::io::AsyncWriteExt as _;
 use tokio::io::ReadBuf;
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
@@ -41,6 +42,9 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The buffer for a request's head, which is hyper's smallest.
 const HEAD_MAX: usize = 8192;
+
+/// How long the rest of a refused request is read.
+const LINGER: Duration = Duration::from_secs(2);
 
 /// The address of the client, in the extensions of a request.
 #[derive(Debug, Clone, Copy)]
@@ -73,28 +77,37 @@ pub async fn plain(mut stream: TcpStream, client: Client, routes: Router) {
             builder().serve_connection(TokioIo::new(Wire { stream: &mut stream, handover }), &service);
         // The connection is only borrowed here, and nothing else waits for the notification.
         tokio::select! {
-            _ = &mut connection => return,
+            _ = &mut connection => break,
             () = handover.flushed.notified() => {}
         }
         // A client that has sent further requests ahead repeats them on another connection (RFC 9112, section 9.3.2).
         let is_ahead = !connection.into_parts().read_buf.is_empty();
-        let Some((download, is_last)) = lock(&handover.next).take() else { return };
+        let Some((download, is_last)) = lock(&handover.next).take() else { break };
         if download.send(&stream).await.is_err() || is_last || is_ahead {
-            return;
+            break;
         }
     }
+    close(&mut stream).await;
 }
 
 /// Serves HTTPS.
 pub async fn secure(handshake: Accept<TcpStream>, client: Client, routes: Router) {
     handshake.get_ref().inspect(|stream| limit(stream));
-    let Ok(Ok(stream)) = tokio::time::timeout(PATIENCE, handshake).await else { return };
+    let Ok(Ok(mut stream)) = tokio::time::timeout(PATIENCE, handshake).await else { return };
     let routes = TowerToHyperService::new(routes);
     let service = service_fn(|mut request: Request<Incoming>| {
         request.extensions_mut().insert(client);
         routes.call(request)
     });
-    let _ = builder().serve_connection(TokioIo::new(stream), service).await;
+    let _ = builder().serve_connection(TokioIo::new(&mut stream), service).await;
+    close(stream.get_mut().0).await;
+}
+
+/// Waits for the client to close, too. A socket that is closed with unread bytes resets the connection, and the client would lose
+/// the response (RFC 9112, section 9.6).
+async fn close(stream: &mut TcpStream) {
+    let _ = stream.shutdown().await;
+    let _ = tokio::time::timeout(LINGER, tokio::io::copy(stream, &mut tokio::io::sink())).await;
 }
 
 fn builder() -> Builder {

@@ -42,7 +42,7 @@ fn damaged_and_oversized_packets_are_counted_and_printed_once() {
         done; done
         boot 52-54-00-00-00-01
         status "$url" "$(yes A | head -c 200000 | tr -d '\n')"
-        client curl --silent --output /dev/null --write-out '%{http_code}\n' --header "X: $(yes A | head -c 40000 | tr -d '\n')" http://10.77.0.1:8080/ || true
+        client curl --silent --output /dev/null --write-out '%{http_code}\n' --header "X: $(yes A | head -c 40000 | tr -d '\n')" http://10.77.0.1:8080/
         until [ "$(counted malformed)" = 13 ]; do sleep 0.1; done
         client curl --silent tftp://10.77.0.1/undionly.kpxe
         report
@@ -120,6 +120,11 @@ fn damaged_files_are_reported_and_machines_go_on_being_updated() {
         "$NIX8S" node approve 52:54:00:00:00:09 --name one --template any --yes 2>&1 | grep -o 'already has a member one'
         "$NIX8S" node approve 52:54:00:00:00:09 --name new --template any --yes >/dev/null 2>&1
         until client curl --silent http://10.77.0.1:8080/boot/52-54-00-00-00-09 | grep -o 'lab-new boots its installer'; do sleep 0.1; done
+        has_errors() { curl --silent http://127.0.0.1:8090/ | grep -q 'configuration has errors'; }
+        echo 'clusters: [' >nix8s.d/broken.yaml
+        until has_errors; do sleep 0.1; done
+        rm nix8s.d/broken.yaml
+        while has_errors; do sleep 0.1; done
         kill -KILL $server; wait $server || true
         rm files/installer/cmdline
         for file in state/page.password state/boot.d/tls.pem state/boot.d/*.jsonl; do printf '\377\376\0junk' >$file; done

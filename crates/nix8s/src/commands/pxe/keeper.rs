@@ -53,6 +53,7 @@ use crate::commands::Cx;
 use crate::commands::new_member;
 use crate::commands::project;
 use crate::commands::site;
+use crate::commands::site::Site;
 use crate::commands::sources;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -92,6 +93,8 @@ pub struct Keeper {
     /// What keeps machines from booting, as it was last printed.
     troubles: Vec<String>,
     current: Current,
+    /// The page, once it is served.
+    site: Option<Arc<Site>>,
     /// The lock on the server's directory.
     _held: File,
     /// The public keys that installers accept for logins, and when they were last read.
@@ -140,6 +143,7 @@ impl Keeper {
             offer,
             troubles: Vec::new(),
             current,
+            site: None,
             _held: held,
             logins: Logins::default(),
             asked: None,
@@ -234,7 +238,7 @@ impl Keeper {
     }
 
     /// Serves the web page until the process ends.
-    pub fn show(&self, cx: &Cx<'_>, listen: Option<SocketAddr>) -> Result<(), CliError> {
+    pub fn show(&mut self, cx: &Cx<'_>, listen: Option<SocketAddr>) -> Result<(), CliError> {
         let server = Arc::clone(&self.server);
         let measured = move || {
             let text = metrics::boots(&server.counts());
@@ -243,6 +247,7 @@ impl Keeper {
         let more = Router::new().route("/metrics", get(measured));
         let site = site::serve(cx, site::place(listen)?, &self.current, None, more)?;
         cx.out.say(&site.says());
+        self.site = Some(site);
         Ok(())
     }
 
@@ -254,7 +259,9 @@ impl Keeper {
     fn again(&self, cx: &Cx<'_>) {
         // A run may be showing live lines.
         let out = cx.out.kept();
-        match project::fleet(&Cx { global: cx.global, out: &out }) {
+        let read = project::fleet(&Cx { global: cx.global, out: &out });
+        self.site.iter().for_each(|site| site.is_outdated.store(read.is_err(), Ordering::Relaxed));
+        match read {
             Ok(fleet) => {
                 let mut current = self.fleet();
                 if fleet.pxe != current.pxe {

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
+use std::sync::atomic::AtomicBool;
 use std::thread;
 
 use axum::Form;
@@ -76,6 +77,8 @@ pub struct Site {
     logins: Logins,
     /// The state of the loop, if one runs in this process.
     board: Option<Shared>,
+    /// Whether the files have errors, so that `fleet` is an earlier configuration. A loop says this in its board.
+    pub is_outdated: AtomicBool,
     /// The address on which it listens.
     pub at: SocketAddr,
 }
@@ -122,7 +125,8 @@ pub fn serve(
         let message = format!("could not create the password of the web page in {}", state.display());
         CliError::new(ErrorKind::File, message).because(error)
     })?;
-    let site = Arc::new(Site { global: cx.global.clone(), fleet: Arc::clone(fleet), logins, board, at });
+    let (global, fleet) = (cx.global.clone(), Arc::clone(fleet));
+    let site = Arc::new(Site { global, fleet, logins, board, is_outdated: AtomicBool::new(false), at });
     let app = router(Arc::clone(&site)).merge(more).into_make_service_with_connect_info::<SocketAddr>();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_io()

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use jiff::Timestamp;
 use nix8s_boot::known::Discovers;
@@ -71,6 +72,15 @@ fn seen(site: &Site, cx: &Cx<'_>, fleet: &Fleet, name: &ClusterName) -> Result<O
 pub fn home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Option<&str>) -> String {
     let fleet = site.fleet().clone();
     let (mut clusters, mut unseen, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
+    if site.is_outdated.load(Ordering::Relaxed)
+        || site.board.as_ref().is_some_and(|it| it.get().wrong.is_some())
+    {
+        // Not the errors themselves: they quote the files, and the page needs no login.
+        wrong.push(
+            "The configuration has errors, and the previous one stays in use. `nix8s validate` shows them."
+                .to_owned(),
+        );
+    }
     for (name, cluster) in &fleet.clusters {
         match seen(site, cx, &fleet, name) {
             Ok(Some(seen)) if !seen.overview.machines.is_empty() => {
