@@ -30,7 +30,7 @@ pub struct Chosen {
 
 impl Claim {
     /// The machines that a cluster has, whatever else is wanted.
-    fn unchanged(status: &KubernetesClusterStatus) -> Self {
+    pub fn unchanged(status: &KubernetesClusterStatus) -> Self {
         let of = |machines: &[String]| Chosen {
             machines: machines.to_vec(),
             wanted: machines.len(),

@@ -2,6 +2,7 @@
 //!
 //! Groups, names and fields are those of the NIO and NICO operators, so that resources made for them keep working.
 
+mod advice;
 pub mod annotation;
 pub mod claim;
 pub mod condition;
@@ -46,6 +47,12 @@ const FORMER_FINALIZER: &str = "kopf.zalando.org/KopfFinalizerMarker";
 
 /// The annotation that pauses an object of any kind; its value does not matter.
 pub const PAUSED: &str = "nix8s.io/paused";
+
+/// The annotation that pauses a cluster while `nix8s operator exec` has its state; its value says which one has.
+pub const EXEC: &str = "nix8s.io/exec";
+
+/// The annotation whose every new value lets what has failed be tried again.
+pub const RETRY: &str = "nix8s.io/retry";
 
 /// The label with the cluster that a NixosConfiguration belongs to.
 pub const CLUSTER_LABEL: &str = "nico.homystack.com/cluster";
@@ -154,9 +161,10 @@ impl<S, T> Resource<S, T> {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// Whether a person has paused it with an annotation.
+    /// Whether it is paused by an annotation.
     pub fn is_paused(&self) -> bool {
-        self.metadata.annotations.get(PAUSED).is_some_and(|value| value != "false")
+        let annotations = &self.metadata.annotations;
+        annotations.get(PAUSED).is_some_and(|value| value != "false") || annotations.contains_key(EXEC)
     }
 }
 

@@ -9,8 +9,10 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::CLUSTER_LABEL;
+use super::Kind;
 use super::Machine;
 use super::NixosConfiguration;
+use super::advice;
 use super::condition::Finding;
 use super::condition::Truth;
 use super::condition::update;
@@ -183,10 +185,13 @@ pub fn status(
             Finding::new("Applied", Truth::Unknown, "NotCheckedYet", "The machine has not been checked yet.")
         }
         (None, Some(_)) if is_ready && has.is_some() && !configuration.is_leaving() => {
-            Finding::new("Applied", true, "Success", "")
+            Finding::new("Applied", true, "Success", seen.outage.clone().unwrap_or_default())
         }
         (None, Some(plan)) => {
-            let (reason, message) = status::progress(&status::in_short(plan));
+            let advised = |message: &str| {
+                advice::for_object(message, Kind::NixosConfiguration, &configuration.metadata)
+            };
+            let (reason, message) = status::progress(&status::in_short(plan, advised));
             Finding::new("Applied", false, reason, message)
         }
     };

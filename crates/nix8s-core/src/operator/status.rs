@@ -7,7 +7,10 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
+use super::EXEC;
+use super::Kind;
 use super::KubernetesCluster;
+use super::advice;
 use super::annotation;
 use super::claim::Chosen;
 use super::claim::Claim;
@@ -46,6 +49,10 @@ pub struct ClusterSeen {
     pub has_kubeconfig: bool,
     /// Words of the annotation that approve nothing.
     pub unknown_approvals: Vec<String>,
+    /// Why it is not known whether the repository has a newer commit.
+    pub outage: Option<String>,
+    /// Whether the operator's loop for it runs.
+    pub is_running: bool,
 }
 
 /// How many lines of a plan a status holds.
@@ -81,7 +88,9 @@ pub fn cluster(
         (status.control_plane_ready, status.data_plane_ready) = (short(&control), short(&data));
         (status.control_plane, status.data_plane) = (Some(control), Some(data));
     }
-    status.plan = seen.plan.as_ref().map(in_short).filter(|plan| *plan != PlanStatus::default());
+    let advised = |message: &str| advice::for_object(message, Kind::KubernetesCluster, &cluster.metadata);
+    status.plan =
+        seen.plan.as_ref().map(|plan| in_short(plan, advised)).filter(|plan| *plan != PlanStatus::default());
     if let Some(word) = annotation::awaited(cluster) {
         let blocked = vec!["its object is deleted, and taking the cluster down removes its data".to_owned()];
         status.plan = Some(PlanStatus { steps: Vec::new(), blocked, approve: vec![word] });
@@ -103,7 +112,7 @@ fn count(chosen: &Chosen, stages: &BTreeMap<String, Stage>) -> Machines {
     Machines { ready: number(ready.len()), total: number(chosen.wanted), ready_machines: ready }
 }
 
-pub(super) fn in_short(plan: &Plan) -> PlanStatus {
+pub(super) fn in_short(plan: &Plan, advised: impl Fn(&str) -> String) -> PlanStatus {
     let cut = |mut lines: Vec<String>| {
         let more = lines.len().saturating_sub(LINES_MAX);
         if more > 0 {
@@ -121,7 +130,7 @@ pub(super) fn in_short(plan: &Plan) -> PlanStatus {
         (Some(word), Some((why, _))) if wait.cause == Cause::NeedsApproval => {
             format!("{why}: approve {word}")
         }
-        _ => wait.text.clone(),
+        _ => advised(&wait.text),
     };
     PlanStatus {
         steps: cut(plan.steps.iter().map(|step| format!("{}: {}", step.id, step.purpose)).collect()),
@@ -177,9 +186,6 @@ fn findings(
     status: &KubernetesClusterStatus,
     seen: &ClusterSeen,
 ) -> Vec<Finding> {
-    let paused = cluster.spec.paused || cluster.is_paused();
-    let pause =
-        if paused { ("Paused", "Nothing is changed until the pause ends.") } else { ("NotPaused", "") };
     let leaves = if annotation::awaited(cluster).is_some() {
         ("WaitingForApproval", "The cluster keeps running until taking it down is approved.")
     } else if cluster.is_leaving() {
@@ -198,11 +204,25 @@ fn findings(
         data,
         up_to_date(seen),
         rolling_out(seen),
-        Finding::new("Paused", paused, pause.0, pause.1),
+        paused(cluster, seen),
         Finding::new("Deleting", cluster.is_leaving(), leaves.0, leaves.1),
     ];
     all.extend(scaling(claim, seen));
     all
+}
+
+fn paused(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
+    if !cluster.spec.paused && !cluster.is_paused() {
+        return Finding::new("Paused", false, "NotPaused", "");
+    }
+    if seen.is_running {
+        return Finding::new("Paused", false, "Pausing", "The running steps are being finished.");
+    }
+    let message = match cluster.metadata.annotations.get(EXEC) {
+        Some(holder) => format!("`nix8s operator exec` has its state: {holder}"),
+        None => "Nothing is changed until the pause ends.".to_owned(),
+    };
+    Finding::new("Paused", true, "Paused", message)
 }
 
 fn ready(
@@ -310,7 +330,10 @@ fn available(status: &KubernetesClusterStatus, seen: &ClusterSeen) -> Finding {
 fn up_to_date(seen: &ClusterSeen) -> Finding {
     let Some(plan) = &seen.plan else { return Finding::new("UpToDate", Truth::Unknown, "NotCheckedYet", "") };
     if is_settled(seen) {
-        return Finding::new("UpToDate", true, "UpToDate", "");
+        return match &seen.outage {
+            Some(why) => Finding::new("UpToDate", Truth::Unknown, "RepositoryUnavailable", why),
+            None => Finding::new("UpToDate", true, "UpToDate", ""),
+        };
     }
     let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info).count();
     let message = format!("{} steps can be carried out, {open} are blocked", plan.steps.len());
@@ -388,6 +411,14 @@ mod tests {
             assert_eq!(of(kind).status, Truth::Unknown, "{kind}");
         }
         assert!(status.conditions.iter().all(|condition| !condition.reason.is_empty()));
+    }
+
+    #[test]
+    fn a_cluster_is_paused_only_when_its_steps_have_ended() {
+        let mut prod = KubernetesCluster::default();
+        prod.spec.paused = true;
+        let of = |is_running| paused(&prod, &ClusterSeen { is_running, ..ClusterSeen::default() }).status;
+        assert_eq!([of(true), of(false)], [Truth::False, Truth::True]);
     }
 
     #[test]

@@ -214,6 +214,18 @@ impl Resources {
         })
     }
 
+    /// Sets an annotation of an object, or removes it.
+    ///
+    /// # Errors
+    /// When the API server refuses.
+    pub async fn annotate(&self, about: About<'_>, name: &str, value: Option<&str>) -> Result<(), KubeError> {
+        let metadata = json!({ "uid": about.metadata.uid, "annotations": { name: value } });
+        let (api, patch) = (self.api(about.kind, &about.metadata.namespace), json!({ "metadata": metadata }));
+        let patched =
+            in_time(api.patch(&about.metadata.name, &PatchParams::default(), &Patch::Merge(patch))).await;
+        patched.map(drop).map_err(|error| failure::of(&about.to_string(), &error))
+    }
+
     /// Creates an object, or changes the fields that the operator owns; returns the result.
     ///
     /// # Errors

@@ -122,7 +122,8 @@ pub struct Opening {
     pub roots: Vec<Root>,
 }
 
-/// Writes the state of a cluster from the directory on disk, in place of what an interrupted push has left.
+/// Writes the state of a cluster from the directory on disk, in place of what is there. Only the log is gone in between: the secrets
+/// and their key never are.
 ///
 /// # Errors
 /// When the API server does not take it.
@@ -136,18 +137,19 @@ pub async fn push(opening: Opening) -> io::Result<()> {
         Some(lines) => lines?,
     };
     let api = Api::<Secret>::namespaced(kept.resources.client.clone(), &kept.owner.1.namespace);
-    for what in ["log", "files"] {
-        let mut left = Vec::new();
-        while let Some(secret) = kept.read(&kept.name(what, left.len() + 1)).await? {
-            left.extend(secret.metadata.name);
-        }
-        for name in left.iter().rev() {
-            kept.resources.release_secret(&kept.owner.1.namespace, name).await.map_err(io::Error::other)?;
-            in_time(api.delete(name, &Default::default())).await.map_err(|error| failed(name, &error))?;
-        }
+    let (mut files, mut logs) = (Vec::new(), Vec::new());
+    while let Some(secret) = kept.read(&kept.name("files", files.len() + 1)).await? {
+        files.push(Some(secret));
+    }
+    while let Some(secret) = kept.read(&kept.name("log", logs.len() + 1)).await? {
+        logs.extend(secret.metadata.name);
+    }
+    for name in logs.iter().rev() {
+        kept.resources.release_secret(&kept.owner.1.namespace, name).await.map_err(io::Error::other)?;
+        in_time(api.delete(name, &Default::default())).await.map_err(|error| failed(name, &error))?;
     }
     let first = kept.replace(kept.new_secret("log", 1), |_| {}).await?;
-    let mut written = Written { log: Some(first), number: 1, ..Written::default() };
+    let mut written = Written { log: Some(first), number: 1, files, ..Written::default() };
     kept.put(&mut written, &lines).await
 }
 

@@ -70,7 +70,8 @@ fn an_idle_operator_writes_nothing_and_asks_less_than_once_a_second() {
         let others = format!(
             "kubectl get {kind} --output=jsonpath='{{.items[?(@{path}!=\"{value}\")].metadata.name}}'"
         );
-        management.script(&format!("until [ -z \"$({others})\" ]; do sleep 5; done"));
+        let runs = "if grep 'no longer the leader' one.log >&2; then exit 1; fi";
+        management.script(&format!("until [ -z \"$({others})\" ]; do {runs}; sleep 5; done"));
     };
     all_are("kcluster", ".status.phase", "Ready");
     println!("all are installed after {:.0?}; {} MiB", begun.elapsed(), operator.peak_memory());

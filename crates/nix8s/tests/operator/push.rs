@@ -1,4 +1,5 @@
 //! `nix8s state push`: a real cluster that was installed with the command line goes on in the operator, unchanged.
+//! `nix8s operator exec` then restores it.
 
 use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
@@ -8,7 +9,7 @@ use crate::git;
 use crate::pod::ONLY_ITS_KEYS;
 
 #[test]
-fn a_running_cluster_is_handed_over_and_nothing_is_done_to_it() {
+fn a_running_cluster_is_handed_over_unchanged_and_can_be_restored() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
     let Some(management) = Management::install(&lab) else { return };
     lab.cluster(&[]);
@@ -49,4 +50,41 @@ fn a_running_cluster_is_handed_over_and_nothing_is_done_to_it() {
     assert_eq!(unchanged(), before);
     let nodes = "kubectl get secret prod-kubeconfig --output=jsonpath='{.data.kubeconfig}' | base64 -d >own; kubectl --kubeconfig=own get nodes";
     assert!(management.script(nodes).contains("prod-cp1"));
+    restore(&management);
+}
+
+fn restore(management: &Management<'_>) {
+    management.script(
+        "kubectl --kubeconfig=own create configmap precious
+        nix8s operator exec prod -- backup now
+        kubectl --kubeconfig=own delete configmap precious",
+    );
+    // While one has the state, no other gets it: also after it was killed.
+    let refused = management.script(
+        r#"mkfifo input; setsid nix8s operator exec prod -- --config - validate <>input >held 2>&1 &
+        until [ -L .local/state/nix8s/exec.d/default/prod/newest ]; do kill -0 $!; sleep 0.1; done
+        ! nix8s operator exec prod -- plan 2>&1
+        kill -KILL -$!
+        ! NIX8S_STATE_DIR=other nix8s operator exec prod -- plan 2>&1"#,
+    );
+    assert!(
+        refused.contains("on this computer works on") && refused.contains("on another computer"),
+        "{refused}"
+    );
+    assert_eq!(
+        management.field("kcluster/prod", r#".status.conditions[?(@.type=="Paused")].status"#),
+        "True"
+    );
+    let ended =
+        management.script("nix8s operator exec prod -- restore prod --from newest </dev/null || echo $?");
+    assert!(ended.ends_with("4\n"), "the exit code is that of the command: {ended}");
+
+    management.script("nix8s operator exec prod -- restore prod --from newest --confirm prod");
+    let is_ready = r#"[.status.conditions[] | select(.status == "True").type] | index("Ready") and (index("Paused") | not)"#;
+    management.wait_until("kubernetesclusters/prod", is_ready);
+    management.script("kubectl --kubeconfig=own get configmap precious");
+    let log = management
+        .script(r"kubectl get secret prod-nix8s-log-1 --output=jsonpath='{.data.events\.jsonl}' | base64 -d");
+    assert_eq!(log.matches(r#""command":"apply""#).count(), 2, "a restore ends with one: {log}");
+    assert_eq!(management.script("grep -rlE 'AGE-SECRET|PRIVATE KEY' .local/state/nix8s/exec.d || true"), "");
 }

@@ -88,3 +88,29 @@ fn finalizers_of_others_are_not_lost() {
     assert_eq!(management.field("machine/m1", ".metadata.finalizers[*]"), "nix8s.io/own");
     set(r#"["nix8s.io/own"]"#, "[]").unwrap();
 }
+
+#[test]
+fn helm_takes_over_definitions_and_its_uninstallation_deletes_no_machines() {
+    let Some(lab) = Lab::start_or_skip(&[]) else { return };
+    if !lab.has_program_or_skip("helm") {
+        return;
+    }
+    let Some(server) = lab.api_server_or_skip() else { return };
+    let management = Management { lab: &lab, server };
+    let left = management.script(
+        r#"nix8s operator manifests | kubectl apply --filename - >&2
+        kubectl delete --namespace=nix8s-system deployment/nix8s-operator >&2
+        kubectl wait --for=condition=Established crd --all >&2
+        echo '{ apiVersion: nio.homystack.com/v1alpha1, kind: Machine, metadata: { name: m1 }, spec: { hostname: m1 } }' |
+            sed '1i ---' | kubectl apply --filename - >&2
+        nix8s operator chart chart
+        helm install nix8s ./chart --namespace nix8s-system --create-namespace --take-ownership >&2
+        may() { kubectl auth can-i --as=system:serviceaccount:nix8s-system:nix8s-operator "$@" || true; }
+        kubectl create namespace edge >&2
+        helm upgrade nix8s ./chart --namespace nix8s-system --set 'watch={edge}' >&2
+        may get secrets --namespace=edge; may list secrets --namespace=edge; may get secrets --namespace=default
+        helm uninstall nix8s --namespace nix8s-system >&2
+        kubectl get machines,deployments --all-namespaces --output=name"#,
+    );
+    assert_eq!(left, "yes\nno\nno\nmachine.nio.homystack.com/m1\n");
+}

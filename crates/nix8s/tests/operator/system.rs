@@ -1,5 +1,6 @@
 //! The system of a machine that belongs to no cluster: from a Git repository onto a host with a real systemd, sshd and Nix.
 
+use nix8s_lab::Host;
 use nix8s_lab::Lab;
 
 use crate::Management;
@@ -26,7 +27,7 @@ const FLAKE: &str = r#"{
         };
     in
     {
-      nixosConfigurations.web = system "web" { release = import ./release.nix; activation = import ./note.nix; };
+      nixosConfigurations.web = system "web" { release = import ./release.nix; activation = "${import ./note.nix}; test ! -e /etc/not-${import ./release.nix}"; };
       nixosConfigurations.minimal = system "minimal" { };
     };
 }
@@ -49,6 +50,17 @@ spec:
   - {{ path: note.nix, valueType: Inline, inline: '\"echo configured > /etc/note\"' }}
 "
     )
+}
+
+fn follow_the_advice_after_a_rollback(management: &Management<'_>, host: &Host<'_>) {
+    management.wait_until(
+        "nixosconfigurations/web",
+        r#".status.conditions[0].message | contains("nix8s.io/retry")"#,
+    );
+    assert!(host.read("/etc/os-release").unwrap().contains("26.05"));
+    host.sh("rm /etc/not-26.11");
+    let message = management.field("nixconf/web", ".status.conditions[0].message");
+    management.script(message.split('`').find(|part| part.starts_with("kubectl")).unwrap());
 }
 
 /// N-01, C-04: every new commit installed the machine again.
@@ -84,13 +96,21 @@ fn n_01_c_04_a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one(
         "nixosconfigurations/web",
         r#".status.conditions[]? | .message | contains("interrupt/m1")"#,
     );
+    host.sh("touch /etc/not-26.11");
     management.kubectl(&["annotate", "nixconf/web", "nix8s.io/approve=interrupt/m1"]).unwrap();
+    follow_the_advice_after_a_rollback(&management, &host);
     management.wait_until(
         "nixosconfigurations/web",
         &format!(r#"({applied}) and .status.appliedCommit != "{first}""#),
     );
     assert!(host.read("/etc/os-release").unwrap().contains("26.11"));
     assert_eq!(host.read("/var/lib/nix8s/identity.json").unwrap(), mark);
+
+    management
+        .script("chmod -x git/cgi-bin/git; kubectl annotate --overwrite nixconf/web nix8s.io/retry=again");
+    let stays = format!(r#"{applied} and (.message | contains("last commit stays"))"#);
+    management.wait_until("nixosconfigurations/web", &stays);
+    management.script("chmod +x git/cgi-bin/git");
 
     // N-12: it was deleted although its machine did not answer, which then counted as configured for ever.
     host.sh("systemctl stop ssh");

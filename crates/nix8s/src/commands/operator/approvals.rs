@@ -1,17 +1,25 @@
-//! Approvals in annotations, each of which is for one time.
+//! Approvals and requests in annotations, each of which is for one time.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
+use nix8s_core::event::What;
 use nix8s_core::history::History;
+use nix8s_core::model::Cluster;
+use nix8s_core::operator::RETRY;
 use nix8s_core::operator::annotation;
 use nix8s_engine::port::Store as _;
 use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::marker;
 
 use crate::commands::state_dir;
 use crate::error::CliError;
 
 /// What was done when each approval appeared, in the state directory.
 const APPROVALS: &str = "approvals.json";
+
+/// The value of the annotation for which failures were last forgotten, in the state directory.
+const RETRIED: &str = "retried";
 
 fn before(state: &StateDir) -> annotation::Before {
     let kept = state.read(APPROVALS).ok().flatten();
@@ -37,4 +45,25 @@ pub fn open(
 /// Whether one of the approvals that [`open`] returned was used since.
 pub fn has_used(state: &StateDir, history: &History, open: &BTreeMap<String, String>) -> bool {
     annotation::unused(open, &mut before(state), history) != *open
+}
+
+/// Does what `nix8s node retry` does, for all machines, once for each value of the annotation.
+pub fn retry(
+    state: &StateDir,
+    cluster: &Cluster,
+    history: &History,
+    annotations: &BTreeMap<String, String>,
+) -> Result<(), CliError> {
+    let Some(value) = annotations.get(RETRY).map(String::as_bytes) else { return Ok(()) };
+    let ask = || {
+        if state.read(RETRIED)?.as_deref() == Some(value) {
+            return Ok(());
+        }
+        // Machines that are leaving are no longer configured.
+        let all = cluster.machines.keys().chain(history.machines.keys()).collect::<BTreeSet<_>>();
+        let all: Vec<What> = all.into_iter().map(|name| What::Retry { machine: name.clone() }).collect();
+        marker::ask(state, RETRIED, &all)?;
+        state.write(RETRIED, value)
+    };
+    ask().map_err(|error| state_dir::unreadable(state, error))
 }

@@ -39,6 +39,8 @@ pub struct Written {
     pub place: PathBuf,
     /// The commit that it is from.
     pub commit: Option<String>,
+    /// Why the repository could not be asked whether that is still the right one.
+    pub outage: Option<CliError>,
 }
 
 /// Writes the configuration; `Err` inside: it has values that cannot be used.
@@ -65,28 +67,29 @@ fn of_cluster(
     check_out: impl Fn(&Repository) -> Result<Written, CliError>,
 ) -> Result<Result<Written, Vec<Refusal>>, CliError> {
     let Order { machines, keys, .. } = order;
-    let (mut more, mut base, mut commit) = (BTreeMap::new(), None, None);
-    let mut place = workspace.place(order.subdir())?;
-    // A cluster is taken down also when its repository is gone, by the last configuration that came from there.
-    let last = workspace.state.join(&cluster.metadata.name).join("repository.json");
-    if let Some(repository) = order.repository.as_ref().filter(|_| !cluster.is_leaving()) {
-        let found = check_out(repository)?;
-        place = found.place;
-        commit = found.commit;
+    let (mut more, mut base) = (BTreeMap::new(), None);
+    let mut written = Written { place: workspace.place(order.subdir())?, commit: None, outage: None };
+    let last = workspace.last_of_repository(&cluster.metadata.name);
+    if cluster.is_leaving() {
+        base = std::fs::read(&last).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    } else if let Some(repository) = &order.repository {
+        written = check_out(repository)?;
+        let place = &written.place;
         more.insert("cluster.nix".to_owned(), convert::cluster_nix(cluster, claim, machines).into_bytes());
-        project::write(&place, &json!({}), &more, keys)?;
-        repository.show(&place, &["cluster.nix"])?;
-        flake::lock(repository, &place)?;
-        let found = evaluated(workspace, global, &place, project::own)?;
+        project::write(place, &json!({}), &more, keys)?;
+        repository.show(place, &["cluster.nix"])?;
+        flake::lock(repository, place)?;
+        let found = evaluated(workspace, global, place, project::own)?;
         remember(&last, &found)?;
         base = Some(found);
-    } else if cluster.is_leaving() {
-        base = std::fs::read(&last).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    } else {
+        // It only exists if the cluster had a repository before.
+        let _ = std::fs::remove_file(last);
     }
     match convert::cluster(cluster, claim, machines, base) {
         Ok(document) => {
-            project::write(&place, &with_secrets(document, workspace, global, order)?, &more, keys)?;
-            Ok(Ok(Written { place, commit }))
+            project::write(&written.place, &with_secrets(document, workspace, global, order)?, &more, keys)?;
+            Ok(Ok(written))
         }
         Err(refusals) => Ok(Err(refusals)),
     }
@@ -100,8 +103,8 @@ fn of_system(
     check_out: impl Fn(&Repository) -> Result<Written, CliError>,
 ) -> Result<Result<Written, Vec<Refusal>>, CliError> {
     let Order { machines, keys, .. } = order;
-    let (mut base, mut commit) = (None, None);
-    let mut place = workspace.place(order.subdir())?;
+    let mut base = None;
+    let mut written = Written { place: workspace.place(order.subdir())?, commit: None, outage: None };
     if order.repository.is_none() && !global.simulate && !configuration.is_leaving() {
         let message =
             "no Git repository is set for its system, here or with the operator's --default-git-repo";
@@ -109,29 +112,28 @@ fn of_system(
     }
     let output = standalone::output(configuration);
     if let Some((repository, output)) = order.repository.as_ref().zip(output) {
-        let found = check_out(repository)?;
-        place = found.place;
-        commit = found.commit;
+        written = check_out(repository)?;
+        let place = &written.place;
         let bytes = |(path, text): (&String, &Redacted)| (path.clone(), text.expose().as_bytes().to_vec());
         let mut more: BTreeMap<String, Vec<u8>> = files.iter().map(bytes).collect();
         let former = workspace.additional(files.keys())?;
-        repository.restore(&place, &former)?;
-        flake::around(repository, &place, configuration, &output, &mut more)?;
-        project::write(&place, &json!({}), &more, keys)?;
+        repository.restore(place, &former)?;
+        flake::around(repository, place, configuration, &output, &mut more)?;
+        project::write(place, &json!({}), &more, keys)?;
         let names: Vec<&str> = more.keys().map(String::as_str).collect();
-        repository.show(&place, &names)?;
-        flake::lock(repository, &place)?;
-        base = Some(evaluated(workspace, global, &place, project::printed)?);
+        repository.show(place, &names)?;
+        flake::lock(repository, place)?;
+        base = Some(evaluated(workspace, global, place, project::printed)?);
     }
     match standalone::document(configuration, machines, base) {
         Ok(document) => {
             project::write(
-                &place,
+                &written.place,
                 &with_secrets(document, workspace, global, order)?,
                 &BTreeMap::new(),
                 keys,
             )?;
-            Ok(Ok(Written { place, commit }))
+            Ok(Ok(written))
         }
         Err(refusals) => Ok(Err(refusals)),
     }
@@ -172,16 +174,16 @@ fn check_out(
     file::make_directory(&workspace.project)
         .map_err(|error| CliError::new(ErrorKind::File, "could not create a directory").because(error))?;
     let began = Instant::now();
-    let fetched = from.commit_or_last(&workspace.project).and_then(|commit| {
+    let fetched = from.commit_or_last(&workspace.project).and_then(|(commit, outage)| {
         let is_new = from.check_out(&commit, &workspace.project)?;
-        Ok((commit, is_new))
+        Ok((commit, outage, is_new))
     });
-    if !matches!(fetched, Ok((_, false))) {
+    if !matches!(fetched, Ok((_, _, false))) {
         let namespace = &order.metadata().namespace;
         counts.fetched(namespace, &from.address(), fetched.is_ok(), began.elapsed());
     }
-    let (commit, _) = fetched?;
-    Ok(Written { place: workspace.inside(from, order.subdir())?, commit: Some(commit) })
+    let (commit, outage, _) = fetched?;
+    Ok(Written { place: workspace.inside(from, order.subdir())?, commit: Some(commit), outage })
 }
 
 /// The configuration that the repository has itself.

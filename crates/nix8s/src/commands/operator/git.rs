@@ -76,25 +76,24 @@ impl Repository {
     }
 
     /// The commit that the reference names, or the one that it named last if the repository does not answer: that must not keep a
-    /// cluster from being repaired.
+    /// cluster from being repaired. In that case, the error comes with it.
     ///
     /// # Errors
     /// When there is no such reference, or no earlier answer.
-    pub fn commit_or_last(&self, directory: &Path) -> Result<String, CliError> {
+    pub fn commit_or_last(&self, directory: &Path) -> Result<(String, Option<CliError>), CliError> {
         let asked = digest::of(format!("{} {:?}", self.url, self.reference).as_bytes());
         let last = directory.with_extension("commit");
         match self.commit(directory) {
             Ok(commit) => {
                 // Without it, the next failure is reported instead.
                 let _ = fs::write(last, format!("{asked} {commit}"));
-                Ok(commit)
+                Ok((commit, None))
             }
             Err(error) if error.kind == ErrorKind::Configuration => Err(error),
             Err(error) => {
                 let known = fs::read_to_string(last).unwrap_or_default();
                 let Some(commit) = known.strip_prefix(&asked).map(str::trim) else { return Err(error) };
-                println!("{} stays at {commit}: {error}", self.address());
-                Ok(commit.to_owned())
+                Ok((commit.to_owned(), Some(error)))
             }
         }
     }
@@ -384,9 +383,9 @@ mod tests {
         let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let (head, project) = (repository(from.path()), to.path().join("project"));
         fs::create_dir(&project).unwrap();
-        let commit = head.commit_or_last(&project).unwrap();
+        let (commit, _) = head.commit_or_last(&project).unwrap();
         drop(from);
-        assert_eq!(head.commit_or_last(&project).unwrap(), commit);
+        assert!(matches!(head.commit_or_last(&project), Ok((last, Some(_))) if last == commit));
         assert!(Repository { reference: Some("v1".to_owned()), ..head }.commit_or_last(&project).is_err());
     }
 

@@ -84,6 +84,8 @@ impl Keeper {
             trouble: report.trouble,
             has_kubeconfig: report.kubeconfig.is_some(),
             unknown_approvals: report.unknown_approvals,
+            outage: report.outage,
+            is_running: !report.has_ended && !self.is_over(),
         }
     }
 

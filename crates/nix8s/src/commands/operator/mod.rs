@@ -5,6 +5,7 @@ mod chart;
 mod children;
 mod counts;
 mod document;
+mod exec;
 mod flake;
 mod garbage;
 mod git;
@@ -12,6 +13,7 @@ mod http;
 mod inventory;
 mod keeper;
 mod known;
+mod local_copy;
 mod machines;
 mod manifests;
 mod measure;
@@ -50,6 +52,7 @@ enum Verb {
     Manifests(manifests::ManifestsArgs),
     Chart(chart::ChartArgs),
     Plan(plan::PlanArgs),
+    Exec(exec::ExecArgs),
     Run(run::RunArgs),
 }
 
@@ -59,6 +62,7 @@ pub fn run(cx: &Cx<'_>, args: &OperatorArgs) -> Result<Exit, CliError> {
         Verb::Manifests(args) => manifests::run(cx, args),
         Verb::Chart(args) => chart::run(cx, args),
         Verb::Plan(args) => plan::run(cx, args),
+        Verb::Exec(args) => exec::run(cx, args),
         Verb::Run(args) => run::run(cx, args),
     }
 }

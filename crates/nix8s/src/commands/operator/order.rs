@@ -7,6 +7,7 @@ use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::Metadata;
 use nix8s_core::operator::NixosConfiguration;
+use nix8s_core::operator::RETRY;
 use nix8s_core::operator::annotation;
 use nix8s_core::operator::claim::Chosen;
 use nix8s_core::operator::claim::Claim;
@@ -101,6 +102,10 @@ pub struct Report {
     pub unknown_approvals: Vec<String>,
     /// Whether its machines were released.
     pub is_released: bool,
+    /// Why the repository could not be asked for new commits.
+    pub outage: Option<String>,
+    /// Whether its keeper has ended.
+    pub has_ended: bool,
 }
 
 /// Orders hold only what a keeper acts on, so that it is not disturbed by anything else.
@@ -204,13 +209,16 @@ impl Operator {
 
 /// What a keeper needs of an object's metadata.
 fn acted_on(metadata: &Metadata) -> Metadata {
-    let approvals = metadata.annotations.iter().filter(|(name, _)| *name == annotation::ANNOTATION);
+    let requests = metadata
+        .annotations
+        .iter()
+        .filter(|(name, _)| [annotation::ANNOTATION, RETRY].contains(&name.as_str()));
     Metadata {
         name: metadata.name.clone(),
         namespace: metadata.namespace.clone(),
         uid: metadata.uid.clone(),
         deletion_timestamp: metadata.deletion_timestamp,
-        annotations: approvals.map(|(name, words)| (name.clone(), words.clone())).collect(),
+        annotations: requests.map(|(name, words)| (name.clone(), words.clone())).collect(),
         ..Metadata::default()
     }
 }

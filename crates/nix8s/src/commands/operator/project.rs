@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use nix8s_core::input;
 use nix8s_core::operator::convert::KEYS;
 use nix8s_core::redacted::Redacted;
+use nix8s_engine::operator::state::Root;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use serde_json::Value;
@@ -55,6 +56,22 @@ impl Workspace {
     /// The file with the secrets of a cluster.
     pub fn secrets_of(&self, cluster: &str) -> PathBuf {
         self.secrets.join(format!("{cluster}.yaml"))
+    }
+
+    /// The file with the last configuration that came from a cluster's repository: it is taken down with that, also when the
+    /// repository is gone.
+    pub fn last_of_repository(&self, cluster: &str) -> PathBuf {
+        self.state.join(cluster).join("repository.json")
+    }
+
+    /// What is kept in Secrets: this state directory, the secrets with their key, and the lock file next to the configuration.
+    pub fn roots(&self, state: &str, place: &Path) -> Vec<Root> {
+        vec![
+            Root { name: "state", path: self.state.join(state) },
+            Root { name: "secrets", path: self.secrets.clone() },
+            Root { name: "lock", path: place.join("nix8s.lock") },
+            Root { name: "identity", path: self.identity.clone() },
+        ]
     }
 
     /// The flags of a command line with the configuration in this directory.

@@ -77,6 +77,32 @@ pub struct Operator {
 const PUBLISHED_AGE: Duration = Duration::from_secs(600);
 
 impl Operator {
+    /// An operator that knows no resources yet. Must be called on the runtime that requests run on.
+    pub fn new(
+        resources: Resources,
+        global: Global,
+        base: PathBuf,
+        instance: String,
+        tell: UnboundedSender<String>,
+    ) -> Self {
+        Self {
+            counts: Counts::new(resources.requests.clone()),
+            resources,
+            global,
+            base,
+            runtime: Handle::current(),
+            instance,
+            git_repo: None,
+            tell,
+            known: BTreeMap::new(),
+            keepers: BTreeMap::new(),
+            inventories: BTreeMap::new(),
+            answered: BTreeMap::new(),
+            secrets: Secrets::default(),
+            published: BTreeMap::new(),
+        }
+    }
+
     /// Brings a namespace up to date. Returns whether it has to be tried again without any change: something failed, or a Secret is
     /// missing.
     pub async fn reconcile(&mut self, namespace: &str) -> bool {

@@ -1,6 +1,5 @@
 //! `nix8s operator run`: manages the clusters of some namespaces until it is stopped.
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -23,14 +22,12 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::counts::Counts;
 use super::garbage::Schedule;
 use super::http;
 use super::http::Health;
 use super::manifests::name;
 use super::measure;
 use super::reconcile::Operator;
-use super::secrets::Secrets;
 use crate::commands::Cx;
 use crate::commands::environment;
 use crate::commands::memory;
@@ -130,22 +127,9 @@ async fn serve(cx: &Cx<'_>, args: &RunArgs, global: Global, mut stop: Stop) -> R
     });
     let (tell, announced) = mpsc::unbounded_channel();
     let base = state_dir::state_base(&Global { simulate: false, ..global.clone() })?.join("operator.d");
-    let mut operator = Operator {
-        counts: Counts::new(resources.requests.clone()),
-        resources,
-        base,
-        runtime: tokio::runtime::Handle::current(),
-        instance,
-        git_repo: default_git_repo.clone(),
-        tell,
-        known: watch.iter().map(|namespace| (namespace.clone(), Default::default())).collect(),
-        keepers: BTreeMap::new(),
-        inventories: BTreeMap::new(),
-        answered: BTreeMap::new(),
-        secrets: Secrets::default(),
-        published: BTreeMap::new(),
-        global,
-    };
+    let mut operator = Operator::new(resources, global, base, instance, tell);
+    operator.git_repo = default_git_repo.clone();
+    operator.known = watch.iter().map(|namespace| (namespace.clone(), Default::default())).collect();
     supervise(cx, &mut operator, announced, collect_garbage.map(Schedule::every), &health, &mut stop).await;
     end(&operator, &health, &stop).await;
     if give_back.send(()).is_ok() {

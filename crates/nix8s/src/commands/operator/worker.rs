@@ -28,7 +28,6 @@ use nix8s_engine::operator::mirrored::Mirrored;
 use nix8s_engine::operator::resources::Resources;
 use nix8s_engine::operator::state;
 use nix8s_engine::operator::state::Opening;
-use nix8s_engine::operator::state::Root;
 use nix8s_engine::port::Store as _;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::state::dir::StateDir;
@@ -130,12 +129,11 @@ impl Worker {
             self.say(&trouble);
             self.change(|report| report.trouble = Some(trouble));
             if self.idle(&mut wake, &mut stop, Some(pause)).is_err() {
-                return;
+                break;
             }
             pause = (pause * 2).min(AGAIN_MAX);
         }
-        // The main loop finds it over, or comes round again.
-        self.change(|_| {});
+        self.change(|report| report.has_ended = true);
     }
 
     /// Takes the state over and keeps the cluster until that fails, or it is to end.
@@ -153,7 +151,7 @@ impl Worker {
                 return Ok(());
             }
             let Some((project, commit)) = self.lay(&order)? else {
-                if order.is_leaving() && !self.state_dir().join(layout::LOG).exists() {
+                if order.is_leaving() && !workspace.state.join(self.state_name()).join(layout::LOG).exists() {
                     // Nothing was ever done to its machines.
                     self.change(|report| report.is_released = true);
                     return Ok(());
@@ -174,6 +172,7 @@ impl Worker {
                         .map_err(|error| state_dir::unreadable(&state, error))?;
                 }
             }
+            approvals::retry(&state, &cluster, &history, &order.metadata().annotations)?;
             let none = ApprovalArgs::default();
             let mut approval =
                 none.approval(&cluster, &history, approval::denied(fleet.policy, &none, &history))?;
@@ -209,12 +208,24 @@ impl Worker {
     fn lay(&self, order: &Order) -> Result<Option<(PathBuf, Option<String>)>, CliError> {
         let Beginning { workspace, global, counts, .. } = &self.beginning;
         match document::write(workspace, global, order, counts)? {
-            Ok(Written { place, commit }) => Ok(Some((place, commit))),
+            Ok(Written { place, commit, outage }) => {
+                self.asked(outage.as_ref());
+                Ok(Some((place, commit)))
+            }
             Err(refusals) => {
                 refusals.iter().for_each(|refusal| self.say(&refusal.to_string()));
                 self.change(|report| report.refusals = refusals);
                 Ok(None)
             }
+        }
+    }
+
+    /// Reports whether the repository has answered.
+    fn asked(&self, outage: Option<&CliError>) {
+        let outage = outage.map(|error| format!("The last commit stays in use: {error}"));
+        if lock(&self.report).outage != outage {
+            self.say(outage.as_deref().unwrap_or("The repository answers again."));
+            self.change(|report| report.outage = outage);
         }
     }
 
@@ -232,21 +243,12 @@ impl Worker {
 
     fn open(&self, place: &Path) -> Result<Arc<state::SavedState>, CliError> {
         let Beginning { workspace, resources, runtime, owner, instance, .. } = &self.beginning;
-        let mut roots = vec![
-            Root { name: "state", path: self.state_dir() },
-            Root { name: "secrets", path: workspace.secrets.clone() },
-            Root { name: "lock", path: place.join("nix8s.lock") },
-        ];
-        let is_real = !self.beginning.global.simulate;
-        if is_real {
-            roots.push(Root { name: "identity", path: workspace.identity.clone() });
-        }
         let opening = Opening {
             resources: resources.clone(),
             runtime: runtime.clone(),
             owner: owner.clone(),
             writer: instance.clone(),
-            roots,
+            roots: workspace.roots(&self.state_name(), place),
         };
         let (tell, announced) = std::sync::mpsc::sync_channel(1);
         runtime.spawn(async move { drop(tell.send(state::SavedState::open(opening).await)) });
@@ -254,17 +256,17 @@ impl Worker {
         let kept = opened.map(Arc::new).map_err(|error| {
             CliError::new(ErrorKind::State, "could not read the state of the cluster").because(error)
         })?;
-        if is_real {
+        if !self.beginning.global.simulate {
             // The first time, there is none to open. It is saved before it is used.
             identity::ensure_at(workspace.identity.clone())?;
         }
         Ok(kept)
     }
 
-    fn state_dir(&self) -> PathBuf {
-        let Beginning { workspace, owner, global, .. } = &self.beginning;
-        let suffix = if global.simulate { ".sim" } else { "" };
-        workspace.state.join(format!("{}{suffix}", owner.1.name))
+    /// The name of the state directory.
+    fn state_name(&self) -> String {
+        let Beginning { owner, global, .. } = &self.beginning;
+        format!("{}{}", owner.1.name, if global.simulate { ".sim" } else { "" })
     }
 
     /// Keeps the cluster as it is ordered. Returns whether that is over.
@@ -290,9 +292,11 @@ impl Worker {
         loop {
             tokio::time::sleep(FOLLOW).await;
             let (repository, directory) = (repository.clone(), self.beginning.workspace.project.clone());
-            let asked = tokio::task::spawn_blocking(move || repository.commit(&directory)).await;
-            // A repository that does not answer changes nothing.
-            if asked.is_ok_and(|asked| asked.is_ok_and(|now| now != commit)) {
+            let Ok(asked) = tokio::task::spawn_blocking(move || repository.commit(&directory)).await else {
+                continue;
+            };
+            self.asked(asked.as_ref().err());
+            if asked.is_ok_and(|now| now != commit) {
                 self.caller.reload();
                 return std::future::pending().await;
             }
@@ -376,7 +380,8 @@ impl Worker {
                     let unknown_approvals = std::mem::take(&mut before.unknown_approvals);
                     let commit = if is_done { commit } else { before.commit.take() };
                     let is_outdated = before.is_outdated && !is_current;
-                    *before = Report { unknown_approvals, commit, is_outdated, ..report };
+                    let outage = before.outage.take();
+                    *before = Report { unknown_approvals, commit, is_outdated, outage, ..report };
                 });
             }
         }

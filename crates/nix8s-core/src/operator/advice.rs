@@ -1,0 +1,32 @@
+//! Messages name commands of nix8s. In the status of an object, these are replaced with commands that work for that object.
+
+use super::Kind;
+use super::Metadata;
+use super::RETRY;
+
+/// A message with its commands, which are between backticks, as they are for this object.
+pub fn for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &Metadata) -> String {
+    let object = kind.row().kind.to_lowercase();
+    let replaced = |(at, part): (usize, &str)| match part.strip_prefix("nix8s ").filter(|_| at % 2 == 1) {
+        Some(command) if command.starts_with("node retry") => {
+            format!("kubectl annotate --overwrite -n {namespace} {object} {name} {RETRY}=$(date +%s)")
+        }
+        Some(command) if kind == Kind::KubernetesCluster && !command.starts_with("operator") => {
+            format!("nix8s operator exec -n {namespace} {name} -- {command}")
+        }
+        Some(_) | None => part.to_owned(),
+    };
+    message.split('`').enumerate().map(replaced).collect::<Vec<_>>().join("`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_become_those_for_the_object_and_nothing_else_changes() {
+        let metadata = Metadata { name: "prod".into(), namespace: "edge".into(), ..Metadata::default() };
+        let message = "nix8s gave up: set `ip`, run `nix8s node retry w1` or `nix8s recover prod`";
+        insta::assert_snapshot!(for_object(message, Kind::KubernetesCluster, &metadata), @"nix8s gave up: set `ip`, run `kubectl annotate --overwrite -n edge kubernetescluster prod nix8s.io/retry=$(date +%s)` or `nix8s operator exec -n edge prod -- recover prod`");
+    }
+}
