@@ -215,17 +215,18 @@ clusters:
 }
 
 #[test]
-fn a_machine_that_only_the_repository_describes_is_not_in_the_cluster() {
+fn machines_and_clusters_that_only_the_repository_describes_are_left_out() {
     let cluster =
         json!({ "metadata": { "name": "cp" }, "spec": { "controlPlane": { "machines": ["cp-01"] } } });
     let (cluster, machines) = (serde_json::from_value(cluster).unwrap(), machines());
     let member = |ip| json!({ "role": "control-plane", "ip": ip, "provisioner": "manual" });
-    let base = json!({ "clusters": { "cp": { "members": { "01": member("10.0.0.1"), "02": member("10.0.0.2") } } } });
+    let base = json!({ "clusters": { "cp": { "members": { "01": member("10.0.0.1"), "02": member("10.0.0.2") } }, "other": {} } });
     let claim = &assign(&[&cluster], &machines, &BTreeSet::new())["cp"];
     let document = convert::cluster(&cluster, claim, &machines, Some(base)).unwrap();
     let members = document["clusters"]["cp"]["members"].as_object().unwrap();
     assert_eq!(members.keys().collect::<Vec<_>>(), ["01"]);
     assert_eq!(members["01"]["ip"], "192.168.1.101");
+    assert_eq!(document["clusters"].get("other"), None);
 }
 
 #[test]

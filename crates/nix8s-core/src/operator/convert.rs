@@ -70,6 +70,10 @@ pub fn cluster(
     let settings = written.remove("cluster").unwrap_or_else(|| json!({}));
     let is_own = base.is_none();
     let mut document = base.unwrap_or_else(|| json!({ "provisioning": { "nixos-anywhere": {} } }));
+    // Other clusters of its repository are other objects, or are not the operator's.
+    if let Some(all) = document.get_mut("clusters").and_then(Value::as_object_mut) {
+        all.retain(|other, _| other == name);
+    }
     lay(&mut document, Value::Object(written));
     lay(&mut document, json!({ "clusters": { name.as_str(): settings } }));
     // The resources decide which machines the cluster has: others that the configuration describes are left out.

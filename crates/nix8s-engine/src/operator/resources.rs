@@ -193,13 +193,36 @@ impl Resources {
     /// # Errors
     /// When they are others by now, or the API server refuses.
     pub async fn set_finalizers(&self, about: About<'_>, finalizers: &[String]) -> Result<(), KubeError> {
-        let before = &about.metadata.finalizers;
-        // An object without any has no such field.
-        let before = if before.is_empty() { Value::Null } else { json!(before) };
+        let before = Some(&about.metadata.finalizers).filter(|all| !all.is_empty());
+        self.swap(about, "finalizers", json!(before), json!(finalizers)).await
+    }
+
+    /// Sets the annotations of an object, in the same way.
+    ///
+    /// # Errors
+    /// When they are others by now, or the API server refuses.
+    pub async fn set_annotations(
+        &self,
+        about: About<'_>,
+        annotations: &BTreeMap<String, String>,
+    ) -> Result<(), KubeError> {
+        let before = Some(&about.metadata.annotations).filter(|all| !all.is_empty());
+        self.swap(about, "annotations", json!(before), json!(annotations)).await
+    }
+
+    /// Replaces a field of the metadata that still has this value. One that is empty does not exist, and is `null`.
+    async fn swap(
+        &self,
+        about: About<'_>,
+        field: &str,
+        before: Value,
+        after: Value,
+    ) -> Result<(), KubeError> {
+        let path = format!("/metadata/{field}");
         let operations = json!([
             { "op": "test", "path": "/metadata/uid", "value": about.metadata.uid },
-            { "op": "test", "path": "/metadata/finalizers", "value": before },
-            { "op": "add", "path": "/metadata/finalizers", "value": finalizers },
+            { "op": "test", "path": path, "value": before },
+            { "op": "add", "path": path, "value": after },
         ]);
         let operations = serde_json::from_value(operations).expect("these are operations of RFC 6902");
         let patch = Patch::<()>::Json(operations);
@@ -207,23 +230,10 @@ impl Resources {
         let patched = in_time(api.patch(&about.metadata.name, &PatchParams::default(), &patch)).await;
         patched.map(|object| self.written.add(about.kind, plain(object))).map_err(|error| match error {
             kube::Error::Api(status) if status.code == CHANGED => {
-                let message = format!("the finalizers of {about} were changed meanwhile; it is tried again");
-                KubeError::Refused { message }
+                KubeError::Refused { message: format!("the {field} of {about} were changed meanwhile") }
             }
             error => failure::of(&about.to_string(), &error),
         })
-    }
-
-    /// Sets an annotation of an object, or removes it.
-    ///
-    /// # Errors
-    /// When the API server refuses.
-    pub async fn annotate(&self, about: About<'_>, name: &str, value: Option<&str>) -> Result<(), KubeError> {
-        let metadata = json!({ "uid": about.metadata.uid, "annotations": { name: value } });
-        let (api, patch) = (self.api(about.kind, &about.metadata.namespace), json!({ "metadata": metadata }));
-        let patched =
-            in_time(api.patch(&about.metadata.name, &PatchParams::default(), &Patch::Merge(patch))).await;
-        patched.map(drop).map_err(|error| failure::of(&about.to_string(), &error))
     }
 
     /// Creates an object, or changes the fields that the operator owns; returns the result.

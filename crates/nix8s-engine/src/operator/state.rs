@@ -122,8 +122,8 @@ pub struct Opening {
     pub roots: Vec<Root>,
 }
 
-/// Writes the state of a cluster from the directory on disk, in place of what is there. Only the log is gone in between: the secrets
-/// and their key never are.
+/// Writes the state of a cluster from the directory on disk. If its log does not continue the one in the Secrets, that one is deleted
+/// first; the secrets and their key never are.
 ///
 /// # Errors
 /// When the API server does not take it.
@@ -142,15 +142,18 @@ pub async fn push(opening: Opening) -> io::Result<()> {
         files.push(Some(secret));
     }
     while let Some(secret) = kept.read(&kept.name("log", logs.len() + 1)).await? {
-        logs.extend(secret.metadata.name);
+        logs.push(secret);
     }
-    for name in logs.iter().rev() {
-        kept.resources.release_secret(&kept.owner.1.namespace, name).await.map_err(io::Error::other)?;
-        in_time(api.delete(name, &Default::default())).await.map_err(|error| failed(name, &error))?;
+    let rest = logs.iter().try_fold(lines.as_slice(), |rest, log| rest.strip_prefix(content(log, LOG)));
+    if rest.is_none() {
+        for name in logs.drain(..).rev().filter_map(|log| log.metadata.name) {
+            kept.resources.release_secret(&kept.owner.1.namespace, &name).await.map_err(io::Error::other)?;
+            in_time(api.delete(&name, &Default::default())).await.map_err(|error| failed(&name, &error))?;
+        }
     }
-    let first = kept.replace(kept.new_secret("log", 1), |_| {}).await?;
-    let mut written = Written { log: Some(first), number: 1, files, ..Written::default() };
-    kept.put(&mut written, &lines).await
+    let mut written = Written { number: logs.len(), log: logs.pop(), files, ..Written::default() };
+    kept.take_over(&mut written).await?;
+    kept.put(&mut written, rest.unwrap_or(&lines)).await
 }
 
 /// Lets the state of an object go, whose machines were released: it is deleted with the object.
@@ -199,14 +202,7 @@ impl SavedState {
             text.extend_from_slice(content(&secret, LOG));
             (written.log, written.number) = (Some(secret), number);
         }
-        // Locks out the instance that wrote before: its next write names a version that is replaced, or a Secret that exists.
-        written.log = Some(match written.log.take() {
-            Some(last) if !is_full(&last) => kept.replace(last, |_| {}).await?,
-            Some(_) | None => {
-                written.number += 1;
-                kept.replace(kept.new_secret("log", written.number), |_| {}).await?
-            }
-        });
+        kept.take_over(&mut written).await?;
         kept.clear()?;
         let log = kept.roots.first().map(|root| root.path.join(layout::LOG));
         let mut files =
@@ -225,6 +221,16 @@ impl SavedState {
         written.seen = kept.seen()?;
         *kept.lock() = Some(written);
         Ok(kept)
+    }
+
+    /// Locks out the instance that wrote before: its next write names a version that is replaced, or a Secret that exists.
+    async fn take_over(&self, written: &mut Written) -> io::Result<()> {
+        let last = written.log.take().filter(|last| !is_full(last)).unwrap_or_else(|| {
+            written.number += 1;
+            self.new_secret("log", written.number)
+        });
+        written.log = Some(self.replace(last, |_| {}).await?);
+        Ok(())
     }
 
     /// Writes files that have changed since the last time. Must not be called on the runtime that requests run on.

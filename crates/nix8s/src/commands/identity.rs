@@ -74,7 +74,12 @@ pub fn ensure_at(path: PathBuf) -> Result<Identity, CliError> {
 /// The path of the identity, if there is one: `$SOPS_AGE_KEY_FILE` or the user's configuration directory.
 pub fn there() -> Option<PathBuf> {
     let given = std::env::var_os("SOPS_AGE_KEY_FILE").filter(|value| !value.is_empty()).map(PathBuf::from);
-    given.or_else(|| place().ok().filter(|path| path.is_file()))
+    given.or_else(usual)
+}
+
+/// The identity in the user's configuration directory, also if `$SOPS_AGE_KEY_FILE` names another one.
+pub fn usual() -> Option<PathBuf> {
+    place().ok().filter(|path| path.is_file())
 }
 
 /// The default path. It is in nix8s's own directory, because the identity for clusters should not be used for

@@ -56,13 +56,14 @@ fn a_running_cluster_is_handed_over_unchanged_and_can_be_restored() {
 fn restore(management: &Management<'_>) {
     management.script(
         "kubectl --kubeconfig=own create configmap precious
+        nix8s operator exec prod -- node show prod-cp1
         nix8s operator exec prod -- backup now
         kubectl --kubeconfig=own delete configmap precious",
     );
     // While one has the state, no other gets it: also after it was killed.
     let refused = management.script(
         r#"mkfifo input; setsid nix8s operator exec prod -- --config - validate <>input >held 2>&1 &
-        until [ -L .local/state/nix8s/exec.d/default/prod/newest ]; do kill -0 $!; sleep 0.1; done
+        until [ -L .local/state/nix8s/exec.d/prod/*/newest ]; do kill -0 $!; sleep 0.1; done
         ! nix8s operator exec prod -- plan 2>&1
         kill -KILL -$!
         ! NIX8S_STATE_DIR=other nix8s operator exec prod -- plan 2>&1"#,
@@ -86,5 +87,18 @@ fn restore(management: &Management<'_>) {
     let log = management
         .script(r"kubectl get secret prod-nix8s-log-1 --output=jsonpath='{.data.events\.jsonl}' | base64 -d");
     assert_eq!(log.matches(r#""command":"apply""#).count(), 2, "a restore ends with one: {log}");
-    assert_eq!(management.script("grep -rlE 'AGE-SECRET|PRIVATE KEY' .local/state/nix8s/exec.d || true"), "");
+
+    // Approvals that were used do not count again for an empty cluster.
+    management.script(
+        r#"kubectl patch kcluster/prod --type=merge --patch '{"spec":{"paused":true}}'
+        kubectl annotate kcluster/prod nix8s.io/approve=erase-all/prod-cp1
+        nix8s operator exec prod -- destroy prod --confirm prod"#,
+    );
+    assert_eq!(management.field("kcluster/prod", ".metadata.annotations"), "");
+    assert_eq!(management.field("secret/prod-nix8s-log-1", ".data"), "");
+    assert_eq!(
+        management
+            .script("grep -rlE 'AGE-SECRET|PRIVATE KEY|client-key-data' .local/state/nix8s/exec.d || true"),
+        ""
+    );
 }

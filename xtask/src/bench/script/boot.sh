@@ -127,10 +127,11 @@ downloads() {
 }
 http() {
   read -r ours latency <<< "$(with nix8s 8080 downloads)"
-  read -r theirs _ <<< "$(with nginx 8080 downloads)"
+  read -r theirs their_latency <<< "$(with nginx 8080 downloads)"
   row 'HTTP, 8 downloads of 300 MB, nix8s' seconds "$ours"
   row '  of the time of nginx' ratio "$(ratio "$ours" "$theirs")" 1.25
   row '  p99 of the script meanwhile' seconds "$latency" 0.010
+  row '  with nginx' seconds "$their_latency"
 }
 
 reports() {

@@ -168,7 +168,9 @@ fn decrypted(path: &Path) -> Result<impl io::Read + use<>, CliError> {
         let message = format!("{} is encrypted, and this computer has no age identity", path.display());
         return Err(CliError::new(ErrorKind::Secrets, message).hint(identity::copy_hint()));
     };
-    let keys = vault::age::identities(&identity)?;
+    let mut keys = vault::age::identities(&identity)?;
+    // In `operator exec`, that one is the operator's. Earlier backups are only for the user's.
+    keys.extend(identity::usual().and_then(|usual| vault::age::identities(&usual).ok()).unwrap_or_default());
     let file = File::open(path).map_err(|error| unreadable(path, error))?;
     archive::decrypted(file, &keys).map_err(|error| {
         unreadable(path, error)

@@ -11,6 +11,7 @@ use std::time::Duration;
 use nix8s_core::operator::EXEC;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::annotation::ANNOTATION;
 use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::condition::Condition;
 use nix8s_core::operator::condition::Truth;
@@ -78,6 +79,16 @@ struct Taken<'a> {
 /// Pauses the cluster, runs the command, and lets the operator go on.
 pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "operator exec")?;
+    if args
+        .command
+        .iter()
+        .find(|word| !word.as_encoded_bytes().starts_with(b"-"))
+        .is_some_and(|word| word == "reset")
+    {
+        let message =
+            "`reset` is not possible with `operator exec`: the state that it moves aside would not be kept";
+        return Err(CliError::new(ErrorKind::Usage, message));
+    }
     // Ctrl-C is for the command, which says what it does then.
     signal::stop(|_| {})?;
     let runtime = environment::runtime(cx.global)?;
@@ -89,6 +100,10 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
             .hint(format!("{} stays paused: run `nix8s operator exec` again on this computer.", args.cluster))
     })?;
     ended
+}
+
+fn not_run() -> CliError {
+    CliError::new(ErrorKind::Interrupted, "the command was not run")
 }
 
 fn unreached(error: KubeError) -> CliError {
@@ -115,10 +130,9 @@ impl<'a> Taken<'a> {
             std::path::absolute(state_dir::state_base(cx.global)?.join("exec.d")).map_err(|error| {
                 CliError::new(ErrorKind::File, "could not find the current directory").because(error)
             })?;
-        let copy = LocalCopy::open(&base, namespace, &args.cluster)?;
+        let copy = LocalCopy::open(&base, &cluster.metadata)?;
         let taken = Self { cx, args, resources, cluster, copy };
-        taken.check(&taken.cluster)?;
-        taken.resources.annotate(taken.about(), EXEC, Some(&taken.copy.holder)).await.map_err(unreached)?;
+        taken.annotate(EXEC, Some(&taken.copy.holder)).await?;
         Ok(taken)
     }
 
@@ -143,8 +157,14 @@ impl<'a> Taken<'a> {
         }
     }
 
-    fn about(&self) -> About<'_> {
-        About { kind: Kind::KubernetesCluster, metadata: &self.cluster.metadata }
+    /// Sets or removes an annotation, unless another computer has the state.
+    async fn annotate(&self, name: &str, value: Option<&str>) -> Result<(), CliError> {
+        let metadata = &self.again().await?.metadata;
+        let mut annotations = metadata.annotations.clone();
+        annotations.remove(name);
+        annotations.extend(value.map(|value| (name.to_owned(), value.to_owned())));
+        let about = About { kind: Kind::KubernetesCluster, metadata };
+        self.resources.set_annotations(about, &annotations).await.map_err(unreached)
     }
 
     async fn again(&self) -> Result<KubernetesCluster, CliError> {
@@ -165,7 +185,7 @@ impl<'a> Taken<'a> {
             }
             tokio::time::sleep(POLL).await;
         }
-        Err(CliError::new(ErrorKind::Interrupted, "the command was not run").hint("Does the operator run?"))
+        Err(not_run().hint("Does the operator run?"))
     }
 
     /// Reads what the operator would work with, and its state unless the copy is newer.
@@ -185,11 +205,13 @@ impl<'a> Taken<'a> {
         let claim = Claim::unchanged(&cluster.status);
         let order = operator.cluster_order(cluster, claim).await.map_err(unreached)?;
         if self.copy.newest().is_none() {
+            self.copy.empty()?;
             SavedState::open(self.opening(&self.copy.workspace.place(order.subdir())?)).await.map_err(
                 |error| {
                     CliError::new(ErrorKind::State, "could not read the state of the cluster").because(error)
                 },
             )?;
+            self.copy.workspace.load_overview(&self.args.cluster);
         }
         Ok((operator, order))
     }
@@ -217,6 +239,9 @@ impl<'a> Taken<'a> {
                 CliError::new(ErrorKind::Configuration, format!("{name} has values that cannot be used"))
                     .with_output(refusals.iter().map(ToString::to_string).collect())
             })?;
+        if signal::has_asked() {
+            return Err(not_run());
+        }
         self.copy.mark_newest(&written.place)?;
         let flags = workspace.flags(self.cx.global, &written.place);
         let places = [
@@ -240,12 +265,17 @@ impl<'a> Taken<'a> {
     async fn give_back(self) -> Result<(), CliError> {
         self.again().await?;
         if let Some(place) = self.copy.newest() {
+            if !self.copy.forgotten().is_empty() {
+                // The new state does not know which approvals were used.
+                self.annotate(ANNOTATION, None).await?;
+            }
+            self.copy.workspace.save_overview(&self.args.cluster);
             state::push(self.opening(&place)).await.map_err(|error| {
                 CliError::new(ErrorKind::State, "could not write the state of the cluster").because(error)
             })?;
         }
         self.copy.empty()?;
-        self.resources.annotate(self.about(), EXEC, None).await.map_err(unreached)?;
+        self.annotate(EXEC, None).await?;
         self.cx.out.say(&format!("The operator has the state of {} again.", self.args.cluster));
         self.copy.close()
     }

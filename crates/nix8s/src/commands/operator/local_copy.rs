@@ -8,6 +8,7 @@ use std::io::Write as _;
 use std::path::Path;
 use std::path::PathBuf;
 
+use nix8s_core::operator::Metadata;
 use nix8s_engine::state::file;
 use rustix::io::FdFlags;
 
@@ -32,9 +33,9 @@ pub struct LocalCopy {
 }
 
 impl LocalCopy {
-    /// Opens the copy of an earlier command, or an empty one.
-    pub fn open(base: &Path, namespace: &str, cluster: &str) -> Result<Self, CliError> {
-        let directory = base.join(namespace).join(cluster);
+    /// Opens the copy of an earlier command, or an empty one. Objects of several API servers may have the same name.
+    pub fn open(base: &Path, Metadata { uid, name: cluster, .. }: &Metadata) -> Result<Self, CliError> {
+        let directory = base.join(cluster).join(uid);
         let (lock, holder) = hold(&directory).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => CliError::new(
                 ErrorKind::State,
@@ -43,7 +44,7 @@ impl LocalCopy {
             .hint("Wait until it has ended."),
             _ => unwritable(&directory, error),
         })?;
-        let workspace = Workspace::new(base, namespace, cluster);
+        let workspace = Workspace::new(base, cluster, uid);
         Ok(Self { workspace, holder, directory, cluster: cluster.to_owned(), _lock: lock })
     }
 
@@ -67,11 +68,20 @@ impl LocalCopy {
         marked.map_err(|error| unwritable(&self.directory, error))
     }
 
+    /// The states that `destroy` has moved aside.
+    pub fn forgotten(&self) -> Vec<PathBuf> {
+        let all = fs::read_dir(&self.workspace.state).into_iter().flatten().flatten();
+        all.filter(|it| it.file_name().to_string_lossy().contains(".forgotten-"))
+            .map(|it| it.path())
+            .collect()
+    }
+
     /// Removes the state, and all keys. Backups that a command has made stay.
     pub fn empty(&self) -> Result<(), CliError> {
         let Workspace { project, state, identity, secrets } = &self.workspace;
         [&self.directory.join(NEWEST), project, &state.join(&self.cluster), identity, secrets]
             .into_iter()
+            .chain(&self.forgotten())
             .try_for_each(|path| remove(path).map_err(|error| unwritable(path, error)))
     }
 

@@ -13,6 +13,7 @@ use nix8s_core::redacted::Redacted;
 use nix8s_engine::operator::state::Root;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
+use nix8s_engine::state::layout;
 use serde_json::Value;
 
 use super::git::Repository;
@@ -41,7 +42,28 @@ pub struct Workspace {
 /// The name of the configuration: the repository has none with it.
 const FILE: &str = "nix8s.operator.yaml";
 
+/// The copy of the overview that is kept in Secrets. The overview itself is not, because each observation changes it.
+const SAVED_OVERVIEW: &str = "saved-overview.json";
+
+/// The largest overview that is copied: a Secret has room for little more.
+const OVERVIEW_MAX: u64 = 512 << 10;
+
 impl Workspace {
+    /// Lets the overview be kept in Secrets: commands of `operator exec` look for machines in it. Without it they say what to do.
+    pub fn save_overview(&self, state: &str) {
+        let [from, to] = [layout::OVERVIEW, SAVED_OVERVIEW].map(|name| self.state.join(state).join(name));
+        if fs::metadata(&from).is_ok_and(|about| about.len() <= OVERVIEW_MAX) {
+            let _ = fs::read(from)
+                .and_then(|bytes| file::replace(&[(to, bytes.as_slice())], Durability::PageCache));
+        }
+    }
+
+    /// Uses the overview that was kept in Secrets, if there is one.
+    pub fn load_overview(&self, state: &str) {
+        let [from, to] = [SAVED_OVERVIEW, layout::OVERVIEW].map(|name| self.state.join(state).join(name));
+        let _ = fs::copy(from, to);
+    }
+
     /// The directories of a cluster.
     pub fn new(base: &Path, namespace: &str, cluster: &str) -> Self {
         let own = base.join(namespace).join(cluster);

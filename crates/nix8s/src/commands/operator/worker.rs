@@ -138,10 +138,21 @@ impl Worker {
 
     /// Takes the state over and keeps the cluster until that fails, or it is to end.
     fn attempt(&self, stop: &mut Stop) -> Result<(), CliError> {
-        let Beginning { global, workspace, .. } = &self.beginning;
-        let out = Output::new(global.output, Detail::Quiet, Colour::Never);
         let place = self.beginning.workspace.place(lock(&self.order).subdir())?;
         let kept = self.open(&place)?;
+        let ended = self.rounds(&place, &kept, stop);
+        if !lock(&self.report).is_released {
+            self.beginning.workspace.save_overview(&self.state_name());
+            // Everything that a step depends on was written before.
+            let _ = kept.save();
+        }
+        ended
+    }
+
+    /// Works on one order after the other.
+    fn rounds(&self, place: &Path, kept: &Arc<state::SavedState>, stop: &mut Stop) -> Result<(), CliError> {
+        let Beginning { global, workspace, .. } = &self.beginning;
+        let out = Output::new(global.output, Detail::Quiet, Colour::Never);
         loop {
             // Created before the order is read: a change in between causes another round.
             let mut wake = self.caller.listen();
@@ -188,7 +199,7 @@ impl Worker {
                 cx: &cx,
                 cluster: &cluster,
                 state: &state,
-                kept: &kept,
+                kept,
                 wake: &wake,
                 approvals: &annotations,
                 order: &order,
