@@ -21,8 +21,8 @@ use tokio::net::TcpStream;
 use super::range::Part;
 use super::range::part;
 
-/// How much is sent before other connections get their turn.
-const TURN: u64 = 1 << 20;
+/// How much is sent before other connections get their turn. More delays boot scripts, and less slows downloads.
+const TURN: u64 = 256 << 10;
 
 /// The part of a file that is the body of a response, in the extensions of that response.
 #[derive(Debug, Clone)]
