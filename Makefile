@@ -50,7 +50,8 @@ SCENARIOS := life:: faults:: small::
 test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds all scenarios of a cluster's life
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make $(if $(ALL),all)
 	$(CARGO) test --workspace --locked --test kubernetes --test evictions --test objects
-	$(CARGO) test --workspace --locked --test operator --test clusters -- --test-threads=3
+	$(CARGO) test --workspace --locked --test clusters -- --test-threads=3
+	$(CARGO) test --workspace --locked --test operator -- --test-threads=4
 	$(if $(ALL),$(CARGO) test --workspace --locked --test clusters -- --test-threads=2 --ignored $(SCENARIOS))
 
 test-operator: needs-lab ## the operator in pods of a real cluster keeps another one (as root)

@@ -59,10 +59,11 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_ser
     management.apply(&cluster(3)).unwrap();
     management.wait_until(PROD, r#".status | .phase == "Ready" and .dataPlaneReady == "3/3""#);
 
-    // Removing a machine waits for the annotation that names it.
+    // Removing a machine waits for the annotation that names it. Machines are chosen in the order in which they answer.
+    let last = of(".status.selectedDataPlaneMachines[2]");
     management.apply(&cluster(2)).unwrap();
-    management.wait_until(PROD, r#".status.plan.approve == ["remove/w3"]"#);
-    management.kubectl(&["annotate", "kcluster/prod", "nix8s.io/approve=remove/w3"]).unwrap();
+    management.wait_until(PROD, &format!(r#".status.plan.approve == ["remove/{last}"]"#));
+    management.kubectl(&["annotate", "kcluster/prod", &format!("nix8s.io/approve=remove/{last}")]).unwrap();
     management
         .wait_until(PROD, r#".status | .phase == "Ready" and .dataPlaneReady == "2/2" and .plan == null"#);
 

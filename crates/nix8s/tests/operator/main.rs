@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
 mod clusters;
+mod configuration;
 mod faults;
 mod git;
 mod many;
@@ -11,7 +12,6 @@ mod older;
 mod pod;
 mod push;
 mod resources;
-mod system;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -249,12 +249,16 @@ fn c_03_c_05_c_10_c_15_n_18_a_cluster_is_installed_scaled_updated_and_released_w
 
     update(lab);
 
-    change(lab, &json!({ "dataPlane": { "count": 1 } }), "plan.approve[0]", "remove/w2");
+    let last =
+        run(lab, "kubectl get kcluster/prod --output=jsonpath='{.status.selectedDataPlaneMachines[1]}'");
+    change(lab, &json!({ "dataPlane": { "count": 1 } }), "plan.approve[0]", &format!("remove/{last}"));
     let plugin = "mkdir plugins; ln -s $(command -v nix8s) plugins/kubectl-nix8s; PATH=$PWD/plugins:$PATH kubectl nix8s plan";
-    assert!(run(lab, plugin).ends_with("interrupt/w2,remove/w2"));
+    assert!(run(lab, plugin).ends_with(&format!("interrupt/w2,remove/{last}")));
     run(
         lab,
-        "kubectl annotate --overwrite kcluster/prod nix8s.io/approve=remove/w2; own wait --for=delete --timeout=300s node/w2",
+        &format!(
+            "kubectl annotate --overwrite kcluster/prod nix8s.io/approve=remove/{last}; own wait --for=delete --timeout=300s node/{last}"
+        ),
     );
 
     run(
