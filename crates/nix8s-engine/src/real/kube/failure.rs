@@ -17,7 +17,11 @@ pub fn of(what: &str, error: &Error) -> KubeError {
 }
 
 fn refused(what: &str, status: &Status) -> KubeError {
-    let message = if status.message.is_empty() { status.reason.clone() } else { status.message.clone() };
+    // A proxy in between may answer without any text.
+    let message = match status.message.trim() {
+        "" => format!("HTTP status {}", status.code),
+        message => message.to_owned(),
+    };
     match status.code {
         401 => KubeError::NotAccepted { message },
         403 => KubeError::Forbidden { message },

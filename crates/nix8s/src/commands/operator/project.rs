@@ -46,16 +46,14 @@ const FILE: &str = "nix8s.operator.yaml";
 const SAVED_OVERVIEW: &str = "saved-overview.json";
 
 /// The largest overview that is copied: a Secret has room for little more.
-const OVERVIEW_MAX: u64 = 512 << 10;
+const OVERVIEW_MAX: usize = 512 << 10;
 
 impl Workspace {
-    /// Lets the overview be kept in Secrets: commands of `operator exec` look for machines in it. Without it they say what to do.
-    pub fn save_overview(&self, state: &str) {
+    /// Lets the overview be kept in Secrets: commands of `operator exec` look for machines in it. Returns whether there is one.
+    pub fn save_overview(&self, state: &str) -> bool {
         let [from, to] = [layout::OVERVIEW, SAVED_OVERVIEW].map(|name| self.state.join(state).join(name));
-        if fs::metadata(&from).is_ok_and(|about| about.len() <= OVERVIEW_MAX) {
-            let _ = fs::read(from)
-                .and_then(|bytes| file::replace(&[(to, bytes.as_slice())], Durability::PageCache));
-        }
+        let bytes = fs::read(from).ok().filter(|bytes| bytes.len() <= OVERVIEW_MAX);
+        bytes.is_some_and(|bytes| file::replace(&[(to, bytes.as_slice())], Durability::PageCache).is_ok())
     }
 
     /// Uses the overview that was kept in Secrets, if there is one.

@@ -90,6 +90,11 @@ pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// An error with what a program has printed and what to try, for a status.
+fn in_one_line(error: &CliError) -> String {
+    error.reported.iter().chain(&error.hints).fold(error.to_string(), |text, line| format!("{text}; {line}"))
+}
+
 /// The thread of a keeper, and what it shares with that.
 pub struct Worker {
     pub beginning: Beginning,
@@ -116,11 +121,7 @@ impl Worker {
             if began.elapsed() > AGAIN_MAX {
                 pause = AGAIN_MIN;
             }
-            let mut trouble = error.to_string();
-            error.reported.iter().chain(&error.hints).for_each(|line| {
-                trouble.push_str("; ");
-                trouble.push_str(line);
-            });
+            let mut trouble = in_one_line(&error);
             if error.kind == ErrorKind::State {
                 trouble.push_str(
                     "; the files of the state are copies of the Secrets of type nix8s.io/state: change those",
@@ -141,8 +142,8 @@ impl Worker {
         let place = self.beginning.workspace.place(lock(&self.order).subdir())?;
         let kept = self.open(&place)?;
         let ended = self.rounds(&place, &kept, stop);
-        if !lock(&self.report).is_released {
-            self.beginning.workspace.save_overview(&self.state_name());
+        let is_released = lock(&self.report).is_released;
+        if !is_released && self.beginning.workspace.save_overview(&self.state_name()) {
             // Everything that a step depends on was written before.
             let _ = kept.save();
         }
@@ -233,7 +234,7 @@ impl Worker {
 
     /// Reports whether the repository has answered.
     fn asked(&self, outage: Option<&CliError>) {
-        let outage = outage.map(|error| format!("The last commit stays in use: {error}"));
+        let outage = outage.map(|error| format!("The last commit stays in use: {}", in_one_line(error)));
         if lock(&self.report).outage != outage {
             self.say(outage.as_deref().unwrap_or("The repository answers again."));
             self.change(|report| report.outage = outage);
