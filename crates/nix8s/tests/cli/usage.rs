@@ -188,7 +188,7 @@ fn real_machines_need_nix_and_the_refusal_says_how_to_simulate() {
     for command in ["plan", "apply"] {
         let ran = project.run(&[command]);
         assert_eq!(ran.code, 5, "{}", ran.all());
-        assert!(ran.stderr.contains("`--simulate` tries everything"), "{}", ran.all());
+        assert!(ran.stderr.contains("--simulate` works without Nix"), "{}", ran.all());
         let error = project.run(&[command, "-o", "json"]).json();
         assert_eq!(error["error"]["kind"], "program");
     }
