@@ -202,6 +202,17 @@ fn what_cannot_be_simulated_is_not_reported_as_simulated() {
 }
 
 #[test]
+fn operator_exec_refuses_what_it_would_not_honour() {
+    for (words, why) in [
+        (&["-o", "json", "--", "status"][..], "do not reach the command"),
+        (&["--", "reset", "prod"], "would not be kept"),
+    ] {
+        let ran = Project::new(SMALL).run(&[&["operator", "exec", "prod"], words].concat());
+        assert!(ran.code == 64 && ran.all().contains(why), "{}", ran.all());
+    }
+}
+
+#[test]
 fn closing_the_output_is_not_a_failure() {
     let project = Project::new(SMALL);
     for args in [&["validate"][..], &["config", "show"], &["--help"], &["version"]] {

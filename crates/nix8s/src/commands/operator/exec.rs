@@ -38,6 +38,9 @@ use crate::commands::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::global::Global;
+use crate::output::Colour;
+use crate::output::Format;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -88,6 +91,11 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
         let message =
             "`reset` is not possible with `operator exec`: the state that it moves aside would not be kept";
         return Err(CliError::new(ErrorKind::Usage, message));
+    }
+    let Global { output, color, verbose, ask_sudo_password, .. } = *cx.global;
+    if output != Format::Text || color != Colour::Auto || verbose || ask_sudo_password {
+        return Err(CliError::new(ErrorKind::Usage, "flags before `--` do not reach the command")
+            .hint("Write --output, --color, --verbose and --ask-sudo-password after it."));
     }
     // Ctrl-C is for the command, which says what it does then.
     signal::stop(|_| {})?;
