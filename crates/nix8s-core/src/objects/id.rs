@@ -37,6 +37,11 @@ impl ObjectKind {
         self.group().contains('.') && !self.group().ends_with(".k8s.io")
     }
 
+    /// Whether it is the kind of custom resource definitions.
+    pub fn is_definition(&self) -> bool {
+        self.is("apiextensions.k8s.io", "CustomResourceDefinition")
+    }
+
     /// Whether it is this kind, in any version.
     pub fn is(&self, group: &str, kind: &str) -> bool {
         self.group() == group && self.kind == kind
@@ -94,7 +99,7 @@ impl ObjectId {
         kind.is("", "Namespace")
             || kind.is("", "PersistentVolumeClaim")
             || kind.is("", "PersistentVolume")
-            || kind.is("apiextensions.k8s.io", "CustomResourceDefinition")
+            || kind.is_definition()
             // Cozystack uninstalls itself with it.
             || kind.is("cozystack.io", "Package")
             // Every volume of LINSTOR needs it.

@@ -43,6 +43,7 @@ pub use owner::leave_to_autoscaler;
 pub use owner::owned;
 pub use pod::labels_of_pods;
 pub use pod::why_pods_do_not_run;
+pub use ready::defined_kinds;
 pub use ready::has_failed;
 pub use ready::reports;
 pub use ready::vanishes;

@@ -15,6 +15,17 @@ pub fn vanishes(object: &Value) -> bool {
     object["kind"] == "Job" && object["spec"]["ttlSecondsAfterFinished"].is_number()
 }
 
+/// The kinds that a custom resource definition asks the API server to serve; none for any other object.
+pub fn defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
+    let spec = &live["spec"];
+    let versions = spec["versions"].as_array().filter(|_| id.kind.is_definition()).into_iter().flatten();
+    let kind = |version: &Value| {
+        let api_version = format!("{}/{}", spec["group"].as_str()?, version["name"].as_str()?);
+        Some(ObjectKind::new(&api_version, spec["names"]["kind"].as_str()?))
+    };
+    versions.filter(|version| version["served"] == true).filter_map(kind).collect()
+}
+
 /// Whether a Job or a Pod has failed for good.
 pub fn has_failed(id: &ObjectId, live: &Value) -> bool {
     let status = &live["status"];
@@ -160,6 +171,17 @@ mod tests {
         let status = json!({ "desiredNumberScheduled": 2, "numberAvailable": 2 });
         let by_hand = json!({ "spec": { "updateStrategy": { "type": "OnDelete" } }, "status": status });
         assert_eq!(why("apps/v1", "DaemonSet", by_hand), None);
+    }
+
+    #[test]
+    fn a_definition_has_a_kind_for_each_served_version() {
+        let versions = json!([{ "name": "v1", "served": false }, { "name": "v2", "served": true }]);
+        let live = json!({ "spec": { "group": "a.b", "names": { "kind": "C" }, "versions": versions } });
+        let id =
+            |api, kind| ObjectId { kind: ObjectKind::new(api, kind), namespace: None, name: "a".to_owned() };
+        let definition = id("apiextensions.k8s.io/v1", "CustomResourceDefinition");
+        assert_eq!(defined_kinds(&definition, &live), [ObjectKind::new("a.b/v2", "C")]);
+        assert_eq!(defined_kinds(&id("a.b/v1", "Template"), &live), []);
     }
 
     #[test]

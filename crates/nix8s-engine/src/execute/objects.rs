@@ -51,7 +51,7 @@ pub use delete::LeftoverObjects;
 pub use delete::delete;
 use ready::Unready;
 
-/// How long deleting an object that is replaced may take.
+/// How long it may take until a new kind is served, or until an object that is replaced is gone.
 const SOON: Duration = Duration::from_secs(60);
 
 /// The planned changes of a set.
@@ -190,11 +190,8 @@ impl Apply<'_> {
             }
             if stage == Stage::Foundation {
                 let kinds = of_stage.iter().map(|(_, wanted)| *wanted);
-                let is_kind = |wanted: &&WantedObject| {
-                    wanted.id.kind.is("apiextensions.k8s.io", "CustomResourceDefinition")
-                };
-                ready::until_ready(self.world, &kinds.filter(is_kind).collect::<Vec<_>>(), SOON, hold)
-                    .await?;
+                let kinds: Vec<_> = kinds.filter(|wanted| wanted.id.kind.is_definition()).collect();
+                ready::until_ready(self.world, &kinds, SOON, hold).await?;
             }
         }
         Ok(())
@@ -238,7 +235,7 @@ impl Apply<'_> {
                 self.clear(change, &wanted.id).await?;
             }
             let (id, now) = self.one(change, wanted, &live).await?;
-            if runs(&id) {
+            if runs(&id) || id.kind.is_definition() {
                 let limit = self.settings.wait.unwrap_or(HOOK);
                 ready::until_ready(self.world, &[wanted], limit, hold).await?;
             }

@@ -6,9 +6,12 @@ use futures_util::StreamExt;
 use futures_util::stream;
 use nix8s_core::event::Failure;
 use nix8s_core::objects::Hook;
+use nix8s_core::objects::ObjectId;
+use nix8s_core::objects::defined_kinds;
 use nix8s_core::objects::has_failed;
 use nix8s_core::objects::reports;
 use nix8s_core::objects::vanishes;
+use serde_json::Value;
 
 use super::from_kube;
 use super::transient;
@@ -16,8 +19,10 @@ use crate::execute::blocked::ObstacleReporter;
 use crate::objects::AT_ONCE;
 use crate::objects::Live;
 use crate::objects::explain;
+use crate::port::KubeError;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
+use crate::world::REQUEST;
 use crate::world::World;
 
 /// The first pause between two checks: it doubles each time, up to [`super::super::POLL`], so that objects which are
@@ -87,10 +92,28 @@ async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(Str
                 if let Some(why) = explain(world, id, &live).await {
                     return Ok(Some((why, has_failed(id, &live))));
                 }
+                if let Some(why) = unserved(world, id, &live).await? {
+                    return Ok(Some((why, false)));
+                }
             }
             None if vanishes(object) => {}
             None => return Ok(Some((format!("{id}: it has been deleted"), false))),
         }
+    }
+    Ok(None)
+}
+
+/// Why a kind of an established definition cannot be used yet. Discovery lists it a moment later (kube-rs/kube#951),
+/// and a definition that gets a new version stays established all the time.
+async fn unserved(world: &World, id: &ObjectId, live: &Value) -> Result<Option<String>, Failure> {
+    for kind in defined_kinds(id, live) {
+        let answer = match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {
+            Ok(Some(_)) => continue,
+            Ok(None) => String::new(),
+            Err(KubeError::Refused { message }) => format!(": {message}"),
+            Err(error) => return Err(from_kube(&format!("looking for the kinds of {id}"), &error)),
+        };
+        return Ok(Some(format!("{id}: the API server does not serve {} yet{answer}", kind.api_version)));
     }
     Ok(None)
 }

@@ -10,11 +10,13 @@ use kube::api::DeleteParams;
 use kube::api::DynamicObject;
 use kube::api::GroupVersionKind;
 use kube::api::ListParams;
+use kube::api::ObjectList;
 use kube::api::Patch;
 use kube::api::PatchParams;
 use kube::api::Preconditions;
 use kube::api::PropagationPolicy;
 use kube::core::ApiResource;
+use kube::core::PartialObjectMeta;
 use kube::discovery;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
@@ -34,7 +36,7 @@ use crate::port::Objects;
 pub type Served = (ApiResource, Scope);
 
 impl super::Api {
-    /// The API resource of a kind; cached, because it changes only when a kind is added.
+    /// The API resource of a kind; cached until a list shows that the kind is gone.
     async fn served(&self, kind: &ObjectKind) -> Result<Option<Served>, KubeError> {
         if let Some(served) = self.kinds().get(kind) {
             return Ok(Some(served.clone()));
@@ -67,6 +69,29 @@ impl super::Api {
             None => Api::all_with(client, &resource),
         })
     }
+
+    /// Calls `each` for the items of a list, page by page. A kind that is not found has been deleted since it was cached.
+    async fn pages<T: Clone, Page: Future<Output = Result<ObjectList<T>, Error>>>(
+        &self,
+        kind: &ObjectKind,
+        labels: &str,
+        ask: impl Fn(ListParams) -> Page,
+        mut each: impl FnMut(T),
+    ) -> Result<(), KubeError> {
+        let mut page = ListParams::default().limit(PAGE).labels(labels);
+        loop {
+            let list = ask(page.clone()).await.map_err(|why| failure::of(&called(kind), &why));
+            if let Err(KubeError::NotFound { .. }) = list {
+                self.kinds().remove(kind);
+            }
+            let list = list?;
+            list.items.into_iter().for_each(&mut each);
+            match list.metadata.continue_.filter(|token| !token.is_empty()) {
+                Some(token) => page = page.continue_token(&token),
+                None => return Ok(()),
+            }
+        }
+    }
 }
 
 fn called(kind: &ObjectKind) -> String {
@@ -88,24 +113,18 @@ impl Objects for super::Api {
         kind: &ObjectKind,
         namespace: Option<&str>,
     ) -> Result<BTreeMap<String, String>, KubeError> {
-        let api = match self.of_kind(kind, namespace).await {
+        let api = &match self.of_kind(kind, namespace).await {
             Err(KubeError::NotFound { .. }) => return Ok(BTreeMap::new()),
             api => api?,
         };
         let mut all = BTreeMap::new();
-        let mut page = ListParams::default().limit(PAGE);
-        loop {
-            let list = api.list_metadata(&page).await.map_err(|why| failure::of(&called(kind), &why))?;
-            for object in &list.items {
-                let fields = json!({ "metadata": object.metadata });
-                if let (Some(name), Some(digest)) = (&object.metadata.name, owned(&fields)) {
-                    all.insert(name.clone(), digest);
-                }
-            }
-            match list.metadata.continue_.filter(|token| !token.is_empty()) {
-                Some(token) => page = page.continue_token(&token),
-                None => return Ok(all),
-            }
+        let each = |object: PartialObjectMeta<DynamicObject>| {
+            let digest = owned(&json!({ "metadata": object.metadata }));
+            all.extend(object.metadata.name.zip(digest));
+        };
+        match self.pages(kind, "", |page| async move { api.list_metadata(&page).await }, each).await {
+            Err(KubeError::NotFound { .. }) => Ok(BTreeMap::new()),
+            listed => listed.map(|()| all),
         }
     }
 
@@ -115,23 +134,17 @@ impl Objects for super::Api {
         namespace: Option<&str>,
         labels: &str,
     ) -> Result<Vec<Value>, KubeError> {
-        let api = self.of_kind(kind, namespace).await?;
+        let api = &self.of_kind(kind, namespace).await?;
         let mut all = Vec::new();
-        let mut page = ListParams::default().limit(PAGE).labels(labels);
-        loop {
-            let list = api.list(&page).await.map_err(|why| failure::of(&called(kind), &why))?;
-            for item in &list.items {
-                // The items of a list do not repeat their kind, unless it is a custom resource.
-                let mut object = as_json(item);
-                object["apiVersion"] = kind.api_version.as_str().into();
-                object["kind"] = kind.kind.as_str().into();
-                all.push(object);
-            }
-            match list.metadata.continue_.filter(|token| !token.is_empty()) {
-                Some(token) => page = page.continue_token(&token),
-                None => return Ok(all),
-            }
-        }
+        let each = |item: DynamicObject| {
+            // The items of a list do not repeat their kind, unless it is a custom resource.
+            let mut object = as_json(&item);
+            object["apiVersion"] = kind.api_version.as_str().into();
+            object["kind"] = kind.kind.as_str().into();
+            all.push(object);
+        };
+        self.pages(kind, labels, |page| async move { api.list(&page).await }, each).await?;
+        Ok(all)
     }
 
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError> {

@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
+mod kinds;
+
 use std::collections::BTreeMap;
 use std::process::Command;
 use std::process::Stdio;
@@ -41,6 +43,7 @@ use nix8s_lab::Lab;
 use serde_json::Value;
 use serde_json::json;
 
+const MANIFEST: &str = "manifests: { resources: { a: { file: a.yaml } } }, ";
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/shop/deployments";
 
@@ -89,6 +92,10 @@ fn in_the_lab() {
         let world = World::new(cluster.clone(), ports.clone(), ".".to_owned(), Approval::default()).unwrap();
         let mut history = History::default();
         history.objects.insert("manifests.a".to_owned(), None);
+        if let Ok(deleted) = std::env::var("DELETED_AFTER_A_LOOK") {
+            inspect(&world, &history).await;
+            kinds::delete(&Api::new(store.clone()), &serde_json::from_str(&deleted).unwrap()).await;
+        }
         let began = std::time::Instant::now();
         let (seen, _) = inspect(&world, &history).await;
         println!("=> looked in {} ms", began.elapsed().as_millis());
@@ -104,6 +111,8 @@ fn in_the_lab() {
         for step in &plan.steps {
             println!("=> {}", serde_json::to_string(&step.effect).unwrap());
         }
+        // A test that changes something between the plan and its execution keeps the input open until then.
+        std::io::read_to_string(std::io::stdin()).unwrap();
         let mut journal = Journal::open(store, ports.clock.clone(), "run".to_owned()).unwrap();
         let window = std::time::Duration::from_secs(300);
         let limits = Limits { covered: Risk::Interrupts, deadline: now + window, window };
@@ -129,14 +138,10 @@ impl Cluster<'_> {
 
     /// What [`Self::round`] returns, for a set that is configured by these keys of the cluster.
     fn round_of(&self, set: &str, keys: &str, objects: &[Value]) -> Vec<String> {
-        let output = self.command(set, keys, objects).output().unwrap();
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
-        let lines = text.lines().filter_map(|line| Some(line.split_once("=> ")?.1.to_owned()));
-        lines.filter(|line| !line.starts_with("looked in")).collect()
+        reported(&self.lab.operator(&self.command(set, keys, objects)).output().unwrap())
     }
 
-    /// The program that makes such a round.
+    /// The program that makes such a round, to be run in the lab.
     fn command(&self, set: &str, keys: &str, objects: &[Value]) -> Command {
         // Charts generate these again at each rendering.
         let certificates =
@@ -154,7 +159,7 @@ impl Cluster<'_> {
         command.args(["--exact", "in_the_lab", "--ignored", "--nocapture"]);
         command.env("CONFIGURATION", configuration).env("KUBECONFIG_TEXT", kubeconfig);
         command.env("OBJECTS", printed.to_string());
-        self.lab.operator(&command)
+        command
     }
 
     fn get(&self, path: &str) -> Value {
@@ -169,6 +174,14 @@ impl Cluster<'_> {
             "conditions": [{ "type": "Ready", "status": "True" }] } }"#;
         self.server.ask("PATCH", "/api/v1/nodes/c-cp1/status", status).unwrap();
     }
+}
+
+/// The lines in which a round reported its plan and its failures.
+fn reported(output: &std::process::Output) -> Vec<String> {
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
+    let lines = text.lines().filter_map(|line| Some(line.split_once("=> ")?.1.to_owned()));
+    lines.filter(|line| !line.starts_with("looked in")).collect()
 }
 
 fn object(api: &str, kind: &str, name: &str, more: Value) -> Value {
@@ -319,9 +332,8 @@ fn a_change_that_was_killed_can_be_taken_back() {
         "spec": { "containers": [{ "name": "web", "image": "web:1" }] },
     });
     at.round("", &[map("a", "blue")]);
-    let keys = "manifests: { resources: { a: { file: a.yaml } } }, ";
-    let mut running =
-        at.command("manifests.a", keys, &[map("a", "red"), hook]).stdout(Stdio::null()).spawn().unwrap();
+    let round = at.command("manifests.a", MANIFEST, &[map("a", "red"), hook]);
+    let mut running = lab.operator(&round).stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap();
     at.server.wait_until("/api/v1/namespaces/default/pods", ".items | length == 1");
     running.kill().unwrap();
     running.wait().unwrap();
@@ -358,48 +370,13 @@ fn certificates_of_one_rendering_stay_together() {
     assert_eq!(at.round("", &both("four")), [""; 0]);
 }
 
-/// A custom resource definition whose objects may have any content.
-fn definition(group: &str, version: &str, [kind, plural]: [&str; 2]) -> Value {
-    let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
-    let version =
-        json!({ "name": version, "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } });
-    let names = json!({ "kind": kind, "plural": plural });
-    let spec = json!({ "group": group, "scope": "Cluster", "names": names, "versions": [version] });
-    let name = format!("{plural}.{group}");
-    object("apiextensions.k8s.io/v1", "CustomResourceDefinition", &name, json!({ "spec": spec }))
-}
-
-#[test]
-fn kinds_come_before_their_objects_and_others_objects_are_not_taken_over() {
-    let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
-    let kind = definition("example.com", "v1", ["Shop", "shops"]);
-    let shop = object("example.com/v1", "Shop", "one", json!({ "spec": { "open": true } }));
-    let reported = at.round("", std::slice::from_ref(&shop));
-    assert!(reported[0].contains("the API server has no Shop of example.com/v1 yet"), "{reported:?}");
-    let reported = at.round("", &[shop.clone(), kind.clone()]);
-    assert!(reported.len() == 1 && reported[0].contains("apply-objects"), "{reported:?}");
-    assert_eq!(at.get("/apis/example.com/v1/shops/one")["spec"]["open"], true);
-    assert_eq!(at.round("", &[shop.clone(), kind.clone()]), [""; 0]);
-
-    let theirs = map("theirs", "green").to_string();
-    at.server.ask("POST", "/api/v1/namespaces/default/configmaps?fieldManager=helm", &theirs).unwrap();
-    let all = [shop, kind, map("theirs", "blue")];
-    let reported = at.round("", &all);
-    assert!(reported[0].starts_with("Refused:") && reported[0].contains("\"helm\""), "{reported:?}");
-    let reported = at.round(", forceConflicts: true", &all);
-    assert!(reported[0].contains(r#""by":"helm""#), "{reported:?}");
-}
-
-/// How many requests for ConfigMaps the API server has received: those that read, and those that applied one.
-fn requests(at: &Cluster<'_>) -> (u64, u64) {
+/// How many requests for a resource the API server has received: those that read, and those that applied one.
+fn requests(at: &Cluster<'_>, resource: &str) -> (u64, u64) {
     let metrics = at.server.ask("GET", "/metrics", "").unwrap();
     let of = |verbs: &[&str]| {
         let is_one = |line: &&str| {
             line.starts_with("apiserver_request_total{")
-                && line.contains("resource=\"configmaps\"")
+                && line.contains(&format!("resource=\"{resource}\""))
                 && verbs.iter().any(|verb| line.contains(&format!("verb=\"{verb}\"")))
         };
         let number = |line: &str| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap() as u64;
@@ -416,9 +393,9 @@ fn unchanged_objects_are_read_together() {
     at.node();
     let all: Vec<Value> = (0..300).map(|number| map(&format!("map-{number}"), "blue")).collect();
     at.round("", &all);
-    let (read, applied) = requests(&at);
+    let (read, applied) = requests(&at, "configmaps");
     assert_eq!(at.round("", &all), [""; 0]);
-    let (read_since, applied_since) = requests(&at);
+    let (read_since, applied_since) = requests(&at, "configmaps");
     assert_eq!(applied_since, applied);
     // Controllers read some ConfigMaps, too.
     assert!(read_since - read < 20, "{} requests for 300 objects", read_since - read);
