@@ -1,4 +1,8 @@
-//! Messages name commands of nix8s. In the status of an object, these are replaced with commands that work for that object.
+//! Messages name commands and flags of nix8s. In the status of an object, these are replaced with what works for that object.
+
+use std::sync::LazyLock;
+
+use regex_lite::Regex;
 
 use super::Kind;
 use super::Metadata;
@@ -6,6 +10,23 @@ use super::RETRY;
 
 /// How a command begins in a message.
 const COMMAND: &str = "`nix8s ";
+
+/// Advice about flags, and the annotations and fields that do the same.
+const FLAGS: [(&str, &str); 4] = [
+    (r" \(or `--erase all-new`\)", ""),
+    (r"`--erase ([^`:]+):(foreign|all)`", "`nix8s.io/approve=erase-$2/$1`"),
+    (r"`--erase ([^`:]+)`", "`nix8s.io/approve=erase/$1`"),
+    (
+        r"run again with `--accept-host-key [^`]+`(, or set `ssh.hostKey`)?",
+        "set `spec.hostKey` of its Machine to that key",
+    ),
+];
+
+fn without_flags(message: &str) -> String {
+    static ALL: LazyLock<[(Regex, &str); FLAGS.len()]> =
+        LazyLock::new(|| FLAGS.map(|(flag, other)| (Regex::new(flag).expect("the tests compile it"), other)));
+    ALL.iter().fold(message.to_owned(), |text, (flag, other)| flag.replace_all(&text, *other).into_owned())
+}
 
 /// A message with its commands, which are between backticks, as they are for this object.
 pub fn for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &Metadata) -> String {
@@ -19,6 +40,7 @@ pub fn for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &
         }
         Some(_) | None => format!("{COMMAND}{part}"),
     };
+    let message = without_flags(message);
     let mut parts = message.split(COMMAND);
     parts.next().into_iter().map(str::to_owned).chain(parts.map(replaced)).collect()
 }
@@ -26,11 +48,34 @@ pub fn for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::MachineName;
+    use crate::plan::Reason;
 
     #[test]
     fn commands_become_those_for_the_object_and_nothing_else_changes() {
         let metadata = Metadata { name: "prod".into(), namespace: "edge".into(), ..Metadata::default() };
         let message = "nix8s has no `file': run `nix8s node retry w1` or `nix8s recover prod`";
         insta::assert_snapshot!(for_object(message, Kind::KubernetesCluster, &metadata), @"nix8s has no `file': run `kubectl annotate --overwrite -n edge kubernetescluster prod nix8s.io/retry=$(date +%s)` or `nix8s operator exec -n edge prod -- recover prod`");
+    }
+
+    #[test]
+    fn flags_become_annotations_and_fields() {
+        let name = || "w1".parse::<MachineName>().unwrap();
+        let reasons = [
+            Reason::RunsSomethingElse { name: name(), os: "Debian".into() },
+            Reason::DisksAreUsed { name: name() },
+            Reason::DataDiskIsUsed { name: name(), path: "/dev/sdb".into() },
+            Reason::HostKeyChanged { name: name(), fingerprint: "SHA256:a".into() },
+            Reason::HostKeyUnknown { name: name(), fingerprint: "SHA256:a".into() },
+        ];
+        let advised = reasons
+            .map(|reason| for_object(&reason.to_string(), Kind::NixosConfiguration, &Metadata::default()));
+        insta::assert_snapshot!(advised.join("\n"), @r"
+        w1 runs Debian: erase it with `nix8s.io/approve=erase/w1`
+        the disks of w1 contain data that nix8s did not create: erase them with `nix8s.io/approve=erase-foreign/w1`
+        /dev/sdb of w1 is configured as a data disk, and contains data that nix8s did not create: remove it from install.disks.data, or erase it with `nix8s.io/approve=erase-all/w1`
+        the SSH host key of w1 has changed to SHA256:a: if you changed it, set `spec.hostKey` of its Machine to that key. If not, another machine may be using its address
+        the SSH host key of w1 is not known yet: compare SHA256:a with the one on its console, then set `spec.hostKey` of its Machine to that key
+        ");
     }
 }
