@@ -141,7 +141,12 @@ impl Resources {
     /// When there are neither, or they cannot be used.
     pub async fn connect(instance: &str) -> Result<Self, KubeError> {
         let not_reached = |why: &dyn std::error::Error| KubeError::NotReached { why: failure::chain(why) };
-        let mut config = Config::infer().await.map_err(|error| not_reached(&error))?;
+        // Outside a pod, only its cause matters, which is about the kubeconfig.
+        let is_in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+        let mut config = Config::infer().await.map_err(|error| match std::error::Error::source(&error) {
+            Some(cause) if !is_in_pod => not_reached(cause),
+            _ => not_reached(&error),
+        })?;
         // The operator asks again itself, later. A watch is silent for up to five minutes.
         config.default_retry = false;
         config.read_timeout = Some(SILENT_MAX);

@@ -3,6 +3,7 @@
 use std::process::Stdio;
 
 use crate::project::Project;
+use crate::project::Ran;
 use crate::project::SMALL;
 
 #[test]
@@ -209,6 +210,17 @@ fn operator_exec_refuses_what_it_would_not_honour() {
     ] {
         let ran = Project::new(SMALL).run(&[&["operator", "exec", "prod"], words].concat());
         assert!(ran.code == 64 && ran.all().contains(why), "{}", ran.all());
+    }
+}
+
+#[test]
+fn commands_for_the_operator_say_which_kubeconfig_they_need() {
+    for words in [&["operator", "exec", "prod", "--", "status"][..], &["operator", "plan"]] {
+        let project = Project::new(SMALL);
+        let said =
+            Ran::from(project.command(words).env("KUBECONFIG", "missing.yaml").output().unwrap()).all();
+        assert!(said.contains("Set $KUBECONFIG") && said.contains("missing.yaml"), "{said}");
+        assert!(!said.contains("in-cluster"), "{said}");
     }
 }
 

@@ -131,7 +131,8 @@ async fn read(resources: &Resources, namespace: &str, name: &str) -> Result<Kube
 impl<'a> Taken<'a> {
     /// Sets the annotation, unless another computer has the state or the operator has gone on without what is here.
     async fn new(cx: &'a Cx<'a>, args: &'a ExecArgs) -> Result<Self, CliError> {
-        let resources = Resources::connect("exec").await.map_err(unreached)?;
+        let resources =
+            Resources::connect("exec").await.map_err(|error| unreached(error).hint(super::WHICH_CLUSTER))?;
         let namespace = args.namespace.as_deref().unwrap_or(resources.namespace());
         let cluster = read(&resources, namespace, &args.cluster).await?;
         let base =

@@ -39,6 +39,9 @@ Examples:
   nix8s operator manifests | kubectl apply -f -   install it in a cluster
   nix8s operator run --watch default              run it here, with $KUBECONFIG";
 
+/// Advice for a command that did not reach the operator's resources.
+const WHICH_CLUSTER: &str = "Set $KUBECONFIG to the cluster in which the operator runs, as for kubectl.";
+
 /// Manage clusters from resources in another cluster: KubernetesCluster, Machine and NixosConfiguration
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]

@@ -38,8 +38,11 @@ pub struct PlanArgs {
 
 /// Prints the plans.
 pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
-    let unreached =
-        |error| CliError::new(ErrorKind::ProgramFailed, "could not read the clusters").because(error);
+    let unreached = |error| {
+        CliError::new(ErrorKind::ProgramFailed, "could not read the clusters")
+            .because(error)
+            .hint(super::WHICH_CLUSTER)
+    };
     let global = Global { simulate: false, ..cx.global.clone() };
     let all = environment::runtime(&global)?.block_on(async {
         let resources = Resources::connect("plan").await?;
