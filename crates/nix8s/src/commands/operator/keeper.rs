@@ -52,7 +52,10 @@ impl Keeper {
             board: board.clone(),
         };
         let asked = stop.clone();
-        let thread = std::thread::spawn(move || worker.work(asked));
+        let thread = std::thread::spawn(move || {
+            give_way();
+            worker.work(asked);
+        });
         Self { board, order, report, caller, stopper, stop, thread, namespace }
     }
 
@@ -110,4 +113,11 @@ impl Keeper {
     pub fn is_over(&self) -> bool {
         self.thread.is_finished()
     }
+}
+
+/// Lowers the priority of this thread and of the programs that it starts, such as Nix, so that the lease is renewed and probes are
+/// answered while they keep all processors busy. Only Linux has a priority for each thread.
+fn give_way() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::nice(15);
 }
