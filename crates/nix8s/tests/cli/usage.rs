@@ -217,10 +217,10 @@ fn operator_exec_refuses_what_it_would_not_honour() {
 fn commands_for_the_operator_say_which_kubeconfig_they_need() {
     for words in [&["operator", "exec", "prod", "--", "status"][..], &["operator", "plan"]] {
         let project = Project::new(SMALL);
-        let said =
+        let printed =
             Ran::from(project.command(words).env("KUBECONFIG", "missing.yaml").output().unwrap()).all();
-        assert!(said.contains("Set $KUBECONFIG") && said.contains("missing.yaml"), "{said}");
-        assert!(!said.contains("in-cluster"), "{said}");
+        assert!(printed.contains("Set $KUBECONFIG") && printed.contains("missing.yaml"), "{printed}");
+        assert!(!printed.contains("in-cluster"), "{printed}");
     }
 }
 
