@@ -1,5 +1,6 @@
-//! Time: the clock of tokio with an offset. With a paused tokio clock, virtual time jumps whenever nothing
-//! runs; with a pace it is accelerated real time.
+//! Simulated time. Without a pace it is the paused clock of tokio, which jumps whenever nothing runs.
+
+mod paced;
 
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use nix8s_engine::port::Clock;
 use tokio::time::Instant;
 
 use crate::world::Ms;
+use paced::Paced;
 
 /// Virtual seconds per real second at pace 1: an installation takes five seconds, long enough to watch and to
 /// interrupt.
@@ -19,26 +21,29 @@ pub const PACE: f64 = 60.0;
 pub struct SimClock {
     base: Ms,
     start: Instant,
-    scale: f64,
+    paced: Option<Paced>,
 }
 
 impl SimClock {
     /// A clock that starts at `base`, inside a tokio runtime. Without a pace, the runtime's clock must be
     /// paused.
     pub fn new(base: Ms, pace: Option<f64>) -> Self {
-        let scale = pace.map_or(1.0, |pace| PACE * pace.clamp(0.001, 1_000_000.0));
-        Self { base, start: Instant::now(), scale }
+        let paced = pace.map(|pace| Paced::new(PACE * pace.clamp(0.001, 1_000_000.0)));
+        Self { base, start: Instant::now(), paced }
     }
 
     /// The current time.
     pub fn ms(&self) -> Ms {
-        self.base + (self.start.elapsed().as_secs_f64() * 1000.0 * self.scale).round() as Ms
+        let jumped = || (self.start.elapsed().as_secs_f64() * 1000.0).round() as Ms;
+        self.base + self.paced.as_ref().map_or_else(jumped, Paced::elapsed)
     }
 
     /// Waits for a number of virtual milliseconds.
     pub async fn pass(&self, ms: Ms) {
-        let real = Duration::from_secs_f64(ms.max(0) as f64 / 1000.0 / self.scale);
-        tokio::time::sleep(real).await;
+        match &self.paced {
+            Some(paced) => paced.pass(ms).await,
+            None => tokio::time::sleep(Duration::from_secs_f64(ms.max(0) as f64 / 1000.0)).await,
+        }
     }
 }
 
@@ -67,7 +72,40 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pace_makes_a_minute_a_second() {
         let clock = SimClock::new(0, Some(1.0));
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(clock.ms(), 60_000);
+        let begun = Instant::now();
+        clock.pass(180_000).await;
+        assert_eq!((clock.ms(), begun.elapsed().as_secs()), (180_000, 3));
+    }
+
+    #[tokio::test]
+    async fn a_computer_that_stalls_makes_nothing_time_out() {
+        let clock = SimClock::new(0, Some(600.0));
+        let work = async {
+            for _ in 0..3 {
+                clock.pass(1000).await;
+                // Half an hour at this pace.
+                std::thread::sleep(Duration::from_millis(50));
+            }
+        };
+        tokio::select! {
+            biased;
+            () = clock.pass(60_000) => panic!("it timed out at {}", clock.ms()),
+            () = work => assert_eq!(clock.ms(), 3000),
+        }
+    }
+
+    /// A buffered stream does not poll its futures while its consumer works.
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_that_is_not_polled_does_not_stop_the_others() {
+        let clock = SimClock::new(0, Some(1.0));
+        let mut early = std::pin::pin!(clock.pass(1000));
+        tokio::select! {
+            biased;
+            () = &mut early => panic!("no time has passed"),
+            () = std::future::ready(()) => {}
+        }
+        clock.pass(5000).await;
+        early.await;
+        assert_eq!(clock.ms(), 5000);
     }
 }

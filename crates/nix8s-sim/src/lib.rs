@@ -4,7 +4,7 @@
 //! [`open`] opens the world in a state directory (`--simulate`); [`Simulation::new`] creates one in memory.
 //! `nix8s_engine` works through [`Simulation::ports`]. Time is that of tokio: without a pace the runtime must
 //! be current-thread with a paused clock, and time jumps whenever nothing runs; with a pace, one real second
-//! is [`clock::PACE`] virtual seconds times the pace.
+//! of waiting is [`clock::PACE`] virtual seconds times the pace.
 //!
 //! [`alter`] changes the world by hand. [`check`] watches every change from outside. [`explore`] runs a whole life of
 //! a generated cluster from a seed.

@@ -33,7 +33,7 @@ pub struct Global {
     /// How many faults to simulate
     #[arg(long, global = true, value_name = "HOW", value_enum)]
     pub faults: Option<Faults>,
-    /// Let X simulated minutes pass in each second; without it, time jumps
+    /// Let up to X simulated minutes pass in each second; without it, time jumps
     #[arg(long, global = true, value_name = "X", value_parser = pace)]
     pub pace: Option<f64>,
     /// Output format
