@@ -5,7 +5,6 @@ use std::sync::Mutex;
 use std::thread::JoinHandle;
 
 use jiff::Timestamp;
-use nix8s_core::operator::Metadata;
 use nix8s_core::operator::status::ClusterSeen;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::stop;
@@ -32,15 +31,12 @@ pub struct Keeper {
     stopper: Stopper,
     stop: Stop,
     thread: JoinHandle<()>,
-    /// Where its cluster is.
-    pub namespace: String,
 }
 
 impl Keeper {
     /// Begins to keep a cluster.
     pub fn begin(beginning: Beginning, order: Order) -> Self {
-        let Metadata { name, namespace, .. } = beginning.owner.1.clone();
-        let board = Shared::new(Board::new(&name, Timestamp::now(), PATIENCE));
+        let board = Shared::new(Board::new(&beginning.owner.1.name, Timestamp::now(), PATIENCE));
         let (stopper, stop) = stop::pair();
         let (order, report) = (Arc::new(Mutex::new(order)), Arc::default());
         let caller = Caller::new();
@@ -56,7 +52,7 @@ impl Keeper {
             give_way();
             worker.work(asked);
         });
-        Self { board, order, report, caller, stopper, stop, thread, namespace }
+        Self { board, order, report, caller, stopper, stop, thread }
     }
 
     /// Changes what the cluster is to be like.

@@ -14,6 +14,7 @@ use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::Metadata;
+use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::annotation;
 use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::claim::assign;
@@ -139,19 +140,23 @@ impl Operator {
         self.resources.written.take().into_iter().for_each(|(kind, object)| known.wrote(kind, object));
     }
 
-    /// Ends the keepers of clusters that are gone.
+    /// Stops the keepers of objects that are gone, and forgets those that have ended.
     fn forget(&mut self, namespace: &str) {
         let Some(known) = self.known.get(namespace) else { return };
-        for ((_, name), keeper) in self.keepers.range((namespace.to_owned(), String::new())..) {
-            let is_there = match standalone::of(name) {
-                Some(configuration) => known.configurations.all.contains_key(configuration),
-                None => known.clusters.all.contains_key(name),
+        self.keepers.retain(|(space, name), keeper| {
+            if space != namespace {
+                return true;
+            }
+            let is_leaving = match standalone::of(name) {
+                Some(name) => known.configurations.all.get(name).map(NixosConfiguration::is_leaving),
+                None => known.clusters.all.get(name).map(KubernetesCluster::is_leaving),
             };
-            if keeper.namespace == namespace && !is_there {
+            if is_leaving.is_none() {
                 keeper.stop();
             }
-        }
-        self.keepers.retain(|_, keeper| !keeper.is_over());
+            // Another keeper would release the machines a second time, if the object could not be let go at once.
+            !keeper.is_over() || (is_leaving == Some(true) && keeper.report().is_released)
+        });
         let is_known = |(space, name): &Key| {
             space != namespace
                 || known.clusters.all.contains_key(name)
