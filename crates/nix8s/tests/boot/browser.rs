@@ -16,6 +16,10 @@ use tempfile::TempDir;
 
 use crate::place::is_there;
 
+/// A function that scrolls to an element and returns where its middle is.
+const MIDDLE: &str = "((it) => { it.scrollIntoView({ block: 'center' }); const at = it.getBoundingClientRect(); \
+                      return [at.x + at.width / 2, at.y + at.height / 2]; })";
+
 /// A browser with one page.
 pub struct Browser {
     child: Child,
@@ -69,22 +73,26 @@ impl Browser {
         let before = self.loaded;
         self.call("Page.navigate", &json!({ "url": url }));
         self.wait_for_page(before);
+        // What was loaded may have been the empty page with which the browser starts.
+        self.wait_until("document.readyState === 'complete'");
     }
 
-    /// Clicks on the middle of an element, and waits for the next page.
+    /// Clicks on an element that nothing covers, and waits for the next page.
     pub fn click(&mut self, selector: &str) {
         let before = self.loaded;
-        let place = format!(
-            "(() => {{ const it = document.querySelector({selector:?}); it.scrollIntoView({{ block: 'center' }}); \
-             const at = it.getBoundingClientRect(); return [at.x + at.width / 2, at.y + at.height / 2]; }})()"
-        );
-        let place = self.ask(&place);
-        for kind in ["mousePressed", "mouseReleased"] {
-            let click =
-                json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
-            self.call("Input.dispatchMouseEvent", &click);
-        }
+        // In one go, because the page replaces its content.
+        self.ask(&format!(
+            "(() => {{ const it = document.querySelector({selector:?}); \
+             if (!it.contains(document.elementFromPoint(...{MIDDLE}(it)))) throw 'it is covered'; it.click(); }})()"
+        ));
         self.wait_for_page(before);
+    }
+
+    /// Presses the mouse button on an element, and does not release it.
+    pub fn press(&mut self, selector: &str) {
+        let place = self.ask(&format!("{MIDDLE}(document.querySelector({selector:?}))"));
+        let press = json!({ "type": "mousePressed", "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
+        self.call("Input.dispatchMouseEvent", &press);
     }
 
     /// Types into a field.

@@ -146,6 +146,11 @@ fn a_new_machine_is_approved_in_a_browser() {
     served.report("52-54-00-00-00-09");
     browser.wait_for("New machines");
     assert!(browser.text().contains(HOSTILE), "{}", browser.text());
+    // A button that is replaced while it is pressed would not be clicked.
+    browser.press("a.button");
+    let stays = "(async () => { const it = document.querySelector('a.button'); it.dataset.is = 'outdated'; \
+                 await renew(); return it.isConnected; })()";
+    assert_eq!(browser.ask(stays), true);
     browser.click("a.button");
     browser.write("#password", &served.password());
     browser.click("main button");

@@ -11,8 +11,9 @@ async function renew() {
   const now = page.getElementById("live");
   const open = new Map([...live.querySelectorAll("details")].map((it) => [name(it), it.open]));
   for (const it of now.querySelectorAll("details")) it.open = open.get(name(it)) ?? it.open;
-  // The page does not change while text is selected, so that it can be copied.
-  if (now.innerHTML !== live.innerHTML && document.getSelection().isCollapsed) live.replaceChildren(...now.childNodes);
+  // The page does not change while text is selected, so that it can be copied, nor in the middle of a click.
+  const isInUse = !document.getSelection().isCollapsed || live.matches(":active");
+  if (now.innerHTML !== live.innerHTML && !isInUse) live.replaceChildren(...now.childNodes);
 }
 
 setInterval(() => {
