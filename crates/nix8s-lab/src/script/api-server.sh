@@ -25,9 +25,9 @@ until curl --silent --fail --cacert ca.crt --cert admin.crt --key admin.key http
   fi
   sleep 0.1
 done
-# Nodes become NotReady after eight seconds of silence, instead of forty.
+# Nodes have no kubelet here: they keep the status that a test gives them, however long it runs.
 part controllers kube-controller-manager --kubeconfig="$config" --leader-elect=false --service-account-private-key-file=accounts.key \
-  --root-ca-file=ca.crt --node-monitor-period=1s --node-monitor-grace-period=8s
+  --root-ca-file=ca.crt --node-monitor-grace-period=24h --node-startup-grace-period=24h
 part scheduler kube-scheduler --kubeconfig="$config" --leader-elect=false
 echo ready
 wait -n || true
