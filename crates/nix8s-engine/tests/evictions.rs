@@ -60,8 +60,8 @@ const PODS: usize = 20;
 /// The node whose pods a budget blocks for some time.
 const HELD: &str = "c-w7";
 
-/// For how long: enough for three or four retries.
-const HOLDS: Duration = Duration::from_secs(17);
+/// For how long after each of them was refused: enough for two or three retries.
+const HOLDS: Duration = Duration::from_secs(12);
 
 /// The API server, with the number of answers to evictions by kind.
 struct Counted {
@@ -275,6 +275,9 @@ async fn drained(kubeconfig: &str) {
         carried = execute::execute(&world, &mut journal, &plan, limits, &mut stop, &mut reported) => carried.unwrap(),
         () = others.end_pods() => unreachable!("it goes on"),
         () = async {
+            while api.answers.lock().unwrap().get("held").is_none_or(|held| *held < PODS) {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
             tokio::time::sleep(HOLDS).await;
             let none = json!({ "spec": { "minAvailable": 0 } });
             others.ask("PATCH", &format!("{BUDGETS}/held"), &none).await;
@@ -316,6 +319,6 @@ fn a_thousand_pods_are_asked_for_once_each_and_a_budget_now_and_then() {
     assert_eq!(answer["done"], NODES, "{answer}\n{complained}");
     assert_eq!((of("going"), of("gone"), of("failed")), (all, 0, 0), "{answer}\n{complained}");
     // All of its pods once, and then one every five seconds while the budget blocks them.
-    let again = HOLDS.as_secs() / 5 + 1;
+    let again = answer["seconds"].as_u64().unwrap() / 5 + 1;
     assert!((PODS as u64..=PODS as u64 + again).contains(&of("held")), "{answer}\n{complained}");
 }

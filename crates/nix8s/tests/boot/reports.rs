@@ -85,7 +85,7 @@ fn an_installer_tells_nothing_to_a_server_with_another_certificate() {
 #[test]
 fn a_discovered_machine_is_forgotten_when_it_has_been_away() {
     let place = Place::new(
-        "{ range: 10.77.0.100-10.77.0.120 }\n    discovery: { ttl: 6s, heartbeat: { interval: 1s, timeout: 2s } }",
+        "{ range: 10.77.0.100-10.77.0.120 }\n    discovery: { ttl: 12s, heartbeat: { interval: 1s, timeout: 2s } }",
     ).with_installer();
     let script = r#"
         mkdir /run/sshd
@@ -100,7 +100,7 @@ fn a_discovered_machine_is_forgotten_when_it_has_been_away() {
         daemon=$!
         known() { "$NIX8S" -o json discover | grep -c '"mac": "52:54:00:00:00:09"' || true; }
         # Longer than it would be remembered.
-        sleep 8
+        sleep 14
         known
         kill $daemon
         until_in served 'no more answers'

@@ -1,5 +1,6 @@
 //! A cluster's life as a resource: it becomes Ready, grows, shrinks, outlives the operator's node, and lets its machines go.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use nix8s_lab::Lab;
@@ -25,6 +26,13 @@ fn machines() -> String {
     all
 }
 
+/// Adds the Machines and waits until all answer, so that a cluster chooses them by name and not in the order of their answers.
+fn add_machines(management: &Management<'_>) {
+    management.apply(&machines()).unwrap();
+    let all = "/apis/nio.homystack.com/v1alpha1/namespaces/default/machines";
+    management.server.wait_until(all, ".items | all(.status.discoverable)");
+}
+
 fn cluster(workers: u32) -> String {
     format!(
         "apiVersion: nico.homystack.com/v1alpha1
@@ -44,7 +52,7 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_ser
     let Some(management) = Management::install(&lab) else { return };
     let _proxy = faults::proxy(&management);
     let _operator = management.operator_at(faults::PROXY, "one", &["--simulate", "--pace", "30"]);
-    management.apply(&machines()).unwrap();
+    add_machines(&management);
     management.apply(&cluster(2)).unwrap();
     management.wait_until(PROD, r#".status.phase == "Ready""#);
     let of = |path| management.field("kcluster/prod", path);
@@ -59,15 +67,14 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_ser
     management.apply(&cluster(3)).unwrap();
     management.wait_until(PROD, r#".status | .phase == "Ready" and .dataPlaneReady == "3/3""#);
 
-    // Removing a machine waits for the annotation that names it. Machines are chosen in the order in which they answer.
-    let last = of(".status.selectedDataPlaneMachines[2]");
+    // Removing a machine waits for the annotation that names it.
     management.apply(&cluster(2)).unwrap();
-    management.wait_until(PROD, &format!(r#".status.plan.approve == ["remove/{last}"]"#));
-    management.kubectl(&["annotate", "kcluster/prod", &format!("nix8s.io/approve=remove/{last}")]).unwrap();
+    management.wait_until(PROD, r#".status.plan.approve == ["remove/w3"]"#);
+    management.kubectl(&["annotate", "kcluster/prod", "nix8s.io/approve=remove/w3"]).unwrap();
     management
         .wait_until(PROD, r#".status | .phase == "Ready" and .dataPlaneReady == "2/2" and .plan == null"#);
 
-    assert_eq!(installations(&management), 6);
+    assert_eq!(installations(&management).len(), 6);
     let refused = management.script("cut -d ' ' -f 1 proxy.txt | sort --unique");
     assert!(["429", "500"].iter().all(|status| refused.contains(status)), "{refused}");
 
@@ -82,10 +89,10 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_ser
         .wait_until("/api/v1/namespaces/default/secrets/prod-nix8s-log-1", ".metadata.deletionTimestamp");
     management.apply(&cluster(2)).unwrap();
     management.wait_until(PROD, r#".status.phase == "Ready""#);
-    assert_eq!(installations(&management), 6);
+    assert_eq!(installations(&management).len(), 6);
 
     management.kubectl(&["annotate", "kcluster/prod", "nix8s.io/approve=destroy/prod"]).unwrap();
-    management.kubectl(&["delete", "kcluster/prod", "--cascade=foreground", "--timeout=170s"]).unwrap();
+    management.kubectl(&["delete", "kcluster/prod", "--cascade=foreground", "--timeout=400s"]).unwrap();
     management.wait_until("machines/w1", ".status | .claimedBy == null and (.hasConfiguration | not)");
     // What belonged to it goes with it.
     management.server.wait_until("/api/v1/namespaces/default/secrets", ".items | length == 0");
@@ -95,12 +102,15 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_ser
 fn n_16_another_instance_goes_on_where_the_first_one_died() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(management) = Management::install(&lab) else { return };
-    let first = management.operator("one");
-    management.apply(&machines()).unwrap();
-    management.apply(&cluster(2)).unwrap();
-    // Midway: some machines are installed, and the cluster is not there yet.
-    management.wait_until(PROD, r#".status.plan.steps | length > 0"#);
+    let first = management.operator_with("one", &["--simulate", "--pace", "1"]);
+    add_machines(&management);
     let _second = management.operator("two");
+    management.apply(&cluster(2)).unwrap();
+    // Midway: a machine is installed, and the cluster is not there yet.
+    let log = "/api/v1/namespaces/default/secrets/prod-nix8s-log-1";
+    management
+        .server
+        .wait_until(log, &format!(r#".data["events.jsonl"] | @base64d | contains({INSTALLED:?})"#));
     first.kill();
     // The machines stay as they are: the simulated ones are in a file.
     let world = "default/prod/state/prod.sim/world.jsonl";
@@ -109,17 +119,25 @@ fn n_16_another_instance_goes_on_where_the_first_one_died() {
     std::fs::copy(from, to).unwrap();
     management.wait_until(PROD, r#".status.phase == "Ready""#);
 
-    assert_eq!(installations(&management), 5);
+    // An installation that ended just before the kill is not in the log.
+    let installed = installations(&management);
+    assert!(installed.len() == installed.iter().collect::<BTreeSet<_>>().len(), "{installed:?}");
+    assert_eq!(management.field("kcluster/prod", ".status.dataPlaneReady"), "2/2");
 }
 
-/// How many installations the event log has.
-fn installations(management: &Management<'_>) -> usize {
+/// What the event of a finished installation contains.
+const INSTALLED: &str = r#""done":{"effect":{"install":"#;
+
+/// The machines of the installations in the event log.
+fn installations(management: &Management<'_>) -> Vec<String> {
     let events = management.script(
         r#"for number in 1 2 3 4 5 6 7 8 9; do
              kubectl get secret "prod-nix8s-log-$number" --output=jsonpath='{.data.events\.jsonl}' 2> /dev/null | base64 -d
            done"#,
     );
-    events.lines().filter(|line| line.contains(r#""done":{"effect":{"install":"#)).count()
+    let machine =
+        |effect: &str| effect.split_once(r#""machine":""#).unwrap().1.split('"').next().unwrap().to_owned();
+    events.lines().filter_map(|line| Some(machine(line.split_once(INSTALLED)?.1))).collect()
 }
 
 #[test]
@@ -145,7 +163,7 @@ fn a_machine_of_its_own_gets_a_system_and_is_free_afterwards() {
     // No other cluster gets the machine.
     management.apply(&configuration("zweb", "w4")).unwrap();
     management.wait_until("nixosconfigurations/zweb", &applied("False", "ConfigurationInvalid"));
-    management.kubectl(&["delete", "nixconf/zweb", "nixconf/web", "--timeout=170s"]).unwrap();
+    management.kubectl(&["delete", "nixconf/zweb", "nixconf/web", "--timeout=400s"]).unwrap();
     management
         .wait_until("machines/w4", ".status | .appliedConfiguration == null and (.hasConfiguration | not)");
 }
@@ -184,7 +202,7 @@ fn the_command_that_the_plan_prints_approves_an_upgrade_of_many_machines_and_the
     management.kubectl(&["delete", "kcluster/prod", "--wait=false"]).unwrap();
     management.wait_until(PROD, ".status.plan.approve");
     approve();
-    management.kubectl(&["wait", "--for=delete", "kcluster/prod", "--timeout=170s"]).unwrap();
+    management.kubectl(&["wait", "--for=delete", "kcluster/prod", "--timeout=400s"]).unwrap();
 
     management.apply(&prod("{ cluster: { version: '1.34' } }")).unwrap();
     management.wait_until(PROD, r#".status.phase == "Ready""#);

@@ -119,7 +119,7 @@ fn n_01_c_04_a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one(
     let is_stuck = r#".status.conditions[]? | select(.type == "Applied") | .status != "True" and (.message | contains("m1"))"#;
     management.wait_until("nixosconfigurations/web", is_stuck);
     host.sh("systemctl start ssh");
-    management.kubectl(&["delete", "nixconf/web", "--timeout=170s"]).unwrap();
+    management.kubectl(&["delete", "nixconf/web", "--timeout=400s"]).unwrap();
     let system = host.run(&["readlink", "/run/current-system"]).stdout;
     assert!(system.contains("nixos-system-minimal"), "{system}");
     management

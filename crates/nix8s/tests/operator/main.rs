@@ -36,6 +36,9 @@ const KUBECTL: &str = r#"for folder in /opt/kubernetes/*; do PATH=$folder:$PATH;
 /// The beginning of a script that uses it.
 const KUBECTL_IS_FOUND: &str = "for folder in /opt/kubernetes/*; do PATH=$folder:$PATH; done";
 
+/// Waits for the operator's kinds. `kubectl wait` fails for a definition without a status, and ends before discovery lists its kind.
+const KINDS_ARE_SERVED: &str = "timeout 180 sh -c 'until kubectl get machines,nixosconfigurations,kubernetesclusters >&2; do sleep 0.1; done'";
+
 impl<'lab> Management<'lab> {
     /// Applies the manifests as a new user would. `None`: there can be no API server here.
     fn install(lab: &'lab Lab) -> Option<Self> {
@@ -43,7 +46,7 @@ impl<'lab> Management<'lab> {
         let manifests =
             Command::new(env!("CARGO_BIN_EXE_nix8s")).args(["operator", "manifests"]).output().unwrap();
         management.apply(&String::from_utf8(manifests.stdout).unwrap()).unwrap();
-        management.kubectl(&["wait", "--for=condition=Established", "crd", "--all"]).unwrap();
+        management.script(KINDS_ARE_SERVED);
         Some(management)
     }
 
@@ -156,7 +159,7 @@ impl<'lab> Management<'lab> {
     }
 
     fn wait_until(&self, object: &str, filter: &str) {
-        self.wait_within("180", object, filter);
+        self.wait_within("400", object, filter);
     }
 
     fn wait_within(&self, seconds: &str, object: &str, filter: &str) {

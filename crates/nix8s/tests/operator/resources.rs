@@ -95,12 +95,9 @@ fn helm_takes_over_definitions_and_its_uninstallation_deletes_no_machines() {
     if !lab.has_program_or_skip("helm") {
         return;
     }
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let management = Management { lab: &lab, server };
+    let Some(management) = Management::install(&lab) else { return };
     let left = management.script(
-        r#"nix8s operator manifests | kubectl apply --filename - >&2
-        kubectl delete --namespace=nix8s-system deployment/nix8s-operator >&2
-        kubectl wait --for=condition=Established crd --all >&2
+        r#"kubectl delete --namespace=nix8s-system deployment/nix8s-operator >&2
         echo '{ apiVersion: nio.homystack.com/v1alpha1, kind: Machine, metadata: { name: m1 }, spec: { hostname: m1 } }' |
             sed '1i ---' | kubectl apply --filename - >&2
         nix8s operator chart chart
