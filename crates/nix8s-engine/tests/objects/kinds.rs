@@ -34,9 +34,7 @@ fn definition(group: &str, version: &str, [kind, plural]: [&str; 2]) -> Value {
 #[test]
 fn kinds_come_before_their_objects_and_others_objects_are_not_taken_over() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let kind = definition("example.com", "v1", ["Shop", "shops"]);
     let shop = object("example.com/v1", "Shop", "one", json!({ "spec": { "open": true } }));
     let reported = at.round("", std::slice::from_ref(&shop));
@@ -71,9 +69,7 @@ pub async fn delete(objects: &dyn Objects, [definition, object]: &[ObjectId; 2])
 #[test]
 fn objects_wait_until_their_kind_is_served() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let all = [
         object("example.com/v1", "Shop", "one", json!({})),
         definition("example.com", "v1", ["Shop", "shops"]),
@@ -112,9 +108,7 @@ fn objects_wait_until_their_kind_is_served() {
 #[test]
 fn a_definition_that_was_deleted_is_applied_again() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let all = [
         definition("example.com", "v1", ["Shop", "shops"]),
         object("example.com/v1", "Shop", "one", json!({})),

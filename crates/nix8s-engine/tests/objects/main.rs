@@ -125,7 +125,14 @@ struct Cluster<'lab> {
     server: ApiServer<'lab>,
 }
 
-impl Cluster<'_> {
+impl<'lab> Cluster<'lab> {
+    /// An API server with one node.
+    fn start_or_skip(lab: &'lab Lab) -> Option<Self> {
+        let cluster = Self { lab, server: lab.api_server_or_skip()? };
+        cluster.node();
+        Some(cluster)
+    }
+
     /// What is planned for these objects, what it waits for, and what fails, by line; `settings` are those of
     /// the manifest.
     fn round(&self, settings: &str, objects: &[Value]) -> Vec<String> {
@@ -212,9 +219,7 @@ fn deployment(image: &str, label: &str) -> Value {
 #[test]
 fn objects_are_applied_corrected_and_deleted() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let shop = || object("v1", "Namespace", "shop", json!({}));
     let settings = ", namespace: shop";
     let wanted = [shop(), map("a", "blue"), map("b", "blue"), deployment("web:1", "web")];
@@ -273,9 +278,7 @@ fn objects_are_applied_corrected_and_deleted() {
 #[test]
 fn an_upgrade_that_does_not_become_ready_is_rolled_back() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let shop = || object("v1", "Namespace", "shop", json!({}));
     let before = [shop(), map("a", "blue"), deployment("web:1", "web")];
     at.round(", namespace: shop", &before);
@@ -308,9 +311,7 @@ fn an_upgrade_that_does_not_become_ready_is_rolled_back() {
 #[test]
 fn objects_that_have_only_a_name_are_deleted_too() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     at.round("", &[object("v1", "ServiceAccount", "bare", json!({ "secrets": null }))]);
     let path = "/api/v1/namespaces/default/serviceaccounts/bare";
     at.get(path);
@@ -322,9 +323,7 @@ fn objects_that_have_only_a_name_are_deleted_too() {
 #[test]
 fn a_change_that_was_killed_can_be_taken_back() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let hook = json!({
         "apiVersion": "v1",
         "kind": "Pod",
@@ -345,9 +344,7 @@ fn a_change_that_was_killed_can_be_taken_back() {
 #[test]
 fn certificates_of_one_rendering_stay_together() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let certificate = |name: &str, made: &str| {
         let text = STANDARD.encode(format!("-----BEGIN CERTIFICATE-----\n{made}"));
         let data = json!({ "tls.crt": text, "tls.key": "" });
@@ -388,9 +385,7 @@ fn requests(at: &Cluster<'_>, resource: &str) -> (u64, u64) {
 #[test]
 fn unchanged_objects_are_read_together() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let all: Vec<Value> = (0..300).map(|number| map(&format!("map-{number}"), "blue")).collect();
     at.round("", &all);
     let (read, applied) = requests(&at, "configmaps");
@@ -410,9 +405,7 @@ fn objects_of_a_helm_release_are_taken_over() {
         return;
     };
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(server) = lab.api_server_or_skip() else { return };
-    let at = Cluster { lab: &lab, server };
-    at.node();
+    let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let chart = lab.home().join("chart");
     std::fs::create_dir_all(chart.join("templates")).unwrap();
     std::fs::write(chart.join("Chart.yaml"), "apiVersion: v2\nname: web\nversion: 1.0.0\n").unwrap();
