@@ -39,6 +39,7 @@ pub use missing::skipped;
 pub use programs::CHARTS;
 pub use programs::FIRST;
 pub use programs::NEXT;
+pub use programs::PREVIOUS;
 pub use programs::VERSIONS;
 pub use programs::flux;
 pub use programs::k0s;

@@ -47,7 +47,7 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match arguments.as_slice() {
-        ["--make"] => nix8s_lab::make(&[FIRST, nix8s_lab::NEXT]),
+        ["--make"] => nix8s_lab::make(&[nix8s_lab::PREVIOUS, FIRST]),
         ["--make", "hosts"] => nix8s_lab::make(&[]),
         ["--make", "all"] => nix8s_lab::make(&VERSIONS),
         ["--make", releases @ ..] if releases.iter().all(|release| VERSIONS.contains(release)) => {

@@ -1,4 +1,4 @@
-//! Builds the programs of Kubernetes from published Go modules: each part once, and then cached.
+//! Builds the programs of Kubernetes from published Go modules or packages: each part once, and then cached.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,12 +14,15 @@ use crate::missing;
 use crate::space::Space;
 
 /// Releases of Kubernetes that hosts can run, the oldest first: one for each minor release.
-pub const VERSIONS: [&str; 3] = ["1.34.4", "1.35.12", "1.36.8"];
+pub const VERSIONS: [&str; 3] = ["1.34.3", "1.35.12", "1.36.8"];
 
 /// The release that is built first, and that an API server without nodes uses.
 pub const FIRST: &str = VERSIONS[1];
 
-/// The release that continuous integration upgrades a cluster to.
+/// The release that continuous integration upgrades a cluster from. conda-forge has this release, and no later one.
+pub const PREVIOUS: &str = VERSIONS[0];
+
+/// The release that new projects get, with which the installation guide is tested.
 pub const NEXT: &str = VERSIONS[2];
 
 /// Sources and scripts, with a subdirectory for each part.
@@ -93,7 +96,9 @@ pub fn k0s() -> Option<PathBuf> {
 
 /// The programs of Kubernetes itself.
 fn kubernetes(version: &str) -> Result<(String, PathBuf), LabError> {
-    Ok((version.to_owned(), build("kubernetes", &[version])?))
+    let is_packaged = version == PREVIOUS && missing::is_there("micromamba");
+    let recipe = if is_packaged { "packaged" } else { "kubernetes" };
+    Ok((version.to_owned(), build(recipe, &[version])?))
 }
 
 fn part(name: &str) -> Result<(String, PathBuf), LabError> {

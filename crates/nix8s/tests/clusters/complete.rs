@@ -7,7 +7,7 @@ use nix8s_lab::CHARTS;
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
-use nix8s_lab::NEXT;
+use nix8s_lab::PREVIOUS;
 
 use crate::kubeadm::certificates_are_renewed_one_after_the_other;
 use crate::real::edit;
@@ -27,9 +27,9 @@ const HOSTS: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 const NODES: [&str; 5] = ["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1", "prod-w2"];
 
 #[test]
-fn k3s_is_installed_comes_back_from_one_member_and_is_upgraded() {
-    let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST, NEXT], &HOSTS) else { return };
-    lab.cluster(&[]);
+fn k3s_is_installed_is_upgraded_and_comes_back_from_one_member() {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[PREVIOUS, FIRST], &HOSTS) else { return };
+    lab.cluster_of(Distribution::K3s, PREVIOUS, &[]);
     secrets(&lab);
     let plan = nix8s(&lab, &["plan"], 0);
     assert!(plan.contains("install:prod-w1"), "{plan}");
@@ -39,15 +39,16 @@ fn k3s_is_installed_comes_back_from_one_member_and_is_upgraded() {
     assert!(machines.values().all(|machine| machine["stage"] == "ready"), "{status}");
     let again = nix8s(&lab, &["apply", "--yes"], 0);
     assert!(again.contains("prod is as configured: nothing was done."), "{again}");
-    is_well(&lab, &NODES, &Distribution::K3s.version(FIRST));
-    pods_reach_each_other(&lab, NODES.len());
-    deploy(&lab);
-    comes_back_from_one_member(&lab, &NODES, Distribution::K3s);
+    let [from, to] = [PREVIOUS, FIRST].map(|release| Distribution::K3s.version(release));
+    is_well(&lab, &NODES, &from);
 
-    let [from, to] = [FIRST, NEXT].map(|release| Distribution::K3s.version(release));
     edit(&lab, |configuration| configuration.replace(&from, &to));
     nix8s(&lab, &["apply", "--yes"], 0);
     is_well(&lab, &NODES, &to);
+    pods_reach_each_other(&lab, NODES.len());
+
+    deploy(&lab);
+    comes_back_from_one_member(&lab, &NODES, Distribution::K3s);
 }
 
 #[test]
