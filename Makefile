@@ -43,15 +43,15 @@ test: needs ## every test that needs neither root nor hosts
 	NIX8S_LAB=off $(CARGO) test --workspace --locked
 	@echo "Not run here: what needs hosts (make test-hosts) or Kubernetes (make test-clusters)."
 
-# QEMU keeps one processor busy, while the hosts mostly wait. `make test` runs the other network boot tests, which need no lab.
-test-hosts: needs-lab ## tests on hosts with a real systemd, sshd and Nix, and network boot in QEMU (as root)
-	$(CARGO) test --workspace --locked --test boot -- install:: & emulated=$$!; \
-	status=0; $(CARGO) test --workspace --locked --test end --test hosts --test toy -- --test-threads=3 || status=$$?; \
-	$(CARGO) test --workspace --locked --test boot -- neighbours:: || status=$$?; \
-	wait $$emulated && exit $$status
+# `make test` runs the network boot tests that need no lab.
+test-hosts: needs-lab ## tests on hosts with a real systemd, sshd and Nix, and with real DHCP and TFTP clients (as root)
+	$(CARGO) test --workspace --locked --test end --test hosts --test toy -- --test-threads=3
+	$(CARGO) test --workspace --locked --test boot -- neighbours::
 
 # The life of a cluster on either distribution, and its faults: files in crates/nix8s/tests/clusters.
 SCENARIOS := life:: faults:: small::
+# These tests compare durations, or run Kubernetes in an emulated machine, so each of them needs both processors.
+ALONE := speed:: virtual_machine::
 
 test-clusters: needs-lab ## tests on real k3s and kubeadm (as root); ALL=1 adds all scenarios of a cluster's life
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make $(if $(ALL),all)
@@ -66,8 +66,8 @@ test-operator: needs-lab ## the operator in pods of a real cluster keeps another
 
 test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/lab.md (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
-	$(CARGO) test --workspace --locked --test boot --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) speed:: pod::)
-	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored speed::
+	$(CARGO) test --workspace --locked --test boot --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) $(ALONE) pod::)
+	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored $(ALONE)
 
 NEED_CHECKOUTS = : "$${NIX8S_NIXPKGS:?}" "$${NIX8S_DISKO:?}" "$${NIX8S_FLAKE_PARTS:?}" "$${NIX8S_NIXOS_ANYWHERE:?}"
 
@@ -76,7 +76,7 @@ test-machine: needs-lab ## docs/install.md with the real nixos-anywhere, on five
 	PREFIX=target/installed scripts/install.sh
 	NIX8S_BINARY=$(CURDIR)/target/installed/bin/nix8s $(CARGO) test --workspace --locked --test guide -- --test-threads=1 --ignored
 
-# Everything runs, even after a failure. `in_the_lab` is no test but a subprocess of tests, and `speed::` needs an idle computer.
+# Everything runs, even after a failure. `in_the_lab` is no test but a subprocess of tests.
 test-rest: needs-lab ## everything that .ci/run leaves out: all ignored tests, tests with NixOS's modules, and mutate (hours, as root)
 	@$(NEED_CHECKOUTS)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
@@ -85,8 +85,8 @@ test-rest: needs-lab ## everything that .ci/run leaves out: all ignored tests, t
 	status=0; run() { $(CARGO) test --workspace --locked --no-fail-fast "$$@" || status=1; }; \
 	run --test nix; \
 	NIX8S_SEEDS=200 $(CARGO) test --workspace --locked --test converge || status=1; \
-	run -- --test-threads=2 --ignored --skip=in_the_lab --skip=speed::; \
-	run --test clusters -- --test-threads=1 --ignored speed::; \
+	run -- --test-threads=2 --ignored $(addprefix --skip=,in_the_lab $(ALONE)); \
+	run --test clusters -- --test-threads=1 --ignored $(ALONE); \
 	run --test clusters -- --test-threads=2 image:: nixos::; \
 	$(CARGO) xtask mutate || status=1; \
 	exit $$status

@@ -123,6 +123,7 @@ fn a_bios_machine_is_approved_in_the_terminal_and_keeps_its_system_when_the_stat
 }
 
 #[test]
+#[ignore = "takes minutes: make test-features"]
 fn a_uefi_machine_next_to_dnsmasq_is_approved_on_the_page() {
     let Some(mut rack) = Rack::new("{ mode: proxy }", "dnsmasq") else { return };
     let mut machine = rack.discover("uefi");

@@ -26,6 +26,7 @@ neighbors:
 "#;
 
 #[test]
+#[ignore = "takes minutes: make test-features"]
 fn a_chart_lives_behind_metallb_and_on_local_storage() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "w1"]) else { return };
     if !lab.has_program_or_skip("helm") {
