@@ -3,6 +3,7 @@
 pub mod agent;
 mod connect;
 mod evaluate;
+mod group;
 mod host_key;
 mod input;
 mod kube;
@@ -29,6 +30,7 @@ use crate::port::Clock;
 use crate::port::Ports;
 use crate::port::Rng;
 use crate::port::Store;
+pub use group::end_running_programs;
 pub use host_key::NotAccepted;
 pub use kube::Api;
 pub use kube::check as check_kubeconfig;

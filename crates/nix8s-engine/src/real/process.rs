@@ -25,15 +25,13 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::PROGRAMS;
 use nix8s_core::tool::SHORT;
 use nix8s_core::tool::script::is_users;
-use rustix::process::Pid;
-use rustix::process::Signal;
-use rustix::process::kill_process;
-use rustix::process::kill_process_group;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
 use tokio::process::Child;
 use tokio::process::ChildStdin;
 
+use super::group::Ending;
+use super::group::Group;
 use super::input::Input;
 use super::input::Left;
 use super::leftover::OnRecord;
@@ -245,19 +243,16 @@ impl Running {
         if let Some(files) = files.as_ref().filter(|files| files.root().join(PROGRAMS).is_dir()) {
             child.env("PATH", first_on_path(&files.root().join(PROGRAMS)));
         }
-        let child = child
+        child
             .args(arguments)
             .envs(&command.environment)
             .current_dir(directory)
             .stdin(stdin)
             .stdout(output(STDOUT)?)
-            .stderr(output(STDERR)?)
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()?;
-        let id = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
-        let group = Group(id);
-        let record = match (id, record) {
+            .stderr(output(STDERR)?);
+        let ending = if command.finishes_in.is_some() { Ending::InterruptLeader } else { Ending::Terminate };
+        let (child, group) = Group::spawn(&mut child, ending)?;
+        let record = match (group.leader(), record) {
             (Some(id), Some(store)) if outlives_us(command) => {
                 Some(OnRecord::new(store, id, command.finishes_in)?)
             }
@@ -295,10 +290,7 @@ impl Running {
                 _ = &mut read, if !is_read => is_read = true,
                 () = &mut write, if !is_written => is_written = true,
                 () = &mut stop => {
-                    match command.finishes_in {
-                        Some(_) => self.group.interrupt_first(),
-                        None => self.group.signal(Signal::TERM),
-                    }
+                    self.group.ask_to_end();
                     let patience = command.finishes_in.unwrap_or(GRACE);
                     let _ = tokio::time::timeout(patience, self.child.wait()).await;
                     return None;
@@ -306,7 +298,7 @@ impl Running {
             }
         };
         // Processes that it left running are killed too.
-        self.group.end();
+        self.group.kill();
         if !is_read {
             let _ = tokio::time::timeout(PIPES, read).await;
         }
@@ -346,37 +338,6 @@ fn answer_max(command: &Command) -> usize {
 /// The exit status as shells report it: 128 plus the signal that killed it.
 fn code(status: ExitStatus) -> i32 {
     status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1)
-}
-
-/// A process group; it is killed when this is dropped.
-struct Group(Option<Pid>);
-
-impl Group {
-    fn signal(&self, signal: Signal) {
-        if let Some(group) = self.0 {
-            // It may have ended already, which is fine.
-            let _ = kill_process_group(group, signal);
-        }
-    }
-
-    /// Interrupts the first process alone.
-    fn interrupt_first(&self) {
-        if let Some(first) = self.0 {
-            let _ = kill_process(first, Signal::INT);
-        }
-    }
-
-    /// Kills the remaining processes, and forgets the group: its number may soon be reused.
-    fn end(&mut self) {
-        self.signal(Signal::KILL);
-        self.0 = None;
-    }
-}
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        self.signal(Signal::KILL);
-    }
 }
 
 /// The last bytes of what a program writes.

@@ -132,6 +132,9 @@ pub fn run() -> Exit {
 }
 
 fn dispatch(cx: &Cx<'_>, command: &Command) -> Result<Exit, CliError> {
+    if !matches!(command, Command::OnNode(_)) {
+        signal::end_programs_on_signal()?;
+    }
     match command {
         Command::Init(args) => init::run(cx, args),
         Command::Validate(args) => validate::run(cx, args),

@@ -13,7 +13,6 @@ use notify::RecursiveMode;
 use notify::Watcher;
 use signal_hook::consts::SIGINT;
 use signal_hook::consts::SIGTERM;
-use signal_hook::iterator::Signals;
 
 use crate::commands::Cx;
 use crate::commands::known_clusters;
@@ -123,7 +122,7 @@ fn unwatchable(error: notify::Error) -> CliError {
 }
 
 fn listen_for_end(tell: mpsc::Sender<News>) -> Result<(), CliError> {
-    let mut signals = Signals::new([SIGINT, SIGTERM])
+    let mut signals = super::signal::catch_signals(&[SIGINT, SIGTERM])
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not listen for Ctrl-C").because(error))?;
     // The thread lives as long as the process: it is never joined.
     thread::spawn(move || {

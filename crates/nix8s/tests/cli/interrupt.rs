@@ -3,7 +3,9 @@
 use std::io::BufRead;
 use std::io::BufReader;
 use std::io::Read;
+use std::os::unix::process::ExitStatusExt;
 use std::process::Child;
+use std::process::Command;
 use std::process::Stdio;
 
 use rustix::process::Pid;
@@ -99,4 +101,51 @@ fn a_second_apply_is_refused_and_names_the_first() {
     slow.interrupt();
     slow.interrupt();
     assert_eq!(slow.end().0, Some(130));
+}
+
+/// Starts nix8s with a Nix that never ends, and returns when that Nix runs. The returned pipe ends when that Nix ends.
+fn start_with_endless_nix(project: &Project, disposition: &str, args: &[&str]) -> (Child, std::fs::File) {
+    let pipe = project.path().join("pipe");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let nix = format!(
+        "[ \"$1\" != --version ] || {{ echo 'nix (Nix) 2.26.3'; exit; }}\n\
+         exec 3>'{}'; /bin/sleep 300 && echo survived >&3",
+        pipe.display()
+    );
+    let ssh = "[ \"$1\" != -V ] || { echo OpenSSH_9.2p1 >&2; exit 0; }; exit 255";
+    project.programs(&[("nix", &nix), ("ssh", ssh), ("nixos-anywhere", "")]);
+    let nix8s = project.command(args);
+    let mut command = Command::new("/usr/bin/env");
+    command.arg(disposition).arg(nix8s.get_program()).args(nix8s.get_args()).current_dir(project.path());
+    command.env_clear().envs(nix8s.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    command.env("PATH", project.path().join("bin")).stdout(Stdio::null());
+    let child = command.spawn().unwrap();
+    (child, std::fs::File::open(pipe).unwrap())
+}
+
+#[test]
+fn a_signal_that_ends_nix8s_also_ends_nix() {
+    let cases: [(&[&str], Signal); 4] = [
+        (&["doctor"], Signal::INT),
+        (&["plan"], Signal::TERM),
+        (&["validate", "--full"], Signal::INT),
+        (&["apply", "--yes"], Signal::HUP),
+    ];
+    for (args, signal) in cases {
+        let project = Project::new(&SMALL.replace("10.0.0.", "127.0.0."));
+        let (mut nix8s, pipe) = start_with_endless_nix(&project, "--default-signal", args);
+        rustix::process::kill_process(Pid::from_child(&nix8s), signal).unwrap();
+        assert_eq!(nix8s.wait().unwrap().signal(), Some(signal.as_raw()), "{args:?}");
+        assert_eq!(std::io::read_to_string(pipe).unwrap(), "", "{args:?}");
+    }
+}
+
+#[test]
+fn a_hangup_that_the_caller_ignores_stays_ignored() {
+    let project = Project::new(&SMALL.replace("10.0.0.", "127.0.0."));
+    let (mut nix8s, _pipe) = start_with_endless_nix(&project, "--ignore-signal=HUP", &["plan"]);
+    for signal in [Signal::HUP, Signal::TERM] {
+        rustix::process::kill_process(Pid::from_child(&nix8s), signal).unwrap();
+    }
+    assert_eq!(nix8s.wait().unwrap().signal(), Some(Signal::TERM.as_raw()));
 }

@@ -104,7 +104,8 @@ fn edit(
     let path = private.path().join("secrets.yaml");
     private::write(&path, &File::private(before.clone())).map_err(failed)?;
     // From here on, a signal must not end this process before the directory is removed.
-    let mut signals = Signals::new([SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP]).map_err(failed)?;
+    let mut signals = crate::commands::signal::catch_signals(&[SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP])
+        .map_err(failed)?;
     loop {
         match open(&path, &mut signals).map_err(failed)? {
             None => return Err(CliError::new(ErrorKind::Interrupted, "interrupted; nothing was changed")),
