@@ -34,7 +34,7 @@ pub fn text(
             )
         })
     };
-    let program = text(std::env::current_exe().map_err(unknown)?.into_os_string())?;
+    let program = text(find_invoked_path().map_err(unknown)?.into_os_string())?;
     let rest = std::env::args_os().skip(1).filter(|word| word != "--unit").map(text);
     let argv: Vec<String> = std::iter::once(Ok(program)).chain(rest).collect::<Result<_, _>>()?;
     let environment = VARIABLES.into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
@@ -55,4 +55,19 @@ pub fn text(
         writes: &writes,
     };
     Ok(unit(&parts))
+}
+
+/// The path by which the user has started nix8s. With Nix, that path is a link into the store: the link follows updates, whereas
+/// the garbage collector deletes an old store path.
+fn find_invoked_path() -> std::io::Result<PathBuf> {
+    let running = std::env::current_exe()?;
+    let invoked = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    let candidates: Vec<PathBuf> = if invoked.components().count() > 1 {
+        vec![invoked]
+    } else {
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        std::env::split_paths(&path).map(|directory| directory.join(&invoked)).collect()
+    };
+    let is_running = |path: &PathBuf| path.canonicalize().is_ok_and(|target| target == running);
+    std::path::absolute(candidates.into_iter().find(is_running).unwrap_or_else(|| running.clone()))
 }

@@ -154,3 +154,17 @@ fn a_loop_that_could_not_work_is_refused_before_it_begins() {
     assert_eq!(ran.code, 1, "{}", ran.all());
     assert!(ran.stderr.contains("could not listen on 192.0.2.1:1"), "{}", ran.all());
 }
+
+#[test]
+fn a_unit_names_the_link_by_which_nix8s_was_started() {
+    let project = Project::new(SMALL);
+    let link = project.path().canonicalize().unwrap().join("nix8s");
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_nix8s"), &link).unwrap();
+    for invoked in [link.as_os_str(), "nix8s".as_ref()] {
+        let mut command = std::process::Command::new(invoked);
+        command.args(["run", "--unit"]).current_dir(project.path());
+        command.env_clear().env("PATH", link.parent().unwrap()).env("NIX8S_STATE_DIR", "state");
+        let unit = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        assert!(unit.contains(&format!(r#"ExecStart="{}" "run""#, link.display())), "{unit}");
+    }
+}
