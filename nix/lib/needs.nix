@@ -1,7 +1,12 @@
 # What a system needs from the machine that it is installed on. nix8s compares this with the hardware before it
 # erases a disk. It is read from the evaluated options, because the user's modules may change any of them.
 { lib }:
-{ config, pkgs, ... }:
+{
+  config,
+  pkgs,
+  _module,
+  ...
+}:
 let
   inherit (config) boot;
   inherit (boot.loader) grub;
@@ -32,8 +37,9 @@ let
   enabled = units: builtins.filter (unit: unit.enable) (builtins.attrValues units);
   words = value: lib.splitString " " (toString value);
   matched = lib.concatMap (unit: words (unit.matchConfig.Name or [ ])) (enabled network.networks);
-  # k3s needs the name even if networkd finds the card by its MAC address.
-  ofK3s = words (config.nix8s.k3s.settings.flannel-iface or "");
+  # The flannel of k3s needs the name even if networkd finds the card by its MAC address.
+  hasFlannel = _module.specialArgs.cluster.network.connects or null == "flannel";
+  ofK3s = lib.optionals hasFlannel (words (config.nix8s.k3s.settings.flannel-iface or ""));
   provided =
     lib.concatMap (
       link: words (link.linkConfig.Name or [ ]) ++ words (link.linkConfig.AlternativeName or [ ])

@@ -1,12 +1,14 @@
 # What a system reports about the hardware that it needs (`nix/lib/needs.nix`).
 { lib, t, ... }:
 let
-  needs =
-    member:
+  needs = needsIn { };
+  needsIn =
+    cluster: member:
     let
       # This profile reads attributes of `stdenv` that a nixpkgs without real packages may lack.
       shortList.disabledModules = [ "profiles/all-hardware.nix" ];
       document = t.document {
+        inherit cluster;
         member = member // {
           nixosModules = member.nixosModules or [ ] ++ [ shortList ];
         };
@@ -50,6 +52,13 @@ in
         network.mac = "02:00:00:00:00:01";
       }).interfaces
       [ "eno1" ];
+  "needs/k3s without flannel does not need that name" =
+    t.equal
+      (needsIn { k3s.config.flannel-backend = "none"; } {
+        network.interface = "eno1";
+        network.mac = "02:00:00:00:00:01";
+      }).interfaces
+      [ ];
   "needs/GRUB boots with either firmware" = t.equal adjusted.firmware [
     "uefi"
     "bios"

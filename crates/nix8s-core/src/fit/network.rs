@@ -2,6 +2,7 @@
 
 use super::Pair;
 use super::interfaces::Found;
+use crate::distribution::Distribution;
 use crate::hardware::InterfaceKind;
 use crate::model::HardwareCheck;
 use crate::model::List;
@@ -74,7 +75,8 @@ fn check_name(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
 /// With a wrong name next to the right MAC address, the machine would get its address, but k3s would not start.
 fn check_name_of_mac(pair: &Pair<'_>) -> Option<(Mismatch, Correction)> {
     let interface = pair.machine.requirements.name_of_mac.clone()?;
-    let is_sought = pair.needs.interfaces.as_ref().is_none_or(|sought| sought.contains(&interface));
+    let is_k3s = pair.cluster.distribution == Distribution::K3s;
+    let is_sought = pair.needs.interfaces.as_ref().map_or(is_k3s, |sought| sought.contains(&interface));
     let (name, _) = pair.find_card_with_mac().filter(|(name, _)| is_sought && **name != interface)?;
     let correction =
         Correction::SetInterface { key: "network.interface".to_owned(), interface: name.clone() };

@@ -150,6 +150,10 @@ fn the_card_with_the_configured_mac_address_needs_a_link_and_the_configured_name
     let wrong_name = "network: { interface: eno1, mac: '02:00:00:00:00:02' }";
     assert_snapshot!(verdict_with(&mut world, wrong_name), @"w1 has the address in `network.mac` on enp2s0, not on eno1: set `network.interface: enp2s0`");
     assert_eq!(verdict_with(&mut world, &wrong_name.replace("eno1", "enp2s0")), "fits");
+    let numbered = wrong_name.replace("eno1", "eth0");
+    assert_eq!(verdict_with(&mut world, &numbered), "fits");
+    let with_further_card = numbered.replace(" }", ", interfaces: { enp1s0: {} } }");
+    assert!(verdict_with(&mut world, &with_further_card).contains("set `network.interface: enp2s0`"));
     // A system without k3s does not look for the name.
     configure(&mut world, wrong_name);
     evaluate(&mut world, Needs { interfaces: Some(set(&[])), ..Needs::default() });

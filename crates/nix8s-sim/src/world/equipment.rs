@@ -69,11 +69,13 @@ impl Host {
 
     /// The names that NixOS gives to the network cards, uplinks first.
     pub fn card_names(&self, machine: &Machine) -> Vec<String> {
-        let configured = &machine.requirements.cards;
+        let required = &machine.requirements;
+        let named = required.cards.iter().map(|card| &card.name);
+        let configured: Vec<String> = required.name_of_mac.iter().chain(named).cloned().collect();
         if configured.is_empty() || self.has(Quirk::OtherInterface) {
             return (0..configured.len().max(1)).map(|at| format!("enp9s{at}")).collect();
         }
-        configured.iter().map(|card| card.name.clone()).collect()
+        configured
     }
 
     /// The VLAN or bond on which the running system has its address. An installer answers on a plain card.

@@ -112,19 +112,21 @@ pub fn evaluate(
     let (path, parts) = (path_of(machine, &parts, distribution, nixpkgs), Arc::new(parts));
     let foundation = Some(foundation.clone()).filter(|_| machine.role != Role::None);
     let layout = Some(machine.disks.layout.clone()).filter(|layout| !layout.is_empty());
+    let needs = Some(Arc::new(needs_of(machine, distribution)));
     Some(BuiltSystem {
-        system: System { path, parts, version, foundation, layout, needs: Some(Arc::new(needs_of(machine))) },
+        system: System { path, parts, version, foundation, layout, needs },
         role: machine.role,
         distribution,
     })
 }
 
 /// What Nix would report for a system without NixOS modules of the user.
-fn needs_of(machine: &Machine) -> Needs {
+fn needs_of(machine: &Machine, distribution: Distribution) -> Needs {
     let required = &machine.requirements;
     let mut modules = required.modules.clone();
     modules.initrd.push(DISK_DRIVER.to_owned());
-    let interfaces = required.cards.iter().map(|card| card.name.clone()).collect();
+    let of_k3s = required.name_of_mac.clone().filter(|_| distribution == Distribution::K3s);
+    let interfaces = required.cards.iter().map(|card| card.name.clone()).chain(of_k3s).collect();
     Needs { interfaces: Some(interfaces), modules: Some(modules), ..required.needs.clone() }
 }
 

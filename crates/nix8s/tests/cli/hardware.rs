@@ -48,6 +48,20 @@ fn each_block_ends_with_the_correction_that_it_names() {
 }
 
 #[test]
+fn a_wrong_name_next_to_the_right_mac_address_blocks_only_k3s() {
+    let with_mac = configuration("network: { mac: '02:00:00:00:00:01' }");
+    for (distribution, is_blocked) in [("k3s", true), ("kubeadm", false)] {
+        let project = Project::new(
+            &with_mac.replace("    version:", &format!("    distribution: {distribution}\n    version:")),
+        );
+        let plan = || run(&project, "plan --simulate -o json").stdout;
+        assert!(!plan().contains("wrong-hardware"), "{}", plan());
+        assert_eq!(run(&project, "simulate hardware cp1 other-interface").code, 0);
+        assert_eq!(plan().contains("set `network.interface: enp9s0`"), is_blocked, "{}", plan());
+    }
+}
+
+#[test]
 fn a_machine_with_another_linux_is_compared_again_in_the_installer() {
     let project = Project::new(&configuration(""));
     run(&project, "simulate other-linux cp1");

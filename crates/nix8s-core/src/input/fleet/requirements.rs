@@ -24,7 +24,10 @@ pub fn read_requirements(tree: &Tree) -> Requirements {
             uses_kernel_names: cards.iter().any(|card| is_kernel_name(&card.name)),
             ..read_boot_needs(tree)
         },
-        name_of_mac: network.found_by_mac().filter(|name| !is_kernel_name(name)),
+        // k3s is not given a name such as eth0, unless further cards are configured (`isByMac` in its Nix module).
+        name_of_mac: network
+            .found_by_mac()
+            .filter(|name| !is_kernel_name(name) || !network.others.is_empty()),
         virtual_uplink: network.uplink().and_then(|name| Some((network.virtual_kind(&name)?, name))),
         cards,
         modules: Modules {
