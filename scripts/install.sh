@@ -26,6 +26,10 @@ export PATH=$PATH:$HOME/.cargo/bin
 # Without Rust, Nix builds the flake's package. The link in lib protects the package from garbage collection.
 if ! command -v cargo >/dev/null && command -v nix >/dev/null; then
   mkdir -p "$prefix/lib"
+  # An update keeps the architectures of the earlier installation.
+  for architecture in x86_64 aarch64; do
+    if [ "$architecture" != "$(uname -m)" ] && [ -e "$prefix/lib/nix8s/libexec/nix8s/nix8s-$architecture-linux" ]; then MACHINES=all; fi
+  done
   nix --extra-experimental-features 'nix-command flakes' build --out-link "$prefix/lib/nix8s" ".#nix8s${MACHINES:+-all-machines}"
   ln -sf ../lib/nix8s/bin/nix8s "$prefix/bin/nix8s"
   finish

@@ -11,6 +11,8 @@ profile=${PROFILE:-release}
 own=$(uname -m)
 target=$own-unknown-linux-musl
 musl_gcc=${CC_MUSL:-musl-gcc}
+# The user's compiler flags, such as target-cpu=native, describe this computer, and these programs run on others.
+export CARGO_ENCODED_RUSTFLAGS=
 
 missing() {
   printf 'error: missing: %s\n' "$1" >&2
