@@ -10,12 +10,11 @@ use nix8s_lab::Lab;
 
 use crate::place;
 
-/// Runs a script in the project, and returns all that it printed. Machines run this build too: they have the libraries of this
-/// computer, or later ones.
+/// Runs a script in the project, and returns all that it printed.
 fn ran(lab: &Lab, script: &str) -> String {
     const NIX8S: &str = r#"
         cd project
-        if [ ! -e ../bin/nix8s ]; then install -D "$0" ../bin/nix8s; install -D "$0" ../libexec/nix8s/nix8s-x86_64-linux; fi
+        if [ ! -e ../bin/nix8s ]; then install -D --target-directory=../bin "$0" "$0-node"; fi
         PATH=$HOME/bin:$PATH
         exec 2>&1"#;
     let script = format!("{NIX8S}\n{script}");
