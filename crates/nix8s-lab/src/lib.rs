@@ -41,6 +41,7 @@ pub use programs::FIRST;
 pub use programs::NEXT;
 pub use programs::PREVIOUS;
 pub use programs::VERSIONS;
+pub use programs::build_kubeadm;
 pub use programs::flux;
 pub use programs::k0s;
 pub use server::LiveSystem;

@@ -89,6 +89,17 @@ pub fn flux() -> Result<PathBuf, LabError> {
     Ok(build("addons", &["flux"])?.join("flux"))
 }
 
+/// The kubeadm of the first release, for tests that need no hosts.
+///
+/// # Errors
+/// If the lab is switched off, or if Kubernetes cannot be built.
+pub fn build_kubeadm() -> Result<PathBuf, LabError> {
+    match missing::what() {
+        Some(missing) => Err(LabError::Missing(missing)),
+        None => Ok(kubernetes(FIRST)?.1.join("kubeadm")),
+    }
+}
+
 /// The directory with k0s, which is in no Go module: the user builds it from its repository, without embedded programs.
 pub fn k0s() -> Option<PathBuf> {
     std::env::var_os("NIX8S_K0S").filter(|value| !value.is_empty()).map(PathBuf::from)

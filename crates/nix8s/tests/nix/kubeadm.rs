@@ -1,8 +1,9 @@
 //! `kubeadm config validate` accepts the files that systems pass to kubeadm: the program in `$NIX8S_KUBEADM`, or the
-//! one on the PATH. The scripts that run next to it find etcd.
+//! lab's kubeadm. The scripts that run next to it find etcd.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 
 use nix8s_core::tool::kubeadm;
@@ -94,7 +95,7 @@ fn kubeadm_upgrades_etcd_only_from_a_safe_version() {
     assert!(!goes_on("3.5.27", "3.5.27", 1).0);
 }
 
-fn validate(program: &str, file: &Path) -> Result<(), String> {
+fn validate(program: &Path, file: &Path) -> Result<(), String> {
     let mut command = Command::new(program);
     let output = command.args(["config", "validate", "--config"]).arg(file).output().expect("it was there");
     let printed = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -105,11 +106,12 @@ fn validate(program: &str, file: &Path) -> Result<(), String> {
 #[test]
 fn kubeadm_accepts_what_it_is_given() {
     let Some(_) = super::inputs() else { return };
-    let program = std::env::var("NIX8S_KUBEADM").unwrap_or_else(|_| "kubeadm".to_owned());
-    let output = Command::new(&program).args(["version", "--output=short"]).output();
-    let Some(output) = output.ok().filter(|output| output.status.success()) else {
-        return skipped("there is no kubeadm, neither $NIX8S_KUBEADM nor on the PATH");
+    let named = std::env::var_os("NIX8S_KUBEADM").map(PathBuf::from);
+    let program = match named.map_or_else(nix8s_lab::build_kubeadm, Ok) {
+        Ok(program) => program,
+        Err(why) => return skipped(&format!("$NIX8S_KUBEADM names no kubeadm, and the lab has none: {why}")),
     };
+    let output = Command::new(&program).args(["version", "--output=short"]).output().expect("kubeadm runs");
     let version = String::from_utf8_lossy(&output.stdout).trim().trim_start_matches('v').to_owned();
     let Some(clusters) = evaluate(&json!({ "version": version }), FILES) else { return };
     let directory = tempfile::tempdir().expect("a directory");
