@@ -4,6 +4,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering;
+use std::sync::mpsc;
 use std::thread;
 
 use nix8s_engine::real::end_running_programs;
@@ -31,7 +32,12 @@ pub fn end_programs_on_signal() -> Result<(), CliError> {
     let ignored = read_ignored_signals().unwrap_or(mask_of(SIGHUP));
     let ending = [SIGHUP, SIGINT, SIGTERM].into_iter().filter(|signal| ignored & mask_of(*signal) == 0);
     let mut signals = Signals::new(ending).map_err(explain_failure)?;
+    let (has_dropped, wait_for_drop) = mpsc::channel::<()>();
     thread::spawn(move || {
+        // Each thread has its own capabilities, and this thread starts before the boot server drops them. If dropping them
+        // fails here, it also fails for the boot server, which reports that.
+        let _ = nix8s_boot::serve::drop_privileges();
+        drop(has_dropped);
         let is_uncaught = |signal: &i32| CAUGHT.load(Ordering::SeqCst) & mask_of(*signal) == 0;
         if let Some(signal) = signals.forever().find(is_uncaught) {
             end_running_programs();
@@ -39,6 +45,7 @@ pub fn end_programs_on_signal() -> Result<(), CliError> {
             let _ = emulate_default_handler(signal);
         }
     });
+    let _ = wait_for_drop.recv();
     Ok(())
 }
 
