@@ -33,6 +33,7 @@ use crate::model::Version;
 use crate::model::VmSettings;
 use crate::objects::ObjectChange;
 use crate::objects::ObjectId;
+use crate::procedure::ProcedureAction;
 use crate::secret::Secret;
 
 /// A kind of work with a limit on how many steps run at once.
@@ -338,6 +339,13 @@ pub enum Effect {
     Defragment {
         /// The machine whose member is defragmented.
         machine: MachineName,
+    },
+    /// One action of a restore or a recovery. Only [`crate::recovery`] plans these actions.
+    Procedure {
+        /// The control plane that carries out the action.
+        machine: MachineName,
+        /// The action.
+        action: ProcedureAction,
     },
     /// Runs one of the user's scripts once.
     RunScript {

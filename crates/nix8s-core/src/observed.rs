@@ -29,6 +29,7 @@ use crate::model::Parts;
 use crate::model::StorePath;
 use crate::model::Version;
 use crate::objects::SetSeen;
+use crate::procedure::ProcedureRecord;
 use crate::secret::Secret;
 pub use etcd::EtcdData;
 pub use etcd::EtcdMember;
@@ -186,6 +187,9 @@ pub struct Probe {
     pub encrypts: bool,
     /// Whether it has any state of a Kubernetes distribution: certificates, node password, kubelet files.
     pub distribution_state: bool,
+    /// Its record of the latest restore or recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub procedure: Option<Box<ProcedureRecord>>,
     /// The digest of the membership data in /var/lib/nix8s.
     pub membership: Option<String>,
     /// k3s: its role file, which says whether it initialises a cluster or which server it joins, if it has no data.
@@ -265,6 +269,7 @@ impl Probe {
             data_lost: false,
             encrypts: false,
             distribution_state: false,
+            procedure: None,
             membership: None,
             role: None,
             components: None,

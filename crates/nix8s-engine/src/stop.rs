@@ -34,6 +34,11 @@ impl Stopper {
             *level = if *level == Level::Go { Level::AfterRunning } else { Level::Now };
         });
     }
+
+    /// Whether the run has ended, so that nothing listens any more.
+    pub fn is_abandoned(&self) -> bool {
+        self.0.is_closed()
+    }
 }
 
 impl Stop {

@@ -279,7 +279,10 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::StayOut => kubernetes::stay_out(&machine),
         Verb::Stop { distribution } => restore::stop(&machine, *distribution),
         Verb::Clean { keep_data: true, distribution } => restore::set_aside(&machine, *distribution),
-        Verb::Clean { keep_data: false, distribution } => kubernetes::clean(&machine, *distribution),
+        Verb::Clean { keep_data: false, distribution } => {
+            kubernetes::clean(&machine, *distribution)?;
+            restore::delete_procedure_record(&machine)
+        }
         Verb::BackUp => backup::back_up(&machine, &from_stdin("an order for a backup")?),
         Verb::CheckBackup => restore::check(&machine),
         Verb::Restore(Again { distribution, node }) => restore::restore(&machine, *distribution, node),

@@ -100,7 +100,8 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
         disk.content = Content::Managed("by hand".to_owned());
     }
     host.store.insert(path.clone(), now);
-    host.installed = Some(Installed { running: path.clone(), default: path, once: None, mark: None });
+    host.installed =
+        Some(Installed { running: path.clone(), default: path, once: None, mark: None, procedure: None });
     host.os = Running::NixOs;
 }
 

@@ -6,6 +6,7 @@ mod certificates;
 mod hardware;
 mod machine;
 pub mod node_program;
+mod procedure;
 mod program;
 mod releases;
 mod this_computer;
@@ -169,6 +170,8 @@ pub enum Check {
     Certificates,
     /// Whether the releases of NixOS and Kubernetes still get security fixes.
     Support,
+    /// Whether a restore or a recovery is unfinished.
+    Procedure,
 }
 
 impl Check {
@@ -188,6 +191,7 @@ impl Check {
             Self::Kubeconfig => "kubeconfig",
             Self::Certificates => "certs",
             Self::Support => "support",
+            Self::Procedure => "procedure",
         }
     }
 }
@@ -240,6 +244,7 @@ pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     for (name, probed) in &facts.machines {
         findings.extend(machine::examine(cluster, name, probed));
     }
+    findings.extend(procedure::check_procedure(cluster, facts));
     findings.extend(hardware::examine(cluster, facts));
     findings.extend(api::examine(cluster, facts));
     findings.extend(certificates::examine(cluster, facts));

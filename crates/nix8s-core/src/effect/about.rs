@@ -12,7 +12,7 @@ use crate::objects::ObjectChange;
 pub(crate) struct StepKey {
     pub kind: EffectKind,
     pub machine: Option<MachineName>,
-    /// The script, or the set of objects.
+    /// The script, the set of objects, or the action of a procedure.
     pub of: Option<String>,
 }
 
@@ -67,6 +67,7 @@ impl Effect {
             Self::BackUp { .. } => EffectKind::BackUp,
             Self::CheckBackup => EffectKind::CheckBackup,
             Self::Defragment { .. } => EffectKind::Defragment,
+            Self::Procedure { .. } => EffectKind::Procedure,
         }
     }
 
@@ -106,6 +107,7 @@ impl Effect {
             | Self::DeleteNode { machine, .. }
             | Self::Forget { machine, .. }
             | Self::Defragment { machine }
+            | Self::Procedure { machine, .. }
             | Self::SetMetadata { machine, .. } => Some(machine),
             Self::RunScript { machine, .. } => machine.as_ref(),
         }
@@ -145,7 +147,8 @@ impl Effect {
             | EffectKind::DeleteObjects
             | EffectKind::BackUp
             | EffectKind::CheckBackup
-            | EffectKind::Defragment => Lane::Free,
+            | EffectKind::Defragment
+            | EffectKind::Procedure => Lane::Free,
             EffectKind::RunScript => Lane::Script,
         }
     }
@@ -193,6 +196,7 @@ impl Effect {
             | EffectKind::BackUp
             | EffectKind::CheckBackup
             | EffectKind::Defragment
+            | EffectKind::Procedure
             | EffectKind::RunScript => false,
         }
     }
@@ -208,6 +212,7 @@ impl Effect {
             Self::RunScript { script: name, .. }
             | Self::ApplyObjects { set: name, .. }
             | Self::DeleteObjects { set: name, .. } => Some(name.clone()),
+            Self::Procedure { action, .. } => Some(action.as_str().to_owned()),
             _ => None,
         };
         StepKey { kind: self.kind(), machine: self.machine().cloned(), of }

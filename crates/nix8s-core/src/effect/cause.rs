@@ -71,6 +71,8 @@ pub enum Cause {
     NoPodNetwork,
     /// etcd's data, or most of its members, are gone for good: the cluster is restored or recovered with a command of its own.
     LostData,
+    /// A restore or a recovery was begun and not finished.
+    Unfinished,
     /// The machine's clock is so wrong that certificates and tokens are not valid on it.
     WrongClock,
     /// The disk on which Kubernetes or etcd has its data is full.
@@ -124,6 +126,7 @@ impl Cause {
             | Self::NotReady
             | Self::NoPodNetwork
             | Self::LostData
+            | Self::Unfinished
             | Self::DiskFull
             | Self::WrongClock => ResolvedBy::Outside,
             Self::NeedsErase | Self::NeedsApproval => ResolvedBy::Approval,

@@ -43,6 +43,7 @@ pub enum EffectKind {
     BackUp,
     CheckBackup,
     Defragment,
+    Procedure,
 }
 
 impl std::fmt::Display for EffectKind {
@@ -90,6 +91,7 @@ impl EffectKind {
             Self::BackUp => "back-up",
             Self::CheckBackup => "check-backup",
             Self::Defragment => "defragment",
+            Self::Procedure => "procedure",
         }
     }
 }

@@ -22,6 +22,10 @@ impl History {
         if let Effect::RunScript { .. } = effect {
             return self.script_failed(effect, failure, at);
         }
+        // The user repeats a procedure, so its failures must not delay the plans that follow.
+        if let Effect::Procedure { machine, .. } = effect {
+            return self.error(Some(machine), at);
+        }
         if self.objects_failed(effect, failure, at) {
             return self.error(None, at);
         }
@@ -123,6 +127,7 @@ impl History {
             | Effect::BackUp { .. }
             | Effect::CheckBackup
             | Effect::Defragment { .. }
+            | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}
         }
     }
@@ -258,6 +263,7 @@ impl History {
             | Effect::BackUp { .. }
             | Effect::CheckBackup
             | Effect::Defragment { .. }
+            | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}
         }
     }

@@ -165,6 +165,7 @@ impl<'a> Check<'a> {
             | EffectKind::BackUp
             | EffectKind::CheckBackup
             | EffectKind::Defragment
+            | EffectKind::Procedure
             | EffectKind::RunScript => (true, true),
         };
         if !machine_known {

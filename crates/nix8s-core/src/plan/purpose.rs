@@ -90,6 +90,14 @@ sentences! {
     BackupBeforeUpgrade "control planes are upgraded, and the newest backup is older than an hour";
     BackupBeforeRemoval "a control plane is removed, and the newest backup is older than an hour";
 
+    // Restores and recoveries.
+    ProgressIsShared "so that any computer can see the procedure and finish it";
+    OnlyOneClusterRuns "the old members must not continue as a second cluster";
+    ClusterRestartsHere "the cluster restarts on this control plane";
+    JoinsRestartedCluster "the machine will join the restarted cluster";
+    BackupHasFormerAddress "the backup may have the address of a former machine";
+    NodesRegisterAgain "these machines register again when they join";
+
     // What is on the cluster, and on this computer.
     NodeMetadata { keys: List } "{keys}";
     NodeMetadataIsNoted "records what nix8s manages";

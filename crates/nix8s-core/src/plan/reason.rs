@@ -342,6 +342,8 @@ sentences! {
         "{name} waits: without it, {healthy} of {voters} etcd members would be healthy, and quorum needs {needed}";
     [Quorum] VoteIsNeeded { name: MachineName, healthy: usize, voters: usize }
         "{name} is not restarted: etcd needs its vote ({healthy} of {voters} members are healthy)";
+    [Unfinished] ProcedureIsUnfinished { procedure: &'static str, cluster: String, command: String }
+        "a {procedure} of {cluster} is unfinished. If no other nix8s is working on it, finish it with `{command}`";
     [LostData] MajorityHasNoData { left: usize, all: usize, empty: List, cluster: String }
         "etcd has lost its quorum ({left} of {all} members), because the data of {empty} is gone: `nix8s recover {cluster}` continues with \
          that of the others";

@@ -7,6 +7,7 @@ use serde::Serialize;
 use super::Reason;
 use crate::effect::Cause;
 use crate::model::MachineName;
+use crate::procedure::ProcedureRecord;
 
 /// Something that is configured and cannot be done now.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,5 +29,15 @@ impl Wait {
     /// Reports that something is not done for this reason.
     pub fn new(machine: Option<MachineName>, reason: Reason, until: Option<Timestamp>) -> Self {
         Self { machine, cause: reason.cause(), text: reason.to_string(), until, reason: Some(reason) }
+    }
+
+    /// Reports that an unfinished procedure blocks the whole cluster.
+    pub fn for_unfinished(record: &ProcedureRecord) -> Self {
+        let (procedure, cluster) = (record.noun(), record.cluster.to_string());
+        Self::new(
+            None,
+            Reason::ProcedureIsUnfinished { procedure, cluster, command: record.finishing_command() },
+            None,
+        )
     }
 }

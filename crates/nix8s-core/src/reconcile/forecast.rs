@@ -241,6 +241,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
         | Effect::Drain { .. }
         | Effect::CheckGates { .. }
         | Effect::Forget { .. }
+        | Effect::Procedure { .. }
         | Effect::RunScript { .. } => {}
     }
 }

@@ -34,6 +34,8 @@ use crate::model::Cluster;
 use crate::model::phase_name;
 use crate::observed::Observed;
 use crate::plan::Plan;
+use crate::plan::Wait;
+use crate::procedure::find_unfinished;
 
 use assessment::context::PlanContext;
 use assessment::facts::Facts;
@@ -247,6 +249,13 @@ pub(crate) fn context<'a>(
 fn plan_in(cx: &PlanContext<'_>) -> Plan {
     if cx.approval.destroy {
         return destroy::plan(cx);
+    }
+    // A half-restored cluster looks broken, and a repair could restart or rejoin the wrong etcd member.
+    let records =
+        cx.seen.machines.values().filter_map(|machine| machine.probe.as_ref()?.procedure.as_deref());
+    if let Some(record) = find_unfinished(&cx.cluster.name, records) {
+        let waits = vec![Wait::for_unfinished(record)];
+        return Plan { cluster: cx.cluster.name.clone(), at: cx.now, steps: Vec::new(), waits };
     }
     let mut out = PlanBuilder::new(cx);
     for reconciler in RECONCILERS {

@@ -16,6 +16,7 @@ mod etcd;
 mod faults;
 mod hardware;
 mod objects;
+mod recovery;
 mod removals;
 mod replacements;
 mod rules;

@@ -41,7 +41,7 @@ pub(super) fn patience(waits: &[Wait], interval: Duration, patience: Duration) -
     let blocks_all = |wait: &Wait| {
         let is_for_all =
             matches!(wait.cause, Cause::NoSystem | Cause::OtherCluster) && wait.machine.is_none();
-        is_for_all || wait.cause == Cause::LostData
+        is_for_all || matches!(wait.cause, Cause::LostData | Cause::Unfinished)
     };
     if waits.iter().any(blocks_all) {
         return Patience::For(Duration::ZERO);
@@ -108,6 +108,7 @@ fn resolves_itself(cause: Cause) -> bool {
         | Cause::VersionSkew
         | Cause::NotNamed
         | Cause::DiskFull
+        | Cause::Unfinished
         | Cause::LostData => false,
     }
 }

@@ -14,6 +14,7 @@ mod lima;
 mod objects;
 mod platform;
 mod pods;
+mod procedure;
 mod schedule;
 mod script;
 mod system;
@@ -329,6 +330,7 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::BackUp { via } => cluster::back_up(world, via).await,
         Effect::CheckBackup => cluster::check_backup(world).await,
         Effect::Defragment { machine } => system::defragment(world, machine).await,
+        Effect::Procedure { machine, action } => procedure::run_action(world, machine, action).await,
         Effect::RunScript { script, machine, digest, .. } => {
             script::run(world, script, machine.as_ref(), digest).await
         }

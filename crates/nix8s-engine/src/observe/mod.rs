@@ -2,6 +2,7 @@
 
 pub(crate) mod build_platforms;
 mod changes;
+pub mod control_planes;
 pub(crate) mod machine;
 mod objects;
 pub(crate) mod platform;

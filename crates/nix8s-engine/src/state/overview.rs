@@ -37,6 +37,8 @@ use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
+use nix8s_core::procedure::ProcedureAction;
+use nix8s_core::procedure::ProcedureStage;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -403,6 +405,12 @@ impl Overview {
             }
             What::Done { effect, .. } => {
                 self.moves(effect, done(effect), event.at);
+                if let Effect::Procedure { action: ProcedureAction::Record(record), .. } = effect {
+                    self.waits.clear();
+                    self.waits.extend(
+                        (record.stage != ProcedureStage::Finished).then(|| Wait::for_unfinished(record)),
+                    );
+                }
                 if let Some(machine) = self.machine(effect) {
                     machine.errors.retain(|error| error.step != effect.kind());
                     match effect {

@@ -21,6 +21,7 @@ use flate2::read::GzDecoder;
 use jiff::Timestamp;
 use nix8s_core::distribution::ROWS;
 use nix8s_core::model::Distribution;
+use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_core::tool::backup::REPLACED;
@@ -173,6 +174,16 @@ pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<(), No
     let kept = keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::copies(machine));
     keep(machine, &kept.collect::<Vec<_>>())?;
     kubernetes::clean(machine, distribution)
+}
+
+/// Deletes the record of the latest procedure from a machine that leaves its cluster, so that the record blocks no later cluster.
+pub fn delete_procedure_record(machine: &Machine) -> Result<(), NodeError> {
+    match fs::remove_file(machine.at(RECORD_FILE)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(failed(format!("could not remove {RECORD_FILE}")).because(error))
+        }
+        Ok(()) | Err(_) => Ok(()),
+    }
 }
 
 /// Prints the end of the log of this machine's etcd; `null` if it has none that a cluster could continue with.

@@ -120,6 +120,9 @@ fn wait_untrue(
         }
         Cause::DiskFull => host.is_some_and(|m| world.now < m.full),
         Cause::LostData => !world.api_answers(),
+        Cause::Unfinished => {
+            world.hosts.values().any(|host| host.installed.as_ref().is_some_and(|it| it.procedure.is_some()))
+        }
         Cause::Unknown => !world.api_answers() || host.is_some_and(|m| !m.answers(world.now)),
         Cause::NotReady => !world.api_answers() || node.is_none_or(|n| !n.ready),
         Cause::BackOff | Cause::Pause => has_bare_pod(world, wait.machine.as_ref()),

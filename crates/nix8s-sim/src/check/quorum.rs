@@ -60,6 +60,14 @@ impl World {
         }
     }
 
+    /// A recovery stops or resets a member, which is only safe if the members have no quorum together.
+    pub(crate) fn check_quorum_is_lost(&mut self, name: &MachineName, what: &str) {
+        let (all, working) = self.voters();
+        if all > 1 && working.len() * 2 > all {
+            self.broken("r4", name, format!("{what} while {} of {all} voters work", working.len()));
+        }
+    }
+
     /// A machine is cleaned, or its Node is deleted.
     pub(crate) fn check_left(&mut self, name: &MachineName, what: &str) {
         let Some(etcd) = &self.common.etcd else { return };

@@ -221,7 +221,12 @@ fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
     world.know_system(kind.clone());
     let Some(host) = world.host_mut(name) else { return };
     host.store.insert(path.clone(), now);
-    host.installed =
-        Some(Installed { running: path.clone(), default: path, once: None, mark: Some(mark.clone()) });
+    host.installed = Some(Installed {
+        running: path.clone(),
+        default: path,
+        once: None,
+        mark: Some(mark.clone()),
+        procedure: None,
+    });
     world.happens(name, Transition::Provision);
 }

@@ -6,6 +6,7 @@ pub mod k0s;
 mod kubeadm;
 mod lima;
 mod on_node;
+mod recovery;
 mod remote_build;
 mod switch;
 mod terraform;

@@ -15,6 +15,7 @@ use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
 use nix8s_core::observed::Space;
 use nix8s_core::observed::votes;
+use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::k3s;
@@ -87,10 +88,15 @@ impl SimExec {
                 self.effect(&to, (0, 2), |w, m| super::switch::confirm_boot(w, m, &system)).await
             }
             ["nix8s", "on-node", "confirm-switch", nonce] => self.confirm_switch(&to, nonce).await,
-            _ => match self.k0s(&to, command).await {
-                Some(done) => done,
-                None => self.kubeadm(&to, command).await.unwrap_or_else(|| Ok(unknown(command))),
-            },
+            _ => {
+                if let Some(done) = self.k0s(&to, command).await {
+                    return done;
+                }
+                if let Some(done) = self.run_recovery_command(&to, command).await {
+                    return done;
+                }
+                self.kubeadm(&to, command).await.unwrap_or_else(|| Ok(unknown(command)))
+            }
         }
     }
 }
@@ -168,6 +174,11 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         encrypts: host.kube.datastore.is_some()
             && world.common.etcd.as_ref().is_some_and(|etcd| etcd.encrypts),
         distribution_state: kube.state.is_some() || kube.datastore.is_some(),
+        procedure: host
+            .installed
+            .as_ref()
+            .filter(|_| nixos)
+            .and_then(|installed| installed.procedure.clone()),
         membership: if nixos { host.membership.clone() } else { None },
         role: kube
             .role_file
@@ -229,6 +240,12 @@ fn write(world: &mut World, name: &MachineName, path: &str, content: String) -> 
             // The path condition of the unit starts k3s; a running one is not restarted.
             if !runs {
                 world.start_kubernetes(name);
+            }
+            prints("")
+        }
+        RECORD_FILE => {
+            if let Some(installed) = &mut host.installed {
+                installed.procedure = serde_json::from_str(&content).ok();
             }
             prints("")
         }
@@ -337,6 +354,9 @@ fn clean(world: &mut World, name: &MachineName) -> Output {
     }
     if let Some(host) = world.host_mut(name) {
         host.kube = KubeState { start: host.kube.start + 1, ..KubeState::default() };
+        if let Some(installed) = &mut host.installed {
+            installed.procedure = None;
+        }
     }
     world.lose_copies(name);
     world.refresh(name);

@@ -234,6 +234,7 @@ impl Maker<'_> {
             running: path.clone(),
             default: path.clone(),
             once: None,
+            procedure: None,
             mark: Some(Mark {
                 cluster: self.cluster.name.to_string(),
                 machine: host.name.to_string(),

@@ -314,6 +314,7 @@ pub fn rule(cause: Cause) -> Option<Rule> {
         | Cause::NotReady
         | Cause::NoPodNetwork
         | Cause::LostData
+        | Cause::Unfinished
         | Cause::WrongClock
         | Cause::DiskFull
         | Cause::Pause => None,

@@ -7,6 +7,7 @@ use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
 use nix8s_core::observed::EtcdMember;
+use nix8s_core::tool::etcd_wal::LogEnd;
 use nix8s_engine::kubeconfig::server;
 use serde::Deserialize;
 use serde::Serialize;
@@ -193,6 +194,27 @@ impl World {
             etcd.members.remove(name);
             etcd.learners.remove(name);
         }
+    }
+
+    /// Restarts etcd with this machine as its only member. The other machines keep data that is no longer usable.
+    pub fn make_only_member(&mut self, name: &MachineName) {
+        let id = self.member_id();
+        if let Some(etcd) = &mut self.common_mut().etcd {
+            etcd.members = BTreeMap::from([(name.clone(), id)]);
+            etcd.learners.clear();
+        }
+    }
+
+    /// The end of a machine's etcd log. The log grows by one entry each second while the machine and a quorum are up.
+    pub fn find_log_end(&self, name: &MachineName) -> Option<LogEnd> {
+        let (host, etcd) = (self.hosts.get(name)?, self.common.etcd.as_ref()?);
+        if host.kube.datastore != Some(etcd.id) || etcd.learners.contains(name) {
+            return None;
+        }
+        let last_up = if host.health.well { self.now } else { host.health.since };
+        let last_write = last_up.min(self.majority_lost().unwrap_or(self.now));
+        let index = u64::try_from((last_write - crate::BEGINNING) / SECOND).unwrap_or_default();
+        Some(LogEnd { term: if etcd.members.contains_key(name) { 2 } else { 1 }, index })
     }
 
     fn member_id(&mut self) -> String {

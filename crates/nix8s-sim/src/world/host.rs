@@ -9,6 +9,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::observed::Mark;
+use nix8s_core::procedure::ProcedureRecord;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -127,6 +128,9 @@ pub struct Installed {
     pub once: Option<StorePath>,
     /// Its identity mark.
     pub mark: Option<Mark>,
+    /// Its record of the latest recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub procedure: Option<Box<ProcedureRecord>>,
 }
 
 /// The state of a Kubernetes distribution on a machine.

@@ -142,6 +142,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         sqlite: random.chance(100),
         data_lost: random.chance(100),
         distribution_state: random.chance(300),
+        procedure: None,
         membership: None,
         role: None,
         components: None,

@@ -25,6 +25,7 @@ use crate::commands::access;
 use crate::commands::complete;
 use crate::commands::environment;
 use crate::commands::exclusive;
+use crate::commands::procedure;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::sources;
@@ -98,6 +99,9 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
     }
     };
     let _held = (verb == "apply").then(|| exclusive::hold(cx, &cluster, &state)).transpose()?;
+    if verb == "apply" {
+        procedure::ensure_none_is_unfinished(&cluster, &environment::machines(cx, &cluster)?)?;
+    }
     let version = real_time::wait(real_time::programs().run(&colmena::version()))?.map_err(missing)?.stdout;
     let flake = flake.display().to_string();
     let command = colmena::run(&version, &flake, verb, &machines(&cluster)?, &announced.args);

@@ -46,6 +46,7 @@ pub mod objects;
 pub mod operator;
 mod owner;
 pub mod plan;
+mod procedure;
 mod project;
 pub mod pxe;
 mod real_time;

@@ -1,22 +1,26 @@
-//! `nix8s recover`: restarts etcd from the member with the newest data, after it has lost its quorum.
+//! `nix8s recover`: restarts etcd from the member with the newest data, after etcd has lost its quorum.
+
+use std::collections::BTreeSet;
 
 use clap_complete::engine::ArgValueCandidates;
-use jiff::Timestamp;
-use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::tool::backup;
+use nix8s_core::procedure::ProcedureStage;
+use nix8s_core::recovery::Recovery;
+use nix8s_core::recovery::RecoveryRefusal;
+use nix8s_core::recovery::Survey;
+use nix8s_core::recovery::plan_recovery;
 use nix8s_core::tool::backup::REPLACED;
-use nix8s_core::tool::etcd_wal::LogEnd;
+use nix8s_engine::observe::control_planes::read_log_end;
+use nix8s_engine::world::World;
 
 use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::askpass;
 use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::control_planes;
-use crate::commands::control_planes::Present;
-use crate::commands::environment;
 use crate::commands::exclusive;
+use crate::commands::procedure;
 use crate::commands::project;
 use crate::commands::state_dir;
 use crate::error::CliError;
@@ -28,9 +32,11 @@ const EXAMPLES: &str = "\
 Examples:
   nix8s recover prod --lost cp2 --lost cp3    they are gone for good
   nix8s recover prod --confirm prod
+  nix8s recover prod --lost cp2 --lost cp3 --simulate
 
 It shows what will happen and asks for the cluster's name. etcd continues with the member that has the newest data, and \
-the others join it again. If most control planes can be started again, do that instead: then nothing is lost.";
+the others join it again. If most control planes can be started again, do that instead: then nothing is lost. \
+If the command is interrupted, run it again: it continues where it stopped.";
 
 /// Recover a cluster from one control plane, when etcd has lost its quorum
 #[derive(Debug, clap::Args)]
@@ -53,97 +59,106 @@ pub struct RecoverArgs {
 /// Recovers a cluster.
 pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     let RecoverArgs { cluster, lost, on, confirm } = args;
-    access::refuse_simulated(cx, "recover")?;
     let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
     let name = &cluster.name;
-    let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
-    control_planes::none_is_left_out(&cluster, &history, Some(Role::ControlPlane))?;
-    askpass::ask(cx.global)?;
-    let machines = environment::machines(cx, &cluster)?;
-    let present = control_planes::present(&cluster, &machines, lost, &format!("recover {name}"))?;
-    is_needed(&cluster, &present)?;
-    let mut ends: Vec<(LogEnd, &Present<'_>)> = Vec::new();
-    for one in present.iter().filter(|one| one.probe.datastore) {
-        let reported = control_planes::done(&machines, &backup::etcd_end(one.machine), &one.machine.name)?;
-        ends.extend(serde_json::from_str::<Option<LogEnd>>(&reported).ok().flatten().map(|end| (end, one)));
-    }
-    let newest = newest_of(&ends);
-    let first = control_planes::chosen(&present, on.as_deref(), || newest.or(present.first()))?;
-    if ends.iter().all(|(_, one)| one.machine.name != first.machine.name) {
-        let message =
-            format!("{} has no data of {name}, or had not finished joining etcd", first.machine.name);
-        return Err(CliError::new(ErrorKind::MachineRefused, message)
-            .hint(format!("`nix8s restore {name} --from newest` restores a backup.")));
-    }
-    let machine = first.machine;
-    control_planes::has_the_endpoint(&cluster, &machines, machine)?;
-    let others = control_planes::names(&present, &machine.name);
-    let mut lines = vec![format!("etcd of {name} continues with the data of {} alone:", machine.name)];
-    lines.extend(ends.iter().map(|(end, one)| {
-        let newest = if newest.is_some_and(|newest| newest.machine.name == one.machine.name) {
-            ", the newest"
-        } else {
-            ""
-        };
-        format!("  {}: entries up to {} in term {}{newest}", one.machine.name, end.index, end.term)
-    }));
-    if !others.is_empty() {
-        lines.push(format!(
-            "{}: Kubernetes is removed, with the data kept in {REPLACED}, then they join again.",
-            sentence_list(&others)
-        ));
-    }
-    lines.extend(control_planes::must_stay_off(lost));
-    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "recovered")?;
+    let (lost, on) = procedure::resolve_names(&cluster, lost, on.as_deref())?;
+    let state = state_dir::open_to_read(cx, name)?;
+    control_planes::none_is_left_out(&cluster, &state_dir::history(&state)?, Some(Role::ControlPlane))?;
+    let plan = async |world: &World| survey_and_plan(world, &lost, on.as_ref()).await;
+
+    let (survey, approved) = procedure::ask_machines(cx, &cluster, &state, plan)?;
+    let preview = describe_recovery(&survey, &approved);
+    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), preview, "recovered")?;
     let state = state_dir::open_to_plan(cx, name, "recover")?;
-    let _held = exclusive::hold(cx, &cluster, &state)?;
-    // The others keep their data until this one has started: its own may be damaged.
-    ends.retain(|(_, one)| one.machine.name != machine.name);
-    for (_, Present { machine: other, .. }) in &ends {
-        control_planes::done(&machines, &backup::stop(other, cluster.distribution), &other.name)?;
+    // No other computer changes a simulated cluster.
+    let _lease = (!cx.global.simulate).then(|| exclusive::hold(cx, &cluster, &state)).transpose()?;
+    // The quorum may have returned while nix8s waited for the user or for the lock.
+    let (_, current) = procedure::ask_machines(cx, &cluster, &state, plan)?;
+    procedure::ensure_plan_is_unchanged(&approved.plan, &current.plan)?;
+    procedure::carry_out_plan(cx, &cluster, &state, &current.record, current.plan)?;
+    control_planes::follow(cx, &cluster, &state, &lost)
+}
+
+async fn survey_and_plan(
+    world: &World,
+    lost: &BTreeSet<MachineName>,
+    on: Option<&MachineName>,
+) -> Result<(Survey, Recovery), CliError> {
+    let name = &world.cluster.name;
+    let mut survey = procedure::survey_control_planes(world, lost, &format!("recover {name}")).await?;
+    for present in survey.present.iter_mut().filter(|present| present.probe.datastore) {
+        let log_end = read_log_end(world, &present.machine).await;
+        present.log_end = log_end.map_err(|why| procedure::explain_no_answer(&present.machine.name, &why))?;
     }
-    cx.out.say(&format!("{}: restarting etcd with this member alone", machine.name));
-    let alone =
-        control_planes::done(&machines, &backup::go_on_alone(machine, cluster.distribution), &machine.name);
-    alone.map_err(|error| match newest_of(&ends) {
-        Some(next) => error.hint(format!(
-            "The others are stopped, and have their data. If this one's is damaged, add `--on {}`.",
-            next.machine.name
-        )),
-        None => error,
-    })?;
-    control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
-    control_planes::delete_nodes_of_others(&cluster, &machines, machine, Vec::new())?;
-    control_planes::follow(cx, &cluster, &state, lost)
+    let recovery =
+        plan_recovery(&world.cluster, &survey, on).map_err(|refusal| explain_refusal(name, &refusal))?;
+    if !recovery.cancels {
+        procedure::ensure_api_endpoint(world, &recovery.record.on).await?;
+    }
+    Ok((survey, recovery))
 }
 
-/// The member whose log goes furthest; of several, the first.
-fn newest_of<'p, 'c>(ends: &[(LogEnd, &'p Present<'c>)]) -> Option<&'p Present<'c>> {
-    ends.iter().rev().max_by_key(|(end, _)| *end).map(|(_, one)| *one)
-}
-
-/// Fails if etcd has a quorum, or may have one that cannot be seen.
-fn is_needed(cluster: &Cluster, present: &[Present<'_>]) -> Result<(), CliError> {
-    let name = &cluster.name;
-    let refused = |message: String| {
-        Err(CliError::new(ErrorKind::MachineRefused, message).hint(format!(
-            "`nix8s apply` repairs everything else; `nix8s restore {name}` restores a backup."
-        )))
-    };
-    if let Some(Present { machine, .. }) = present.iter().find(|one| one.probe.sees_quorum()) {
-        return refused(format!(
-            "etcd of {name} has a quorum according to {}: there is nothing to recover",
-            machine.name
+fn describe_recovery(survey: &Survey, recovery: &Recovery) -> Vec<String> {
+    let (cluster, first) = (&recovery.record.cluster, &recovery.record.on);
+    if recovery.cancels {
+        let noun = recovery.record.noun();
+        return vec![format!(
+            "etcd of {cluster} has a quorum. The unfinished {noun} is cancelled, and the cluster keeps its data."
+        )];
+    }
+    let mut lines = Vec::new();
+    if recovery.record.stage == ProcedureStage::Restarted {
+        lines.push(format!(
+            "This finishes the recovery of {cluster}, whose etcd has already restarted on {first}."
+        ));
+    } else {
+        lines.push(format!("etcd of {cluster} continues with the data of {first} alone:"));
+        let newest = survey.present.iter().filter_map(|present| present.log_end).max();
+        lines.extend(survey.present.iter().filter_map(|present| {
+            let end = present.log_end?;
+            let remark = if Some(end) == newest { ", the newest" } else { "" };
+            Some(format!(
+                "  {}: entries up to {} in term {}{remark}",
+                present.machine.name, end.index, end.term
+            ))
+        }));
+    }
+    let others: Vec<String> = survey.others(first).map(|other| other.machine.name.to_string()).collect();
+    if !others.is_empty() {
+        let others = sentence_list(&others);
+        lines.push(format!(
+            "{others}: Kubernetes is removed, with the data kept in {REPLACED}, then they join again."
         ));
     }
-    let holders = present.iter().filter(|one| one.probe.datastore).count();
-    let has_expired =
-        |one: &&Present<'_>| one.probe.certificates_end.is_some_and(|end| end <= Timestamp::now());
-    match present.iter().find(has_expired).filter(|_| holders > cluster.control_planes().count() / 2) {
-        Some(Present { machine, .. }) => refused(format!(
-            "most members of etcd have their data, but the certificates of {} have expired",
-            machine.name
-        )),
-        None => Ok(()),
-    }
+    lines.extend(procedure::warn_about_lost(&survey.lost));
+    lines
+}
+
+fn explain_refusal(name: &ClusterName, refusal: &RecoveryRefusal) -> CliError {
+    let repair = format!("`nix8s apply` repairs everything else; `nix8s restore {name}` restores a backup.");
+    let (message, hint) = match refusal {
+        RecoveryRefusal::HasQuorum(machine) => (
+            format!("etcd of {name} has a quorum according to {machine}: there is nothing to recover"),
+            repair,
+        ),
+        RecoveryRefusal::CertificatesExpired(machine) => (
+            format!("most members of etcd have their data, but the certificates of {machine} have expired"),
+            repair,
+        ),
+        RecoveryRefusal::NoData(machine) => (
+            format!("{machine} has no data of {name}, or had not finished joining etcd"),
+            format!("`nix8s restore {name} --from newest` restores a backup."),
+        ),
+        RecoveryRefusal::RestoreIsUnfinished(record) => (
+            format!("a restore of {name} is unfinished"),
+            format!("Finish it with `{}`.", record.finishing_command()),
+        ),
+        RecoveryRefusal::Diverged { first, other } => (
+            format!(
+                "{name} was being restarted on {first}, but {other} has newer data or a quorum of its own"
+            ),
+            format!("Choose the data to keep: add `--on {first}` or `--on {other}`."),
+        ),
+    };
+    CliError::new(ErrorKind::MachineRefused, message).hint(hint)
 }

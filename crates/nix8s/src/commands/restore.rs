@@ -5,38 +5,39 @@ mod earlier;
 mod preview;
 
 use std::sync::Arc;
-use std::time::Duration;
-use std::time::Instant;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
 use nix8s_core::event::What;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
-use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
-use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::model::Transition;
+use nix8s_core::procedure::BackupSource;
+use nix8s_core::procedure::ProcedureStage;
+use nix8s_core::recovery::Present;
+use nix8s_core::recovery::Restore;
+use nix8s_core::recovery::RestoreRequest;
+use nix8s_core::recovery::Survey;
+use nix8s_core::recovery::plan_restore;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_engine::real::Machines;
 use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::world::World;
 
 use crate::commands::Cx;
 use crate::commands::access;
-use crate::commands::askpass;
 use crate::commands::backup::Opened;
 use crate::commands::backup::open;
 use crate::commands::certs::trust;
 use crate::commands::complete;
 use crate::commands::confirmation;
 use crate::commands::control_planes;
-use crate::commands::control_planes::Present;
 use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::kubeconfig;
 use crate::commands::node::again;
+use crate::commands::procedure;
 use crate::commands::project;
 use crate::commands::real_time;
 use crate::commands::secrets;
@@ -52,7 +53,8 @@ Examples:
   nix8s restore prod --from newest --lost cp3    cp3 is gone for good
 
 It shows what will happen and asks for the cluster's name. One control plane is restored from the backup, the others join \
-it, and workers keep their pods. Install new machines first with `nix8s apply`.";
+it, and workers keep their pods. Install new machines first with `nix8s apply`. If the command is interrupted, run it again: \
+it continues where it stopped.";
 
 /// Restore a cluster from a backup, on the same machines or on new ones
 #[derive(Debug, clap::Args)]
@@ -83,73 +85,91 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     let RestoreArgs { cluster, from, on, lost, other_cluster, confirm } = args;
     access::refuse_simulated(cx, "restore")?;
     let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
-    let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+    let (lost, on) = procedure::resolve_names(&cluster, lost, on.as_deref())?;
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    let history = state_dir::history(&state)?;
     control_planes::none_is_left_out(&cluster, &history, Some(Role::ControlPlane))?;
     let opened = open(cx, &cluster, from, None)?;
-    askpass::ask(cx.global)?;
+    // Another directory or another computer must be able to finish the restore, when `newest` may mean another backup.
+    let file = std::path::absolute(from).ok().filter(|path| path.is_file());
+    let name = file.map_or_else(|| opened.name.clone(), |path| path.display().to_string());
+    let backup = BackupSource { name, at: opened.held.manifest.at };
+    let command = format!("restore {} --from {from}", cluster.name);
+    let take_survey = async |world: &World| procedure::survey_control_planes(world, &lost, &command).await;
+    let plan = |survey: &Survey, switches| {
+        plan_restore(
+            &cluster,
+            survey,
+            &history,
+            RestoreRequest { backup: backup.clone(), chosen: on.as_ref(), switches },
+        )
+    };
+
+    let survey = procedure::ask_machines(cx, &cluster, &state, take_survey)?;
+    let approved = plan(&survey, Vec::new());
     let machines = environment::machines(cx, &cluster)?;
-    let present = control_planes::present(
-        &cluster,
-        &machines,
-        lost,
-        &format!("restore {} --from {from}", cluster.name),
-    )?;
-    present.iter().try_for_each(control_planes::is_installed)?;
-    let usual = &cluster.ha.first_server;
-    let first = control_planes::chosen(&present, on.as_deref(), || {
-        present.iter().find(|one| one.machine.name == *usual).or(present.first())
+    let first = &approved.record.on;
+    check::ensure_backup_fits(&opened, &cluster, &survey, first)?;
+    procedure::ask_machines(cx, &cluster, &state, async |world| {
+        procedure::ensure_api_endpoint(world, first).await
     })?;
-    let goes_back = earlier::goes_back(&cluster, &present);
-    check::fits(&opened, &cluster, first, goes_back)?;
-    control_planes::has_the_endpoint(&cluster, &machines, first.machine)?;
-    if !other_cluster {
-        check::is_own(cx, &opened, &cluster, &machines, &present)?;
+    // The user has accepted the backup of a restore that is being continued.
+    let unfinished = survey.find_unfinished(&cluster);
+    if !other_cluster && unfinished.is_none_or(|record| record.sequence != approved.record.sequence) {
+        check::is_own(cx, &opened, &cluster, &machines, &survey.present)?;
     }
     if let Some(token) = &opened.held.token {
         secrets::was_rotated(cx, &cluster, token)?;
     }
-    check::has_its_keys(&opened, &machines, &present)?;
-    let mut lines = preview::lines(&opened, &cluster, &machines, &present, first);
-    lines.extend(control_planes::must_stay_off(lost));
+    check::has_its_keys(&opened, &machines, &survey.present)?;
+    let mut lines = preview::lines(&opened, &cluster, &machines, &survey, &approved.record);
+    lines.extend(procedure::warn_about_lost(&lost));
     confirmation::by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
+
     let state = state_dir::open_to_plan(cx, &cluster.name, "restore")?;
-    let held = exclusive::hold(cx, &cluster, &state)?;
-    let machine = first.machine;
-    let there = control_planes::without(&cluster, lost);
-    let switches = goes_back.then(|| earlier::prepare(cx, &there, &state, &machine.name)).transpose()?;
-    send(&opened, &machines, &present, machine)?;
-    control_planes::set_others_aside(cx, &cluster, &machines, &present, &machine.name)?;
-    if let Some(switches) = switches {
-        control_planes::set_aside(cx, &cluster, &machines, first)?;
-        earlier::carry_out(cx, &there, &state, switches)?;
-    }
-    cx.out.say(&format!("{}: restoring the cluster from the backup", machine.name));
-    control_planes::done(&machines, &backup::restore(machine, cluster.distribution), &machine.name)?;
-    if let Some(keys) = &opened.held.keys {
-        for other in present.iter().map(|one| one.machine) {
-            control_planes::done(&machines, &backup::put_keys(other, keys.clone()), &other.name)?;
+    let lease = exclusive::hold(cx, &cluster, &state)?;
+    let there = control_planes::skip_lost_machines(&cluster, &lost);
+    let mut switches = Vec::new();
+    if approved.record.stage == ProcedureStage::Begun {
+        if earlier::goes_back(&cluster, &survey.present) {
+            switches = earlier::copy_earlier_systems(cx, &there, &state, &approved.record)?;
         }
+        send(&opened, &machines, &survey.present, &cluster.machines[first])?;
     }
-    has_its_address(&machines, cluster.distribution, machine);
-    // Their keys and certificates are those of later. They join again.
-    let later = joined_since(&cluster, &history, opened.held.manifest.at);
-    control_planes::delete_nodes_of_others(&cluster, &machines, machine, later)?;
-    spread_authorities(cx, &there, &machines, &state, machine)?;
+    // The control planes may have changed while nix8s waited for the user, for the lock or for the copies.
+    let survey = procedure::ask_machines(cx, &cluster, &state, take_survey)?;
+    procedure::ensure_plan_is_unchanged(&approved.plan, &plan(&survey, Vec::new()).plan)?;
+    let Restore { record, plan, finish } = plan(&survey, switches);
+    procedure::carry_out_plan(cx, &there, &state, &record, plan)?;
+
+    let finishing_hint = |error: CliError| {
+        error.hint(format!("Fix the cause, and continue with `{}`.", record.finishing_command()))
+    };
+    write_keys(&opened, &machines, &survey).map_err(finishing_hint)?;
+    spread_authorities(cx, &there, &machines, &state, &cluster.machines[first]).map_err(finishing_hint)?;
+    // Delivering the token takes the lock itself. Meanwhile, the record keeps other runs away.
+    drop((lease, state));
     if let Some(token) = &opened.held.token {
-        // The next command takes the lock itself.
-        drop((held, state));
-        secrets::token_was(cx, &there, token)?;
-        let state = state_dir::open_to_plan(cx, &cluster.name, "restore")?;
-        return control_planes::follow(cx, &cluster, &state, lost);
+        secrets::token_was(cx, &there, token).map_err(finishing_hint)?;
     }
-    control_planes::follow(cx, &cluster, &state, lost)
+    let state = state_dir::open_to_plan(cx, &cluster.name, "restore").map_err(finishing_hint)?;
+    procedure::carry_out_plan(cx, &there, &state, &record, finish)?;
+    control_planes::follow(cx, &cluster, &state, &lost)
+}
+
+/// Gives all control planes the keys of the encrypted objects in the backup.
+fn write_keys(opened: &Opened, machines: &Machines, survey: &Survey) -> Result<(), CliError> {
+    let Some(keys) = &opened.held.keys else { return Ok(()) };
+    survey.present.iter().try_for_each(|Present { machine, .. }| {
+        control_planes::done(machines, &backup::put_keys(machine, keys.clone()), &machine.name).map(drop)
+    })
 }
 
 /// Copies the backup to the control plane that restores it, while all are still unchanged.
 fn send(
     opened: &Opened,
     machines: &Machines,
-    present: &[Present<'_>],
+    present: &[Present],
     machine: &Machine,
 ) -> Result<(), CliError> {
     let (plain, digest) = opened.plain()?;
@@ -181,33 +201,6 @@ fn spread_authorities(
     let orders = workers.into_iter().map(|machine| What::Renew { machine });
     again::note(state, Timestamp::now(), "restore", orders.collect())?;
     kubeconfig::renew(cx, cluster, state)
-}
-
-/// Waits until the Node of a restored control plane has the address of its machine: in the backup it has that of the machine before.
-fn has_its_address(machines: &Machines, distribution: Distribution, machine: &Machine) {
-    const WAIT: Duration = Duration::from_secs(120);
-    let Some(ip) = machine.ip.map(|ip| ip.to_string()) else { return };
-    let begun = Instant::now();
-    let asks = backup::addresses(machine, distribution);
-    // After that, `apply` says what is wrong.
-    while begun.elapsed() < WAIT {
-        let reported = control_planes::done(machines, &asks, &machine.name).unwrap_or_default();
-        if reported.split_whitespace().any(|address| address == ip) {
-            break;
-        }
-        std::thread::sleep(Duration::from_secs(2));
-    }
-}
-
-/// The workers that have joined since a backup: the cluster of that time does not know them as they are now.
-fn joined_since<'c>(cluster: &'c Cluster, history: &History, at: Timestamp) -> Vec<&'c MachineName> {
-    let has_joined = |name: &&MachineName| {
-        let joins =
-            history.machines.get(*name).and_then(|history| history.transitions.get(&Transition::Join));
-        joins.is_some_and(|joins| joins.last > at)
-    };
-    let workers = cluster.machines.values().filter(|machine| machine.role == Role::Worker);
-    workers.map(|machine| &machine.name).filter(has_joined).collect()
 }
 
 fn not_sent(machine: &Machine, why: &str) -> CliError {

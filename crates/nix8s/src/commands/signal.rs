@@ -65,6 +65,10 @@ pub fn has_asked() -> bool {
 pub fn stop(mut say: impl FnMut(&str) + Send + 'static) -> Result<Stop, CliError> {
     let (stopper, stop) = stop::pair();
     let mut signals = catch_signals(&[SIGINT, SIGTERM]).map_err(explain_failure)?;
+    // A command may carry out several plans, and a signal may have arrived between two plans.
+    if has_asked() {
+        stopper.ask();
+    }
     // The thread lives as long as the process: it is never joined, and signals may arrive at any time.
     thread::spawn(move || {
         for (asked, _) in signals.forever().enumerate() {
@@ -78,7 +82,9 @@ pub fn stop(mut say: impl FnMut(&str) + Send + 'static) -> Result<Stop, CliError
                 }
             };
             // The message comes first, because the process may end as soon as the run is asked to stop.
-            say(text);
+            if !stopper.is_abandoned() {
+                say(text);
+            }
             stopper.ask();
         }
     });

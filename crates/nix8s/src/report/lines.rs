@@ -11,6 +11,7 @@ use nix8s_core::effect::ResolvedBy;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
+use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::value::size::show_duration;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::progress::Progress;
@@ -127,7 +128,10 @@ impl Lines {
             Starts::None => false,
             Starts::Long => match step.effect.lane() {
                 // A budget may block a drain, and a machine takes its time to start.
-                Lane::Free => matches!(step.effect, Effect::Drain { .. } | Effect::Switch { .. }),
+                Lane::Free => match &step.effect {
+                    Effect::Procedure { action, .. } => !matches!(action, ProcedureAction::Record(_)),
+                    effect => matches!(effect, Effect::Drain { .. } | Effect::Switch { .. }),
+                },
                 Lane::Build | Lane::Copy | Lane::Install | Lane::Join | Lane::Script => true,
             },
         }

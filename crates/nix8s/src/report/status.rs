@@ -8,6 +8,7 @@ use jiff::SignedDuration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use nix8s_core::authority::certificate::AUTHORITY_WARNING;
+use nix8s_core::effect::Cause;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::end_of_support::Release;
 use nix8s_core::lifecycle::Stage;
@@ -218,6 +219,9 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
         .collect();
     stages.extend(overview.machines.is_empty().then(|| "no machines".to_owned()));
     let todo = match overview.steps {
+        _ if overview.waits.iter().any(|wait| wait.cause == Cause::Unfinished) => {
+            paint.red(" A restore or a recovery is unfinished.")
+        }
         0 => String::new(),
         steps => format!(" {} were ready to run.", count(steps, "step")),
     };

@@ -11,6 +11,8 @@ use nix8s_core::model::Action;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::List;
 use nix8s_core::observed::MANAGED_ANNOTATION;
+use nix8s_core::procedure::ProcedureAction;
+use nix8s_core::procedure::ProcedureStage;
 use nix8s_core::secret::Secret;
 use nix8s_core::value::size::show_duration;
 
@@ -95,6 +97,7 @@ pub fn effect(effect: &Effect) -> String {
         Effect::ApplyObjects { set, changes, .. } => format!("apply {set}{}", objects::counted(changes)),
         Effect::DeleteObjects { set, objects, stay, .. } => objects::gone(set, objects, stay),
         Effect::Defragment { .. } => "defragment etcd".to_owned(),
+        Effect::Procedure { action, .. } => describe_action(action),
         Effect::BackUp { via } => format!("back up the cluster from {via}"),
         Effect::PlanMachines { machines, .. } => {
             format!("ask Terraform what it would change for {}", count(machines.len(), "machine"))
@@ -105,6 +108,24 @@ pub fn effect(effect: &Effect) -> String {
         }
         Effect::DeleteMachine { .. } => "destroy its virtual machine, with its disks".to_owned(),
         Effect::CheckBackup => "check that the newest backup can be restored".to_owned(),
+    }
+}
+
+fn describe_action(action: &ProcedureAction) -> String {
+    match action {
+        ProcedureAction::Record(record) => match record.stage {
+            ProcedureStage::Begun => format!("record that a {} has begun", record.noun()),
+            ProcedureStage::Restarted => format!("record that the cluster has restarted on {}", record.on),
+            ProcedureStage::Finished => format!("record that the {} has ended", record.noun()),
+        },
+        ProcedureAction::StopEtcd => "stop etcd".to_owned(),
+        ProcedureAction::SetAside => "remove Kubernetes, and keep a copy of the etcd data".to_owned(),
+        ProcedureAction::RestoreBackup => "restore the cluster from the backup".to_owned(),
+        ProcedureAction::ResetEtcd => "restart etcd with this member alone".to_owned(),
+        ProcedureAction::AwaitAddress => "wait until the Node has the machine's address".to_owned(),
+        ProcedureAction::DeleteNodes(nodes) => {
+            format!("delete the Node objects of {}", nodes.iter().collect::<List>())
+        }
     }
 }
 
@@ -145,6 +166,7 @@ pub fn system(effect: &Effect) -> Option<&str> {
         | Effect::BackUp { .. }
         | Effect::CheckBackup
         | Effect::Defragment { .. }
+        | Effect::Procedure { .. }
         | Effect::RunScript { .. } => None,
     }
 }

@@ -86,7 +86,7 @@ const TROUBLES: &[Trouble] = &[
     Trouble { story: &[], reported_by: "reset prod", sentence: "this computer forgets it" },
 ];
 
-/// These need virtual machines, or are tested with real clusters (`tests/clusters/recovery.rs`).
+/// These need virtual machines or real clusters (`tests/clusters/recovery.rs`), or are tested in `recover.rs`.
 const FOR_REAL_MACHINES: [&str; 3] = ["lima", "recover", "restore"];
 
 fn typed(project: &Project, line: &str) -> Ran {

@@ -31,6 +31,7 @@ mod objects;
 mod on_node;
 mod place;
 mod project;
+mod recover;
 mod rehearse;
 mod remote_build;
 mod report;

@@ -24,9 +24,14 @@ pub struct Apply<'lab> {
 
 impl<'lab> Apply<'lab> {
     pub fn begin(lab: &'lab Lab) -> Self {
+        Self::begin_command(lab, &["apply", "--yes"])
+    }
+
+    /// Runs another command of nix8s in the same way.
+    pub fn begin_command(lab: &'lab Lab, args: &[&str]) -> Self {
         let log = lab.home().join("apply.log");
         let (out, errors) = (File::create(&log).unwrap(), File::options().append(true).open(&log).unwrap());
-        let mut apply = command(lab, &["apply", "--yes"]);
+        let mut apply = command(lab, args);
         let running = apply.stdin(Stdio::null()).stdout(out).stderr(errors).spawn().unwrap();
         Self { lab, running, log }
     }

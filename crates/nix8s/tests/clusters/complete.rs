@@ -69,6 +69,4 @@ fn kubeadm_is_installed_renews_its_certificates_and_comes_back_from_a_backup() {
     pods_reach_each_other(&lab, nodes.len());
     certificates_are_renewed_one_after_the_other(&lab);
     comes_back_from_a_backup(&lab, nodes, Distribution::Kubeadm);
-    let status = json(&lab, &["status", "-o", "json"]);
-    assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
 }

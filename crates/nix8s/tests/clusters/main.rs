@@ -16,6 +16,7 @@ mod facts;
 mod faults;
 mod five;
 mod image;
+mod interrupted;
 mod k0s;
 mod killed;
 mod kubeadm;

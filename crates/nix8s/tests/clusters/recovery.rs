@@ -10,6 +10,9 @@ use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 use nix8s_lab::VERSIONS;
 
+use crate::interrupted::kill_procedure_at;
+use crate::interrupted::move_to_another_computer;
+use crate::interrupted::read_finishing_command;
 use crate::real::apply;
 use crate::real::edit;
 use crate::real::install;
@@ -77,6 +80,8 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     deploy(lab);
     let made = nix8s(lab, &["backup", "now"], 0);
     assert!(made.contains("prod-") && made.contains(".backups"), "{made}");
+    let status = json(lab, &["status", "-o", "json"]);
+    assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
     let checked = nix8s(lab, &["backup", "check"], 0);
     assert!(checked.contains("can be restored"), "{checked}");
     let listed = json(lab, &["backup", "list", "-o", "json"]);
@@ -126,13 +131,27 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     for host in lab.hosts().filter(|host| host.name().contains("cp")) {
         host.run(&["sh", "-c", WIPE]);
     }
-    let printed = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
-    println!("{printed}");
+    let printed = restore_with_interruptions(lab);
     is_well(lab, nodes, &version);
     runs(lab);
     assert!(revision(lab) > seen + 1_000_000, "no client knows a revision of the restored cluster");
     let deployments = kubectl(lab, &["get", "deployments", "--output=name"]);
     assert_eq!(deployments.trim(), "deployment.apps/web", "{printed}");
+}
+
+/// Kills a restore three times, and finishes it on a computer without state. Returns the output of the last run.
+fn restore_with_interruptions(lab: &Lab) -> String {
+    let restore = ["restore", "prod", "--from", "newest", "--confirm", "prod"];
+    kill_procedure_at(lab, &restore, "record that a restore has begun");
+    assert!(nix8s(lab, &["status"], 0).contains("a restore of prod is unfinished"));
+    kill_procedure_at(lab, &restore, "restore the cluster from the backup");
+    kill_procedure_at(lab, &restore, "record that the cluster has restarted");
+    move_to_another_computer(lab);
+    let finish = read_finishing_command(lab);
+    let printed = nix8s(lab, &finish.iter().map(String::as_str).collect::<Vec<_>>(), 0);
+    println!("{printed}");
+    assert!(printed.contains("The backup is already restored on prod-cp1"), "{printed}");
+    printed
 }
 
 /// Two of three control planes are permanently lost: the third one continues with all data.
@@ -143,7 +162,10 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     let printed = nix8s(lab, &["recover", "prod", "--confirm", "prod"], 1);
     assert!(printed.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{printed}");
     let recover = ["recover", "prod", "--lost", "cp1", "--lost", "cp2", "--confirm", "prod"];
-    let output = crate::real::command(lab, &recover).output().unwrap();
+    kill_procedure_at(lab, &recover, "restart etcd with this member alone");
+    let finish = read_finishing_command(lab);
+    let finish: Vec<&str> = finish.iter().map(String::as_str).collect();
+    let output = crate::real::command(lab, &finish).output().unwrap();
     let printed = text(&output);
     println!("{printed}");
     let cp3 = lab.host("cp3");

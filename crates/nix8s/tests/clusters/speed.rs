@@ -107,7 +107,7 @@ done
 wait
 "#;
 
-/// The steps in docs/backup.md under "Restore a snapshot of k3s's own".
+/// The steps in docs/restore.md under "Restore a k3s etcd snapshot".
 const RESTORE_BY_HAND: &str = r#"
 scp -q snapshot root@cp1:/root/snapshot
 ssh root@cp1 '

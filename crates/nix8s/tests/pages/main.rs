@@ -32,6 +32,8 @@ pages! {
     network_boot "docs/network-boot.md"
     operator "docs/operator.md"
     provisioning "docs/provisioning.md"
+    remove_cluster "docs/remove-cluster.md"
+    restore "docs/restore.md"
     run "docs/run.md"
     secrets "docs/secrets.md"
     troubleshooting "docs/troubleshooting.md"

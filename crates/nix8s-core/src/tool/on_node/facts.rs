@@ -18,6 +18,7 @@ use crate::observed::EtcdMember;
 use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::System;
+use crate::procedure::RECORD_FILE;
 use crate::tool::NotUnderstood;
 use crate::tool::df;
 use crate::tool::drbd;
@@ -73,6 +74,9 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         data_lost: facts.has("data-lost"),
         encrypts: facts.has("encrypts"),
         distribution_state: facts.has("distribution") || facts.has("datastore"),
+        // An unreadable record may be the record of an unfinished procedure.
+        procedure: (facts.whole("procedure").map(|text| serde_json::from_str(&text)).transpose())
+            .map_err(|error| wrong(format!("{RECORD_FILE}: {error}")))?,
         membership: facts.lines("membership").next().and_then(|line| line.get(..16)).map(str::to_owned),
         role: facts.whole("role"),
         // The lines of kubeadm are last: if it is installed, an unused k3s on the machine does not matter.

@@ -3,9 +3,13 @@
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::lifecycle::Stage;
+use nix8s_core::procedure::ProcedureAction;
 
 /// The stage of a machine while a step runs, if the step determines it; `leaves`: whether the machine is being removed.
 pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
+    if let Effect::Procedure { action, .. } = effect {
+        return (!matches!(action, ProcedureAction::Record(_))).then_some(Stage::Joining);
+    }
     match effect.kind() {
         EffectKind::StartMachine | EffectKind::Install | EffectKind::Adopt => Some(Stage::Provisioning),
         EffectKind::Init | EffectKind::Join => Some(Stage::Joining),
@@ -35,6 +39,7 @@ pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
         | EffectKind::BackUp
         | EffectKind::CheckBackup
         | EffectKind::Defragment
+        | EffectKind::Procedure
         | EffectKind::RunScript => None,
     }
 }
@@ -74,6 +79,7 @@ pub(super) fn done(effect: &Effect) -> Option<Stage> {
         | EffectKind::BackUp
         | EffectKind::CheckBackup
         | EffectKind::Defragment
+        | EffectKind::Procedure
         | EffectKind::RunScript => None,
     }
 }

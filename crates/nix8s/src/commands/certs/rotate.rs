@@ -27,6 +27,7 @@ use crate::commands::created;
 use crate::commands::environment;
 use crate::commands::exclusive;
 use crate::commands::kubeconfig;
+use crate::commands::procedure;
 use crate::commands::project;
 use crate::commands::state_dir;
 use crate::error::CliError;
@@ -67,6 +68,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     let machines = environment::machines(cx, &cluster)?;
     let history = state_dir::history(&*state_dir::open_to_read(cx, name)?)?;
     control_planes::none_is_left_out(&cluster, &history, None)?;
+    procedure::ensure_none_is_unfinished(&cluster, &machines)?;
     let goal = if *finish { Goal::NewAlone } else { Goal::New };
     if cluster.distribution == Distribution::K0s {
         return k0s::rotate(cx, &cluster, &machines, &history, goal, confirm.as_deref());

@@ -1,5 +1,6 @@
 //! Which certificate authorities machines trust, and making them trust those of their cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -77,7 +78,7 @@ pub fn bring_along(
         }
         again::note(state, Timestamp::now(), "certs rotate", orders)?;
         // A machine that does not answer does not block the others.
-        exit = control_planes::follow(cx, cluster, state, &[]);
+        exit = control_planes::follow(cx, cluster, state, &BTreeSet::new());
         if matches!(exit, Ok(Exit::Interrupted)) {
             break;
         }

@@ -4,29 +4,51 @@ use std::collections::BTreeSet;
 
 use nix8s_core::backup;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
+use nix8s_core::observed::Os;
+use nix8s_core::recovery::Present;
+use nix8s_core::recovery::Survey;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::SHORT;
 use nix8s_core::tool::backup::check_keys;
 use nix8s_core::tool::backup::print_uid;
 use nix8s_engine::real::Machines;
 
+use super::earlier;
 use crate::commands::Cx;
 use crate::commands::backup::Opened;
 use crate::commands::backup::last;
 use crate::commands::control_planes;
-use crate::commands::control_planes::Present;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
-/// Refuses a backup that does not fit this cluster.
-pub fn fits(
+/// Refuses a backup that does not fit this cluster, or control planes that are not installed.
+pub fn ensure_backup_fits(
     opened: &Opened,
     cluster: &Cluster,
-    first: &Present<'_>,
-    goes_back: bool,
+    survey: &Survey,
+    first: &MachineName,
 ) -> Result<(), CliError> {
-    let runs = first.probe.running.as_ref().and_then(|system| system.version.clone());
+    if let Some(Present { machine, .. }) =
+        survey.present.iter().find(|one| !matches!(one.probe.os, Os::NixOs { .. }))
+    {
+        let hint = match survey.find_unfinished(cluster) {
+            Some(_) => format!(
+                "Add `--lost {}`, and install the machine with `nix8s apply` afterwards.",
+                machine.name
+            ),
+            None => {
+                "Install it with `nix8s apply`. If that creates an empty cluster, this command replaces it."
+                    .to_owned()
+            }
+        };
+        return Err(
+            CliError::new(ErrorKind::MachineFailed, format!("{} is not installed", machine.name)).hint(hint)
+        );
+    }
+    let runs = survey.find(first).and_then(|first| first.probe.running.as_ref()?.version.clone());
+    let goes_back = earlier::goes_back(cluster, &survey.present);
     let installed: Version = runs.filter(|_| !goes_back).unwrap_or_else(|| cluster.version.clone());
     match backup::refusal(&opened.held.manifest, cluster, &installed) {
         Some(why) => Err(CliError::new(
@@ -43,7 +65,7 @@ pub fn is_own(
     opened: &Opened,
     cluster: &Cluster,
     machines: &Machines,
-    present: &[Present<'_>],
+    present: &[Present],
 ) -> Result<(), CliError> {
     let name = &cluster.name;
     let now = present.iter().filter(|one| one.probe.datastore).find_map(|Present { machine, .. }| {
@@ -67,7 +89,7 @@ pub fn is_own(
 }
 
 /// Refuses to restore encrypted objects that some control plane could not read.
-pub fn has_its_keys(opened: &Opened, machines: &Machines, present: &[Present<'_>]) -> Result<(), CliError> {
+pub fn has_its_keys(opened: &Opened, machines: &Machines, present: &[Present]) -> Result<(), CliError> {
     let Some(keys) = &opened.held.keys else { return Ok(()) };
     let digests = present.iter().map(|Present { machine, .. }| {
         control_planes::done(machines, &check_keys(machine, keys.clone()), &machine.name)

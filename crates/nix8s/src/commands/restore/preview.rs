@@ -2,14 +2,16 @@
 
 use jiff::Timestamp;
 use nix8s_core::model::Cluster;
+use nix8s_core::procedure::ProcedureRecord;
+use nix8s_core::procedure::ProcedureStage;
+use nix8s_core::recovery::Present;
+use nix8s_core::recovery::Survey;
 use nix8s_core::tool::backup::REPLACED;
 use nix8s_core::value::age;
 use nix8s_engine::real::Machines;
 
 use super::earlier;
 use crate::commands::backup::Opened;
-use crate::commands::control_planes;
-use crate::commands::control_planes::Present;
 use crate::commands::created;
 use crate::report::status::date;
 use crate::report::words::sentence_list;
@@ -19,10 +21,16 @@ pub fn lines(
     opened: &Opened,
     cluster: &Cluster,
     machines: &Machines,
-    present: &[Present<'_>],
-    first: &Present<'_>,
+    survey: &Survey,
+    record: &ProcedureRecord,
 ) -> Vec<String> {
-    let (name, manifest, machine) = (&cluster.name, &opened.held.manifest, first.machine);
+    let (name, manifest, first, present) =
+        (&cluster.name, &opened.held.manifest, &record.on, &survey.present);
+    if record.stage == ProcedureStage::Restarted {
+        return vec![format!(
+            "This finishes the restore of {name}. The backup is already restored on {first}, and changes since then are kept."
+        )];
+    }
     let mut lines = vec![format!(
         "{name} is restored as of {}, {} ago (Kubernetes {}, from {}):",
         date(manifest.at),
@@ -36,8 +44,8 @@ pub fn lines(
             cluster.version.minor_only()
         ));
     }
-    lines.push(format!("  {}: restores the cluster from the backup", machine.name));
-    let others = control_planes::names(present, &machine.name);
+    lines.push(format!("  {first}: restores the cluster from the backup"));
+    let others: Vec<String> = survey.others(first).map(|other| other.machine.name.to_string()).collect();
     if !others.is_empty() {
         lines.push(format!("  {}: Kubernetes is removed, then they join again", sentence_list(&others)));
     }
@@ -78,13 +86,8 @@ const KINDS: &str =
     "namespaces,deployments,statefulsets,daemonsets,cronjobs,services,ingresses,persistentvolumeclaims";
 
 /// Objects that were created after a backup; `None` if the API does not answer.
-fn since(
-    machines: &Machines,
-    cluster: &Cluster,
-    present: &[Present<'_>],
-    at: Timestamp,
-) -> Option<Vec<String>> {
-    let asked = present.iter().filter(|one| one.probe.datastore).map(|one| one.machine);
+fn since(machines: &Machines, cluster: &Cluster, present: &[Present], at: Timestamp) -> Option<Vec<String>> {
+    let asked = present.iter().filter(|one| one.probe.datastore).map(|one| &*one.machine);
     let all = created::objects(machines, cluster.distribution, asked, &[KINDS])?;
     Some(all.into_iter().filter(|(created, _)| *created > at).map(|(_, object)| object).collect())
 }

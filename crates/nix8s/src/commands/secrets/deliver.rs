@@ -35,6 +35,7 @@ use crate::commands::confirmation;
 use crate::commands::confirmation::Approver;
 use crate::commands::environment;
 use crate::commands::exclusive;
+use crate::commands::procedure;
 use crate::commands::real_time;
 use crate::commands::state_dir;
 use crate::commands::vault;
@@ -79,6 +80,11 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
     }
     if vault.is_read_only() {
         return Err(vault.read_only());
+    }
+    // New SSH keys restart nothing, and the user may need them to finish the procedure.
+    if !tokens::changed(&vault.read()?.kept).is_empty() {
+        askpass::ask(cx.global)?;
+        procedure::ensure_none_is_unfinished(&cluster, &environment::machines(cx, &cluster)?)?;
     }
     let failed = deliver_to(cx, &cluster, &vault, confirmation::who(*yes))?;
     if failed.is_empty() {

@@ -1,8 +1,11 @@
 //! `nix8s status --probe`: runs the health checks of every machine now.
 
+use futures_util::future::join;
 use nix8s_core::approval::Approval;
+use nix8s_core::plan::Wait;
 use nix8s_engine::execute::Answer;
 use nix8s_engine::execute::ask_gates;
+use nix8s_engine::observe::control_planes::find_unfinished_procedure;
 use serde_json::json;
 
 use super::shown;
@@ -13,6 +16,7 @@ use crate::commands::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
+use crate::output::clean;
 use crate::report::gates;
 use crate::report::json as document;
 
@@ -20,6 +24,7 @@ use crate::report::json as document;
 pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let fleet = project::fleet(cx)?;
     let (mut overviews, mut all) = (Vec::new(), Vec::new());
+    let mut unfinished = Vec::new();
     for cluster in project::reading(&fleet, cluster)? {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
         let overview = nix8s_engine::state::overview::read(&*state);
@@ -27,7 +32,9 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         let history = state_dir::history(&state)?;
         let asked = environment::runtime(cx.global)?.block_on(async {
             let world = environment::read_only(cx, &cluster, &state, Approval::default())?;
-            Ok(ask_gates(&world, &history).await)
+            let (asked, record) = join(ask_gates(&world, &history), find_unfinished_procedure(&world)).await;
+            unfinished.extend(record.as_ref().map(Wait::for_unfinished));
+            Ok(asked)
         })?;
         all.push((cluster, asked));
     }
@@ -37,7 +44,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                 .iter()
                 .map(|(cluster, asked)| json!({ "cluster": cluster.name, "machines": asked }))
                 .collect();
-            cx.out.json(&json!({ "version": document::VERSION, "clusters": overviews, "gates": gates }));
+            cx.out.json(&json!({ "version": document::VERSION, "clusters": overviews, "gates": gates, "unfinished": unfinished }));
         }
         Format::Text => {
             let mut text = shown(cx, &overviews);
@@ -47,9 +54,12 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                 }
                 text.push_str(&gates::render(cluster, asked, cx.out.detail, cx.out.paint));
             }
+            for wait in &unfinished {
+                text.push_str(&format!("\n{} {}\n", cx.out.paint.red("blocked:"), clean(&wait.text)));
+            }
             cx.out.data(&text);
         }
     }
     let hold = all.iter().flat_map(|(_, asked)| asked.values().flatten()).all(|g| g.answer == Answer::Yes);
-    Ok(if hold { Exit::Done } else { Exit::Failed })
+    Ok(if hold && unfinished.is_empty() { Exit::Done } else { Exit::Failed })
 }

@@ -74,6 +74,7 @@ fn colour(kind: EffectKind) -> &'static str {
         | EffectKind::BackUp
         | EffectKind::CheckBackup
         | EffectKind::Defragment
+        | EffectKind::Procedure
         | EffectKind::RunScript => "k-other",
     }
 }

@@ -81,6 +81,7 @@ fn stops(kind: EffectKind) -> &'static [Moment] {
         | EffectKind::BackUp
         | EffectKind::CheckBackup
         | EffectKind::Defragment
+        | EffectKind::Procedure
         | EffectKind::RunScript => &[],
     }
 }

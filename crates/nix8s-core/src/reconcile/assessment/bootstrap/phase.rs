@@ -93,6 +93,7 @@ fn phase_of(kind: EffectKind) -> Option<&'static str> {
         | EffectKind::BackUp
         | EffectKind::CheckBackup
         | EffectKind::Defragment
+        | EffectKind::Procedure
         | EffectKind::CheckGates
         | EffectKind::Rollback
         | EffectKind::Uncordon

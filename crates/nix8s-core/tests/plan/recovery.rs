@@ -1,0 +1,165 @@
+//! The plans of a restore and a recovery, and what an unfinished procedure means for other plans.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use insta::assert_snapshot;
+use nix8s_core::effect::Effect;
+use nix8s_core::model::Distribution::K3s;
+use nix8s_core::plan::Plan;
+use nix8s_core::procedure::*;
+use nix8s_core::recovery::*;
+use nix8s_core::tool::etcd_wal::LogEnd;
+
+use crate::world::*;
+
+const CONTROL_PLANES: [&str; 3] = ["cp1", "cp2", "cp3"];
+
+/// A cluster whose members have all stopped. `cp2` has the newest data.
+fn stopped_cluster() -> World {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
+    for machine in CONTROL_PLANES {
+        world.probe(machine).etcd = None;
+    }
+    world
+}
+
+fn take_survey(world: &mut World, lost: &[&str]) -> Survey {
+    let present = CONTROL_PLANES.into_iter().filter(|machine| !lost.contains(machine)).map(|machine| {
+        let probe = world.probe(machine).clone();
+        let log_end =
+            probe.datastore.then_some(LogEnd { term: 2, index: if machine == "cp2" { 20 } else { 10 } });
+        Present { machine: Arc::clone(&world.cluster.machines[&name(machine)]), probe, log_end }
+    });
+    Survey { at: now(), present: present.collect(), lost: lost.iter().copied().map(name).collect() }
+}
+
+fn recover(world: &mut World, lost: &[&str], chosen: Option<&str>) -> Result<Recovery, RecoveryRefusal> {
+    let survey = take_survey(world, lost);
+    plan_recovery(&world.cluster, &survey, chosen.map(name).as_ref())
+}
+
+fn restore(world: &mut World, made_at: &str) -> Restore {
+    let survey = take_survey(world, &[]);
+    let backup = BackupSource { name: "backup.age".to_owned(), at: made_at.parse().unwrap() };
+    let request = RestoreRequest { backup, chosen: None, switches: Vec::new() };
+    plan_restore(&world.cluster, &survey, &world.seen.history, request)
+}
+
+/// The ids of the steps, with a semicolon where a step waits for all steps before it.
+fn list_steps(plan: &Plan) -> String {
+    let groups = plan.steps.chunk_by(|a, b| a.after == b.after);
+    let ids = groups.map(|group| {
+        group.iter().map(|step| step.id.replace("procedure:", "")).collect::<Vec<_>>().join(" ")
+    });
+    ids.collect::<Vec<_>>().join("; ")
+}
+
+fn write_record(world: &mut World, machines: &[&str], record: ProcedureRecord) {
+    let record = Box::new(record);
+    for machine in machines {
+        world.probe(machine).procedure = Some(record.clone());
+    }
+}
+
+/// Lets a control plane report a quorum of these members.
+fn give_quorum(world: &mut World, machine: &str, members: &[&str]) {
+    world.probe(machine).etcd.clone_from(&ready(K3s, members).probe(machine).etcd);
+}
+
+#[test]
+fn a_recovery_keeps_the_data_of_the_others_until_the_newest_member_has_restarted() {
+    let recovery = recover(&mut stopped_cluster(), &["cp3"], None).unwrap();
+    assert_snapshot!(list_steps(&recovery.plan), @"begin:cp1 begin:cp2; stop-etcd:cp1; reset-etcd:cp2; checkpoint:cp1 checkpoint:cp2; set-aside:cp1; delete-nodes:cp2; finish:cp1 finish:cp2");
+    let deletion = ProcedureAction::DeleteNodes(BTreeSet::from([name("cp1"), name("cp3")]));
+    let deletion = Effect::Procedure { machine: name("cp2"), action: deletion };
+    assert!(recovery.plan.steps.iter().any(|step| step.effect == deletion));
+}
+
+#[test]
+fn a_recovery_is_refused_while_a_quorum_exists_or_without_data() {
+    let mut world = stopped_cluster();
+    world.probe("cp1").datastore = false;
+    assert_eq!(recover(&mut world, &[], Some("cp1")).unwrap_err(), RecoveryRefusal::NoData(name("cp1")));
+    give_quorum(&mut world, "cp3", &CONTROL_PLANES);
+    assert_eq!(recover(&mut world, &[], None).unwrap_err(), RecoveryRefusal::HasQuorum(name("cp3")));
+}
+
+#[test]
+fn an_interrupted_recovery_continues_with_its_own_quorum() {
+    let mut world = stopped_cluster();
+    let record = recover(&mut world, &["cp3"], None).unwrap().record;
+    write_record(&mut world, &["cp1", "cp2"], record.at_stage(ProcedureStage::Restarted));
+    give_quorum(&mut world, "cp2", &["cp2"]);
+    assert_snapshot!(list_steps(&recover(&mut world, &["cp3"], None).unwrap().plan), @"set-aside:cp1; delete-nodes:cp2; finish:cp1 finish:cp2");
+}
+
+#[test]
+fn the_user_chooses_if_the_old_members_have_formed_a_quorum_meanwhile() {
+    let mut world = stopped_cluster();
+    let record = recover(&mut world, &["cp3"], None).unwrap().record;
+    write_record(&mut world, &["cp1", "cp2"], record);
+    give_quorum(&mut world, "cp2", &["cp2"]);
+    give_quorum(&mut world, "cp1", &["cp1", "cp3"]);
+    let diverged = RecoveryRefusal::Diverged { first: name("cp2"), other: name("cp1") };
+    assert_eq!(recover(&mut world, &[], None).unwrap_err(), diverged);
+    let steps = list_steps(&recover(&mut world, &[], Some("cp1")).unwrap().plan);
+    assert!(steps.contains("stop-etcd:cp2 stop-etcd:cp3; reset-etcd:cp1"), "{steps}");
+}
+
+#[test]
+fn an_unfinished_procedure_is_cancelled_if_the_original_cluster_works() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
+    let record = restore(&mut world, "2025-12-01T00:00:00Z").record;
+    write_record(&mut world, &["cp1"], record);
+    let recovery = recover(&mut world, &[], None).unwrap();
+    assert!(recovery.cancels);
+    assert_snapshot!(list_steps(&recovery.plan), @"finish:cp1 finish:cp2 finish:cp3");
+}
+
+#[test]
+fn an_interrupted_restore_does_not_restore_the_same_backup_twice() {
+    let mut world = stopped_cluster();
+    let first = restore(&mut world, "2025-12-01T00:00:00Z");
+    assert_snapshot!(list_steps(&first.plan), @"begin:cp1 begin:cp2 begin:cp3; set-aside:cp2 set-aside:cp3; restore-backup:cp1; checkpoint:cp1 checkpoint:cp2 checkpoint:cp3; await-address:cp1; delete-nodes:cp1");
+    write_record(&mut world, &CONTROL_PLANES, first.record.at_stage(ProcedureStage::Restarted));
+    for machine in ["cp2", "cp3"] {
+        (world.probe(machine).datastore, world.probe(machine).distribution_state) = (false, false);
+    }
+    assert_snapshot!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan), @"reset-etcd:cp1; await-address:cp1; delete-nodes:cp1");
+    give_quorum(&mut world, "cp1", &["cp1"]);
+    assert_snapshot!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan), @"await-address:cp1; delete-nodes:cp1");
+    assert!(matches!(recover(&mut world, &[], None), Err(RecoveryRefusal::RestoreIsUnfinished(_))));
+
+    let other = restore(&mut world, "2025-12-02T00:00:00Z");
+    assert!(
+        other.record.sequence > first.record.sequence
+            && list_steps(&other.plan).contains("restore-backup:cp1")
+    );
+    world.probe("cp1").datastore = false;
+    assert!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan).contains("restore-backup:cp1"));
+}
+
+#[test]
+fn an_approval_does_not_cover_a_plan_with_other_changes() {
+    let mut world = stopped_cluster();
+    let approved = recover(&mut world, &[], None).unwrap().plan;
+    let mut later = take_survey(&mut world, &[]);
+    later.at += jiff::SignedDuration::from_mins(5);
+    assert!(have_same_changes(&approved, &plan_recovery(&world.cluster, &later, None).unwrap().plan));
+    later.present[0].log_end = Some(LogEnd { term: 3, index: 21 });
+    assert!(!have_same_changes(&approved, &plan_recovery(&world.cluster, &later, None).unwrap().plan));
+}
+
+#[test]
+fn an_unfinished_procedure_blocks_every_other_step() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
+    world.evaluate("b");
+    let record = restore(&mut world, "2025-12-01T00:00:00Z").record;
+    write_record(&mut world, &["cp3"], record.clone());
+    let plan = world.plan();
+    assert_eq!(plan.steps, []);
+    assert_snapshot!(plan.waits[0].text, @"a restore of prod is unfinished. If no other nix8s is working on it, finish it with `nix8s restore prod --from backup.age`");
+    write_record(&mut world, &["cp1"], record.at_stage(ProcedureStage::Finished));
+    assert_ne!(world.plan().steps, []);
+}
