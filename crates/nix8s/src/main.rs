@@ -1,9 +1,15 @@
 //! The nix8s command line.
 
+mod cli;
 mod commands;
+mod computer;
+mod context;
 mod error;
 mod explain;
 mod global;
+mod netboot;
+mod operations;
+mod operator;
 mod output;
 #[cfg(test)]
 mod reference;
@@ -20,5 +26,5 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    ExitCode::from(commands::run().code())
+    ExitCode::from(cli::run_command_line().code())
 }

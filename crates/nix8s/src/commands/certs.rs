@@ -11,13 +11,13 @@ use nix8s_core::event::What;
 use nix8s_core::model::Role;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::known_clusters;
-use crate::commands::node::again;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::known_clusters;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::requests;
 use crate::output::Format;
 use crate::report::names::natural;
 use crate::report::table;
@@ -53,7 +53,7 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 struct Of {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::remembered_clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
 }
 
@@ -69,8 +69,8 @@ pub fn run(cx: &Cx<'_>, args: &CertsArgs) -> Result<Exit, CliError> {
 
 fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let (mut all, mut authorities) = (Vec::new(), Vec::new());
-    for cluster in known_clusters::clusters(cx, cluster)? {
-        let Some(overview) = cluster.overview()? else { continue };
+    for cluster in known_clusters::open_clusters(cx, cluster)? {
+        let Some(overview) = cluster.read_overview()? else { continue };
         // In a simulation, the time is that of the last observation.
         let now = if cx.global.simulate { overview.at } else { Timestamp::now() };
         authorities.extend(overview.authority_end.map(|end| (overview.cluster.clone(), end, now)));
@@ -121,7 +121,7 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
 }
 
 fn renew(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
-    let mut found = again::every(cx, cluster)?;
+    let mut found = requests::list_members(cx, cluster)?;
     found.retain(|found| {
         found
             .overview
@@ -134,14 +134,9 @@ fn renew(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
             .hint("`nix8s apply` checks them."));
     };
     let whats = found.iter().map(|found| What::Renew { machine: found.machine.clone() }).collect();
-    again::record(cx, first, "certs renew", whats)?;
+    requests::submit_requests(cx, first, "certs renew", whats)?;
     for found in &found {
-        crate::commands::node::reported(
-            cx,
-            found,
-            "renew",
-            "gets new certificates with the next apply, in its turn",
-        );
+        requests::print_request(cx, found, "renew", "gets new certificates with the next apply, in its turn");
     }
     Ok(Exit::Done)
 }

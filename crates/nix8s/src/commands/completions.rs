@@ -3,8 +3,8 @@
 use clap::ValueEnum;
 use clap_complete::env::Shells;
 
-use crate::commands::Cx;
-use crate::commands::complete;
+use crate::context::Cx;
+use crate::context::complete;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;

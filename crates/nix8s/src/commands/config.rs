@@ -6,7 +6,7 @@ mod import;
 mod schema;
 pub mod show;
 
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 

@@ -16,21 +16,21 @@ use nix8s_core::tool::on_node;
 use nix8s_engine::real::Machines;
 use nix8s_engine::state::dir::StateDir;
 
-use crate::commands::Cx;
-use crate::commands::access::output_of;
-use crate::commands::apply;
-use crate::commands::confirmation::Approver;
-use crate::commands::real_time;
-use crate::commands::state_dir;
-use crate::commands::systems;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access::run_for_output;
+use crate::context::confirmation::Approver;
+use crate::context::state_dir;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::apply;
 use crate::report::words::sentence_list;
 
 /// What a machine reports about itself, or why it does not.
 pub async fn probe(machines: &Machines, machine: &Machine) -> Result<Probe, String> {
-    let (text, _) = output_of(machines, &on_node::probe(machine)).await?;
+    let (text, _) = run_for_output(machines, &on_node::probe(machine)).await?;
     on_node::probed(&text).map_err(|error| error.to_string())
 }
 
@@ -63,7 +63,7 @@ fn left_out<'p>(
 
 /// Runs a command on a control plane that must succeed.
 pub fn done(machines: &Machines, command: &Command, name: &MachineName) -> Result<String, CliError> {
-    let outcome = real_time::wait(output_of(machines, command))?;
+    let outcome = real_time::block_on(run_for_output(machines, command))?;
     outcome.map(|(reported, _)| reported).map_err(|reported| {
         let (before, why) = last_error(&reported);
         CliError::new(ErrorKind::MachineFailed, format!("{name} failed: {why}"))
@@ -103,9 +103,10 @@ pub fn follow(
 ) -> Result<Exit, CliError> {
     let cluster = skip_lost_machines(cluster, lost);
     // The configuration may have changed since the last `apply`.
-    systems::prepare(cx, &cluster, &state_dir::history(state)?)?;
-    let report = apply::carry_out(cx, &cluster, state, approval(), Approver::Policy, Some(Risk::Interrupts))?;
-    apply::ended(&report, Approver::Policy, &cluster)
+    systems::prepare_systems(cx, &cluster, &state_dir::read_history(state)?)?;
+    let report =
+        apply::converge_cluster(cx, &cluster, state, approval(), Approver::Policy, Some(Risk::Interrupts))?;
+    apply::choose_exit_code(&report, Approver::Policy, &cluster)
 }
 
 /// The approval for restarting a cluster: interruptions, but no pending removals or installations.

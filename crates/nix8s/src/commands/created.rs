@@ -8,8 +8,8 @@ use nix8s_core::tool::SHORT;
 use nix8s_core::tool::backup;
 use nix8s_engine::real::Machines;
 
-use crate::commands::access::output_of;
-use crate::commands::real_time;
+use crate::computer::real_time;
+use crate::context::access::run_for_output;
 
 /// Objects in all namespaces; `what` selects them, as in `kubectl get`. The first control plane whose API server
 /// answers is used; `None` if there is none.
@@ -23,7 +23,7 @@ pub fn objects<'m>(
     let how = ["--all-namespaces", "--ignore-not-found", "--no-headers", "--request-timeout=10s", COLUMNS];
     let words = backup::kubectl(distribution, &[&["get"], what, &how].concat());
     let reported = control_planes.into_iter().find_map(|machine| {
-        real_time::wait(output_of(machines, &Command::on(machine, words.clone(), SHORT))).ok()?.ok()
+        real_time::block_on(run_for_output(machines, &Command::on(machine, words.clone(), SHORT))).ok()?.ok()
     })?;
     Some(reported.0.lines().filter_map(object).collect())
 }

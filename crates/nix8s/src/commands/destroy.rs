@@ -20,18 +20,18 @@ use nix8s_engine::state::export;
 use nix8s_engine::state::layout;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::apply;
-use crate::commands::complete;
-use crate::commands::confirmation;
-use crate::commands::confirmation::Approver;
-use crate::commands::owner;
-use crate::commands::reset;
-use crate::commands::state_dir;
-use crate::commands::unconfigured;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
+use crate::context::owner;
+use crate::context::state_dir;
+use crate::context::unconfigured;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::apply;
+use crate::operations::reset;
 use crate::output::Format;
 use crate::report::names::count;
 use crate::report::names::natural;
@@ -51,7 +51,7 @@ data disks are not touched. This also works after the cluster was removed from t
 #[command(after_help = EXAMPLES)]
 pub struct DestroyArgs {
     /// The cluster
-    #[arg(add = ArgValueCandidates::new(complete::remembered_clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: String,
     /// The cluster's name again, if there is no terminal to type it on
     #[arg(long, value_name = "NAME")]
@@ -64,17 +64,18 @@ const MACHINES_MAX: usize = 40;
 /// Takes a cluster down.
 pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let DestroyArgs { cluster, confirm } = args;
-    let cluster = unconfigured::any(cx, cluster)?;
+    let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
     let name = &cluster.name;
     let printed = reported(&cluster, &*state_dir::open_to_read(cx, name)?)?;
-    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), printed, "destroyed")?;
+    confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), printed, "destroyed")?;
     let state = state_dir::open_to_plan(cx, name, "destroy")?;
     if cluster.machines.is_empty() {
         // Without a configured machine, the owner cannot be determined; the user has named the cluster.
-        owner::take(cx, &state)?;
+        owner::take_ownership(cx, &state)?;
     }
     let approval = Approval { destroy: true, ..Approval::default() };
-    let report = apply::carry_out(cx, &cluster, &state, approval, Approver::Policy, Some(Risk::Removes))?;
+    let report =
+        apply::converge_cluster(cx, &cluster, &state, approval, Approver::Policy, Some(Risk::Removes))?;
     match &report.ending {
         Ending::Converged => {}
         Ending::WaitsOutside { waits }
@@ -84,10 +85,10 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
             return Err(left(cx, &cluster, waits));
         }
         Ending::Interrupted | Ending::Refused { .. } | Ending::Bug { .. } => {
-            return apply::ended(&report, Approver::Policy, &cluster);
+            return apply::choose_exit_code(&report, Approver::Policy, &cluster);
         }
     }
-    let directory = reset::put_aside(&state, &reset::memory(&state)?, false)?;
+    let directory = reset::move_state_aside(&state, &reset::inspect_local_state(&state)?, false)?;
     let cleaned = report.done;
     match cx.out.format {
         Format::Json => cx.out.json_line(&json!({
@@ -142,15 +143,16 @@ fn virtual_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
 
 /// The planned steps, a line each.
 fn reported(cluster: &Cluster, state: &StateDir) -> Result<Vec<String>, CliError> {
-    let history = state_dir::history(state)?;
+    let history = state_dir::read_history(state)?;
     let mut machines: Vec<MachineName> = known(cluster, &history).into_iter().cloned().collect();
     machines.sort_by(|a, b| natural(a.as_str(), b.as_str()));
     let number = count(machines.len(), "machine");
     let mut lines =
         vec![format!("This removes Kubernetes and all data of the cluster, etcd included, from {number}:")];
     for machine in machines.iter().take(MACHINES_MAX) {
-        let former =
-            export::recorded(state, machine).map_err(|error| state_dir::unreadable(state, error))?.machine;
+        let former = export::recorded(state, machine)
+            .map_err(|error| state_dir::explain_io_error(state, error))?
+            .machine;
         let known = cluster.machines.get(machine).cloned().or_else(|| former.map(Arc::new));
         lines.push(line(machine, known.as_deref()));
     }

@@ -1,16 +1,14 @@
 //! `nix8s discover`: lists machines that booted over the network and are not configured.
 
 use nix8s_boot::reports::AcceptedReport;
-use nix8s_core::discovery;
-use nix8s_core::model::Fleet;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::project;
-use crate::commands::pxe::reports;
+use crate::context::Cx;
+use crate::context::project;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::netboot::reports::list_discovered;
+use crate::netboot::reports::match_template;
 use crate::output::Format;
 use crate::report::json as document;
 use crate::report::table;
@@ -31,9 +29,9 @@ pub struct DiscoverArgs {}
 /// Lists the discovered machines.
 pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
     let DiscoverArgs {} = args;
-    let fleet = project::fleet(cx)?;
-    let found = unknown(cx, &fleet)?;
-    let templates = found.iter().map(|it| template(&fleet, it)).collect::<Result<Vec<_>, _>>()?;
+    let fleet = project::load_fleet(cx)?;
+    let found = list_discovered(cx, &fleet)?;
+    let templates = found.iter().map(|it| match_template(&fleet, it)).collect::<Result<Vec<_>, _>>()?;
     if cx.out.format == Format::Json {
         let machines = found.iter().zip(&templates).map(|(it, template)| {
             json!({ "mac": it.mac, "ip": it.ip, "at": it.at, "template": template, "hardware": it.report.hardware, "installed": it.report.is_installed })
@@ -67,20 +65,4 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
     cx.out.data(&format!("{}\n", lines.join("\n")));
     cx.out.say("`nix8s node approve CARD` makes one a member.");
     Ok(Exit::Done)
-}
-
-/// Machines that have reported and are not configured.
-pub fn unknown(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<AcceptedReport>, CliError> {
-    let mut found = reports::read(cx)?;
-    found.retain(reports::unknown_in(fleet));
-    Ok(found)
-}
-
-/// The template that rules assign to a machine.
-pub fn template(fleet: &Fleet, found: &AcceptedReport) -> Result<Option<String>, CliError> {
-    let template = discovery::template(&fleet.pxe.discovery.rules, &found.report.hardware);
-    template.map(|template| template.map(str::to_owned)).map_err(|error| {
-        CliError::new(ErrorKind::Configuration, "a rule of provisioning.pxe.discovery.rules means nothing")
-            .because(error)
-    })
 }

@@ -9,13 +9,13 @@ use nix8s_core::model::ClusterName;
 use nix8s_engine::port::Store;
 use serde::Serialize;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::known_clusters;
-use crate::commands::known_clusters::RecordedCluster;
-use crate::commands::state_dir;
-use crate::commands::suggest;
-use crate::commands::watch;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::known_clusters;
+use crate::context::known_clusters::RecordedCluster;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::context::watch;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -33,10 +33,10 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct EventsArgs {
     /// Only this cluster
-    #[arg(add = ArgValueCandidates::new(complete::remembered_clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
     /// Only events of this machine
-    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::machines))]
+    #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     node: Option<String>,
     /// Only the newest N
     #[arg(long, value_name = "N")]
@@ -58,14 +58,14 @@ struct Line<'a> {
 pub fn run(cx: &Cx<'_>, args: &EventsArgs) -> Result<Exit, CliError> {
     let EventsArgs { cluster, node, last, follow } = args;
     // With `--follow`, a configured cluster without state is waited for.
-    let begins = |name: &str| *follow && known_clusters::configured(cx).contains(name);
-    let observation = || match known_clusters::clusters(cx, cluster.as_deref()) {
+    let begins = |name: &str| *follow && known_clusters::list_configured_names(cx).contains(name);
+    let observation = || match known_clusters::open_clusters(cx, cluster.as_deref()) {
         Err(_) if cluster.as_deref().is_some_and(begins) => Ok(Vec::new()),
         found => events(cx, found?),
     };
     let all = observation()?;
     if all.is_empty() && !follow && cx.out.format == Format::Text {
-        known_clusters::nothing(cx);
+        known_clusters::print_no_state(cx);
     }
     if let Some(node) = node
         && !(*follow && all.is_empty())
@@ -95,7 +95,7 @@ pub fn run(cx: &Cx<'_>, args: &EventsArgs) -> Result<Exit, CliError> {
     if !follow {
         return Ok(Exit::Done);
     }
-    watch::with_every_change(cx, || {
+    watch::watch_state(cx, || {
         show(observation()?, None);
         Ok(())
     })
@@ -105,8 +105,9 @@ pub fn run(cx: &Cx<'_>, args: &EventsArgs) -> Result<Exit, CliError> {
 fn events(cx: &Cx<'_>, clusters: Vec<RecordedCluster>) -> Result<Vec<(ClusterName, Event)>, CliError> {
     let mut all = Vec::new();
     for cluster in clusters {
-        let events = cluster.state.events().map_err(|error| state_dir::unreadable(&cluster.state, error))?;
-        state_dir::warn(cx, &cluster.state);
+        let events =
+            cluster.state.events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
+        state_dir::print_warnings(cx, &cluster.state);
         all.extend(events.into_iter().map(|event| (cluster.name.clone(), event)));
     }
     Ok(all)
@@ -151,5 +152,10 @@ fn refuse_unknown(all: &[(ClusterName, Event)], node: &str) -> Result<(), CliErr
         .filter_map(|(cluster, machine)| member(cluster, machine.as_str()).map(str::to_owned))
         .collect();
     let members: Vec<String> = members.into_iter().collect();
-    Err(suggest::unknown_among("machine with events", node, names.into_iter().collect(), &members))
+    Err(suggest::explain_unknown_name_among(
+        "machine with events",
+        node,
+        names.into_iter().collect(),
+        &members,
+    ))
 }

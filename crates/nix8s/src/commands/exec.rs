@@ -19,13 +19,13 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::real_time;
-use crate::commands::signal;
+use crate::computer::real_time;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -51,7 +51,7 @@ Exits with 0 if the command succeeded on every machine, else with 1.";
 #[command(after_help = EXAMPLES)]
 pub struct ExecArgs {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Only machines with this role
     #[arg(long, value_name = "ROLE", value_enum)]
@@ -98,23 +98,23 @@ enum Outcome {
 pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     let ExecArgs { cluster, role, timeout, command } = args;
     access::refuse_simulated(cx, "exec")?;
-    let cluster = project::changing(&project::fleet(cx)?, cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     let is_meant = |is: Role| role.is_none_or(|role| role.role() == is);
-    let (command, timeout) = (access::program(command), Duration::from_secs(*timeout));
+    let (command, timeout) = (access::build_argv(command), Duration::from_secs(*timeout));
     let mut commands: Vec<(MachineName, Command)> = cluster
         .machines
         .values()
         .filter(|machine| is_meant(machine.role))
-        .map(|machine| (machine.name.clone(), access::as_user(machine, &command, timeout)))
+        .map(|machine| (machine.name.clone(), access::build_user_command(machine, &command, timeout)))
         .collect();
     commands.sort_by(|(a, _), (b, _)| natural(a.as_str(), b.as_str()));
     if commands.is_empty() {
         return Err(CliError::new(ErrorKind::Usage, format!("{} has no such machines", cluster.name)));
     }
-    let stop = signal::stop(|_| {})?;
-    let machines = environment::machines(cx, &cluster)?;
+    let stop = signal::stop_on_signal(|_| {})?;
+    let machines = environment::connect_machines(cx, &cluster)?;
     let at_once = cluster.reconciler.concurrency.observe;
-    let outcome = real_time::wait(everywhere(machines, commands, at_once, stop, |name, outcome| {
+    let outcome = real_time::block_on(everywhere(machines, commands, at_once, stop, |name, outcome| {
         if cx.out.format == Format::Text {
             show(cx, name, outcome);
         }
@@ -158,7 +158,7 @@ async fn everywhere(
                 match tokio::time::timeout(command.timeout, machines.run_until(&command, stopped)).await {
                     Ok(None) => Outcome::Stopped,
                     Ok(Some(Ok(output))) => Outcome::Ran(output),
-                    Ok(Some(Err(error))) => Outcome::NotReached(access::not_reached(&error)),
+                    Ok(Some(Err(error))) => Outcome::NotReached(access::explain_unreachable(&error)),
                     Err(_) => Outcome::NotReached(format!(
                         "{} after {} s",
                         ExecError::TimedOut,

@@ -3,9 +3,9 @@
 use clap_complete::engine::ArgValueCandidates;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::suggest;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -30,7 +30,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ExplainArgs {
     /// What to explain; without it, everything that can be explained is listed
-    #[arg(value_name = "CODE|RULE|CAUSE|STAGE|EXIT|KEY", num_args = 0.., add = ArgValueCandidates::new(complete::pages))]
+    #[arg(value_name = "CODE|RULE|CAUSE|STAGE|EXIT|KEY", num_args = 0.., add = ArgValueCandidates::new(complete::list_pages))]
     what: Vec<String>,
 }
 
@@ -75,7 +75,7 @@ fn found(word: &str) -> Result<Vec<Page>, CliError> {
         return Ok(pages);
     }
     let error = CliError::new(ErrorKind::Usage, format!("there is no explanation of {word:?}"));
-    let hint = match suggest::nearest(&word.to_lowercase(), &explain::names(word)) {
+    let hint = match suggest::find_nearest_name(&word.to_lowercase(), &explain::names(word)) {
         Some(near) => format!("Did you mean {near}?"),
         None => "`nix8s explain` lists all topics.".to_owned(),
     };

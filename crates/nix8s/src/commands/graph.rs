@@ -8,15 +8,15 @@ use clap::ValueEnum;
 use clap_complete::engine::ArgValueCandidates;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::approval::ApprovalArgs;
-use crate::commands::complete;
-use crate::commands::plan;
-use crate::commands::project;
-use crate::commands::user_file;
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::approval::ApprovalArgs;
+use crate::context::complete;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::plan;
 use crate::output::Format;
 use crate::report::graph;
 use crate::report::graph::Graph;
@@ -35,7 +35,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct GraphArgs {
     /// Only this cluster
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// What to draw
     #[arg(long, value_name = "WHAT", value_enum, default_value = "topology")]
@@ -106,20 +106,20 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
     };
     match out.as_ref().filter(|path| path.as_os_str() != "-") {
         None => cx.out.data(&text),
-        Some(path) => user_file::output(path, &text)?,
+        Some(path) => user_file::write_output(path, &text)?,
     }
     Ok(Exit::Done)
 }
 
 fn topology(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
-    let fleet = project::fleet(cx)?;
-    project::reading(&fleet, cluster)?;
+    let fleet = project::load_fleet(cx)?;
+    project::select_clusters(&fleet, cluster)?;
     Ok(graph::topology::topology(&fleet, cluster))
 }
 
 fn planned(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
-    let fleet = project::fleet(cx)?;
-    let cluster = project::changing(&fleet, cluster)?;
-    let planned = plan::made(cx, &cluster, &ApprovalArgs::default())?;
+    let fleet = project::load_fleet(cx)?;
+    let cluster = project::select_cluster(&fleet, cluster)?;
+    let planned = plan::plan_with_flags(cx, &cluster, &ApprovalArgs::default())?;
     Ok(graph::plan::plan(planned.view(&cluster)))
 }

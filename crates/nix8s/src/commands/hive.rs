@@ -20,17 +20,17 @@ use nix8s_engine::real::Machines;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::Private;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::exclusive;
 use crate::commands::procedure;
-use crate::commands::project;
-use crate::commands::real_time;
-use crate::commands::sources;
-use crate::commands::state_dir;
-use crate::commands::systems;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::exclusive;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -67,7 +67,7 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 struct ProgramArgs {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Arguments for colmena
     #[arg(last = true, value_name = "ARGS")]
@@ -81,11 +81,11 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
         Verb::Deploy(announced) => ("apply", announced),
     };
     access::refuse_simulated(cx, "hive")?;
-    let cluster = project::changing(&project::fleet(cx)?, announced.cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, announced.cluster.as_deref())?;
     // While it has the lock, no other nix8s works on these machines.
     let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
-    systems::prepare(cx, &cluster, &state_dir::history(&state)?)?;
-    let flake = systems::dir(cx, &cluster)?;
+    systems::prepare_systems(cx, &cluster, &state_dir::read_history(&state)?)?;
+    let flake = systems::find_flake_directory(cx, &cluster)?;
     if let ("apply", Some(machine)) = (verb, cluster.machines.values().find(|it| !it.skip && is_hidden(it))) {
         let message =
             format!("colmena cannot reach {}, whose address is not in the configuration", machine.name);
@@ -98,11 +98,12 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
         error => CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error),
     }
     };
-    let _held = (verb == "apply").then(|| exclusive::hold(cx, &cluster, &state)).transpose()?;
+    let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, &cluster, &state)).transpose()?;
     if verb == "apply" {
-        procedure::ensure_none_is_unfinished(&cluster, &environment::machines(cx, &cluster)?)?;
+        procedure::ensure_none_is_unfinished(&cluster, &environment::connect_machines(cx, &cluster)?)?;
     }
-    let version = real_time::wait(real_time::programs().run(&colmena::version()))?.map_err(missing)?.stdout;
+    let version =
+        real_time::block_on(real_time::open_local_exec().run(&colmena::version()))?.map_err(missing)?.stdout;
     let flake = flake.display().to_string();
     let command = colmena::run(&version, &flake, verb, &machines(&cluster)?, &announced.args);
     let (program, words) = command.argv.split_first().expect("it has a program");
@@ -110,7 +111,7 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
     // The agent with the deploy key and the files exist until these are dropped.
     let _login = match verb {
         "apply" => {
-            let machines = environment::machines(cx, &cluster)?;
+            let machines = environment::connect_machines(cx, &cluster)?;
             let files = login_files(cx, &deployed(&cluster, &announced.args), &machines)?;
             colmena.env(colmena::SSH_CONFIG, files.path().join(CONFIG));
             Some((machines, files))
@@ -141,17 +142,17 @@ fn login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Pri
         CliError::new(ErrorKind::File, "could not write the settings of SSH for colmena").because(error)
     };
     let try_login = async |machine: &Machine| {
-        let outcome = machines.run(&access::as_user(machine, &["true".to_owned()], SHORT)).await;
+        let outcome = machines.run(&access::build_user_command(machine, &["true".to_owned()], SHORT)).await;
         (outcome.err(), machines.agent_for(&machine.name).await)
     };
-    let tried = real_time::wait(join_all(all.iter().map(|machine| try_login(machine))))?;
+    let tried = real_time::block_on(join_all(all.iter().map(|machine| try_login(machine))))?;
     // Machines behind one address have one entry in the configuration, so they share a file.
     let directory =
         |machine: &Machine| digest::sha256(machine.ssh.host.as_deref().unwrap_or_default().as_bytes());
     let mut keys = BTreeMap::<String, String>::new();
     for (machine, (error, _)) in all.iter().zip(&tried) {
         if let Some(error @ (ExecError::UnknownKey { .. } | ExecError::WrongKey { .. })) = error {
-            let message = format!("could not reach {}: {}", machine.name, access::not_reached(error));
+            let message = format!("could not reach {}: {}", machine.name, access::explain_unreachable(error));
             return Err(CliError::new(ErrorKind::HostKey, message));
         }
         let accepted = machines.host_keys(&machine.ssh).map_err(cannot)?;
@@ -166,7 +167,7 @@ fn login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Pri
         files: files.root().join(directory(machine)).display().to_string(),
         agent,
     });
-    let project = sources::directory(cx).map_err(cannot)?.display().to_string();
+    let project = sources::find_project_directory(cx).map_err(cannot)?.display().to_string();
     let config = File::private(colmena::ssh_config(&logins.collect::<Vec<_>>(), &project));
     private::write(&files.path().join(CONFIG), &config).map_err(cannot)?;
     Ok(files)

@@ -16,15 +16,15 @@ use nix8s_core::tool::usb;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::confirmation;
-use crate::commands::confirmation::Approver;
-use crate::commands::project;
-use crate::commands::real_time;
-use crate::commands::state_dir;
-use crate::commands::systems;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
+use crate::context::project;
+use crate::context::state_dir;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -59,7 +59,7 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 struct BuildArgs {
     /// The machine, or a cluster: then `setup` asks which machine it is on
-    #[arg(value_name = "NODE", add = ArgValueCandidates::new(complete::machines_and_clusters))]
+    #[arg(value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines_and_clusters))]
     node: String,
     /// Erase this disk, and write the image to it: a whole, unused disk such as /dev/sdb
     #[arg(long, value_name = "DEVICE")]
@@ -83,10 +83,10 @@ impl Installs {
     /// The machine with this name, or else the cluster.
     fn named(fleet: &Fleet, name: &str) -> Result<Self, CliError> {
         let cluster = fleet.clusters.values().find(|cluster| cluster.name.as_str() == name);
-        if let Some(cluster) = cluster.filter(|_| project::meant(fleet, name).is_empty()) {
+        if let Some(cluster) = cluster.filter(|_| project::match_machines(fleet, name).is_empty()) {
             return Ok(Self { cluster: Arc::clone(cluster), machine: None });
         }
-        let found = project::machine(fleet, name)?;
+        let found = project::find_machine(fleet, name)?;
         Ok(Self { cluster: found.cluster, machine: Some(found.machine) })
     }
 
@@ -99,7 +99,7 @@ impl Installs {
 pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
     let Verb::Build(args) = &args.verb;
     access::refuse_simulated(cx, "iso build")?;
-    let found = Installs::named(&project::fleet(cx)?, &args.node)?;
+    let found = Installs::named(&project::load_fleet(cx)?, &args.node)?;
     // A disk that cannot be used is reported before the image is built, which takes minutes.
     if let Some(device) = &args.write {
         fits(device, 0)?;
@@ -109,14 +109,14 @@ pub fn run(cx: &Cx<'_>, args: &IsoArgs) -> Result<Exit, CliError> {
         Some(image) => image.clone(),
         None => {
             let cluster = &found.cluster;
-            systems::prepare(
+            systems::prepare_systems(
                 cx,
                 cluster,
-                &state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
+                &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
             )?;
-            systems::add_program(cx, cluster)?;
+            systems::add_node_programs(cx, cluster)?;
             cx.out.say(&format!("Building the image of {}, which takes minutes.", found.name()));
-            let flake = systems::flake(cx, cluster)?;
+            let flake = systems::find_flake_reference(cx, cluster)?;
             built(&flake, &found)?
         }
     };
@@ -136,7 +136,7 @@ fn built(flake: &str, found: &Installs) -> Result<PathBuf, CliError> {
     let doing = format!("could not build the image of {}", found.name());
     let link = format!("{}.iso", found.name());
     let build = iso::build(flake, found.cluster.name.as_str(), found.machine.as_deref(), &link);
-    let output = match real_time::wait(real_time::programs().run(&build))? {
+    let output = match real_time::block_on(real_time::open_local_exec().run(&build))? {
         Ok(output) if output.status == 0 => output,
         Ok(output) => {
             let reported: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
@@ -185,8 +185,8 @@ fn fits(device: &Path, image: u64) -> Result<usb::Device, CliError> {
     let refused = |message: String| {
         CliError::new(ErrorKind::Approval, message).hint("Nothing was written. `lsblk` lists the disks.")
     };
-    let reported = match real_time::wait(
-        real_time::programs().run(&usb::inspect(&device.display().to_string())),
+    let reported = match real_time::block_on(
+        real_time::open_local_exec().run(&usb::inspect(&device.display().to_string())),
     )? {
         Ok(output) if output.status == 0 => output.stdout,
         Ok(_) => return Err(refused(format!("{} is not a disk of this computer", device.display()))),
@@ -214,7 +214,7 @@ fn put(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) -> Result<(), CliErr
         return Err(CliError::new(ErrorKind::Approval, message)
             .hint("Nothing was written. Without `--yes`, nix8s asks whether it may be erased."));
     }
-    let is_agreed = match confirmation::who(yes) {
+    let is_agreed = match confirmation::choose_approver(yes) {
         Approver::Policy => true,
         Approver::NoTerminal => {
             let message = format!("{what} would be erased, and there is no terminal to ask for approval");
@@ -223,7 +223,9 @@ fn put(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) -> Result<(), CliErr
         Approver::Person => {
             let question = cx.out.paint_err.red(format!("Erase {what}, and write the image to it?"));
             matches!(
-                confirmation::typed(cx.out, &format!("{question} [y/N] ")).to_ascii_lowercase().as_str(),
+                confirmation::prompt_for_line(cx.out, &format!("{question} [y/N] "))
+                    .to_ascii_lowercase()
+                    .as_str(),
                 "y" | "yes"
             )
         }

@@ -4,34 +4,32 @@ use std::fs;
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
-use jiff::Timestamp;
 use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::KubeconfigSeen;
-use nix8s_engine::execute;
 use nix8s_engine::kubeconfig;
 use nix8s_engine::port::Store;
 use nix8s_engine::real;
-use nix8s_engine::state::dir::Durability;
-use nix8s_engine::state::dir::StateDir;
-use nix8s_engine::state::file;
 use nix8s_engine::state::layout::KUBECONFIG;
-use nix8s_engine::world::World;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::real_time;
-use crate::commands::state_dir;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::kubeconfig::choose_backup_path;
+use crate::operations::kubeconfig::explain_write_error;
+use crate::operations::kubeconfig::fetch_kubeconfig;
+use crate::operations::kubeconfig::find_merge_target;
+use crate::operations::kubeconfig::write_kubeconfig;
 use crate::output::Format;
 
 const EXAMPLES: &str = "\
@@ -49,7 +47,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct KubeconfigArgs {
     /// The cluster [default: the only one]
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Merge it into $KUBECONFIG or ~/.kube/config, after a backup; the current context is kept
     #[arg(long, conflicts_with = "out")]
@@ -66,7 +64,7 @@ pub struct KubeconfigArgs {
 pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     let KubeconfigArgs { cluster, merge, out, check } = args;
     access::refuse_simulated(cx, "kubeconfig")?;
-    let cluster = project::changing(&project::fleet(cx)?, cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     if *check {
         return self::check(cx, &cluster);
     }
@@ -74,11 +72,12 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
         access::refuse_json(cx, "kubeconfig --out -")?;
     }
     // The target is checked before anything is fetched.
-    let merged = if *merge { Some(users_own()?) } else { None };
+    let merged = if *merge { Some(find_merge_target()?) } else { None };
     let keeper = state_dir::try_to_plan(cx, &cluster.name, "kubeconfig")?;
     let reader = state_dir::open_to_read(cx, &cluster.name)?;
-    let text = fetch(cx, &environment::read_only(cx, &cluster, &reader, Approval::default())?)?;
-    let kept = reader.read(KUBECONFIG).map_err(|error| state_dir::unreadable(&reader, error))?;
+    let text =
+        fetch_kubeconfig(cx, &environment::open_read_only(cx, &cluster, &reader, Approval::default())?)?;
+    let kept = reader.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&reader, error))?;
     let keeper = match keeper {
         // If another run holds the lock, its kubeconfig is kept, which is fine if it is the same.
         None if !*merge && out.is_none() && kept.as_deref() != Some(text.as_bytes()) => {
@@ -88,7 +87,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     };
     if let Some(state) = &keeper {
         let kept = state.write(KUBECONFIG, text.as_bytes());
-        kept.map_err(|error| not_written(&state.root().join(KUBECONFIG), error))?;
+        kept.map_err(|error| explain_write_error(&state.root().join(KUBECONFIG), error))?;
     }
     if let Some(path) = merged {
         let kept = String::from_utf8_lossy(&kept.unwrap_or_default()).into_owned();
@@ -97,7 +96,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     match out {
         Some(path) if path.as_os_str() == "-" => cx.out.data(&text),
         Some(path) => {
-            write(path, &text)?;
+            write_kubeconfig(path, &text)?;
             tell(cx, &cluster, path, &[format!("Written to {}.", path.display())]);
         }
         None => {
@@ -108,75 +107,11 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-/// Replaces the saved kubeconfig with a new one, also in the user's own file if it was merged there.
-pub fn renew(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Result<(), CliError> {
-    let text = fetch(cx, &environment::read_only(cx, cluster, state, Approval::default())?)?;
-    let kept = state.write(KUBECONFIG, text.as_bytes());
-    kept.map_err(|error| not_written(&state.root().join(KUBECONFIG), error))?;
-    for path in read_by_kubectl() {
-        let Ok(theirs) = fs::read_to_string(&path) else { continue };
-        // A file that cannot be written without losing content is left to the user.
-        match kubeconfig::merged(&theirs, &text) {
-            Ok(merged) if merged != theirs && kubeconfig::knows(&theirs, cluster) => {
-                // A restore or a rotation must not stop halfway for this.
-                cx.out.say(&match write(&backup(&path), &theirs).and_then(|()| write(&path, &merged)) {
-                    Ok(()) => {
-                        format!("The kubeconfig of {} was also updated in {}.", cluster.name, path.display())
-                    }
-                    Err(error) => format!("warning: {error}. `nix8s kubeconfig` prints the new one."),
-                });
-            }
-            Ok(_) | Err(_) => {}
-        }
-    }
-    Ok(())
-}
-
-/// Asks the control planes one after the other.
-fn fetch(cx: &Cx<'_>, world: &World) -> Result<String, CliError> {
-    let runtime = environment::runtime(cx.global)?;
-    let mut failures = Vec::new();
-    let mut hints = Vec::new();
-    let mut silent = None;
-    for machine in world.cluster.managed_control_planes() {
-        match runtime.block_on(execute::fetched_kubeconfig(world, &machine.name)) {
-            Ok(text) => {
-                let seen = runtime.block_on(real::check_kubeconfig(Some(text.as_bytes()), &world.cluster));
-                if !matches!(seen, Ok(KubeconfigSeen::Away(_))) {
-                    return Ok(text);
-                }
-                // Its server does not answer, so another control plane's kubeconfig is better.
-                silent.get_or_insert(text);
-            }
-            Err(failure) => {
-                failures.push(format!("{}: {}", machine.name, failure.message));
-                hints.extend(failure.hint.filter(|hint| !hints.contains(hint)));
-            }
-        }
-    }
-    if let Some(text) = silent {
-        return Ok(text);
-    }
-    let name = &world.cluster.name;
-    if failures.is_empty() {
-        let message = format!("{name} has no control plane to fetch the kubeconfig from");
-        return Err(CliError::new(ErrorKind::NotKnownYet, message));
-    }
-    let error = CliError::new(
-        ErrorKind::MachineFailed,
-        format!(
-            "could not fetch the kubeconfig from any control \
-                                                         plane of {name}"
-        ),
-    );
-    Err(hints.into_iter().fold(error.with_output(failures), CliError::hint))
-}
-
 /// Prints whether the saved kubeconfig works, in the format that planning reads.
 fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let kept = state.read(KUBECONFIG).map_err(|error| state_dir::unreadable(&state, error))?;
-    let seen = real_time::wait(real::check_kubeconfig(kept.as_deref(), cluster))?.map_err(|error| {
+    let kept = state.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&state, error))?;
+    let seen = real_time::block_on(real::check_kubeconfig(kept.as_deref(), cluster))?.map_err(|error| {
         let message = format!("could not check the kubeconfig of {}", cluster.name);
         CliError::new(ErrorKind::MachineFailed, message).because(error)
     })?;
@@ -196,26 +131,6 @@ fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
         Format::Text => cx.out.data(&format!("{text}\n")),
     }
     Ok(Exit::Done)
-}
-
-/// The kubeconfig that kubectl would change.
-fn users_own() -> Result<PathBuf, CliError> {
-    let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-    if let Some(list) = from("KUBECONFIG") {
-        let paths: Vec<PathBuf> =
-            std::env::split_paths(&list).filter(|p| !p.as_os_str().is_empty()).collect();
-        if let [path] = paths.as_slice() {
-            return Ok(path.clone());
-        }
-        let message = format!("$KUBECONFIG names {} files", paths.len());
-        return Err(CliError::new(ErrorKind::Usage, message).hint(
-            "Set it to the file to merge into: \
-                                                           KUBECONFIG=FILE.",
-        ));
-    }
-    from("HOME").map(|home| PathBuf::from(home).join(".kube/config")).ok_or_else(|| {
-        CliError::new(ErrorKind::File, "there is no file to merge into: neither $KUBECONFIG nor $HOME is set")
-    })
 }
 
 /// Merges `managed` into the user's file; `kept` is the kubeconfig that was fetched before.
@@ -253,64 +168,16 @@ fn merge_into(
         lines.push(format!("{} is already up to date.", path.display()));
     } else {
         if !theirs.is_empty() {
-            let backup = backup(path);
-            write(&backup, &theirs)?;
+            let backup = choose_backup_path(path);
+            write_kubeconfig(&backup, &theirs)?;
             lines.push(format!("The previous file was saved as {}.", backup.display()));
         }
-        write(path, &merged)?;
+        write_kubeconfig(path, &merged)?;
         lines.push(format!("Merged into {}.", path.display()));
     }
     lines.push(format!("kubectl --context {} get nodes", cluster.name));
     tell(cx, cluster, path, &lines);
     Ok(Exit::Done)
-}
-
-/// A kubeconfig of the user that contains the entries of a cluster, and its content without them.
-pub struct Merged {
-    /// The path of the file.
-    pub path: PathBuf,
-    /// Its content.
-    pub text: String,
-    /// Its content without the entries.
-    pub without: String,
-}
-
-/// The files that the saved kubeconfig was merged into, as far as they can be read; kubectl cannot use unreadable files
-/// either.
-pub fn merged_into(kept: &str) -> Vec<Merged> {
-    let merged = |path: PathBuf| {
-        let text = fs::read_to_string(&path).ok()?;
-        let without = kubeconfig::without(&text, kept).ok()??;
-        Some(Merged { path, text, without })
-    };
-    read_by_kubectl().into_iter().filter_map(merged).collect()
-}
-
-/// The files that kubectl reads.
-fn read_by_kubectl() -> Vec<PathBuf> {
-    let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-    match from("KUBECONFIG") {
-        Some(list) => std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).collect(),
-        None => from("HOME").map(|home| PathBuf::from(home).join(".kube/config")).into_iter().collect(),
-    }
-}
-
-/// An unused name for a backup next to the file.
-fn backup(path: &Path) -> PathBuf {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    path.with_file_name(format!("{name}.{}.backup", Timestamp::now().strftime("%Y-%m-%dT%H-%M-%S%.6fZ")))
-}
-
-/// Replaces a file as a whole, or the target of a link.
-pub fn write(path: &Path, text: &str) -> Result<(), CliError> {
-    let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path));
-    let written = target.and_then(|target| file::replace(&[(target, text.as_bytes())], Durability::Fsync));
-    written.map_err(|error| not_written(path, error))
-}
-
-fn not_written(path: &Path, error: io::Error) -> CliError {
-    let message = format!("could not write {}, which was not changed", path.display());
-    CliError::new(ErrorKind::File, message).because(error)
 }
 
 fn tell(cx: &Cx<'_>, cluster: &Cluster, path: &Path, lines: &[String]) {

@@ -18,13 +18,13 @@ use nix8s_engine::port::ExecError;
 use nix8s_engine::world::World;
 use serde_json::json;
 
-use crate::commands::Cx;
 use crate::commands::apply;
 use crate::commands::apply::ApplyArgs;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -73,14 +73,14 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 struct Of {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }
 
 impl Of {
     /// The cluster, if Lima creates any of its machines.
     fn cluster(&self, cx: &Cx<'_>) -> Result<Arc<Cluster>, CliError> {
-        let cluster = project::changing(&project::fleet(cx)?, self.cluster.as_deref())?;
+        let cluster = project::select_cluster(&project::load_fleet(cx)?, self.cluster.as_deref())?;
         if machines(&cluster).next().is_none() {
             let message = format!("{} has no Lima machines", cluster.name);
             return Err(CliError::new(ErrorKind::Usage, message).hint("Set `provisioner: lima` on them."));
@@ -104,8 +104,8 @@ fn machines(cluster: &Cluster) -> impl Iterator<Item = &Arc<Machine>> {
 
 fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let state = state_dir::open_to_plan(cx, &cluster.name, "lima down")?;
-    let stopped = environment::runtime(cx.global)?.block_on(async {
-        let environment = environment::open(cx, cluster, &state, Approval::default())?;
+    let stopped = environment::build_runtime(cx.global)?.block_on(async {
+        let environment = environment::open_for_changes(cx, cluster, &state, Approval::default())?;
         let all = listed(&environment.world).await?;
         let mut stopped = 0;
         for machine in machines(cluster).filter(|machine| all.get(&machine.name) == Some(&VmState::Runs)) {
@@ -113,7 +113,7 @@ fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
             cx.out.say(&format!("{} is shut down", machine.name));
             stopped += 1;
         }
-        environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
+        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
         Ok::<_, CliError>(stopped)
     })?;
     if cx.out.format == Format::Json {
@@ -129,8 +129,8 @@ fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
 
 fn status(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let all = environment::runtime(cx.global)?.block_on(async {
-        let world = environment::read_only(cx, cluster, &state, Approval::default())?;
+    let all = environment::build_runtime(cx.global)?.block_on(async {
+        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
         listed(&world).await
     })?;
     let word = |machine: &Machine| match all.get(&machine.name) {

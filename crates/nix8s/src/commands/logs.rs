@@ -5,11 +5,11 @@ use nix8s_core::model::Role;
 use nix8s_core::model::Sudo;
 use nix8s_core::tool::ssh;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::project;
-use crate::commands::project::ConfiguredMachine;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::project;
+use crate::context::project::ConfiguredMachine;
 use crate::error::CliError;
 use crate::error::Exit;
 
@@ -24,7 +24,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct LogsArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
     /// Only this unit; may be repeated [default: the units of Kubernetes]
     #[arg(long, value_name = "UNIT")]
@@ -42,7 +42,7 @@ pub fn run(cx: &Cx<'_>, args: &LogsArgs) -> Result<Exit, CliError> {
     let LogsArgs { node, unit, lines, follow } = args;
     access::refuse_simulated(cx, "logs")?;
     access::refuse_json(cx, "logs")?;
-    let found = project::machine(&project::fleet(cx)?, node)?;
+    let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     let lines = lines.to_string();
     let mut journal = vec!["journalctl", "--no-pager", "--quiet", "--lines", &lines];
     let usual = units(&found);
@@ -54,7 +54,7 @@ pub fn run(cx: &Cx<'_>, args: &LogsArgs) -> Result<Exit, CliError> {
         journal.push("--follow");
     }
     let sudo = found.machine.ssh.sudo;
-    let mut argv = access::line(cx, &found)?;
+    let mut argv = access::prepare_ssh_argv(cx, &found)?;
     if sudo == Sudo::Password {
         // sudo asks for its password on a terminal.
         argv.insert(1, "-t".to_owned());

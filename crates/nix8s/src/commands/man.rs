@@ -4,11 +4,9 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
-use clap::CommandFactory;
 use clap_mangen::Man;
 
-use crate::commands::Cx;
-use crate::commands::cli::Cli;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -27,10 +25,9 @@ pub struct ManArgs {
     dir: Option<PathBuf>,
 }
 
-/// Prints or writes man pages.
-pub fn run(cx: &Cx<'_>, args: &ManArgs) -> Result<Exit, CliError> {
+/// Prints or writes the man pages of `command`.
+pub fn run(cx: &Cx<'_>, args: &ManArgs, mut command: clap::Command) -> Result<Exit, CliError> {
     let ManArgs { dir } = args;
-    let mut command = Cli::command();
     command.build();
     match dir {
         None => {

@@ -2,7 +2,7 @@
 
 use nix8s_core::monitoring;
 
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;

@@ -1,21 +1,20 @@
 //! `nix8s node`: shows, pauses, removes, replaces or reinstalls machines.
 
-pub mod again;
+mod again;
 mod approve;
 mod change;
 mod hardware;
 mod pause;
 mod show;
 
-pub use change::reported;
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_engine::state::overview::MachineOverview;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::known_clusters;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::known_clusters;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -65,7 +64,7 @@ Examples:
 #[command(after_help = LIST_EXAMPLES)]
 struct ListArgs {
     /// Only this cluster
-    #[arg(add = ArgValueCandidates::new(complete::remembered_clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
 }
 
@@ -91,9 +90,9 @@ pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
 fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     let ListArgs { cluster } = args;
     let mut overviews = Vec::new();
-    for cluster in known_clusters::clusters(cx, cluster.as_deref())? {
-        overviews.extend(cluster.overview()?);
-        state_dir::warn(cx, &cluster.state);
+    for cluster in known_clusters::open_clusters(cx, cluster.as_deref())? {
+        overviews.extend(cluster.read_overview()?);
+        state_dir::print_warnings(cx, &cluster.state);
     }
     if cx.out.format == Format::Json {
         let machines: Vec<_> = overviews
@@ -130,7 +129,7 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     if overviews.is_empty() {
-        known_clusters::nothing(cx);
+        known_clusters::print_no_state(cx);
         return Ok(Exit::Done);
     }
     let mut rows = Vec::new();

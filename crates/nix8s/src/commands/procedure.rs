@@ -32,14 +32,14 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::journal::Journal;
 use nix8s_engine::world::World;
 
-use crate::commands::Cx;
-use crate::commands::access;
 use crate::commands::control_planes;
-use crate::commands::environment;
-use crate::commands::real_time;
-use crate::commands::signal;
-use crate::commands::state_dir;
-use crate::commands::suggest;
+use crate::computer::real_time;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::report::names::natural;
@@ -55,7 +55,7 @@ fn find_control_plane(cluster: &Cluster, named: &str) -> Result<MachineName, Cli
     let is_named = |machine: &&Machine| machine.name.as_str() == named || machine.member.as_str() == named;
     cluster.managed_control_planes().find(is_named).map(|machine| machine.name.clone()).ok_or_else(|| {
         let names = cluster.managed_control_planes().map(|machine| machine.name.to_string()).collect();
-        suggest::unknown("control plane", named, names)
+        suggest::explain_unknown_name("control plane", named, names)
     })
 }
 
@@ -82,8 +82,8 @@ pub fn ask_machines<T>(
     state: &Arc<StateDir>,
     questions: impl AsyncFnOnce(&World) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
-    environment::runtime(cx.global)?.block_on(async {
-        questions(&environment::read_only(cx, cluster, state, Approval::default())?).await
+    environment::build_runtime(cx.global)?.block_on(async {
+        questions(&environment::open_read_only(cx, cluster, state, Approval::default())?).await
     })
 }
 
@@ -136,7 +136,7 @@ pub fn explain_no_answer(machine: &MachineName, why: &NoAnswer) -> CliError {
 
 fn describe_no_answer(why: &NoAnswer) -> String {
     match why {
-        NoAnswer::NotReached(error) => access::not_reached(error),
+        NoAnswer::NotReached(error) => access::explain_unreachable(error),
         NoAnswer::Failed(message) => message.clone(),
     }
 }
@@ -189,7 +189,7 @@ pub fn ensure_plan_is_unchanged(approved: &Plan, current: &Plan) -> Result<(), C
 /// Fails while a restore or a recovery is unfinished, for commands that change machines without a plan.
 pub fn ensure_none_is_unfinished(cluster: &Cluster, machines: &Machines) -> Result<(), CliError> {
     let probes = cluster.managed_control_planes().map(|machine| control_planes::probe(machines, machine));
-    let probes = real_time::wait(join_all(probes))?;
+    let probes = real_time::block_on(join_all(probes))?;
     let records = probes.iter().filter_map(|probe| probe.as_ref().ok()?.procedure.as_deref());
     let Some(record) = find_unfinished(&cluster.name, records) else { return Ok(()) };
     Err(CliError::new(
@@ -207,13 +207,13 @@ pub fn carry_out_plan(
     record: &ProcedureRecord,
     plan: Plan,
 ) -> Result<(), CliError> {
-    let screen = Screen::new(cx.out, environment::time(cx.global));
-    let mut stop = signal::stop(screen.teller())?;
+    let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
+    let mut stop = signal::stop_on_signal(screen.teller())?;
     let plan = Arc::new(plan);
-    let outcome = environment::runtime(cx.global)?.block_on(async {
-        let environment = environment::open(cx, cluster, state, Approval::default())?;
+    let outcome = environment::build_runtime(cx.global)?.block_on(async {
+        let environment = environment::open_for_changes(cx, cluster, state, Approval::default())?;
         let (world, ports) = (&environment.world, &environment.world.ports);
-        let unwritable = |error| state_dir::unreadable(state, error);
+        let unwritable = |error| state_dir::explain_io_error(state, error);
         let mut journal =
             Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).map_err(unwritable)?;
         let limits =
@@ -222,7 +222,7 @@ pub fn carry_out_plan(
         observer.hear(&Progress::CycleBegan { cycle: 1, plan: Arc::clone(&plan) });
         let outcome = execute(world, &mut journal, &plan, limits, &mut stop, &mut observer).await;
         environment.close().map_err(unwritable)?;
-        environment.check()?;
+        environment.check_safety_rules()?;
         outcome.map_err(unwritable)
     })?;
     if outcome.done == plan.steps.len() {

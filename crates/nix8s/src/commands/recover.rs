@@ -15,14 +15,14 @@ use nix8s_core::tool::backup::REPLACED;
 use nix8s_engine::observe::control_planes::read_log_end;
 use nix8s_engine::world::World;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::confirmation;
 use crate::commands::control_planes;
-use crate::commands::exclusive;
 use crate::commands::procedure;
-use crate::commands::project;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::confirmation;
+use crate::context::exclusive;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -43,7 +43,7 @@ If the command is interrupted, run it again: it continues where it stopped.";
 #[command(after_help = EXAMPLES)]
 pub struct RecoverArgs {
     /// The cluster
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: String,
     /// A control plane that is gone for good; may be repeated
     #[arg(long, value_name = "NODE")]
@@ -59,19 +59,19 @@ pub struct RecoverArgs {
 /// Recovers a cluster.
 pub fn run(cx: &Cx<'_>, args: &RecoverArgs) -> Result<Exit, CliError> {
     let RecoverArgs { cluster, lost, on, confirm } = args;
-    let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, Some(cluster))?;
     let name = &cluster.name;
     let (lost, on) = procedure::resolve_names(&cluster, lost, on.as_deref())?;
     let state = state_dir::open_to_read(cx, name)?;
-    control_planes::none_is_left_out(&cluster, &state_dir::history(&state)?, Some(Role::ControlPlane))?;
+    control_planes::none_is_left_out(&cluster, &state_dir::read_history(&state)?, Some(Role::ControlPlane))?;
     let plan = async |world: &World| survey_and_plan(world, &lost, on.as_ref()).await;
 
     let (survey, approved) = procedure::ask_machines(cx, &cluster, &state, plan)?;
     let preview = describe_recovery(&survey, &approved);
-    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), preview, "recovered")?;
+    confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), preview, "recovered")?;
     let state = state_dir::open_to_plan(cx, name, "recover")?;
     // No other computer changes a simulated cluster.
-    let _lease = (!cx.global.simulate).then(|| exclusive::hold(cx, &cluster, &state)).transpose()?;
+    let _lease = (!cx.global.simulate).then(|| exclusive::acquire_lease(cx, &cluster, &state)).transpose()?;
     // The quorum may have returned while nix8s waited for the user or for the lock.
     let (_, current) = procedure::ask_machines(cx, &cluster, &state, plan)?;
     procedure::ensure_plan_is_unchanged(&approved.plan, &current.plan)?;

@@ -19,13 +19,13 @@ use nix8s_sim::rehearse::tally;
 use nix8s_sim::rehearse::tally::Rehearsal;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::approval::ApprovalArgs;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::signal;
-use crate::commands::state_dir;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::approval::ApprovalArgs;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -54,7 +54,7 @@ with yes, and it is started again, up to ten times, if it ends too early.";
 #[command(after_help = EXAMPLES)]
 pub struct RehearseArgs {
     /// Only this cluster; needed with --node and --erase when there are several
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Number of runs; each has another seed, and so other faults
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
@@ -66,17 +66,17 @@ pub struct RehearseArgs {
 /// Runs a rehearsal, and prints the results.
 pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
     let RehearseArgs { cluster, runs, approval } = args;
-    let fleet = project::fleet(cx)?;
+    let fleet = project::load_fleet(cx)?;
     // The names of machines are only unique in their own cluster.
     let clusters = if approval.names_machines() {
-        vec![project::changing(&fleet, cluster.as_deref())?]
+        vec![project::select_cluster(&fleet, cluster.as_deref())?]
     } else {
-        project::reading(&fleet, cluster.as_deref())?
+        project::select_clusters(&fleet, cluster.as_deref())?
     };
     let faults = cx.global.faults.unwrap_or(Faults::Some);
     let seed = cx.global.seed.unwrap_or(environment::SEED);
-    let settings = Settings { runs: *runs, seed, faults: environment::level(faults) };
-    let stop = signal::stop(|_| {
+    let settings = Settings { runs: *runs, seed, faults: environment::to_fault_level(faults) };
+    let stop = signal::stop_on_signal(|_| {
         // A closed terminal must not prevent the rehearsal from stopping.
         let _ =
             std::io::Write::write_all(&mut std::io::stderr(), b"\nstopping; a rehearsal changes nothing\n");
@@ -113,18 +113,18 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
 /// The starting point of every run of a cluster.
 fn start(cx: &Cx<'_>, cluster: &Arc<Cluster>, approval: &ApprovalArgs) -> Result<Start, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let history = state_dir::history(&state)?;
-    let approval = approval.approval(cluster, &history, BTreeSet::new())?;
+    let history = state_dir::read_history(&state)?;
+    let approval = approval.build_approval(cluster, &history, BTreeSet::new())?;
     let seed = cx.global.seed.unwrap_or(environment::SEED);
     if !cx.global.simulate
-        && let Some(like) =
-            recorded::like(cluster, &*state, seed).map_err(|error| state_dir::unreadable(&state, error))?
+        && let Some(like) = recorded::like(cluster, &*state, seed)
+            .map_err(|error| state_dir::explain_io_error(&state, error))?
     {
         let Like { world, store, assumed } = like;
         let cluster = Arc::clone(cluster);
         return Ok(Start { cluster, approval, world: Some(world), store, assumed: Some(assumed) });
     }
-    let (kept, store) = environment::copied(cx.global, cluster, &state)?;
+    let (kept, store) = environment::copy_simulation(cx.global, cluster, &state)?;
     Ok(Start { cluster: Arc::clone(cluster), approval, world: kept, store, assumed: None })
 }
 
@@ -175,7 +175,7 @@ fn replay(cx: &Cx<'_>, cluster: &Cluster, approval: &ApprovalArgs, faults: Fault
         Faults::Some => "some",
         Faults::Many => "many",
     };
-    let _ = write!(command, "{} --faults {faults} --runs 1 --seed {seed} -v", approval.typed());
+    let _ = write!(command, "{} --faults {faults} --runs 1 --seed {seed} -v", approval.format_flags());
     command
 }
 

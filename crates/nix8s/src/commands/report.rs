@@ -10,20 +10,20 @@ use nix8s_core::model::ClusterName;
 use nix8s_engine::port::Store;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::approval::ApprovalArgs;
-use crate::commands::complete;
-use crate::commands::known_clusters;
-use crate::commands::known_clusters::RecordedCluster;
-use crate::commands::plan;
-use crate::commands::plan::PlannedCluster;
-use crate::commands::sources;
-use crate::commands::state_dir;
-use crate::commands::suggest;
-use crate::commands::user_file;
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::approval::ApprovalArgs;
+use crate::context::complete;
+use crate::context::known_clusters;
+use crate::context::known_clusters::RecordedCluster;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::plan;
+use crate::operations::plan::PlannedCluster;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::report::history;
@@ -46,10 +46,10 @@ The page is one file without scripts, and readable on a phone.";
 #[command(after_help = EXAMPLES)]
 pub struct ReportArgs {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::remembered_clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
     /// Only this run: its id as in `events -o json`, or `last`
-    #[arg(long, value_name = "RUN", add = ArgValueCandidates::new(complete::runs))]
+    #[arg(long, value_name = "RUN", add = ArgValueCandidates::new(complete::list_runs))]
     run: Option<String>,
     /// Write to this file instead of stdout
     #[arg(long, value_name = "FILE")]
@@ -60,22 +60,22 @@ pub struct ReportArgs {
 pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
     let ReportArgs { cluster, run, out } = args;
     let Some(remembered) = only(cx, cluster.as_deref())? else {
-        known_clusters::nothing(cx);
+        known_clusters::print_no_state(cx);
         return Err(CliError::new(ErrorKind::NotKnownYet, "there is nothing to report yet"));
     };
-    let Some(overview) = remembered.overview()? else {
+    let Some(overview) = remembered.read_overview()? else {
         let message = format!("{} has not been checked yet", remembered.name);
         return Err(CliError::new(ErrorKind::NotKnownYet, message));
     };
     let events =
-        remembered.state.events().map_err(|error| state_dir::unreadable(&remembered.state, error))?;
+        remembered.state.events().map_err(|error| state_dir::explain_io_error(&remembered.state, error))?;
     let is_under_way = remembered.is_worked_on();
     let runs = if is_under_way { history::under_way(&events, overview.at) } else { history::runs(&events) };
     let runs = chosen(runs, run.as_deref())?;
     let configured = configured(cx, &remembered.name);
     let planned: Option<(Arc<Cluster>, PlannedCluster)> = match configured {
         Some(cluster) if cx.global.simulate => {
-            let planned = plan::made(cx, &cluster, &ApprovalArgs::default())?;
+            let planned = plan::plan_with_flags(cx, &cluster, &ApprovalArgs::default())?;
             Some((cluster, planned))
         }
         Some(_) | None => None,
@@ -104,7 +104,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
     match out.as_ref().filter(|path| path.as_os_str() != "-") {
         None => cx.out.data(&text),
         Some(path) => {
-            user_file::output(path, &text)?;
+            user_file::write_output(path, &text)?;
             if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
                 cx.out.say(&format!("Wrote {}: open it in a browser.", path.display()));
             }
@@ -115,7 +115,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
 
 /// The named cluster, or the only one with state.
 fn only(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<RecordedCluster>, CliError> {
-    let mut clusters = known_clusters::clusters(cx, name)?;
+    let mut clusters = known_clusters::open_clusters(cx, name)?;
     if clusters.len() > 1 {
         let names: Vec<String> = clusters.iter().map(|cluster| cluster.name.to_string()).collect();
         return Err(CliError::new(
@@ -139,7 +139,7 @@ fn chosen(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
             Some(run) => Ok(vec![run.clone()]),
             None => {
                 let ids = runs.into_iter().filter(|run| !run.is_between).map(|run| run.id).collect();
-                Err(suggest::unknown_among("run", id, ids, &["last".to_owned()]))
+                Err(suggest::explain_unknown_name_among("run", id, ids, &["last".to_owned()]))
             }
         },
     }
@@ -147,7 +147,7 @@ fn chosen(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
 
 /// The cluster's configuration, if it can be read: a report is possible without it.
 fn configured(cx: &Cx<'_>, name: &ClusterName) -> Option<Arc<Cluster>> {
-    let sources = sources::read(cx).ok()?;
+    let sources = sources::read_sources(cx).ok()?;
     let fleet = input::load(&sources).fleet?;
     fleet.clusters.values().find(|cluster| cluster.name == *name).cloned()
 }

@@ -25,26 +25,26 @@ use nix8s_engine::real::Machines;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::world::World;
 
-use crate::commands::Cx;
-use crate::commands::access;
 use crate::commands::backup::Opened;
 use crate::commands::backup::open;
 use crate::commands::certs::trust;
-use crate::commands::complete;
-use crate::commands::confirmation;
 use crate::commands::control_planes;
-use crate::commands::environment;
-use crate::commands::exclusive;
-use crate::commands::kubeconfig;
-use crate::commands::node::again;
 use crate::commands::procedure;
-use crate::commands::project;
-use crate::commands::real_time;
 use crate::commands::secrets;
-use crate::commands::state_dir;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::confirmation;
+use crate::context::environment;
+use crate::context::exclusive;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::kubeconfig;
+use crate::operations::requests;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -61,7 +61,7 @@ it continues where it stopped.";
 #[command(after_help = EXAMPLES)]
 pub struct RestoreArgs {
     /// The cluster
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: String,
     /// A file, a name from `backup list`, or `newest`
     #[arg(long, value_name = "BACKUP")]
@@ -84,10 +84,10 @@ pub struct RestoreArgs {
 pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     let RestoreArgs { cluster, from, on, lost, other_cluster, confirm } = args;
     access::refuse_simulated(cx, "restore")?;
-    let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, Some(cluster))?;
     let (lost, on) = procedure::resolve_names(&cluster, lost, on.as_deref())?;
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let history = state_dir::history(&state)?;
+    let history = state_dir::read_history(&state)?;
     control_planes::none_is_left_out(&cluster, &history, Some(Role::ControlPlane))?;
     let opened = open(cx, &cluster, from, None)?;
     // Another directory or another computer must be able to finish the restore, when `newest` may mean another backup.
@@ -107,7 +107,7 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
 
     let survey = procedure::ask_machines(cx, &cluster, &state, take_survey)?;
     let approved = plan(&survey, Vec::new());
-    let machines = environment::machines(cx, &cluster)?;
+    let machines = environment::connect_machines(cx, &cluster)?;
     let first = &approved.record.on;
     check::ensure_backup_fits(&opened, &cluster, &survey, first)?;
     procedure::ask_machines(cx, &cluster, &state, async |world| {
@@ -124,10 +124,10 @@ pub fn run(cx: &Cx<'_>, args: &RestoreArgs) -> Result<Exit, CliError> {
     check::has_its_keys(&opened, &machines, &survey.present)?;
     let mut lines = preview::lines(&opened, &cluster, &machines, &survey, &approved.record);
     lines.extend(procedure::warn_about_lost(&lost));
-    confirmation::by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
+    confirmation::confirm_by_name(cx.out, cluster.name.as_str(), confirm.as_deref(), lines, "restored")?;
 
     let state = state_dir::open_to_plan(cx, &cluster.name, "restore")?;
-    let lease = exclusive::hold(cx, &cluster, &state)?;
+    let lease = exclusive::acquire_lease(cx, &cluster, &state)?;
     let there = control_planes::skip_lost_machines(&cluster, &lost);
     let mut switches = Vec::new();
     if approved.record.stage == ProcedureStage::Begun {
@@ -173,10 +173,10 @@ fn send(
     machine: &Machine,
 ) -> Result<(), CliError> {
     let (plain, digest) = opened.plain()?;
-    let copy = || match real_time::wait(machines.send(machine, &plain, &digest, ARCHIVE))? {
+    let copy = || match real_time::block_on(machines.send(machine, &plain, &digest, ARCHIVE))? {
         Ok(output) if output.status == 0 => Ok(()),
         Ok(output) => Err(not_sent(machine, output.stderr.trim())),
-        Err(error) => Err(not_sent(machine, &access::not_reached(&error))),
+        Err(error) => Err(not_sent(machine, &access::explain_unreachable(&error))),
     };
     // A cluster that still has data is stopped only for a backup that this machine can restore. Trying it
     // removes it there.
@@ -197,10 +197,10 @@ fn spread_authorities(
     restored: &Machine,
 ) -> Result<(), CliError> {
     let Some(trust) = trust::of(cluster, machines, restored)? else { return Ok(()) };
-    let workers = trust::workers_without(&trust, cluster, machines, &state_dir::history(state)?)?;
+    let workers = trust::workers_without(&trust, cluster, machines, &state_dir::read_history(state)?)?;
     let orders = workers.into_iter().map(|machine| What::Renew { machine });
-    again::note(state, Timestamp::now(), "restore", orders.collect())?;
-    kubeconfig::renew(cx, cluster, state)
+    requests::record_events(state, Timestamp::now(), "restore", orders.collect())?;
+    kubeconfig::renew_kubeconfig(cx, cluster, state)
 }
 
 fn not_sent(machine: &Machine, why: &str) -> CliError {

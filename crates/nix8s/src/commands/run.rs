@@ -30,32 +30,33 @@ use notify::RecommendedWatcher;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::approval;
-use crate::commands::approval::ApprovalArgs;
-use crate::commands::changed;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::pxe::reports::Current;
-use crate::commands::signal;
-use crate::commands::site;
-use crate::commands::sources;
-use crate::commands::state_dir;
-use crate::commands::suggest;
-use crate::commands::systems;
-use crate::commands::unit;
-use crate::commands::watcher;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::approval;
+use crate::context::approval::ApprovalArgs;
+use crate::context::changed;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::netboot::reports::Current;
+use crate::report::failure;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
 use crate::serve::board::Board;
 use crate::serve::board::BoardObserver;
 use crate::serve::board::Shared;
 use crate::serve::http;
+use crate::serve::site;
 use crate::serve::systemd;
+use crate::serve::unit;
+use crate::serve::watcher;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -72,7 +73,7 @@ when its files change; if it has errors, they are reported, and the previous one
 #[command(after_help = EXAMPLES)]
 pub struct RunArgs {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Serve HTTP on ADDRESS:PORT: readable by everyone who can connect, and without secrets
     #[arg(long, value_name = "ADDR")]
@@ -110,14 +111,14 @@ const MISSING: Duration = Duration::from_secs(10);
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     let RunArgs { cluster, listen, unit } = args;
     refuse(cx)?;
-    let fleet = project::fleet(cx)?;
-    let wanted = project::changing(&fleet, cluster.as_deref())?;
+    let fleet = project::load_fleet(cx)?;
+    let wanted = project::select_cluster(&fleet, cluster.as_deref())?;
     if *unit {
-        cx.out.data(&unit::text(wanted.name.as_str(), Vec::new(), systemd::unit)?);
+        cx.out.data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::unit)?);
         return Ok(Exit::Done);
     }
     let state = state_dir::open_to_plan(cx, &wanted.name, "run")?;
-    systems::prepare(cx, &wanted, &state_dir::history(&state)?)?;
+    systems::prepare_systems(cx, &wanted, &state_dir::read_history(&state)?)?;
     let patience = wanted.reconciler.timeout + PATIENCE;
     let board = Shared::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
     let keeper = Keeper {
@@ -125,7 +126,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
         state: &state,
         board,
         caller: Caller::new(),
-        fleet: site::current(&fleet),
+        fleet: site::share_fleet(&fleet),
         settled: Mutex::default(),
         configured: Mutex::default(),
         missing: Mutex::default(),
@@ -133,19 +134,19 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     if let Some(at) = listen {
         let served = http::Served { board: keeper.board.clone(), state: Arc::clone(&state) };
         let (board, more) = (Some(keeper.board.clone()), http::router(served));
-        let site = site::serve(cx, site::listen(*at)?, &keeper.fleet, board, more)?;
+        let site = site::serve_site(cx, site::bind_address(*at)?, &keeper.fleet, board, more)?;
         cx.out.say(&format!("Listening on http://{}: /metrics, /healthz, /readyz.", site.at));
-        cx.out.say(&site.says());
+        cx.out.say(&site.describe_access());
     }
     // The watch starts before the configuration is read again, so that no change is missed.
-    let mut _watcher = keeper.watch(sources::files(cx)?)?;
-    let screen = Screen::new(cx.out, environment::time(cx.global));
-    let mut stop = signal::stop(screen.teller())?;
+    let mut _watcher = keeper.watch(sources::list_files(cx)?)?;
+    let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
+    let mut stop = signal::stop_on_signal(screen.teller())?;
     systemd::ready(&keeper.board);
-    let runtime = environment::runtime(cx.global)?;
+    let runtime = environment::build_runtime(cx.global)?;
     let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, keeper.caller.listen());
     loop {
-        if let Ok(configured) = changed::resolved(cx, &cluster.name) {
+        if let Ok(configured) = changed::resolve_cluster_config(cx, &cluster.name) {
             *keeper.configured.lock().unwrap_or_else(PoisonError::into_inner) = configured;
         }
         // The receiver is created before the configuration is read: a change in between causes another read.
@@ -155,7 +156,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
             LoopEnd::Stopped => return Ok(Exit::Done),
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
-                match sources::files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {
+                match sources::list_files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {
                     _watcher = now;
                     keeper.again(&cluster)
                 }) {
@@ -179,7 +180,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
                             continue;
                         }
                         screen.aside(|| {
-                            super::report(cx.out, &error);
+                            failure::print_error(cx.out, &error);
                             cx.out.say("The previous configuration stays in use until this is fixed.");
                         });
                     }
@@ -215,10 +216,10 @@ impl Keeper<'_> {
         stop: &mut Stop,
     ) -> Result<LoopEnd, CliError> {
         let none = ApprovalArgs::default();
-        let mut history = state_dir::history(self.state)?;
+        let mut history = state_dir::read_history(self.state)?;
         // A request may be an approval. It is recorded with the first observation.
         let pending = marker::pending(&**self.state, cluster, &history);
-        for what in pending.map_err(|error| state_dir::unreadable(self.state, error))? {
+        for what in pending.map_err(|error| state_dir::explain_io_error(self.state, error))? {
             history.apply(&Event {
                 v: EVENT_VERSION,
                 at: Timestamp::now(),
@@ -227,9 +228,10 @@ impl Keeper<'_> {
                 what,
             });
         }
-        let approval = none.approval(cluster, &history, approval::denied(policy, &none, &history))?;
-        let environment = environment::open(self.cx, cluster, self.state, approval)?;
-        let watched = sources::directory(self.cx)
+        let approval =
+            none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
+        let environment = environment::open_for_changes(self.cx, cluster, self.state, approval)?;
+        let watched = sources::find_project_directory(self.cx)
             .map(|directory| watcher::watch_paths(&directory, cluster, &self.caller));
         let _watcher = watched.map_err(|error| {
             CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
@@ -239,9 +241,9 @@ impl Keeper<'_> {
         let mut also = systemd::SystemdObserver(&mut shown);
         let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
         let kept = keep(&environment.world, wake, stop, &mut listener).await;
-        environment.check()?;
+        environment.check_safety_rules()?;
         kept.map_err(|error| {
-            let fix = state_dir::no_room(&error).unwrap_or("Fix the cause.");
+            let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");
             CliError::new(
                 ErrorKind::File,
                 format!("could not record the completed steps in {}", self.state.root().display()),
@@ -253,8 +255,8 @@ impl Keeper<'_> {
 
     /// Watches these files of the configuration, and what belongs to them.
     fn watch(&self, files: Vec<PathBuf>) -> Result<RecommendedWatcher, CliError> {
-        let files: Vec<PathBuf> = files.into_iter().chain(systems::lock(self.cx)).collect();
-        watcher::watch(&files, self.state.root(), &self.caller)
+        let files: Vec<PathBuf> = files.into_iter().chain(systems::find_lock_file(self.cx)).collect();
+        watcher::watch_config(&files, self.state.root(), &self.caller)
     }
 
     /// Writes a heartbeat file after each observation, for users and for monitoring without HTTP. If the cluster has
@@ -263,7 +265,7 @@ impl Keeper<'_> {
         let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
         if board.is_converged() && settled.replace(board.reloads) != Some(board.reloads) {
             let configured = self.configured.lock().unwrap_or_else(PoisonError::into_inner);
-            changed::keep(self.cx, &configured, self.state);
+            changed::save_converged_config(self.cx, &configured, self.state);
         }
         let sign = json!({
             "schema": 1,
@@ -289,20 +291,23 @@ impl Keeper<'_> {
 
     /// Reads the configuration again; `None` if machines are missing in it that may still be written.
     fn again(&self, before: &Cluster) -> Result<Option<(Arc<Cluster>, Policy)>, CliError> {
-        let fleet = project::fleet(self.cx)?;
+        let fleet = project::load_fleet(self.cx)?;
         let found = fleet.clusters.values().find(|cluster| cluster.name == before.name);
         let Some(found) = found else {
             let message = format!("{} is no longer in the configuration", before.name);
             let error = CliError::new(ErrorKind::Configuration, message)
                 .hint(format!("The cluster keeps running. To remove it: `nix8s destroy {}`.", before.name));
-            return Err(suggest::with_names(error, fleet.clusters.keys().map(ToString::to_string).collect()));
+            return Err(suggest::add_known_names(
+                error,
+                fleet.clusters.keys().map(ToString::to_string).collect(),
+            ));
         };
         let missing = before.machines.keys().filter(|name| !found.machines.contains_key(*name)).cloned();
         let mut known = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
         if !are_removed(&mut known, missing.collect(), Instant::now()) {
             return Ok(None);
         }
-        systems::prepare(self.cx, found, &state_dir::history(self.state)?)?;
+        systems::prepare_systems(self.cx, found, &state_dir::read_history(self.state)?)?;
         let taken = (Arc::clone(found), fleet.policy);
         *self.fleet.lock().unwrap_or_else(PoisonError::into_inner) = fleet;
         Ok(Some(taken))

@@ -17,12 +17,12 @@ use nix8s_sim::world::World;
 use nix8s_sim::world::equipment::Quirk;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::project::ConfiguredMachine;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::project::ConfiguredMachine;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -133,7 +133,7 @@ impl Difference {
 #[derive(Debug, clap::Args)]
 struct On {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
 
@@ -168,10 +168,11 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
             .hint(format!("`nix8s apply {} --simulate` creates and installs them.", cluster.name)));
     }
     let state = state_dir::open_to_plan(cx, &cluster.name, "simulate")?;
-    let text = environment::runtime(cx.global)?.block_on(async {
-        let environment = environment::open(cx, &cluster, &Arc::clone(&state), Approval::default())?;
-        let text = environment.alter(|world| happen(world, happens, &name)).unwrap_or_default();
-        environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
+    let text = environment::build_runtime(cx.global)?.block_on(async {
+        let environment =
+            environment::open_for_changes(cx, &cluster, &Arc::clone(&state), Approval::default())?;
+        let text = environment.alter_simulation(|world| happen(world, happens, &name)).unwrap_or_default();
+        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
         Ok::<_, CliError>(text)
     })?;
     match cx.out.format {
@@ -188,13 +189,13 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
 
 /// A configured machine, or one that has left the configuration and still exists, which cannot be replaced.
 fn meant(cx: &Cx<'_>, node: &str, is_replaced: bool) -> Result<(Arc<Cluster>, MachineName), CliError> {
-    let fleet = project::fleet(cx)?;
-    let unknown = match project::machine(&fleet, node) {
+    let fleet = project::load_fleet(cx)?;
+    let unknown = match project::find_machine(&fleet, node) {
         Ok(ConfiguredMachine { cluster, machine }) => return Ok((cluster, machine.name.clone())),
         Err(error) => error,
     };
     for cluster in fleet.clusters.values().filter(|_| !is_replaced) {
-        let history = state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+        let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
         let is_meant = |name: &&MachineName| {
             name.as_str() == node || *name.as_str() == format!("{}-{node}", cluster.name)
         };

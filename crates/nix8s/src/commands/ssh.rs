@@ -5,10 +5,10 @@ use std::io::IsTerminal;
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::tool::ssh;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::project;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
 
@@ -26,7 +26,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct SshArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
     /// A program and its arguments, or one argument: a line for a shell. Without it, an interactive shell
     #[arg(last = true, value_name = "CMD")]
@@ -38,13 +38,13 @@ pub fn run(cx: &Cx<'_>, args: &SshArgs) -> Result<Exit, CliError> {
     let SshArgs { node, command } = args;
     access::refuse_simulated(cx, "ssh")?;
     access::refuse_json(cx, "ssh")?;
-    let found = project::machine(&project::fleet(cx)?, node)?;
-    let mut argv = access::line(cx, &found)?;
+    let found = project::find_machine(&project::load_fleet(cx)?, node)?;
+    let mut argv = access::prepare_ssh_argv(cx, &found)?;
     if !command.is_empty() {
         if std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
             argv.insert(1, "-t".to_owned());
         }
-        argv.push(ssh::shell(access::program(command)));
+        argv.push(ssh::shell(access::build_argv(command)));
     }
     Err(access::become_program(&argv))
 }

@@ -8,10 +8,11 @@ use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Severity;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::sources;
-use crate::commands::systems;
-use crate::commands::user_file;
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::project::mention_unchecked;
+use crate::context::sources;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -50,10 +51,10 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
         );
     }
     let sources = sources::read_and_report(cx)?;
-    let loaded = match systems::made_of(cx) {
+    let loaded = match systems::find_source_directory(cx) {
         None => input::load(&sources),
         Some(project) => {
-            input::load_in_project(&sources, |path| user_file::in_project(&project, path).exists())
+            input::load_in_project(&sources, |path| user_file::resolve_in_project(&project, path).exists())
         }
     };
     let problems = &loaded.diagnostics;
@@ -84,13 +85,6 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
         }
     }
     Ok(if loaded.fleet.is_some() { Exit::Done } else { Exit::Configuration })
-}
-
-/// Says that neither Nix nor Helm has seen the configuration, so that a success does not promise too much.
-pub fn mention_unchecked(cx: &Cx<'_>) {
-    if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say("Not checked: NixOS systems, charts and manifests. Run `nix8s validate --full`.");
-    }
 }
 
 fn document(fleet: Option<&Fleet>, problems: &[Diagnostic]) -> serde_json::Value {

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;

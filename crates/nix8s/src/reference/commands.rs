@@ -7,7 +7,7 @@ use clap::Command;
 use clap::CommandFactory;
 
 use super::cell;
-use crate::commands::cli::Cli;
+use crate::cli::arguments::Cli;
 
 pub fn page() -> String {
     let mut command = Cli::command();

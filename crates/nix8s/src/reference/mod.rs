@@ -16,7 +16,7 @@ use snapbox::Data;
 use snapbox::assert::DEFAULT_ACTION_ENV;
 use snapbox::data::DataFormat;
 
-use crate::commands::cli::Cli;
+use crate::cli::arguments::Cli;
 
 /// The text below the heading of each page.
 const MADE: &str = "This page is made from the code of nix8s. `nix8s explain` says the same offline.";

@@ -4,6 +4,7 @@ pub mod change;
 pub mod changed;
 pub mod diagnostic;
 pub mod event;
+pub mod failure;
 pub mod findings;
 pub mod gates;
 pub mod graph;

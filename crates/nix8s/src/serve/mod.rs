@@ -1,10 +1,13 @@
-//! The state of `nix8s run` for monitoring and systemd, and logins for its page.
+//! The long-running services: the web page, metrics, the boot server, and their systemd units.
 
 pub mod board;
+pub mod boot_server;
 pub mod http;
 pub mod login;
 pub mod metrics;
+pub mod site;
 pub mod systemd;
-
 #[cfg(test)]
 mod tests;
+pub mod unit;
+pub mod watcher;

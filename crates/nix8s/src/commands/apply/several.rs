@@ -9,15 +9,16 @@ use serde_json::json;
 
 use super::ApplyArgs;
 use super::Job;
-use super::carry_out;
-use super::ended;
-use crate::commands::Cx;
-use crate::commands::confirmation;
-use crate::commands::confirmation::Approver;
-use crate::commands::plan;
+use crate::context::Cx;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::operations::apply::choose_exit_code;
+use crate::operations::apply::converge_cluster;
+use crate::operations::plan;
 use crate::output::Format;
+use crate::report::failure;
 use crate::report::json as document;
 use crate::report::plan::View;
 use crate::report::plans::render;
@@ -33,7 +34,7 @@ pub fn run(
     let mut gravest = Exit::Done;
     let mut note = |outcome: Result<Exit, CliError>| {
         let exit = outcome.unwrap_or_else(|error| {
-            crate::commands::report(cx.out, &error);
+            failure::print_error(cx.out, &error);
             error.kind.exit()
         });
         gravest = gravest.graver(exit);
@@ -52,8 +53,8 @@ pub fn run(
         Approver::Person | Approver::NoTerminal => agreed(cx, &mut jobs, asked)?,
     };
     for Job { cluster, state, approval } in jobs {
-        let outcome = carry_out(cx, &cluster, &state, approval, asked, covered);
-        if note(outcome.and_then(|report| ended(&report, asked, &cluster))) == Exit::Interrupted {
+        let outcome = converge_cluster(cx, &cluster, &state, approval, asked, covered);
+        if note(outcome.and_then(|report| choose_exit_code(&report, asked, &cluster))) == Exit::Interrupted {
             break;
         }
     }
@@ -62,7 +63,9 @@ pub fn run(
 
 /// Shows all plans and asks once. The answer approves their highest risk, and the number of machines that they affect.
 fn agreed(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<Option<Risk>, CliError> {
-    let plans = plan::each(cx, jobs, |cx, job| plan::under(cx, &job.cluster, &job.approval))?;
+    let plans = plan::plan_in_parallel(cx, jobs, |cx, job| {
+        plan::plan_with_approval(cx, &job.cluster, &job.approval)
+    })?;
     let views: Vec<View<'_>> =
         jobs.iter().zip(&plans).map(|(job, planned)| planned.view(&job.cluster)).collect();
     match cx.out.format {
@@ -76,7 +79,7 @@ fn agreed(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<Option<Risk>
     }
     let steps = || plans.iter().flat_map(|planned| planned.plan.steps.iter().chain(&planned.forecast));
     let Some(risk) = steps().map(|step| step.risk).max() else { return Ok(None) };
-    confirmation::agreed(cx.out, asked, risk, confirmation::BY_POLICY)?;
+    confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
     for (job, planned) in jobs.iter_mut().zip(&plans) {
         job.approval.max_affected = planned.over_limit.or(job.approval.max_affected);
     }

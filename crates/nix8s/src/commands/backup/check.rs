@@ -11,12 +11,12 @@ use serde_json::json;
 use super::Of;
 use super::find;
 use super::record;
-use crate::commands::Cx;
-use crate::commands::access::output_of;
-use crate::commands::askpass;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::real_time;
+use crate::computer::askpass;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access::run_for_output;
+use crate::context::environment;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -43,18 +43,18 @@ pub struct CheckArgs {
 /// Checks a backup.
 pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let CheckArgs { of, from } = args;
-    let cluster = project::changing(&project::fleet(cx)?, of.cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
     let opened = find::open(cx, &cluster, from, record::last(cx, &cluster)?.as_ref())?;
     let (plain, digest) = opened.plain()?;
-    askpass::ask(cx.global)?;
-    let machines = environment::machines(cx, &cluster)?;
+    askpass::ask_sudo_password(cx.global)?;
+    let machines = environment::connect_machines(cx, &cluster)?;
     let mut why = Vec::new();
     for machine in cluster.managed_control_planes() {
-        let outcome = real_time::wait(async {
+        let outcome = real_time::block_on(async {
             let sent = machines.send(machine, &plain, &digest, ARCHIVE).await;
             match sent {
                 Ok(output) if output.status == 0 => {
-                    output_of(&machines, &check(machine)).await.map(|(reported, _)| reported)
+                    run_for_output(&machines, &check(machine)).await.map(|(reported, _)| reported)
                 }
                 Ok(output) => Err(output.stderr),
                 Err(error) => Err(error.to_string()),

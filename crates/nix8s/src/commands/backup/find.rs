@@ -11,17 +11,17 @@ use jiff::Timestamp;
 use nix8s_core::backup;
 use nix8s_core::backup::LastBackup;
 use nix8s_core::model::Cluster;
-
-use super::place;
-use crate::commands::Cx;
-use crate::commands::identity;
-use crate::commands::state_dir;
-use crate::commands::suggest;
-use crate::commands::vault;
-use crate::error::CliError;
-use crate::error::ErrorKind;
 use nix8s_node::archive;
 use nix8s_node::archive::BackupContent;
+
+use super::place;
+use crate::computer::identity;
+use crate::context::Cx;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::context::vault::age;
+use crate::error::CliError;
+use crate::error::ErrorKind;
 
 /// A backup, with its places.
 pub struct Found {
@@ -115,7 +115,7 @@ pub fn open(
                 format!("there is no file {from}, and no stored backup"),
             ));
         }
-        return Err(suggest::unknown("backup", from, names));
+        return Err(suggest::explain_unknown_name("backup", from, names));
     };
     for error in silent.iter().filter(|_| from == NEWEST) {
         cx.out.say(&format!("warning: there may be a newer backup than {}: {error}", one.name));
@@ -144,7 +144,7 @@ fn open_copy(
         return Ok(Opened { held: read(&file)?, name, file, _fetched: None });
     }
     cx.out.say(&format!("fetching {name} from {place}"));
-    let work = state_dir::state_base(cx.global)?.join(format!("{}.backups", cluster.name));
+    let work = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
     nix8s_engine::state::file::make_directory(&work).map_err(|error| unreadable(&work, error))?;
     let file = work.join(format!(".{name}.fetched"));
     let fetched = Fetched(file.clone());
@@ -165,18 +165,22 @@ fn unreadable(path: &Path, error: io::Error) -> CliError {
 
 /// Decrypts a file with the local identity.
 fn decrypted(path: &Path) -> Result<impl io::Read + use<>, CliError> {
-    let Some(identity) = identity::there() else {
+    let Some(identity) = identity::find_identity_file() else {
         let message = format!("{} is encrypted, and this computer has no age identity", path.display());
-        return Err(CliError::new(ErrorKind::Secrets, message).hint(identity::copy_hint()));
+        return Err(CliError::new(ErrorKind::Secrets, message).hint(identity::suggest_copying_identity()));
     };
-    let mut keys = vault::age::identities(&identity)?;
+    let mut keys = age::read_identities(&identity)?;
     // In `operator exec`, that one is the operator's. Earlier backups are only for the user's.
-    keys.extend(identity::usual().and_then(|usual| vault::age::identities(&usual).ok()).unwrap_or_default());
+    keys.extend(
+        identity::find_default_identity_file()
+            .and_then(|usual| age::read_identities(&usual).ok())
+            .unwrap_or_default(),
+    );
     let file = File::open(path).map_err(|error| unreadable(path, error))?;
     archive::decrypted(file, &keys).map_err(|error| {
         unreadable(path, error)
             .hint("It is no backup, is damaged, or was encrypted for others.")
-            .hint(identity::copy_hint())
+            .hint(identity::suggest_copying_identity())
     })
 }
 

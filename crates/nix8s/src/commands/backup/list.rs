@@ -8,8 +8,8 @@ use serde_json::json;
 use super::Of;
 use super::find;
 use super::record;
-use crate::commands::Cx;
-use crate::commands::project;
+use crate::context::Cx;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -31,7 +31,7 @@ pub struct ListArgs {
 
 /// Lists the backups.
 pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
-    let cluster = project::changing(&project::fleet(cx)?, args.of.cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, args.of.cluster.as_deref())?;
     let (all, silent) = find::all(cx, &cluster)?;
     let now = Timestamp::now();
     let checked = record::last(cx, &cluster)?.and_then(|last| last.checked);

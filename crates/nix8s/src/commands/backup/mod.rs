@@ -10,11 +10,12 @@ mod show;
 
 use clap_complete::engine::ArgValueCandidates;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
 use crate::error::CliError;
 use crate::error::Exit;
+
 pub use find::Opened;
 pub use find::open;
 pub use record::last;
@@ -49,7 +50,7 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 struct Of {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }
 

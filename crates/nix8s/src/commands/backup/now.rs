@@ -19,28 +19,28 @@ use nix8s_core::tool::last_lines;
 use nix8s_engine::port::Exec;
 use nix8s_engine::real::Machines;
 use nix8s_engine::state::file;
+use nix8s_node::archive;
 
 use super::Of;
 use super::find;
 use super::place;
 use super::place::BackupPlace;
 use super::record;
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::askpass;
-use crate::commands::changed;
 use crate::commands::control_planes;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::real_time;
-use crate::commands::state_dir;
-use crate::commands::vault;
+use crate::computer::askpass;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::changed;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
+use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::output::Format;
 use crate::report::words::sentence_list;
-use nix8s_node::archive;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,11 +63,11 @@ pub struct NowArgs {
 /// Makes a backup.
 pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     let NowArgs { of, from } = args;
-    let fleet = project::fleet(cx)?;
-    let cluster = project::changing(&fleet, of.cluster.as_deref())?;
+    let fleet = project::load_fleet(cx)?;
+    let cluster = project::select_cluster(&fleet, of.cluster.as_deref())?;
     let candidates: Vec<&Machine> = match from {
         Some(name) => {
-            let name = &project::machine(&fleet, name)?.machine.name;
+            let name = &project::find_machine(&fleet, name)?.machine.name;
             cluster.control_planes().map(AsRef::as_ref).filter(|machine| machine.name == *name).collect()
         }
         None => cluster.managed_control_planes().collect(),
@@ -77,11 +77,11 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::Usage, message));
     }
     let places = place::all(cx, &cluster)?;
-    let vault = vault::open(cx, &cluster)?;
-    let recipients = vault.readers()?;
-    let configuration = changed::resolved(cx, &cluster.name)?;
-    askpass::ask(cx.global)?;
-    let machines = environment::machines(cx, &cluster)?;
+    let vault = vault::open_vault(cx, &cluster)?;
+    let recipients = vault.list_readers()?;
+    let configuration = changed::resolve_cluster_config(cx, &cluster.name)?;
+    askpass::ask_sudo_password(cx.global)?;
+    let machines = environment::connect_machines(cx, &cluster)?;
     let wanted = |machine: &Machine| BackupRequest {
         cluster: cluster.name.clone(),
         machine: machine.name.clone(),
@@ -93,7 +93,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
     let part = Part::new(cx, &cluster, at)?;
     let uid = taken(&machines, &current_first(&machines, candidates)?, wanted, &part.0)?;
     // For a service that only makes backups, the digest has to be enough.
-    if vault.own_recipients()?.iter().any(|own| recipients.contains(own)) {
+    if vault.list_own_recipients()?.iter().any(|own| recipients.contains(own)) {
         find::read(&part.0)?;
     }
     let name = backup::name(&cluster.name, at, uid.as_deref());
@@ -138,7 +138,7 @@ struct Part(PathBuf);
 
 impl Part {
     fn new(cx: &Cx<'_>, cluster: &Cluster, at: Timestamp) -> Result<Self, CliError> {
-        let directory = state_dir::state_base(cx.global)?.join(format!("{}.backups", cluster.name));
+        let directory = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
         file::make_directory(&directory).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not create {}", directory.display())).because(error)
         })?;
@@ -161,8 +161,9 @@ fn current_first<'c>(
     if candidates.len() == 1 {
         return Ok(candidates);
     }
-    let probes =
-        real_time::wait(join_all(candidates.iter().map(|machine| control_planes::probe(machines, machine))))?;
+    let probes = real_time::block_on(join_all(
+        candidates.iter().map(|machine| control_planes::probe(machines, machine)),
+    ))?;
     let mut all: Vec<_> = candidates.into_iter().zip(probes).collect();
     all.sort_by_key(|(machine, probe)| {
         let members = probe.as_ref().ok().and_then(|probe| probe.etcd.as_deref());
@@ -182,8 +183,9 @@ fn taken(
     let mut why = Vec::new();
     for machine in candidates {
         let command = take(machine, &wanted(machine), &into.display().to_string());
-        let outcome =
-            real_time::wait(async { tokio::time::timeout(command.timeout, machines.run(&command)).await });
+        let outcome = real_time::block_on(async {
+            tokio::time::timeout(command.timeout, machines.run(&command)).await
+        });
         let reported = match outcome? {
             Ok(Ok(output)) if output.status == 0 => {
                 let arrived = archive::digest(into).map_err(|error| {
@@ -195,7 +197,7 @@ fn taken(
                 "the backup arrived incomplete; is this computer's disk full?".to_owned()
             }
             Ok(Ok(output)) => last_lines(&output.stderr),
-            Ok(Err(error)) => access::not_reached(&error),
+            Ok(Err(error)) => access::explain_unreachable(&error),
             Err(_) => "it timed out".to_owned(),
         };
         why.push(format!("{}: {reported}", machine.name));

@@ -10,13 +10,15 @@ use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
 use nix8s_engine::state::layout;
 
-use crate::commands::Cx;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
 fn path(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, CliError> {
-    Ok(state_dir::state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name)).join(layout::BACKUP))
+    Ok(state_dir::find_state_base(cx.global)?
+        .join(StateKind::Real.directory(&cluster.name))
+        .join(layout::BACKUP))
 }
 
 /// The newest backup that was made from this computer, and the last successful check. An unreadable record counts as

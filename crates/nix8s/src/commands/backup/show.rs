@@ -5,8 +5,8 @@ use serde_json::json;
 use super::Of;
 use super::find;
 use super::record;
-use crate::commands::Cx;
-use crate::commands::project;
+use crate::context::Cx;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -32,7 +32,7 @@ pub struct ShowArgs {
 /// Prints the content of a backup.
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { of, from } = args;
-    let cluster = project::changing(&project::fleet(cx)?, of.cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
     let opened = find::open(cx, &cluster, from, record::last(cx, &cluster)?.as_ref())?;
     let (held, manifest) = (&opened.held, &opened.held.manifest);
     if cx.out.format == Format::Json {

@@ -18,15 +18,15 @@ use nix8s_core::tool::on_node;
 use nix8s_engine::real::Machines;
 
 use super::trust;
-use crate::commands::Cx;
-use crate::commands::confirmation;
 use crate::commands::control_planes::done;
-use crate::commands::exclusive;
-use crate::commands::kubeconfig;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::confirmation;
+use crate::context::exclusive;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::kubeconfig;
 use crate::report::words::sentence_list;
 
 /// Replaces the certificate authorities. All control planes have to answer.
@@ -58,9 +58,9 @@ pub fn rotate(
     if sent.is_some() {
         cx.out.say("This completes a rotation that has begun earlier. For newer authorities than those, run the command once more afterwards.");
     }
-    confirmation::by_name(cx.out, name.as_str(), confirm, preview(cluster), "given new authorities")?;
+    confirmation::confirm_by_name(cx.out, name.as_str(), confirm, preview(cluster), "given new authorities")?;
     let state = state_dir::open_to_plan(cx, name, "certs rotate")?;
-    let _held = exclusive::hold(cx, cluster, &state)?;
+    let _held = exclusive::acquire_lease(cx, cluster, &state)?;
     let next = sent.map_or_else(|| done(machines, &k0s::make_authorities(first), &first.name), Ok)?;
     let new = k0s::trust_in(&next).ok_or_else(|| {
         CliError::new(
@@ -70,7 +70,7 @@ pub fn rotate(
         .hint("Remove it, and run the same command again.")
     })?;
     switch(cx, cluster, machines, &control_planes, &next, &new)?;
-    kubeconfig::renew(cx, cluster, &state)?;
+    kubeconfig::renew_kubeconfig(cx, cluster, &state)?;
     let exit =
         trust::bring_along(cx, cluster, &state, &trust::workers_without(&new, cluster, machines, history)?);
     if matches!(exit, Ok(Exit::Interrupted)) {

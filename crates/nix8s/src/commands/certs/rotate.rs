@@ -17,22 +17,22 @@ use nix8s_engine::real::Machines;
 
 use super::k0s;
 use super::trust;
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::askpass;
-use crate::commands::complete;
-use crate::commands::confirmation;
 use crate::commands::control_planes;
 use crate::commands::created;
-use crate::commands::environment;
-use crate::commands::exclusive;
-use crate::commands::kubeconfig;
 use crate::commands::procedure;
-use crate::commands::project;
-use crate::commands::state_dir;
+use crate::computer::askpass;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::confirmation;
+use crate::context::environment;
+use crate::context::exclusive;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::kubeconfig;
 use crate::report::words::sentence_list;
 
 const EXAMPLES: &str = "\
@@ -48,7 +48,7 @@ authorities in one step, without --finish, and its API is unavailable for some m
 #[command(after_help = EXAMPLES)]
 pub struct RotateArgs {
     /// The cluster
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: String,
     /// Stop trusting the previous authorities, once every machine uses the new ones
     #[arg(long)]
@@ -62,11 +62,11 @@ pub struct RotateArgs {
 pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     let RotateArgs { cluster, finish, confirm } = args;
     access::refuse_simulated(cx, "certs rotate")?;
-    let cluster = project::changing(&project::fleet(cx)?, Some(cluster))?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, Some(cluster))?;
     let name = &cluster.name;
-    askpass::ask(cx.global)?;
-    let machines = environment::machines(cx, &cluster)?;
-    let history = state_dir::history(&*state_dir::open_to_read(cx, name)?)?;
+    askpass::ask_sudo_password(cx.global)?;
+    let machines = environment::connect_machines(cx, &cluster)?;
+    let history = state_dir::read_history(&*state_dir::open_to_read(cx, name)?)?;
     control_planes::none_is_left_out(&cluster, &history, None)?;
     procedure::ensure_none_is_unfinished(&cluster, &machines)?;
     let goal = if *finish { Goal::NewAlone } else { Goal::New };
@@ -81,12 +81,12 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let lines = reported(&cluster, &machines, &history, goal);
-    confirmation::by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "given new authorities")?;
+    confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), lines, "given new authorities")?;
     let state = state_dir::open_to_plan(cx, name, "certs rotate")?;
-    let _held = exclusive::hold(cx, &cluster, &state)?;
+    let _held = exclusive::acquire_lease(cx, &cluster, &state)?;
     if goal == Goal::NewAlone {
         // The authority that signed the saved kubeconfig may be removed next.
-        kubeconfig::renew(cx, &cluster, &state)?;
+        kubeconfig::renew_kubeconfig(cx, &cluster, &state)?;
     }
     match cluster.distribution {
         Distribution::Kubeadm => send(cx, &cluster, &machines, goal, &follow)?,
@@ -106,7 +106,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         ));
     }
     publish(&cluster, &machines)?;
-    kubeconfig::renew(cx, &cluster, &state)?;
+    kubeconfig::renew_kubeconfig(cx, &cluster, &state)?;
     cx.out.say(&ended(&cluster, goal));
     exit
 }

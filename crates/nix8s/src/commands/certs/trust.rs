@@ -18,13 +18,13 @@ use nix8s_core::tool::kubeadm;
 use nix8s_engine::real::Machines;
 use nix8s_engine::state::dir::StateDir;
 
-use crate::commands::Cx;
-use crate::commands::access::output_of;
 use crate::commands::control_planes;
-use crate::commands::node::again;
-use crate::commands::real_time;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access::run_for_output;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::operations::requests;
 
 /// What a machine trusts; `None` if it does not answer or has no Kubernetes.
 pub fn of(cluster: &Cluster, machines: &Machines, machine: &Machine) -> Result<Option<Trust>, CliError> {
@@ -33,7 +33,7 @@ pub fn of(cluster: &Cluster, machines: &Machines, machine: &Machine) -> Result<O
         Distribution::Kubeadm => kubeadm::authorities(machine),
         Distribution::K0s => k0s::authorities(machine),
     };
-    Ok(real_time::wait(output_of(machines, &print))?.ok().and_then(|(text, _)| Trust::of(&text)))
+    Ok(real_time::block_on(run_for_output(machines, &print))?.ok().and_then(|(text, _)| Trust::of(&text)))
 }
 
 /// The workers of a cluster that are not known to trust this.
@@ -76,7 +76,7 @@ pub fn bring_along(
         if orders.is_empty() {
             continue;
         }
-        again::note(state, Timestamp::now(), "certs rotate", orders)?;
+        requests::record_events(state, Timestamp::now(), "certs rotate", orders)?;
         // A machine that does not answer does not block the others.
         exit = control_planes::follow(cx, cluster, state, &BTreeSet::new());
         if matches!(exit, Ok(Exit::Interrupted)) {

@@ -13,8 +13,8 @@ use nix8s_engine::source;
 use nix8s_engine::source::evaluate;
 use nix8s_engine::source::evaluate::EvaluateError;
 
-use crate::commands::real_time;
-use crate::commands::sources;
+use crate::computer::real_time;
+use crate::context::sources;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -57,14 +57,15 @@ fn directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
 /// Evaluates a document with Nix. Paths below the current directory are written relative to it, as users do.
 fn evaluate(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
     let command = nix::read_earlier(what);
-    let evaluated = real_time::wait(evaluate::evaluate(&command, &real_time::programs()))?;
+    let evaluated = real_time::block_on(evaluate::evaluate(&command, &real_time::open_local_exec()))?;
     let text = evaluated.map_err(|error| {
         let hints = match &error {
             // The advice for these errors is about nix8s's own documents.
             EvaluateError::Refused { why: Refusal::NoOutput | Refusal::Function, .. } => Vec::new(),
-            error => sources::unevaluated(error),
+            error => sources::suggest_evaluation_fixes(error),
         };
-        let (kind, reported) = (sources::evaluation(&error), sources::words(&error));
+        let (kind, reported) =
+            (sources::classify_evaluation_error(&error), sources::extract_nix_message(&error));
         let failed =
             CliError::new(kind, "could not evaluate the configuration").because(error).with_output(reported);
         let failed = hints.into_iter().fold(failed, CliError::hint);

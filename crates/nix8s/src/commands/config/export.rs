@@ -14,13 +14,13 @@ use nix8s_core::syntax::json::printable;
 use serde_json::Value;
 use serde_json::json;
 
-use super::show::keep;
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::project;
-use crate::commands::sources;
-use crate::commands::suggest;
-use crate::commands::user_file;
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::project;
+use crate::context::project::retain_cluster;
+use crate::context::sources;
+use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -41,7 +41,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ExportArgs {
     /// Only this cluster; cluster-nix and colmena contain one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// The format
     #[arg(long, value_name = "FORM", value_enum)]
@@ -78,13 +78,13 @@ impl To {
 /// Exports the configuration, and lists the settings that were left out.
 pub fn run(cx: &Cx<'_>, args: &ExportArgs) -> Result<Exit, CliError> {
     let ExportArgs { cluster, to, write } = args;
-    let sources = sources::read(cx)?;
+    let sources = sources::read_sources(cx)?;
     let (exported, document) = match to {
         To::Yaml | To::Json => document(cx, &sources, cluster.as_deref(), *to)?,
         To::ClusterNix | To::Colmena => (one_cluster(cx, &sources, cluster.as_deref(), *to)?, None),
     };
     if let Some(file) = write {
-        user_file::create(file, exported.text.as_bytes())?;
+        user_file::create_file(file, exported.text.as_bytes())?;
     }
     match (cx.out.format, write) {
         (Format::Json, _) => cx.out.json(&json!({
@@ -111,10 +111,10 @@ fn document(
     to: To,
 ) -> Result<(Exported, Option<Value>), CliError> {
     let (written, problems) = input::written_document(sources);
-    let written = project::accept(cx, written, problems, sources)?;
+    let written = project::ensure_valid(cx, written, problems, sources)?;
     let mut document = written.document;
     if let Some(name) = cluster {
-        keep(&mut document, name)?;
+        retain_cluster(&mut document, name)?;
     }
     let text = match to {
         To::Json => {
@@ -135,12 +135,12 @@ fn document(
 
 fn one_cluster(cx: &Cx<'_>, sources: &[Source], name: Option<&str>, to: To) -> Result<Exported, CliError> {
     let (resolved, problems) = input::resolved_document(sources);
-    let resolved = project::accept(cx, resolved, problems, sources)?;
+    let resolved = project::ensure_valid(cx, resolved, problems, sources)?;
     let names: Vec<String> =
         resolved["clusters"].as_object().into_iter().flatten().map(|(name, _)| name.clone()).collect();
     let name = match (name, names.as_slice()) {
         (Some(name), _) if names.iter().any(|known| known == name) => name.to_owned(),
-        (Some(name), _) => return Err(suggest::unknown("cluster", name, names)),
+        (Some(name), _) => return Err(suggest::explain_unknown_name("cluster", name, names)),
         (None, [only]) => only.clone(),
         (None, []) => {
             let message = "the configuration has no clusters: there is nothing to export";
@@ -153,7 +153,7 @@ fn one_cluster(cx: &Cx<'_>, sources: &[Source], name: Option<&str>, to: To) -> R
                 names.len()
             );
             let error = CliError::new(ErrorKind::Usage, message);
-            return Err(suggest::with_names(error, names));
+            return Err(suggest::add_known_names(error, names));
         }
     };
     let cluster = &resolved["clusters"][&name];

@@ -9,8 +9,8 @@ use nix8s_core::import::Imported;
 use serde_json::json;
 
 use super::earlier;
-use crate::commands::Cx;
-use crate::commands::user_file;
+use crate::computer::user_file;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -87,7 +87,7 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
         yaml::render_document(&imported.document)
     );
     if let Some(file) = write {
-        user_file::create(file, text.as_bytes())?;
+        user_file::create_file(file, text.as_bytes())?;
     }
     match (cx.out.format, write) {
         (Format::Json, _) => cx.out.json(&json!({

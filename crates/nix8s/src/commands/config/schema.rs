@@ -2,7 +2,7 @@
 
 use nix8s_core::input::schema::json_schema::json_schema;
 
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 

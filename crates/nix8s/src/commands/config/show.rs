@@ -2,14 +2,13 @@
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::input;
-use serde_json::Value;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::project;
-use crate::commands::sources;
-use crate::commands::suggest;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::project;
+use crate::context::project::retain_cluster;
+use crate::context::sources;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -25,34 +24,22 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ShowArgs {
     /// Only this cluster
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }
 
 /// Prints the resolved configuration.
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { cluster } = args;
-    let sources = sources::read(cx)?;
+    let sources = sources::read_sources(cx)?;
     let (document, problems) = input::resolved_document(&sources);
-    let mut document = project::accept(cx, document, problems, &sources)?;
+    let mut document = project::ensure_valid(cx, document, problems, &sources)?;
     if let Some(name) = cluster {
-        keep(&mut document, name)?;
+        retain_cluster(&mut document, name)?;
     }
     match cx.out.format {
         Format::Json => cx.out.json(&json!({ "version": 1, "config": document })),
         Format::Text => cx.out.data(&yaml::render(&document)),
     }
     Ok(Exit::Done)
-}
-
-/// Removes all clusters but one from the document.
-pub fn keep(document: &mut Value, name: &str) -> Result<(), CliError> {
-    let Some(Value::Object(clusters)) = document.get_mut("clusters") else {
-        return Err(suggest::unknown("cluster", name, Vec::new()));
-    };
-    if !clusters.contains_key(name) {
-        return Err(suggest::unknown("cluster", name, clusters.keys().cloned().collect()));
-    }
-    clusters.retain(|key, _| key == name);
-    Ok(())
 }

@@ -16,11 +16,11 @@ use nix8s_core::model::Cluster;
 use nix8s_engine::doctor::ask;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -41,7 +41,7 @@ and with 1 if there is another problem.";
 #[command(after_help = EXAMPLES)]
 pub struct DoctorArgs {
     /// Only this cluster
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Try the names and ports on stdin, for nix8s itself
     #[arg(long, hide = true)]
@@ -54,8 +54,8 @@ pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
     if *knock {
         return reachability::run(cx);
     }
-    let fleet = project::fleet(cx)?;
-    let clusters = project::reading(&fleet, cluster.as_deref())?;
+    let fleet = project::load_fleet(cx)?;
+    let clusters = project::select_clusters(&fleet, cluster.as_deref())?;
     let all = clusters.iter().map(|cluster| examined(cx, cluster)).collect::<Result<Vec<_>, _>>()?;
     match cx.out.format {
         Format::Text => cx.out.data(&findings::render(&all, cx.out.detail, cx.out.paint)),
@@ -76,14 +76,14 @@ pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
 
 pub fn examined(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let (history, unreadable) = match state_dir::history(&state) {
+    let (history, unreadable) = match state_dir::read_history(&state) {
         Ok(history) => (history, None),
         Err(error) => (History::default(), Some(error.to_string())),
     };
     let here = this_computer::seen(cx, cluster, &state, unreadable)?;
-    let runtime = environment::runtime(cx.global)?;
+    let runtime = environment::build_runtime(cx.global)?;
     let (world, mut facts) = runtime.block_on(async {
-        let world = environment::read_only(cx, cluster, &state, Approval::default())?;
+        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
         let facts = ask(&world, history, here).await;
         Ok::<_, CliError>((world, facts))
     })?;

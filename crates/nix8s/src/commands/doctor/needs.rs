@@ -10,8 +10,8 @@ use nix8s_engine::doctor::evaluate_needs;
 use nix8s_engine::world::World;
 use tokio::runtime::Runtime;
 
-use crate::commands::Cx;
-use crate::commands::scratch_flake::ScratchFlake;
+use crate::context::Cx;
+use crate::context::scratch_flake::ScratchFlake;
 
 /// The needs of the machines that are to be installed, or why they are unknown. Nix is not run if there are none.
 pub fn evaluate(

@@ -14,11 +14,11 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::lock;
 
-use crate::commands::Cx;
-use crate::commands::real_time;
-use crate::commands::scratch_flake::ScratchFlake;
-use crate::commands::sources;
-use crate::commands::systems;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::scratch_flake::ScratchFlake;
+use crate::context::sources;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -29,7 +29,7 @@ pub fn seen(
     state: &StateDir,
     unreadable: Option<String>,
 ) -> Result<Here, CliError> {
-    let directory = sources::directory(cx).and_then(std::path::absolute).map_err(|error| {
+    let directory = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(|error| {
         CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
     })?;
     let in_git = directory.ancestors().any(|directory| directory.join(".git").exists());
@@ -56,8 +56,9 @@ fn try_download(cx: &Cx<'_>, cluster: &Cluster) -> Option<DownloadFailure> {
         return None;
     }
     let flake = ScratchFlake::create(cx, cluster).ok()?;
-    let output =
-        real_time::wait(real_time::programs().run(&nix::list_clusters(&flake.reference))).ok()?.ok()?;
+    let output = real_time::block_on(real_time::open_local_exec().run(&nix::list_clusters(&flake.reference)))
+        .ok()?
+        .ok()?;
     nix::explain_download_failure(&output.stderr)
 }
 

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::identity;
-use crate::commands::identity::Identity;
-use crate::commands::user_file;
+use crate::computer::identity;
+use crate::computer::identity::Identity;
+use crate::computer::user_file;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -92,7 +92,7 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
         Form::Flake => FLAKE,
     };
     refuse_another_configuration(dir)?;
-    let identity = identity::ensure()?;
+    let identity = identity::ensure_identity()?;
     let flake_url = source::find_flake_url();
     let (there, new): (Vec<Template>, Vec<Template>) =
         files.iter().partition(|(name, _)| dir.join(name).symlink_metadata().is_ok());
@@ -105,7 +105,7 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
                 .because(error)
         })?;
         let text = text.replace(source::PLACEHOLDER, flake_url.as_deref().unwrap_or(source::PLACEHOLDER));
-        user_file::create(&path, with(&text, &identity.recipient).as_bytes())?;
+        user_file::create_file(&path, with(&text, &identity.recipient).as_bytes())?;
     }
     if matches!(format, Form::Flake) && flake_url.is_none() {
         cx.out.say("The source that this nix8s was built from is gone. In flake.nix, set nix8s.url to your clone of nix8s.");

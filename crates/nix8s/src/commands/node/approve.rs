@@ -5,14 +5,14 @@ use std::path::Path;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MemberName;
 
-use crate::commands::Cx;
-use crate::commands::confirmation;
-use crate::commands::confirmation::Approver;
-use crate::commands::new_member;
-use crate::commands::new_member::Wish;
+use crate::context::Cx;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::netboot::new_member;
+use crate::netboot::new_member::Wish;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -52,7 +52,7 @@ pub fn run(cx: &Cx<'_>, args: &ApproveArgs) -> Result<Exit, CliError> {
     let ApproveArgs { mac, name, cluster, template, ip, yes, print } = args;
     let wish =
         Wish { mac: *mac, name: name.clone(), cluster: cluster.clone(), template: template.clone(), ip: *ip };
-    let draft = new_member::draft(cx, &wish)?;
+    let draft = new_member::draft_member(cx, &wish)?;
     cx.out.data(&draft.text);
     if *print {
         return Ok(Exit::Done);
@@ -65,10 +65,11 @@ pub fn run(cx: &Cx<'_>, args: &ApproveArgs) -> Result<Exit, CliError> {
 }
 
 fn agreed(cx: &Cx<'_>, yes: bool, path: &Path) -> Result<(), CliError> {
-    let is_agreed = match confirmation::who(yes) {
+    let is_agreed = match confirmation::choose_approver(yes) {
         Approver::Policy => true,
         Approver::Person => matches!(
-            confirmation::typed(cx.out, &format!("Write this to {}? [y/N] ", path.display())).as_str(),
+            confirmation::prompt_for_line(cx.out, &format!("Write this to {}? [y/N] ", path.display()))
+                .as_str(),
             "y" | "yes"
         ),
         Approver::NoTerminal => false,

@@ -3,21 +3,17 @@
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_engine::state::marker;
 use nix8s_engine::state::marker::Leaving;
-use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::known_clusters;
-use crate::commands::known_clusters::RecordedMachine;
-use crate::commands::node::again::configured;
-use crate::commands::node::again::say_if_alone;
-use crate::commands::node::again::was_removed;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::known_clusters;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
-use crate::output::Detail;
-use crate::output::Format;
-use crate::report::json as document;
+use crate::operations::requests::ensure_configured;
+use crate::operations::requests::print_request;
+use crate::operations::requests::warn_if_only_control_plane;
+use crate::operations::requests::was_removed;
 
 const DELETE_EXAMPLES: &str = "\
 Examples:
@@ -29,7 +25,7 @@ Examples:
 #[command(after_help = DELETE_EXAMPLES)]
 pub struct DeleteArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
     /// The machine is gone for good, which only you can know
     #[arg(long)]
@@ -45,7 +41,7 @@ Example:
 #[command(after_help = UNDELETE_EXAMPLES)]
 pub struct UndeleteArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
 
@@ -62,31 +58,31 @@ one.";
 #[command(after_help = REPLACE_EXAMPLES)]
 pub struct ReplaceArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
 
 /// Marks a machine as lost, and its name for reuse by another one.
 pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     let ReplaceArgs { node } = args;
-    let found = known_clusters::machine(cx, node)?;
-    configured(&found)?;
+    let found = known_clusters::find_machine(cx, node)?;
+    ensure_configured(&found)?;
     let marked = marker::delete(&*found.cluster.state, &found.machine, Leaving::Replaced);
-    marked.map_err(|error| state_dir::unreadable(&found.cluster.state, error))?;
+    marked.map_err(|error| state_dir::explain_io_error(&found.cluster.state, error))?;
     let text = format!(
         "will be replaced by the next apply: the old machine is removed from the cluster, and the new one is \
          installed and joins; `nix8s node undelete {}` cancels that",
         found.machine
     );
-    reported(cx, &found, "replaced", &text);
-    say_if_alone(cx, &found);
+    print_request(cx, &found, "replaced", &text);
+    warn_if_only_control_plane(cx, &found);
     Ok(Exit::Done)
 }
 
 /// Marks a machine for removal.
 pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
     let DeleteArgs { node, lost } = args;
-    let found = known_clusters::machine(cx, node)?;
+    let found = known_clusters::find_machine(cx, node)?;
     let (leaving, text) = if was_removed(&found)? {
         (
             Leaving::InOrder,
@@ -104,9 +100,9 @@ pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
         )
     };
     let marked = marker::delete(&*found.cluster.state, &found.machine, leaving);
-    marked.map_err(|error| state_dir::unreadable(&found.cluster.state, error))?;
-    reported(cx, &found, "marked-for-removal", &text);
-    let (here, cluster) = (known_clusters::configured(cx), found.cluster.name.as_str());
+    marked.map_err(|error| state_dir::explain_io_error(&found.cluster.state, error))?;
+    print_request(cx, &found, "marked-for-removal", &text);
+    let (here, cluster) = (known_clusters::list_configured_names(cx), found.cluster.name.as_str());
     if !here.is_empty() && !here.contains(cluster) {
         cx.out
             .say(&format!("{cluster} is not in this configuration: run `apply` in the project that has it."));
@@ -117,28 +113,14 @@ pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
 /// Withdraws a removal.
 pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
     let UndeleteArgs { node } = args;
-    let found = known_clusters::machine(cx, node)?;
+    let found = known_clusters::find_machine(cx, node)?;
     let marked = marker::undelete(&*found.cluster.state, &found.machine);
-    marked.map_err(|error| state_dir::unreadable(&found.cluster.state, error))?;
-    reported(
+    marked.map_err(|error| state_dir::explain_io_error(&found.cluster.state, error))?;
+    print_request(
         cx,
         &found,
         "kept",
         "is kept, or added again by the next apply if it is still in the configuration",
     );
     Ok(Exit::Done)
-}
-
-/// Prints what was recorded.
-pub fn reported(cx: &Cx<'_>, found: &RecordedMachine, kind: &str, text: &str) {
-    match cx.out.format {
-        Format::Json => cx.out.json(&json!({
-            "version": document::VERSION,
-            "cluster": found.cluster.name,
-            "machine": found.machine,
-            "done": kind,
-        })),
-        Format::Text if cx.out.detail == Detail::Quiet => {}
-        Format::Text => cx.out.data(&format!("{} {text}.\n", cx.out.paint.bold(&found.machine))),
-    }
 }

@@ -14,14 +14,14 @@ use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::project::ConfiguredMachine;
-use crate::commands::real_time;
-use crate::commands::sources;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::project::ConfiguredMachine;
+use crate::context::sources;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -42,7 +42,7 @@ which nix8s needs to build a system for it.";
 #[command(after_help = EXAMPLES)]
 pub struct HardwareArgs {
     /// Machines by their names, or their members' if these are unique
-    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(complete::machines))]
+    #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     nodes: Vec<String>,
 }
 
@@ -50,10 +50,10 @@ pub struct HardwareArgs {
 pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
     let HardwareArgs { nodes } = args;
     access::refuse_simulated(cx, "node hardware")?;
-    let fleet = project::fleet(cx)?;
+    let fleet = project::load_fleet(cx)?;
     let found: Vec<ConfiguredMachine> =
-        nodes.iter().map(|node| project::machine(&fleet, node)).collect::<Result<_, _>>()?;
-    let directory = sources::directory(cx).map_err(|error| {
+        nodes.iter().map(|node| project::find_machine(&fleet, node)).collect::<Result<_, _>>()?;
+    let directory = sources::find_project_directory(cx).map_err(|error| {
         CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
     })?;
     let mut written = Vec::new();
@@ -69,7 +69,7 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
         };
         let path = directory.join(place);
         refuse_others(&path)?;
-        let machines = environment::machines(cx, cluster)?;
+        let machines = environment::connect_machines(cx, cluster)?;
         let scanned = ask(&machines, &hardware::scan(machine))?;
         let around = hardware::around(machine).map(|command| ask(&machines, &command)).transpose()?;
         let Description { module, undetermined } =
@@ -97,8 +97,8 @@ fn ask(machines: &Machines, command: &Command) -> Result<String, CliError> {
     let nix8s_core::tool::Host::Machine { name, .. } = &command.on else {
         unreachable!("machines are asked")
     };
-    let output = real_time::wait(machines.run(command))?.map_err(|error| {
-        let message = format!("could not reach {name}: {}", access::not_reached(&error));
+    let output = real_time::block_on(machines.run(command))?.map_err(|error| {
+        let message = format!("could not reach {name}: {}", access::explain_unreachable(&error));
         CliError::new(ErrorKind::MachineFailed, message)
     })?;
     if output.status == 0 {

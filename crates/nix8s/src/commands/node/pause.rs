@@ -17,12 +17,12 @@ use nix8s_engine::world::REQUEST;
 use nix8s_engine::world::World;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::project::ConfiguredMachine;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::project::ConfiguredMachine;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -42,7 +42,7 @@ To remove a machine from its cluster: `nix8s node delete`.";
 #[command(after_help = DRAIN_EXAMPLES)]
 pub struct DrainArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
     /// How long it may take, for example 30m [default: upgrade.drainTimeout]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
@@ -58,14 +58,14 @@ Example:
 #[command(after_help = UNDRAIN_EXAMPLES)]
 pub struct UndrainArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
 
 /// Pauses a machine.
 pub fn drain(cx: &Cx<'_>, args: &DrainArgs) -> Result<Exit, CliError> {
     let DrainArgs { node, timeout } = args;
-    let found = project::machine(&project::fleet(cx)?, node)?;
+    let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     let name = found.machine.name.clone();
     let timeout = timeout.unwrap_or(found.cluster.upgrade.drain_timeout);
     let (note, api) = on(cx, &found, async |world| {
@@ -87,7 +87,7 @@ pub fn drain(cx: &Cx<'_>, args: &DrainArgs) -> Result<Exit, CliError> {
 /// Ends a pause.
 pub fn undrain(cx: &Cx<'_>, args: &UndrainArgs) -> Result<Exit, CliError> {
     let UndrainArgs { node } = args;
-    let found = project::machine(&project::fleet(cx)?, node)?;
+    let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     let name = &found.machine.name;
     on(cx, &found, async |world| {
         let done = world.kube(REQUEST, world.ports.kube.set_paused(name, false)).await;
@@ -102,7 +102,7 @@ pub fn undrain(cx: &Cx<'_>, args: &UndrainArgs) -> Result<Exit, CliError> {
 fn record_paused(cx: &Cx<'_>, found: &ConfiguredMachine, is_paused: bool) -> Result<(), CliError> {
     let Some(state) = state_dir::try_to_plan(cx, &found.cluster.name, "node")? else { return Ok(()) };
     overview::set_paused(&*state, &found.machine.name, is_paused)
-        .map_err(|error| state_dir::unreadable(&state, error))
+        .map_err(|error| state_dir::explain_io_error(&state, error))
 }
 
 /// Works on a cluster without taking its lock: only a Node object changes, as with kubectl.
@@ -114,15 +114,16 @@ fn on<T>(
     let cluster = &found.cluster;
     if !cx.global.simulate {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
-        return environment::runtime(cx.global)?.block_on(async {
-            work(&environment::read_only(cx, cluster, &state, Approval::default())?).await
+        return environment::build_runtime(cx.global)?.block_on(async {
+            work(&environment::open_read_only(cx, cluster, &state, Approval::default())?).await
         });
     }
     let state = state_dir::open_to_plan(cx, &cluster.name, "node")?;
-    environment::runtime(cx.global)?.block_on(async {
-        let environment = environment::open(cx, cluster, &Arc::clone(&state), Approval::default())?;
+    environment::build_runtime(cx.global)?.block_on(async {
+        let environment =
+            environment::open_for_changes(cx, cluster, &Arc::clone(&state), Approval::default())?;
         let result = work(&environment.world).await;
-        environment.close().map_err(|error| state_dir::unreadable(&state, error))?;
+        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
         result
     })
 }

@@ -11,11 +11,11 @@ use nix8s_engine::state::layout;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::known_clusters;
-use crate::commands::known_clusters::RecordedMachine;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::known_clusters;
+use crate::context::known_clusters::RecordedMachine;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -39,7 +39,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ShowArgs {
     /// The machine's name, or its member's if that is unique
-    #[arg(add = ArgValueCandidates::new(complete::machines))]
+    #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
 
@@ -52,14 +52,14 @@ struct Configured {
 /// Shows a machine.
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { node } = args;
-    let found = known_clusters::machine(cx, node)?;
-    let unreadable = |error| state_dir::unreadable(&found.cluster.state, error);
+    let found = known_clusters::find_machine(cx, node)?;
+    let unreadable = |error| state_dir::explain_io_error(&found.cluster.state, error);
     let store = &*found.cluster.state;
     let config = store.read(&layout::config(&found.machine)).map_err(unreadable)?;
     let config: Option<Configured> = config.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let marked = store.read(&layout::delete(&found.machine)).map_err(unreadable)?.is_some();
     let history =
-        state_dir::history(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
+        state_dir::read_history(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
     let mut asked = Vec::new();
     asked.extend(history.rebuild.then(|| {
         let by = history.rebuild_by.map_or_else(String::new, |action| format!(", by {}", action.as_str()));

@@ -2,7 +2,7 @@
 
 mod chart;
 mod read;
-pub(super) mod source;
+pub mod source;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
@@ -13,11 +13,11 @@ use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
 use source::Places;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::project;
-use crate::commands::sources;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -35,7 +35,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ObjectsArgs {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Print the data of Secrets and of encrypted files, too
     #[arg(long)]
@@ -45,13 +45,13 @@ pub struct ObjectsArgs {
 /// Prints every object. If one set fails, the others are still printed.
 pub fn run(cx: &Cx<'_>, args: &ObjectsArgs) -> Result<Exit, CliError> {
     let ObjectsArgs { cluster, reveal } = args;
-    let cluster = project::changing(&project::fleet(cx)?, cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     let unfound = |error| {
         CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
     };
-    let project = sources::directory(cx).and_then(std::path::absolute).map_err(unfound)?;
+    let project = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unfound)?;
     // Next to the clusters' state directories: no cluster can have this name.
-    let charts = state_dir::state_base(cx.global)?.join("charts.d");
+    let charts = state_dir::find_state_base(cx.global)?.join("charts.d");
     let mut sets = sets(&cluster, &Places { project, charts });
     if !reveal {
         for set in &mut sets {

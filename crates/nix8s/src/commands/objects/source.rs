@@ -22,9 +22,9 @@ use serde_json::Value;
 
 use super::chart;
 use super::read;
-use crate::commands::real_time;
-use crate::commands::user_file;
-use crate::commands::vault;
+use crate::computer::real_time;
+use crate::computer::user_file;
+use crate::context::vault;
 
 /// How long downloading a file may take.
 const FETCH: Duration = Duration::from_secs(60);
@@ -111,7 +111,7 @@ pub fn objects(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Ve
 impl Places {
     /// The absolute form of a path in a configuration.
     pub fn at(&self, path: &str) -> PathBuf {
-        user_file::in_project(&self.project, path)
+        user_file::resolve_in_project(&self.project, path)
     }
 }
 
@@ -133,7 +133,7 @@ pub fn content(path: &Path) -> Result<(Redacted, bool), SetError> {
     }
     let stored = decode(&bytes)
         .map_err(|why| format!("{} is not {} in line {}", path.display(), why.encoding, why.line))?;
-    match vault::decrypted(path, &stored) {
+    match vault::decrypt_if_encrypted(path, &stored) {
         Some(Ok(plain)) => Ok((unwrapped(plain), true)),
         Some(Err(why)) => {
             let message =
@@ -234,7 +234,8 @@ pub fn download(command: &Command) -> Result<String, SetError> {
 /// Runs a program that must succeed, and returns its output.
 pub fn printed(command: &Command) -> Result<String, SetError> {
     let program = &command.argv[0];
-    let ran = real_time::wait(real_time::programs().run(command)).map_err(|error| error.to_string())?;
+    let ran =
+        real_time::block_on(real_time::open_local_exec().run(command)).map_err(|error| error.to_string())?;
     match ran {
         Ok(output) if output.status == 0 => Ok(output.stdout),
         Ok(output) => Err(format!("{program}: {}", last_lines(&output.stderr)).into()),

@@ -3,17 +3,12 @@
 use std::fs;
 use std::path::PathBuf;
 
-use nix8s_core::operator::manifests;
-use nix8s_core::operator::manifests::Settings;
-use serde_json::Value;
-
-use super::manifests::explain_local_image;
-use super::manifests::usual_image;
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::report::yaml;
+use crate::operator::chart::render_chart_files;
+use crate::operator::names::explain_local_image;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -28,9 +23,6 @@ pub struct ChartArgs {
     directory: PathBuf,
 }
 
-/// The placeholder for each of the watched namespaces.
-const EACH: &str = "{{ . }}";
-
 /// Writes the chart.
 pub fn run(cx: &Cx<'_>, args: &ChartArgs) -> Result<Exit, CliError> {
     let ChartArgs { directory } = args;
@@ -39,118 +31,10 @@ pub fn run(cx: &Cx<'_>, args: &ChartArgs) -> Result<Exit, CliError> {
     };
     fs::create_dir(directory).map_err(failed)?;
     fs::create_dir(directory.join("templates")).map_err(failed)?;
-    for (name, text) in files() {
+    for (name, text) in render_chart_files() {
         fs::write(directory.join(name), text).map_err(failed)?;
     }
     cx.out.say(&format!("Wrote {}.", directory.display()));
     explain_local_image(cx, "the value `image`");
     Ok(Exit::Done)
-}
-
-fn files() -> [(&'static str, String); 3] {
-    let version = env!("CARGO_PKG_VERSION");
-    let chart = format!(
-        "apiVersion: v2\nname: nix8s-operator\ndescription: Kubernetes on NixOS machines, as resources\ntype: application\n\
-         version: {version}\nappVersion: \"{version}\"\n"
-    );
-    let values = format!(
-        "# The image of the operator.\nimage: {}\n# Namespaces whose resources it manages. It has no access \
-         to others.\nwatch: [default]\n# One instance is active, and the others are on standby.\nreplicas: \
-         2\n# Whether the chart installs the CRDs; false if they already exist.\ncrds: true\n",
-        usual_image()
-    );
-    [("Chart.yaml", chart), ("values.yaml", values), ("templates/operator.yaml", template())]
-}
-
-fn template() -> String {
-    let all = manifests::all(&Settings {
-        namespace: "{{ $.Release.Namespace }}".to_owned(),
-        image: "{{ $.Values.image }}".to_owned(),
-        watched: vec![EACH.to_owned()],
-        replicas: "{{ $.Values.replicas }}".into(),
-        git_repo: None,
-    });
-    // Helm makes the namespace.
-    let all = all.into_iter().filter(|object| object["kind"] != "Namespace");
-    all.map(one).collect()
-}
-
-fn one(mut object: Value) -> String {
-    if object["kind"] == "CustomResourceDefinition" {
-        // Otherwise an uninstallation would delete every cluster.
-        object["metadata"]["annotations"]["helm.sh/resource-policy"] = "keep".into();
-    }
-    let is_for_each = object["metadata"]["namespace"] == EACH;
-    let mut text = String::new();
-    for line in yaml::render(&object).lines() {
-        let indent = &line[..line.len() - line.trim_start().len()];
-        let line = line.replace("\"{{ $.Values.replicas }}\"", "{{ $.Values.replicas }}");
-        match line.contains("--watch=") {
-            true => text.push_str(&format!(
-                "{indent}{{{{- range $.Values.watch }}}}\n{line}\n{indent}{{{{- end }}}}\n"
-            )),
-            false => text.push_str(&format!("{line}\n")),
-        }
-    }
-    if object["kind"] == "CustomResourceDefinition" {
-        return format!("{{{{- if $.Values.crds }}}}\n---\n{text}{{{{- end }}}}\n");
-    }
-    match is_for_each {
-        true => format!("{{{{- range $.Values.watch }}}}\n---\n{text}{{{{- end }}}}\n"),
-        false => format!("---\n{text}"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_value_is_a_setting_of_the_chart() {
-        let template = template();
-        for expected in [
-            "replicas: {{ $.Values.replicas }}\n",
-            "{{ $.Values.image }}",
-            "--watch={{ . }}",
-            "resource-policy",
-        ] {
-            assert!(template.contains(expected), "{expected}\n{template}");
-        }
-        assert_eq!(template.matches("range $.Values.watch").count(), 3, "a role, a binding and an argument");
-    }
-
-    #[test]
-    fn helm_makes_of_the_chart_what_the_manifests_are() {
-        let directory = tempfile::tempdir().unwrap();
-        fs::create_dir(directory.path().join("templates")).unwrap();
-        files().into_iter().for_each(|(name, text)| fs::write(directory.path().join(name), text).unwrap());
-        let mut helm = std::process::Command::new("helm");
-        helm.args(["template", "nix8s", "--namespace", "nix8s-system"]).arg(directory.path());
-        let Ok(output) = helm.output() else {
-            nix8s_lab::skipped("there is no helm on the PATH");
-            return;
-        };
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        let text = String::from_utf8(output.stdout).unwrap();
-        let made = text.split("\n---\n").filter_map(|one| serde_saphyr::from_str::<Value>(one).ok());
-        let mut made: Vec<Value> = made.filter(Value::is_object).collect();
-        let settings = Settings {
-            namespace: "nix8s-system".to_owned(),
-            image: usual_image(),
-            watched: vec!["default".to_owned()],
-            replicas: 2.into(),
-            git_repo: None,
-        };
-        let mut wanted = manifests::all(&settings);
-        wanted.retain(|object| object["kind"] != "Namespace");
-        for object in &mut made {
-            object["metadata"].as_object_mut().unwrap().remove("annotations");
-        }
-        let key = |object: &Value| {
-            format!("{} {} {}", object["kind"], object["metadata"]["name"], object["metadata"]["namespace"])
-        };
-        made.sort_by_key(key);
-        wanted.sort_by_key(key);
-        assert_eq!(made, wanted);
-    }
 }

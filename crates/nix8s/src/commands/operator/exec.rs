@@ -1,44 +1,16 @@
 //! `nix8s operator exec`: a command of nix8s for a cluster that the operator keeps, such as `restore`.
-//!
-//! An annotation pauses the cluster and names the holder of its state. It stays until the state is in the Secrets again, so that the
-//! operator never goes on with less than a command has recorded.
 
 use std::ffi::OsString;
-use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
-use nix8s_core::operator::EXEC;
-use nix8s_core::operator::Kind;
-use nix8s_core::operator::KubernetesCluster;
-use nix8s_core::operator::annotation::ANNOTATION;
-use nix8s_core::operator::claim::Claim;
-use nix8s_core::operator::condition::Condition;
-use nix8s_core::operator::condition::Truth;
-use nix8s_engine::operator::resources::About;
-use nix8s_engine::operator::resources::Change;
-use nix8s_engine::operator::resources::Resources;
-use nix8s_engine::operator::state;
-use nix8s_engine::operator::state::Opening;
-use nix8s_engine::operator::state::SavedState;
-use nix8s_engine::port::KubeError;
-use tokio::runtime::Handle;
-
-use super::document;
-use super::known::Known;
-use super::local_copy::LocalCopy;
-use super::manifests::name;
-use super::order::Order;
-use super::reconcile::Operator;
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::environment;
-use crate::commands::signal;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::access;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::global::Global;
+use crate::operator::exec::Request;
+use crate::operator::exec::execute_command;
+use crate::operator::names::parse_resource_name;
 use crate::output::Colour;
 use crate::output::Format;
 
@@ -49,18 +21,15 @@ Examples:
 
 The command runs on this computer, with the configuration, secrets and state of the cluster. The operator pauses meanwhile.";
 
-/// How often the cluster is read while the operator finishes its steps.
-const POLL: Duration = Duration::from_millis(500);
-
 /// Run a command of nix8s for a cluster of the operator
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExecArgs {
     /// The KubernetesCluster
-    #[arg(value_parser = name)]
+    #[arg(value_parser = parse_resource_name)]
     cluster: String,
     /// Its namespace [default: the one in the kubeconfig]
-    #[arg(short, long, value_name = "NAME", value_parser = name)]
+    #[arg(short, long, value_name = "NAME", value_parser = parse_resource_name)]
     namespace: Option<String>,
     /// The Git repository for a cluster without one, as the operator has it
     #[arg(long, value_name = "URL")]
@@ -70,16 +39,7 @@ pub struct ExecArgs {
     command: Vec<OsString>,
 }
 
-/// A cluster of the operator, and the copy of its state.
-struct Taken<'a> {
-    cx: &'a Cx<'a>,
-    args: &'a ExecArgs,
-    resources: Resources,
-    cluster: KubernetesCluster,
-    copy: LocalCopy,
-}
-
-/// Pauses the cluster, runs the command, and lets the operator go on.
+/// Checks the flags, and runs the command.
 pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "operator exec")?;
     if args
@@ -97,195 +57,6 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
         return Err(CliError::new(ErrorKind::Usage, "flags before `--` do not reach the command")
             .hint("Write --output, --color, --verbose and --ask-sudo-password after it."));
     }
-    // Ctrl-C is for the command, which says what it does then.
-    signal::stop(|_| {})?;
-    let runtime = environment::runtime(cx.global)?;
-    let taken = runtime.block_on(Taken::new(cx, args))?;
-    let order = runtime.block_on(taken.fetch());
-    let ended = order.and_then(|(operator, order)| taken.command(&operator, &order));
-    runtime.block_on(taken.give_back()).map_err(|error| {
-        error
-            .hint(format!("{} stays paused: run `nix8s operator exec` again on this computer.", args.cluster))
-    })?;
-    ended
-}
-
-fn not_run() -> CliError {
-    CliError::new(ErrorKind::Interrupted, "the command was not run")
-}
-
-fn unreached(error: KubeError) -> CliError {
-    CliError::new(ErrorKind::ProgramFailed, "could not use the API server of the operator's cluster")
-        .because(error)
-}
-
-async fn read(resources: &Resources, namespace: &str, name: &str) -> Result<KubernetesCluster, CliError> {
-    let all = resources.list(Kind::KubernetesCluster, namespace).await.map_err(unreached)?;
-    let found = all.into_iter().find(|it| it["metadata"]["name"] == name);
-    found.and_then(|found| serde_json::from_value(found).ok()).ok_or_else(|| {
-        CliError::new(ErrorKind::Usage, format!("there is no KubernetesCluster {name} in {namespace}"))
-            .hint("Choose its namespace with -n.")
-    })
-}
-
-impl<'a> Taken<'a> {
-    /// Sets the annotation, unless another computer has the state or the operator has gone on without what is here.
-    async fn new(cx: &'a Cx<'a>, args: &'a ExecArgs) -> Result<Self, CliError> {
-        let resources =
-            Resources::connect("exec").await.map_err(|error| unreached(error).hint(super::WHICH_CLUSTER))?;
-        let namespace = args.namespace.as_deref().unwrap_or(resources.namespace());
-        let cluster = read(&resources, namespace, &args.cluster).await?;
-        let base =
-            std::path::absolute(state_dir::state_base(cx.global)?.join("exec.d")).map_err(|error| {
-                CliError::new(ErrorKind::File, "could not find the current directory").because(error)
-            })?;
-        let copy = LocalCopy::open(&base, &cluster.metadata)?;
-        let taken = Self { cx, args, resources, cluster, copy };
-        taken.annotate(EXEC, Some(&taken.copy.holder)).await?;
-        Ok(taken)
-    }
-
-    fn check(&self, cluster: &KubernetesCluster) -> Result<(), CliError> {
-        let (name, directory) = (&self.args.cluster, self.copy.directory.display());
-        match cluster.metadata.annotations.get(EXEC) {
-            Some(holder) if *holder == self.copy.holder => Ok(()),
-            Some(holder) => {
-                let message = format!(
-                    "the state of {name} is with `nix8s operator exec` on another computer: {holder}"
-                );
-                Err(CliError::new(ErrorKind::State, message)
-                    .hint(format!("Let it end, or run it again there. If that computer is lost, remove the annotation {EXEC}.")))
-            }
-            None if self.copy.newest().is_some() => {
-                let message =
-                    format!("the operator has gone on with {name} without the state in {directory}");
-                Err(CliError::new(ErrorKind::State, message)
-                    .hint("Move that directory away. Keep it if a command has changed secrets in it."))
-            }
-            None => Ok(()),
-        }
-    }
-
-    /// Sets or removes an annotation, unless another computer has the state.
-    async fn annotate(&self, name: &str, value: Option<&str>) -> Result<(), CliError> {
-        let metadata = &self.again().await?.metadata;
-        let mut annotations = metadata.annotations.clone();
-        annotations.remove(name);
-        annotations.extend(value.map(|value| (name.to_owned(), value.to_owned())));
-        let about = About { kind: Kind::KubernetesCluster, metadata };
-        self.resources.set_annotations(about, &annotations).await.map_err(unreached)
-    }
-
-    async fn again(&self) -> Result<KubernetesCluster, CliError> {
-        let cluster = read(&self.resources, &self.cluster.metadata.namespace, &self.args.cluster).await?;
-        self.check(&cluster).map(|()| cluster)
-    }
-
-    /// The cluster, once the operator has stopped working on it for this holder.
-    async fn paused(&self) -> Result<KubernetesCluster, CliError> {
-        self.cx.out.say(&format!("Waiting until the operator has paused {}.", self.args.cluster));
-        let is_it = |it: &Condition| {
-            it.kind == "Paused" && it.status == Truth::True && it.message.ends_with(&self.copy.holder)
-        };
-        while !signal::has_asked() {
-            let cluster = self.again().await?;
-            if cluster.status.conditions.iter().any(is_it) {
-                return Ok(cluster);
-            }
-            tokio::time::sleep(POLL).await;
-        }
-        Err(not_run().hint("Does the operator run?"))
-    }
-
-    /// Reads what the operator would work with, and its state unless the copy is newer.
-    async fn fetch(&self) -> Result<(Operator, Order), CliError> {
-        let cluster = self.paused().await?;
-        let namespace = cluster.metadata.namespace.clone();
-        let mut known = Known::default();
-        for machine in self.resources.list(Kind::Machine, &namespace).await.map_err(unreached)? {
-            known.machines.hear(Change::Is(machine));
-        }
-        let (global, holder) = (self.cx.global.clone(), self.copy.holder.clone());
-        let (tell, _) = tokio::sync::mpsc::unbounded_channel();
-        let mut operator =
-            Operator::new(self.resources.clone(), global, self.copy.directory.clone(), holder, tell);
-        (operator.git_repo, operator.known) =
-            (self.args.default_git_repo.clone(), [(namespace, known)].into());
-        let claim = Claim::unchanged(&cluster.status);
-        let order = operator.cluster_order(cluster, claim).await.map_err(unreached)?;
-        if self.copy.newest().is_none() {
-            self.copy.empty()?;
-            SavedState::open(self.opening(&self.copy.workspace.place(order.subdir())?)).await.map_err(
-                |error| {
-                    CliError::new(ErrorKind::State, "could not read the state of the cluster").because(error)
-                },
-            )?;
-            self.copy.workspace.load_overview(&self.args.cluster);
-        }
-        Ok((operator, order))
-    }
-
-    fn opening(&self, place: &Path) -> Opening {
-        Opening {
-            resources: self.resources.clone(),
-            runtime: Handle::current(),
-            owner: (Kind::KubernetesCluster, self.cluster.metadata.clone()),
-            writer: self.copy.holder.clone(),
-            roots: self.copy.workspace.roots(&self.args.cluster, place),
-        }
-    }
-
-    /// Writes the configuration as the operator does, and runs the command.
-    fn command(&self, operator: &Operator, order: &Order) -> Result<Exit, CliError> {
-        let (workspace, name) = (&self.copy.workspace, &self.args.cluster);
-        if order.repository.is_none() && !order.is_leaving() && workspace.last_of_repository(name).exists() {
-            let message =
-                format!("the configuration of {name} is from a repository that its object does not name");
-            return Err(CliError::new(ErrorKind::Usage, message).hint("Name it with --default-git-repo."));
-        }
-        let written =
-            document::write(workspace, self.cx.global, order, &operator.counts)?.map_err(|refusals| {
-                CliError::new(ErrorKind::Configuration, format!("{name} has values that cannot be used"))
-                    .with_output(refusals.iter().map(ToString::to_string).collect())
-            })?;
-        if signal::has_asked() {
-            return Err(not_run());
-        }
-        self.copy.mark_newest(&written.place)?;
-        let flags = workspace.flags(self.cx.global, &written.place);
-        let places = [
-            ("NIX8S_CONFIG", flags.config),
-            ("NIX8S_STATE_DIR", flags.state_dir),
-            ("SOPS_AGE_KEY_FILE", flags.identity),
-        ];
-        let places = places.into_iter().filter_map(|(name, path)| Some((name, path?)));
-        let status = std::env::current_exe()
-            .and_then(|own| Command::new(own).args(&self.args.command).envs(places).status())
-            .map_err(|error| {
-                CliError::new(ErrorKind::Computer, "could not run the command").because(error)
-            })?;
-        Ok(Exit::ALL
-            .into_iter()
-            .find(|exit| status.code() == Some(exit.code().into()))
-            .unwrap_or(Exit::Failed))
-    }
-
-    /// Writes the state if a command may have changed it, and removes the annotation.
-    async fn give_back(self) -> Result<(), CliError> {
-        self.again().await?;
-        if let Some(place) = self.copy.newest() {
-            if !self.copy.forgotten().is_empty() {
-                // The new state does not know which approvals were used.
-                self.annotate(ANNOTATION, None).await?;
-            }
-            self.copy.workspace.save_overview(&self.args.cluster);
-            state::push(self.opening(&place)).await.map_err(|error| {
-                CliError::new(ErrorKind::State, "could not write the state of the cluster").because(error)
-            })?;
-        }
-        self.copy.empty()?;
-        self.annotate(EXEC, None).await?;
-        self.cx.out.say(&format!("The operator has the state of {} again.", self.args.cluster));
-        self.copy.close()
-    }
+    let ExecArgs { cluster, namespace, default_git_repo, command } = args.clone();
+    execute_command(cx, &Request { cluster, namespace, default_git_repo, command })
 }

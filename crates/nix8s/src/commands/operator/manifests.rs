@@ -5,10 +5,13 @@ use nix8s_core::operator::manifests::Settings;
 use nix8s_core::setting::form;
 use serde_json::json;
 
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operator::names::choose_default_image;
+use crate::operator::names::explain_local_image;
+use crate::operator::names::parse_resource_name;
 use crate::output::Format;
 use crate::report::yaml;
 
@@ -22,10 +25,10 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ManifestsArgs {
     /// The namespace of the operator
-    #[arg(long, value_name = "NAME", default_value = "nix8s-system", value_parser = name)]
+    #[arg(long, value_name = "NAME", default_value = "nix8s-system", value_parser = parse_resource_name)]
     namespace: String,
     /// A namespace whose resources it manages; may be repeated. It has no access to others
-    #[arg(long, value_name = "NAMESPACE", default_value = "default", value_parser = name)]
+    #[arg(long, value_name = "NAMESPACE", default_value = "default", value_parser = parse_resource_name)]
     watch: Vec<String>,
     /// The image of the operator [default: the image that `make dist` builds]
     #[arg(long, value_name = "IMAGE")]
@@ -36,28 +39,6 @@ pub struct ManifestsArgs {
     /// The Git repository for clusters without one
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
-}
-
-/// The name of a namespace.
-pub fn name(text: &str) -> Result<String, String> {
-    (form::LABEL.check)(text).map(|()| text.to_owned()).map_err(|_| format!("it is not {}", form::LABEL.what))
-}
-
-/// The image that `make dist` builds. Its registry is `localhost`, so that no cluster pulls a stranger's image of the same name.
-const LOCAL_IMAGE: &str = concat!("localhost/nix8s-operator:", env!("CARGO_PKG_VERSION"));
-
-/// The default image. A release that publishes an image names it in `NIX8S_OPERATOR_IMAGE` during the build.
-pub fn usual_image() -> String {
-    option_env!("NIX8S_OPERATOR_IMAGE").unwrap_or(LOCAL_IMAGE).to_owned()
-}
-
-/// Says that the default image has to be built first, unless a release has published the image.
-pub fn explain_local_image(cx: &Cx<'_>, setting: &str) {
-    if usual_image() == LOCAL_IMAGE {
-        cx.out.say(&format!(
-            "No registry has the image {LOCAL_IMAGE}.\nBuild the image as docs/operator.md describes, push it to your registry, and name it with {setting}."
-        ));
-    }
 }
 
 /// Prints the manifests.
@@ -71,7 +52,7 @@ pub fn run(cx: &Cx<'_>, args: &ManifestsArgs) -> Result<Exit, CliError> {
     }
     let all = manifests::all(&Settings {
         namespace: namespace.clone(),
-        image: image.clone().unwrap_or_else(usual_image),
+        image: image.clone().unwrap_or_else(choose_default_image),
         watched: watch.clone(),
         replicas: (*replicas).into(),
         git_repo: default_git_repo.clone(),

@@ -1,36 +1,12 @@
 //! `nix8s operator`: manages clusters from resources in another cluster.
 
-mod approvals;
 mod chart;
-mod children;
-mod counts;
-mod document;
 mod exec;
-mod flake;
-mod garbage;
-mod git;
-mod http;
-mod inventory;
-mod keeper;
-mod known;
-mod local_copy;
-mod machines;
 mod manifests;
-mod measure;
-mod order;
 mod plan;
-mod project;
-pub mod push;
-mod reconcile;
 mod run;
-mod secrets;
-mod standalone;
-mod worker;
 
-use std::ffi::OsString;
-use std::path::Path;
-
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 
@@ -38,9 +14,6 @@ const EXAMPLES: &str = "\
 Examples:
   nix8s operator manifests | kubectl apply -f -   install it in a cluster
   nix8s operator run --watch default              run it here, with $KUBECONFIG";
-
-/// Advice for a command that did not reach the operator's resources.
-const WHICH_CLUSTER: &str = "Set $KUBECONFIG to the cluster in which the operator runs, as for kubectl.";
 
 /// Manage clusters from resources in another cluster: KubernetesCluster, Machine and NixosConfiguration
 #[derive(Debug, clap::Args)]
@@ -68,14 +41,4 @@ pub fn run(cx: &Cx<'_>, args: &OperatorArgs) -> Result<Exit, CliError> {
         Verb::Exec(args) => exec::run(cx, args),
         Verb::Run(args) => run::run(cx, args),
     }
-}
-
-/// The words of this process's command line. Called as a plugin of kubectl, the program is the operator's part of itself.
-pub fn words() -> Vec<OsString> {
-    let mut words: Vec<OsString> = std::env::args_os().collect();
-    let name = words.first().map(Path::new).and_then(Path::file_name);
-    if name.is_some_and(|name| name == "kubectl-nix8s") {
-        words.insert(1, "operator".into());
-    }
-    words
 }

@@ -2,20 +2,16 @@
 
 use std::fmt::Write;
 
-use nix8s_core::operator::Kind;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::annotation;
 use nix8s_core::operator::annotation::ANNOTATION;
 use nix8s_core::operator::kubernetes_cluster::Phase;
-use nix8s_engine::operator::resources::Resources;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::environment;
+use crate::context::Cx;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::global::Global;
+use crate::operator::list::list_clusters;
 use crate::output::Format;
 use crate::output::Paint;
 use crate::output::clean;
@@ -38,25 +34,7 @@ pub struct PlanArgs {
 
 /// Prints the plans.
 pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
-    let unreached = |error| {
-        CliError::new(ErrorKind::ProgramFailed, "could not read the clusters")
-            .because(error)
-            .hint(super::WHICH_CLUSTER)
-    };
-    let global = Global { simulate: false, ..cx.global.clone() };
-    let all = environment::runtime(&global)?.block_on(async {
-        let resources = Resources::connect("plan").await?;
-        let namespace = args.namespace.as_deref().unwrap_or(resources.namespace());
-        resources.list(Kind::KubernetesCluster, namespace).await
-    });
-    let all = all.map_err(unreached)?.into_iter().filter_map(|value| serde_json::from_value(value).ok());
-    let is_wanted =
-        |it: &KubernetesCluster| args.cluster.as_ref().is_none_or(|name| *name == it.metadata.name);
-    let all: Vec<KubernetesCluster> = all.filter(is_wanted).collect();
-    if let (Some(name), []) = (&args.cluster, all.as_slice()) {
-        return Err(CliError::new(ErrorKind::Usage, format!("there is no KubernetesCluster {name}"))
-            .hint("Choose its namespace with -n."));
-    }
+    let all = list_clusters(cx, args.namespace.as_deref(), args.cluster.as_deref())?;
     match cx.out.format {
         Format::Text => all.iter().for_each(|cluster| cx.out.data(&text(cluster, cx.out.paint))),
         Format::Json => {

@@ -8,17 +8,17 @@ use nix8s_core::tool::boot_image;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 
-use super::server;
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::complete;
-use crate::commands::project;
-use crate::commands::real_time;
-use crate::commands::state_dir;
-use crate::commands::systems;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::complete;
+use crate::context::project;
+use crate::context::state_dir;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::netboot::server;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -33,10 +33,10 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct ImagesArgs {
     /// The cluster whose keys can log in; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Only the installer of this machine; may be repeated
-    #[arg(long, value_name = "NODE", conflicts_with = "cluster", add = ArgValueCandidates::new(complete::machines))]
+    #[arg(long, value_name = "NODE", conflicts_with = "cluster", add = ArgValueCandidates::new(complete::list_machines))]
     node: Vec<String>,
 }
 
@@ -44,10 +44,10 @@ pub struct ImagesArgs {
 pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
     let ImagesArgs { cluster, node } = args;
     access::refuse_simulated(cx, "pxe images")?;
-    let fleet = project::fleet(cx)?;
+    let fleet = project::load_fleet(cx)?;
     let mut wanted = Vec::new();
     for name in node {
-        let found = project::machine(&fleet, name)?;
+        let found = project::find_machine(&fleet, name)?;
         wanted.push((
             found.cluster,
             format!("{}-installer", found.machine.name),
@@ -55,11 +55,11 @@ pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
         ));
     }
     if wanted.is_empty() {
-        let cluster = project::changing(&fleet, cluster.as_deref())?;
+        let cluster = project::select_cluster(&fleet, cluster.as_deref())?;
         let configuration = format!("{}-discovery", cluster.name);
         wanted.push((cluster, configuration, ANY.to_owned()));
     }
-    let directory = server::directory(cx)?;
+    let directory = server::locate_boot_directory(cx)?;
     std::fs::create_dir_all(&directory).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not create {}", directory.display())).because(error)
     })?;
@@ -67,11 +67,11 @@ pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
         systems::prepare_flake(
             cx,
             &cluster,
-            &state_dir::history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
+            &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
         )?;
-        systems::add_program(cx, &cluster)?;
+        systems::add_node_programs(cx, &cluster)?;
         cx.out.say(&format!("Building the image {name}, which takes minutes."));
-        build(&systems::flake(cx, &cluster)?, &configuration, &directory.join(&name))?;
+        build(&systems::find_flake_reference(cx, &cluster)?, &configuration, &directory.join(&name))?;
         cx.out.say(&format!("{} is ready for `nix8s pxe serve`.", directory.join(name).display()));
     }
     Ok(Exit::Done)
@@ -80,7 +80,7 @@ pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
 fn build(flake: &str, configuration: &str, link: &Path) -> Result<(), CliError> {
     let doing = format!("could not build {configuration}");
     let command = boot_image::build(flake, configuration, &link.display().to_string());
-    match real_time::wait(real_time::programs().run(&command))? {
+    match real_time::block_on(real_time::open_local_exec().run(&command))? {
         Ok(output) if output.status == 0 => Ok(()),
         Ok(output) => {
             let reported: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();

@@ -1,18 +1,10 @@
 //! `nix8s pxe`: boots machines over the network.
 
-pub mod asked;
 mod images;
-mod keeper;
-mod presence;
-mod reported;
-pub mod reports;
 mod serve;
-pub mod server;
 mod settings;
 
-pub use keeper::with_server;
-
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 

@@ -11,25 +11,25 @@ use nix8s_engine::state::file;
 use nix8s_engine::stop::Level;
 use serde_json::json;
 
-use super::keeper::Keeper;
-use super::keeper::Offer;
-use super::reported::line_now;
-use super::server;
-use crate::commands::Cx;
-use crate::commands::access;
-use crate::commands::memory;
-use crate::commands::project;
-use crate::commands::signal;
-use crate::commands::sources;
-use crate::commands::state_dir;
-use crate::commands::unit;
+use crate::computer::memory;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::netboot::messages::format_timed_line;
+use crate::netboot::server;
 use crate::output::Format;
 use crate::report::table;
 use crate::report::table::Cell;
+use crate::serve::boot_server::BootServer;
+use crate::serve::boot_server::Offer;
 use crate::serve::systemd;
+use crate::serve::unit;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -61,32 +61,32 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
     let ServeArgs { files, cluster, listen, unit } = args;
     access::refuse_simulated(cx, "pxe serve")?;
     memory::use_small_pages();
-    let fleet = project::fleet(cx)?;
-    let cluster = cluster.as_deref().map(|name| project::changing(&fleet, Some(name))).transpose()?;
+    let fleet = project::load_fleet(cx)?;
+    let cluster = cluster.as_deref().map(|name| project::select_cluster(&fleet, Some(name))).transpose()?;
     if *unit {
-        let project = sources::directory(cx).map_err(|error| {
+        let project = sources::find_project_directory(cx).map_err(|error| {
             CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
         })?;
-        let state = state_dir::state_base(cx.global)?;
+        let state = state_dir::find_state_base(cx.global)?;
         // systemd does not start a unit if a directory that it may write to does not exist.
         file::make_directory(&state).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not make {}", state.display())).because(error)
         })?;
-        cx.out.data(&unit::text("", vec![state, project], systemd::boot)?);
+        cx.out.data(&unit::render_unit("", vec![state, project], systemd::boot)?);
         return Ok(Exit::Done);
     }
-    let files = files.clone().map_or_else(|| server::directory(cx), Ok)?;
+    let files = files.clone().map_or_else(|| server::locate_boot_directory(cx), Ok)?;
     let offer = Offer { files, approved: BTreeSet::new(), cluster: cluster.map(|it| it.name.clone()) };
-    let mut keeper = Keeper::start(cx, &fleet, offer)?;
+    let mut keeper = BootServer::start(cx, &fleet, offer)?;
     begin(cx, &fleet, &keeper);
-    keeper.show(cx, *listen)?;
-    let stop = signal::stop(|_| {})?;
+    keeper.serve_page(cx, *listen)?;
+    let stop = signal::stop_on_signal(|_| {})?;
     systemd::began();
-    keeper.keep(
+    keeper.run_until(
         cx,
         || stop.level() != Level::Go,
         |news| match cx.out.format {
-            Format::Text => cx.out.data(&format!("{}\n", line_now(news))),
+            Format::Text => cx.out.data(&format!("{}\n", format_timed_line(news))),
             Format::Json => cx.out.json_line(&json!({ "version": 1, "type": "boot", "boot": news })),
         },
     )?;
@@ -94,7 +94,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
 }
 
 /// Prints where the server listens, and what each machine would boot.
-fn begin(cx: &Cx<'_>, fleet: &Fleet, keeper: &Keeper) {
+fn begin(cx: &Cx<'_>, fleet: &Fleet, keeper: &BootServer) {
     let (interface, pxe) = (&keeper.interface, &fleet.pxe);
     let does = match pxe.dhcp.mode {
         DhcpMode::Full => "assigns addresses",
@@ -102,7 +102,7 @@ fn begin(cx: &Cx<'_>, fleet: &Fleet, keeper: &Keeper) {
         DhcpMode::Off => "leaves DHCP to another server, configured with `nix8s pxe settings`",
     };
     cx.out.say(&format!("Listening on {} ({}): it {does}. Ctrl-C stops it.", interface.name, interface.ip()));
-    keeper.missing().iter().for_each(|missing| cx.out.say(missing));
+    keeper.list_missing_files().iter().for_each(|missing| cx.out.say(missing));
     keeper.server().with(|state| {
         let served = state.loaders.served();
         let loaders: Vec<String> = served.iter().map(|(kind, file)| format!("{kind} ({file})")).collect();
@@ -118,7 +118,7 @@ fn begin(cx: &Cx<'_>, fleet: &Fleet, keeper: &Keeper) {
                 vec![
                     Cell::new(known.name.as_str()),
                     Cell::new(mac.to_string()),
-                    Cell::new(server::called(boots)),
+                    Cell::new(server::describe_boot_target(boots)),
                     Cell::new(why),
                 ]
             })

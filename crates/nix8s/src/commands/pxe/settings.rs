@@ -6,12 +6,12 @@ use clap::ValueEnum;
 use nix8s_boot::dhcp::advice;
 use nix8s_boot::dhcp::advice::Other;
 
-use super::server;
-use crate::commands::Cx;
-use crate::commands::project;
+use crate::context::Cx;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::netboot::server;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -48,9 +48,9 @@ enum DhcpServer {
 /// Prints the settings.
 pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
     let SettingsArgs { server, files } = args;
-    let fleet = project::fleet(cx)?;
-    let files = files.clone().map_or_else(|| server::directory(cx), Ok)?;
-    let loaders = server::loaders(&files)?;
+    let fleet = project::load_fleet(cx)?;
+    let files = files.clone().map_or_else(|| server::locate_boot_directory(cx), Ok)?;
+    let loaders = server::read_loaders(&files)?;
     if loaders.served().is_empty() {
         return Err(CliError::new(
             ErrorKind::File,
@@ -58,7 +58,7 @@ pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
         )
         .hint("Install your system's package `ipxe`, or run `nix8s pxe images`."));
     }
-    let interface = server::interface(&fleet.pxe)?;
+    let interface = server::choose_interface(&fleet.pxe)?;
     let other = match server {
         DhcpServer::Dnsmasq => Other::Dnsmasq,
         DhcpServer::Kea => Other::Kea,

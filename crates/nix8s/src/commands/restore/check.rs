@@ -16,10 +16,10 @@ use nix8s_core::tool::backup::print_uid;
 use nix8s_engine::real::Machines;
 
 use super::earlier;
-use crate::commands::Cx;
 use crate::commands::backup::Opened;
 use crate::commands::backup::last;
 use crate::commands::control_planes;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 

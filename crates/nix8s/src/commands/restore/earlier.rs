@@ -13,11 +13,11 @@ use nix8s_core::restore::way_back;
 use nix8s_engine::observe::inspect;
 use nix8s_engine::state::dir::StateDir;
 
-use crate::commands::Cx;
-use crate::commands::environment;
 use crate::commands::procedure;
-use crate::commands::state_dir;
-use crate::commands::systems;
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -36,10 +36,10 @@ pub fn copy_earlier_systems(
     state: &Arc<StateDir>,
     record: &ProcedureRecord,
 ) -> Result<Vec<Step>, CliError> {
-    let history = state_dir::history(state)?;
-    systems::prepare(cx, cluster, &history)?;
-    let (seen, _) = environment::runtime(cx.global)?.block_on(async {
-        let world = environment::open(cx, cluster, state, Approval::default())?.world;
+    let history = state_dir::read_history(state)?;
+    systems::prepare_systems(cx, cluster, &history)?;
+    let (seen, _) = environment::build_runtime(cx.global)?.block_on(async {
+        let world = environment::open_for_changes(cx, cluster, state, Approval::default())?.world;
         Ok::<_, CliError>(inspect(&world, &history).await)
     })?;
     let WayBack { prepare, switch } = way_back(cluster, &seen, &record.on).map_err(|why| {

@@ -10,7 +10,7 @@ use nix8s_core::tool::secrets::MISSING;
 
 use super::FOR_SNAPSHOTS;
 use super::Of;
-use crate::commands::Cx;
+use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -40,7 +40,7 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let CheckArgs { of, detailed_exitcode } = args;
     let (cluster, vault) = of.open(cx)?;
     let all = vault.read()?.all();
-    vault.publics(&all)?;
+    vault.derive_public_keys(&all)?;
     let wanted = wanted(&cluster);
     let state = |secret: &Secret| -> (&str, fn(Paint, String) -> String) {
         match all.values.get(secret) {

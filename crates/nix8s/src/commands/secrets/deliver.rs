@@ -28,19 +28,19 @@ use super::as_text;
 use super::forgotten;
 use super::names;
 use super::tokens;
-use crate::commands::Cx;
-use crate::commands::access::output_of;
-use crate::commands::askpass;
-use crate::commands::confirmation;
-use crate::commands::confirmation::Approver;
-use crate::commands::environment;
-use crate::commands::exclusive;
 use crate::commands::procedure;
-use crate::commands::real_time;
-use crate::commands::state_dir;
-use crate::commands::vault;
-use crate::commands::vault::Vault;
-use crate::commands::vault::VaultContent;
+use crate::computer::askpass;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access::run_for_output;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
+use crate::context::environment;
+use crate::context::exclusive;
+use crate::context::state_dir;
+use crate::context::vault;
+use crate::context::vault::Vault;
+use crate::context::vault::VaultContent;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -79,14 +79,14 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     if vault.is_read_only() {
-        return Err(vault.read_only());
+        return Err(vault.explain_read_only());
     }
     // New SSH keys restart nothing, and the user may need them to finish the procedure.
     if !tokens::changed(&vault.read()?.kept).is_empty() {
-        askpass::ask(cx.global)?;
-        procedure::ensure_none_is_unfinished(&cluster, &environment::machines(cx, &cluster)?)?;
+        askpass::ask_sudo_password(cx.global)?;
+        procedure::ensure_none_is_unfinished(&cluster, &environment::connect_machines(cx, &cluster)?)?;
     }
-    let failed = deliver_to(cx, &cluster, &vault, confirmation::who(*yes))?;
+    let failed = deliver_to(cx, &cluster, &vault, confirmation::choose_approver(*yes))?;
     if failed.is_empty() {
         return Ok(Exit::Done);
     }
@@ -98,7 +98,7 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
 
 /// Delivers what has a new value to the machines of a cluster, and prints the result. Returns the machines that did not get it,
 /// with the reason.
-pub(super) fn deliver_to(
+pub fn deliver_to(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     vault: &Vault,
@@ -112,23 +112,23 @@ pub(super) fn deliver_to(
         shown(cx, cluster, vault, &changed);
     }
     let risk = if tokens.is_empty() { Risk::None } else { Risk::Interrupts };
-    confirmation::agreed(cx.out, approver, risk, "`--yes` carries it out.")?;
-    askpass::ask(cx.global)?;
-    let machines = environment::machines(cx, cluster)?;
+    confirmation::confirm_plan(cx.out, approver, risk, "`--yes` carries it out.")?;
+    askpass::ask_sudo_password(cx.global)?;
+    let machines = environment::connect_machines(cx, cluster)?;
     // No other run may restart anything meanwhile.
     let _alone = if tokens.is_empty() {
         None
     } else {
         let state = state_dir::open_to_plan(cx, &cluster.name, "secrets deliver")?;
-        let lease = exclusive::hold(cx, cluster, &state)?;
-        if real_time::wait(tokens::begin(cluster, &machines, &tokens))?? {
-            held.kept.replaced_token(vault::now());
+        let lease = exclusive::acquire_lease(cx, cluster, &state)?;
+        if real_time::block_on(tokens::begin(cluster, &machines, &tokens))?? {
+            held.kept.replaced_token(vault::read_clock());
             vault.write(&held.kept, &lock)?;
         }
         Some((lease, state))
     };
     let mut first = Round::begin(cluster, vault, &held)?.carry_out(&machines)?;
-    let restarts = real_time::wait(tokens::restart(cluster, &machines, &tokens, &first.reached, cx.out))?;
+    let restarts = real_time::block_on(tokens::restart(cluster, &machines, &tokens, &first.reached, cx.out))?;
     let has_come = |secret: &Secret| match secret {
         Secret::DeployKey => first.failed.is_empty(),
         Secret::HostKey(machine) => first.reached.contains(machine),
@@ -231,7 +231,7 @@ struct Delivered {
 impl Round {
     fn begin(cluster: &Cluster, vault: &Vault, held: &VaultContent) -> Result<Self, CliError> {
         let kept = &held.all();
-        let publics = vault.publics(kept)?;
+        let publics = vault.derive_public_keys(kept)?;
         let mut machines = Vec::new();
         let tokens = tokens::changed(&held.kept);
         for machine in cluster.machines.values().filter(|machine| !machine.skip) {
@@ -242,7 +242,7 @@ impl Round {
 
     /// Delivers to one machine after the other, so that a mistake does not affect all of them.
     fn carry_out(self, machines: &Machines) -> Result<Delivered, CliError> {
-        real_time::wait(async {
+        real_time::block_on(async {
             let mut outcome = Delivered { reached: BTreeSet::new(), failed: BTreeMap::new() };
             for given in &self.machines {
                 let name = given.machine.name.clone();
@@ -300,5 +300,5 @@ async fn deliver(machines: &Machines, given: &Given) -> Result<(), String> {
 }
 
 async fn run_on(machines: &Machines, command: &Command) -> Result<(), String> {
-    output_of(machines, command).await.map(drop)
+    run_for_output(machines, command).await.map(drop)
 }

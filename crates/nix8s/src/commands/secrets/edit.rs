@@ -28,9 +28,10 @@ use signal_hook::iterator::Signals;
 
 use super::Of;
 use super::names;
-use crate::commands::Cx;
-use crate::commands::vault;
-use crate::commands::vault::Vault;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::vault;
+use crate::context::vault::Vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -57,7 +58,7 @@ pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
     let EditArgs { of } = args;
     let (cluster, vault) = of.open(cx)?;
     if vault.is_read_only() {
-        return Err(vault.read_only());
+        return Err(vault.explain_read_only());
     }
     let lock = vault.lock()?;
     let held = vault.read()?;
@@ -71,7 +72,7 @@ pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
     let edited = edit(cx, &cluster.name, &vault, &before, &needed)?;
     let is_changed = edited.as_ref().is_some_and(|kept| *kept != held.kept);
     if let Some(mut kept) = edited.filter(|_| is_changed) {
-        kept.edited(&held.kept, vault::now());
+        kept.edited(&held.kept, vault::read_clock());
         vault.write(&kept, &lock)?;
     }
     if cx.out.detail != Detail::Quiet {
@@ -104,8 +105,7 @@ fn edit(
     let path = private.path().join("secrets.yaml");
     private::write(&path, &File::private(before.clone())).map_err(failed)?;
     // From here on, a signal must not end this process before the directory is removed.
-    let mut signals = crate::commands::signal::catch_signals(&[SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP])
-        .map_err(failed)?;
+    let mut signals = signal::catch_signals(&[SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP]).map_err(failed)?;
     loop {
         match open(&path, &mut signals).map_err(failed)? {
             None => return Err(CliError::new(ErrorKind::Interrupted, "interrupted; nothing was changed")),
@@ -119,9 +119,9 @@ fn edit(
         if text == *before {
             return Ok(None);
         }
-        let read = document::read(cluster, &text).map_err(|wrong| vault.misunderstood(&wrong));
+        let read = document::read(cluster, &text).map_err(|wrong| vault.explain_invalid_content(&wrong));
         let wrong = match read
-            .and_then(|kept| vault.publics(&kept).map(|_| kept))
+            .and_then(|kept| vault.derive_public_keys(&kept).map(|_| kept))
             .and_then(|kept| whole(kept, needed))
         {
             Ok(kept) => return Ok(Some(kept)),

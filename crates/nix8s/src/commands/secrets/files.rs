@@ -12,11 +12,11 @@ use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
 use nix8s_engine::port::Exec;
 
-use crate::commands::Cx;
-use crate::commands::project;
-use crate::commands::real_time;
-use crate::commands::systems;
-use crate::commands::vault;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::systems;
+use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -55,8 +55,9 @@ fn resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliError> {
     else {
         return Ok(String::new());
     };
-    let file = systems::project(cx)?.join(file);
-    let output = real_time::wait(real_time::programs().run(&secrets::public_key(&file.to_string_lossy())))?;
+    let file = systems::require_project_directory(cx)?.join(file);
+    let output =
+        real_time::block_on(real_time::open_local_exec().run(&secrets::public_key(&file.to_string_lossy())))?;
     let public =
         output.ok().filter(|output| output.status == 0).map(|output| output.stdout).ok_or_else(|| {
             CliError::new(
@@ -71,12 +72,12 @@ fn resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliError> {
 pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
     let FilesArgs { cluster, machine, installer_key } = args;
     super::for_programs(cx, "files")?;
-    let fleet = project::fleet(cx)?;
-    let cluster = project::changing(&fleet, Some(cluster))?;
-    let machine = project::machine(&fleet, machine)?.machine;
-    let vault = vault::open(cx, &cluster)?;
+    let fleet = project::load_fleet(cx)?;
+    let cluster = project::select_cluster(&fleet, Some(cluster))?;
+    let machine = project::find_machine(&fleet, machine)?.machine;
+    let vault = vault::open_vault(cx, &cluster)?;
     let all = vault.read()?.all();
-    let publics = vault.publics(&all)?;
+    let publics = vault.derive_public_keys(&all)?;
     let mut files = delivery::files(&cluster, &machine, &all, &publics).map_err(|missing| {
         CliError::new(
             ErrorKind::Secrets,
@@ -99,10 +100,10 @@ pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
     // A line for the new key makes OpenSSH ignore what it knew under the address without a port, and prefer the
     // new key's type to a known one.
     if let Some(key) = installer_key.as_ref().filter(|_| !cluster.keeps_host_key(&machine)) {
-        vault.know_installer(&machine, key)?;
+        vault.trust_installer_key(&machine, key)?;
     }
     // From now on the machine may show its new key.
-    vault.know_hosts(&publics, Some(&machine.name))?;
+    vault.trust_host_keys(&publics, Some(&machine.name))?;
     cx.out.data(&format!("{}\n", secrets::print_files(&files).expose()));
     Ok(Exit::Done)
 }

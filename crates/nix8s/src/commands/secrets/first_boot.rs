@@ -12,10 +12,10 @@ use nix8s_core::secret::first_boot;
 use nix8s_core::tool::lima;
 use nix8s_core::tool::secrets;
 
-use crate::commands::Cx;
-use crate::commands::project;
-use crate::commands::vault;
-use crate::commands::vault::key;
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::vault;
+use crate::context::vault::key;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -44,11 +44,11 @@ pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
     let names = names.ok_or_else(|| {
         CliError::new(ErrorKind::Usage, "`secrets first-boot` reads names of machines, as a JSON list")
     })?;
-    let fleet = project::fleet(cx)?;
-    let cluster = project::changing(&fleet, Some(&args.cluster))?;
-    let vault = vault::open(cx, &cluster)?;
+    let fleet = project::load_fleet(cx)?;
+    let cluster = project::select_cluster(&fleet, Some(&args.cluster))?;
+    let vault = vault::open_vault(cx, &cluster)?;
     let all = vault.read()?.all();
-    let publics = vault.publics(&all)?;
+    let publics = vault.derive_public_keys(&all)?;
     let missing = |secret: &Secret| {
         CliError::new(ErrorKind::Secrets, format!("the secret {secret} does not exist"))
             .hint("`nix8s secrets generate` creates it.")
@@ -72,10 +72,10 @@ pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
         // Lima starts no machine whose host key has changed. Who reads what Lima knows can read the machine's disk, too.
         let private = match is_lima {
             true => own.text.clone(),
-            false => key::private_of(&first_boot::seed(&own.text), name.as_str())
+            false => key::derive_private_key(&first_boot::seed(&own.text), name.as_str())
                 .map_err(|error| wrong(error.to_string()))?,
         };
-        let public = key::public(&private).map_err(wrong)?;
+        let public = key::derive_public_key(&private).map_err(wrong)?;
         let text = match is_lima {
             true => lima::first_boot(&keys, &private, &public),
             false => first_boot::user_data(&keys, &private, &public),
@@ -84,7 +84,7 @@ pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
         shown.insert(name, public);
     }
     if args.created {
-        vault.know_created(&shown)?;
+        vault.trust_created_vms(&shown)?;
         texts.clear();
     }
     cx.out.data(&format!("{}\n", secrets::print_first_boot(&texts).expose()));

@@ -11,9 +11,9 @@ use serde_json::json;
 
 use super::Of;
 use super::names;
-use crate::commands::Cx;
-use crate::commands::state_dir;
-use crate::commands::vault;
+use crate::context::Cx;
+use crate::context::state_dir;
+use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -66,9 +66,13 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
         let missing: Vec<String> = asked
             .iter()
             .filter(|secret| !all.values.contains_key(*secret))
-            .map(|s| format!("${}", vault.variable(s)))
+            .map(|s| format!("${}", vault.format_variable_name(s)))
             .collect();
-        return if missing.is_empty() { Ok(Exit::Done) } else { Err(vault.read_only().with_output(missing)) };
+        return if missing.is_empty() {
+            Ok(Exit::Done)
+        } else {
+            Err(vault.explain_read_only().with_output(missing))
+        };
     }
     // `apply` generates secrets too, but only for recipients that the user has chosen.
     if !names_on_stdin && let Some(identity) = vault.make_identity()? {
@@ -88,9 +92,9 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
         asked.into_iter().filter(|secret| !held.all().values.contains_key(secret)).collect();
     let mut kept = held.kept.clone();
     for secret in &missing {
-        kept.add(secret.clone(), vault::make(secret)?, vault::now());
+        kept.add(secret.clone(), vault::generate_secret(secret)?, vault::read_clock());
     }
-    let recipients = vault.recipients(&held.kept.recipients)?;
+    let recipients = vault.choose_recipients(&held.kept.recipients)?;
     let again = held.form.is_some_and(|form| form != vault.provider() || recipients != held.kept.recipients);
     if !missing.is_empty() || again {
         vault.write(&kept, &lock)?;
@@ -119,7 +123,8 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
 /// Whether machines have joined the cluster, according to its state directory.
 fn has_members(cx: &Cx<'_>, cluster: &ClusterName) -> Result<bool, CliError> {
     let state = state_dir::open_to_read(cx, cluster)?;
-    let history = snapshot::read(&*state).map_err(|error| state_dir::unreadable(&state, error))?.history;
+    let history =
+        snapshot::read(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?.history;
     Ok(history.has_given_secrets())
 }
 

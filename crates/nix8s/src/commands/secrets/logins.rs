@@ -3,9 +3,9 @@
 use nix8s_core::secret::delivery;
 use nix8s_core::tool::secrets;
 
-use crate::commands::Cx;
-use crate::commands::unconfigured;
-use crate::commands::vault;
+use crate::context::Cx;
+use crate::context::unconfigured;
+use crate::context::vault;
 use crate::error::CliError;
 use crate::error::Exit;
 
@@ -25,8 +25,8 @@ pub struct LoginsArgs {
 pub fn run(cx: &Cx<'_>, args: &LoginsArgs) -> Result<Exit, CliError> {
     let LoginsArgs { cluster } = args;
     super::for_programs(cx, "logins")?;
-    let cluster = unconfigured::any(cx, cluster)?;
-    let keys = delivery::login_keys(&vault::open(cx, &cluster)?.read()?.all());
+    let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
+    let keys = delivery::login_keys(&vault::open_vault(cx, &cluster)?.read()?.all());
     cx.out.data(&format!("{}\n", secrets::print_logins(&keys).expose()));
     Ok(Exit::Done)
 }

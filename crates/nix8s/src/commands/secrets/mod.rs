@@ -25,13 +25,13 @@ use nix8s_core::secret::rotation_plan::Follow;
 use nix8s_core::tool::k3s;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::confirmation::Approver;
-use crate::commands::project;
-use crate::commands::suggest;
-use crate::commands::vault;
-use crate::commands::vault::Vault;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::confirmation::Approver;
+use crate::context::project;
+use crate::context::suggest;
+use crate::context::vault;
+use crate::context::vault::Vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -74,14 +74,14 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 struct Of {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }
 
 impl Of {
     fn open(&self, cx: &Cx<'_>) -> Result<(Arc<Cluster>, Vault), CliError> {
-        let cluster = project::changing(&project::fleet(cx)?, self.cluster.as_deref())?;
-        let vault = vault::open(cx, &cluster)?;
+        let cluster = project::select_cluster(&project::load_fleet(cx)?, self.cluster.as_deref())?;
+        let vault = vault::open_vault(cx, &cluster)?;
         Ok((cluster, vault))
     }
 }
@@ -109,13 +109,13 @@ pub fn run(cx: &Cx<'_>, args: &SecretsArgs) -> Result<Exit, CliError> {
 /// # Errors
 /// If that will not be possible, because the secrets cannot be written.
 pub fn was_rotated(cx: &Cx<'_>, cluster: &Arc<Cluster>, was: &Redacted) -> Result<bool, CliError> {
-    let vault = vault::open(cx, cluster)?;
+    let vault = vault::open_vault(cx, cluster)?;
     let held = vault.read()?;
     let is_present = |token: &Redacted| k3s::password(token) == k3s::password(was);
     if held.all().values.get(&Secret::Token).is_none_or(|token| is_present(&token.text)) {
         return Ok(false);
     }
-    if vault.is_read_only() { Err(vault.read_only()) } else { Ok(true) }
+    if vault.is_read_only() { Err(vault.explain_read_only()) } else { Ok(true) }
 }
 
 /// Delivers the current server token to a k3s that was restored from a backup, with the token of that time. Machines that do not
@@ -124,7 +124,7 @@ pub fn token_was(cx: &Cx<'_>, cluster: &Arc<Cluster>, was: &Redacted) -> Result<
     if !was_rotated(cx, cluster, was)? {
         return Ok(());
     }
-    let vault = vault::open(cx, cluster)?;
+    let vault = vault::open_vault(cx, cluster)?;
     let was = k3s::password(was);
     let mut held = vault.read()?;
     let lock = vault.lock()?;
@@ -182,7 +182,7 @@ fn chosen(named: &[Secret], held: &ClusterSecrets) -> Result<BTreeSet<Secret>, C
     for secret in named {
         if !held.values.contains_key(secret) {
             let there = held.values.keys().map(ToString::to_string).collect();
-            return Err(suggest::unknown("secret", &secret.to_string(), there));
+            return Err(suggest::explain_unknown_name("secret", &secret.to_string(), there));
         }
     }
     Ok(named.iter().cloned().collect())

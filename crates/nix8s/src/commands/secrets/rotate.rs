@@ -11,8 +11,8 @@ use super::as_text;
 use super::chosen;
 use super::forgotten;
 use super::names;
-use crate::commands::Cx;
-use crate::commands::vault;
+use crate::context::Cx;
+use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -50,7 +50,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     let RotateArgs { of, only, all: _, delivered } = args;
     let (cluster, vault) = of.open(cx)?;
     if vault.is_read_only() {
-        return Err(vault.read_only());
+        return Err(vault.explain_read_only());
     }
     let lock = vault.lock()?;
     let held = vault.read()?;
@@ -66,11 +66,11 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         let changed = if *delivered {
             kept.delivered(secret)
         } else {
-            kept.rotate(secret, vault::make(secret)?, vault::now())
+            kept.rotate(secret, vault::generate_secret(secret)?, vault::read_clock())
         };
         changed.map_err(|why| refused(secret, why))?;
     }
-    kept.keep_tokens_of(&held.kept, vault::now());
+    kept.keep_tokens_of(&held.kept, vault::read_clock());
     vault.write(&kept, &lock)?;
     drop(lock);
     match (cx.out.format, delivered) {

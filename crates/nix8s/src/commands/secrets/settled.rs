@@ -1,8 +1,8 @@
 //! `nix8s secrets settled`: a machine shows its own host key from now on; nix8s calls it itself.
 
-use crate::commands::Cx;
-use crate::commands::project;
-use crate::commands::vault;
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::vault;
 use crate::error::CliError;
 use crate::error::Exit;
 
@@ -23,9 +23,9 @@ pub struct SettledArgs {
 /// Forgets the other host keys that were accepted for the machine.
 pub fn run(cx: &Cx<'_>, args: &SettledArgs) -> Result<Exit, CliError> {
     let SettledArgs { cluster, machine } = args;
-    let fleet = project::fleet(cx)?;
-    let cluster = project::changing(&fleet, Some(cluster))?;
-    let machine = project::machine(&fleet, machine)?.machine;
-    vault::open(cx, &cluster)?.settle(&machine)?;
+    let fleet = project::load_fleet(cx)?;
+    let cluster = project::select_cluster(&fleet, Some(cluster))?;
+    let machine = project::find_machine(&fleet, machine)?.machine;
+    vault::open_vault(cx, &cluster)?.forget_installer_keys(&machine)?;
     Ok(Exit::Done)
 }

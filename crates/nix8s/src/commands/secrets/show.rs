@@ -15,8 +15,8 @@ use serde_json::json;
 use super::FOR_SNAPSHOTS;
 use super::Of;
 use super::chosen;
-use crate::commands::Cx;
-use crate::commands::suggest;
+use crate::context::Cx;
+use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -80,7 +80,7 @@ fn named<'a>(
                 Some(token) => former.push(token),
                 None => {
                     let there = all.former_tokens.iter().map(FormerToken::name).collect();
-                    return Err(suggest::unknown("secret", name, there));
+                    return Err(suggest::explain_unknown_name("secret", name, there));
                 }
             },
         }
@@ -94,7 +94,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let (cluster, vault) = of.open(cx)?;
     let held = vault.read()?;
     let all = held.all();
-    let publics = vault.publics(&all)?;
+    let publics = vault.derive_public_keys(&all)?;
     let (chosen, former) = named(only, &all)?;
     let of = |secret: &Secret| publics.get(secret).map(|public| public.now.clone());
     if cx.out.format == Format::Json {

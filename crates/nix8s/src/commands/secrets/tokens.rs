@@ -25,7 +25,7 @@ use nix8s_core::tool::k3s;
 use nix8s_core::tool::on_node;
 use nix8s_engine::real::Machines;
 
-use crate::commands::access::output_of;
+use crate::context::access::run_for_output;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Output;
@@ -36,7 +36,7 @@ const LOOKS: u32 = 100;
 const PAUSE: Duration = Duration::from_secs(3);
 
 /// The tokens with a new value, which some machines may not have yet.
-pub(super) fn changed(kept: &ClusterSecrets) -> BTreeMap<Secret, Value> {
+pub fn changed(kept: &ClusterSecrets) -> BTreeMap<Secret, Value> {
     let is_changed = |secret: &Secret, value: &Value| !is_key(secret) && value.before.is_some();
     let all = kept.values.iter().filter(|(secret, value)| is_changed(secret, value));
     all.map(|(secret, value)| (secret.clone(), value.clone())).collect()
@@ -44,7 +44,7 @@ pub(super) fn changed(kept: &ClusterSecrets) -> BTreeMap<Secret, Value> {
 
 /// Checks that control planes can be restarted one after the other, and changes the server token in the datastore, if
 /// that token has a new value. Returns whether the datastore has a new one.
-pub(super) async fn begin(
+pub async fn begin(
     cluster: &Cluster,
     machines: &Machines,
     changed: &BTreeMap<Secret, Value>,
@@ -77,11 +77,11 @@ pub(super) async fn begin(
         CliError::new(ErrorKind::MachineFailed, text)
             .hint("The previous token stays valid; run `nix8s secrets deliver` again to continue.")
     };
-    let asked = output_of(machines, &k3s::rotate_token(holder, before, &token.text)).await;
+    let asked = run_for_output(machines, &k3s::rotate_token(holder, before, &token.text)).await;
     match asked.map_err(failed)? {
         (code, _) if code == "200" => Ok(true),
         (code, _) if k3s::is_accepted(&code) == Some(false) => {
-            let asked = output_of(machines, &k3s::accepts_token(holder, &token.text)).await;
+            let asked = run_for_output(machines, &k3s::accepts_token(holder, &token.text)).await;
             let (code, reported) = asked.map_err(failed)?;
             match k3s::is_accepted(&code) {
                 // An earlier run was interrupted after it had changed the token.
@@ -103,7 +103,7 @@ fn answered(code: &str, reported: &str) -> String {
 
 /// Restarts each k3s that started before the new tokens were written: control planes first, one after the other, and
 /// stops after one that does not recover. Prints the start of each restart, because it takes a while.
-pub(super) async fn restart(
+pub async fn restart(
     cluster: &Cluster,
     machines: &Machines,
     changed: &BTreeMap<Secret, Value>,
@@ -123,7 +123,7 @@ pub(super) async fn restart(
 }
 
 async fn restarted(machines: &Machines, machine: &Machine, out: &Output) -> Result<(), String> {
-    let older = output_of(machines, &k3s::reads_older_tokens(machine)).await?.0;
+    let older = run_for_output(machines, &k3s::reads_older_tokens(machine)).await?.0;
     if older.trim() != "yes" {
         return Ok(());
     }
@@ -136,7 +136,7 @@ async fn restarted(machines: &Machines, machine: &Machine, out: &Output) -> Resu
         return Err("it has the new token but was not restarted, because etcd may need its vote".to_owned());
     }
     out.say(&format!("restarting k3s on {}", machine.name));
-    output_of(machines, &k3s::restart(machine)).await?;
+    run_for_output(machines, &k3s::restart(machine)).await?;
     let mut last = String::new();
     for _ in 0..LOOKS {
         tokio::time::sleep(PAUSE).await;
@@ -155,6 +155,6 @@ fn is_back(probe: &Probe, name: &MachineName) -> bool {
 }
 
 async fn probe(machines: &Machines, machine: &Machine) -> Result<Probe, String> {
-    let (stdout, _) = output_of(machines, &on_node::probe(machine)).await?;
+    let (stdout, _) = run_for_output(machines, &on_node::probe(machine)).await?;
     on_node::probed(&stdout).map_err(|error| error.to_string())
 }

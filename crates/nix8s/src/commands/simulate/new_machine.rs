@@ -16,14 +16,13 @@ use nix8s_core::tool::on_node::discover::Nic;
 use nix8s_core::tool::on_node::report::Report;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::discover;
-use crate::commands::new_member;
-use crate::commands::project;
-use crate::commands::pxe::reports;
+use crate::context::Cx;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::netboot::new_member;
+use crate::netboot::reports;
 use crate::output::Format;
 use crate::report::json as document;
 
@@ -36,12 +35,12 @@ const MODELS: [(&str, usize, u64, &[u64]); 3] = [
 
 /// Switches on a new machine.
 pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
-    let fleet = project::fleet(cx)?;
-    let before = reports::read(cx)?;
+    let fleet = project::load_fleet(cx)?;
+    let before = reports::read_reports(cx)?;
     let reported = machine(&fleet, &before).ok_or_else(|| {
         CliError::new(ErrorKind::Usage, "there is no address left for another simulated machine")
     })?;
-    reports::write(cx, &reported)?;
+    reports::write_simulated_report(cx, &reported)?;
     match cx.out.format {
         Format::Json => {
             cx.out.json(&json!({ "version": document::VERSION, "mac": reported.mac, "ip": reported.ip }));
@@ -52,7 +51,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
                 reported.mac, reported.report.hardware
             ));
             if !fleet.pxe.discovery.auto_approve {
-                let template = match discover::template(&fleet, &reported)? {
+                let template = match reports::match_template(&fleet, &reported)? {
                     Some(_) => "",
                     None => " --template NAME",
                 };
@@ -66,7 +65,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     }
     // On a real network, the boot server does this.
     if fleet.pxe.discovery.auto_approve {
-        new_member::automatic(cx, &fleet, &mut BTreeSet::new())
+        new_member::approve_automatically(cx, &fleet, &mut BTreeSet::new())
             .iter()
             .for_each(|printed| cx.out.say(printed));
     }

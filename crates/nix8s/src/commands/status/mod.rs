@@ -8,11 +8,11 @@ use jiff::Timestamp;
 use nix8s_engine::state::overview::Overview;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::known_clusters;
-use crate::commands::state_dir;
-use crate::commands::unconfigured;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::known_clusters;
+use crate::context::state_dir;
+use crate::context::unconfigured;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -35,7 +35,7 @@ a health check fails or cannot run.";
 #[command(after_help = EXAMPLES)]
 pub struct StatusArgs {
     /// Only this cluster
-    #[arg(add = ArgValueCandidates::new(complete::remembered_clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
     /// Update with every change until Ctrl-C; if stdout is not a terminal, print a line for each change
     #[arg(short, long)]
@@ -55,16 +55,16 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
         return probe::run(cx, cluster.as_deref());
     }
     let overviews = overviews(cx, cluster.as_deref())?;
-    let gone = if cluster.is_none() { unconfigured::without_waiting(cx) } else { Vec::new() };
+    let gone = if cluster.is_none() { unconfigured::find_leftovers_without_nix(cx) } else { Vec::new() };
     match cx.out.format {
         Format::Json => {
             let document = json!({ "version": document::VERSION, "clusters": overviews });
-            cx.out.json(&unconfigured::added_to(&gone, document));
+            cx.out.json(&unconfigured::add_leftovers(&gone, document));
         }
-        Format::Text if overviews.is_empty() => known_clusters::nothing(cx),
+        Format::Text if overviews.is_empty() => known_clusters::print_no_state(cx),
         Format::Text => {
             cx.out.data(&shown(cx, &overviews));
-            gone.iter().for_each(|gone| cx.out.data(&format!("\n{}", gone.line())));
+            gone.iter().for_each(|gone| cx.out.data(&format!("\n{}", gone.format_line())));
         }
     }
     Ok(Exit::Done)
@@ -73,9 +73,9 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
 /// The last observation of the named cluster, or of all clusters.
 pub fn overviews(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<Overview>, CliError> {
     let mut overviews = Vec::new();
-    for cluster in known_clusters::clusters(cx, cluster)? {
-        overviews.extend(cluster.overview()?);
-        state_dir::warn(cx, &cluster.state);
+    for cluster in known_clusters::open_clusters(cx, cluster)? {
+        overviews.extend(cluster.read_overview()?);
+        state_dir::print_warnings(cx, &cluster.state);
     }
     Ok(overviews)
 }

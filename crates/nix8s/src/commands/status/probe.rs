@@ -9,10 +9,10 @@ use nix8s_engine::observe::control_planes::find_unfinished_procedure;
 use serde_json::json;
 
 use super::shown;
-use crate::commands::Cx;
-use crate::commands::environment;
-use crate::commands::project;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -22,16 +22,16 @@ use crate::report::json as document;
 
 /// Prints the last observation, and the results of the health checks.
 pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
-    let fleet = project::fleet(cx)?;
+    let fleet = project::load_fleet(cx)?;
     let (mut overviews, mut all) = (Vec::new(), Vec::new());
     let mut unfinished = Vec::new();
-    for cluster in project::reading(&fleet, cluster)? {
+    for cluster in project::select_clusters(&fleet, cluster)? {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
         let overview = nix8s_engine::state::overview::read(&*state);
-        overviews.extend(overview.map_err(|error| state_dir::unreadable(&state, error))?);
-        let history = state_dir::history(&state)?;
-        let asked = environment::runtime(cx.global)?.block_on(async {
-            let world = environment::read_only(cx, &cluster, &state, Approval::default())?;
+        overviews.extend(overview.map_err(|error| state_dir::explain_io_error(&state, error))?);
+        let history = state_dir::read_history(&state)?;
+        let asked = environment::build_runtime(cx.global)?.block_on(async {
+            let world = environment::open_read_only(cx, &cluster, &state, Approval::default())?;
             let (asked, record) = join(ask_gates(&world, &history), find_unfinished_procedure(&world)).await;
             unfinished.extend(record.as_ref().map(Wait::for_unfinished));
             Ok(asked)

@@ -6,8 +6,8 @@ use std::io::IsTerminal;
 use nix8s_engine::state::overview::Overview;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::watch::with_every_change;
+use crate::context::Cx;
+use crate::context::watch::watch_state;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
@@ -20,7 +20,7 @@ const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 /// Prints the status after every change, until the user ends it.
 pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let mut before = None;
-    with_every_change(cx, || {
+    watch_state(cx, || {
         let after = super::overviews(cx, cluster)?;
         if before.as_ref() != Some(&after) {
             show(cx, before.as_deref(), &after);

@@ -17,16 +17,15 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::Piece;
-use crate::commands::Cx;
-use crate::commands::approval::ApprovalArgs;
-use crate::commands::config::show;
 use crate::commands::doctor;
-use crate::commands::environment;
-use crate::commands::plan;
-use crate::commands::project;
-use crate::commands::sources;
-use crate::commands::state_dir;
+use crate::context::Cx;
+use crate::context::approval::ApprovalArgs;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
 use crate::error::CliError;
+use crate::operations::plan;
 use crate::report::findings;
 use crate::report::json as document;
 use crate::report::yaml;
@@ -57,7 +56,7 @@ pub fn all(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>, CliError> 
         Err(error) => missing.push(format!("configuration.yaml: {error}")),
     }
     pieces.push(piece("doctor.json", pretty(&findings::document(&examined))));
-    match plan::made(cx, cluster, &ApprovalArgs::default()) {
+    match plan::plan_with_flags(cx, cluster, &ApprovalArgs::default()) {
         Ok(made) => {
             let view = made.view(cluster);
             pieces.push(piece("plan.json", pretty(&document::plan(view))));
@@ -105,10 +104,10 @@ fn versions(facts: &Facts) -> Value {
 }
 
 fn configuration(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
-    let sources = sources::read(cx)?;
+    let sources = sources::read_sources(cx)?;
     let (document, problems) = input::resolved_document(&sources);
-    let mut document = project::accept(cx, document, problems, &sources)?;
-    show::keep(&mut document, cluster.name.as_str())?;
+    let mut document = project::ensure_valid(cx, document, problems, &sources)?;
+    project::retain_cluster(&mut document, cluster.name.as_str())?;
     Ok(yaml::render(&document))
 }
 
@@ -162,8 +161,8 @@ fn machines(
     let answered = facts.machines.iter().filter(|(_, probed)| probed.seen.reach == Reach::Answered);
     let machines: Vec<_> = answered.filter_map(|(name, _)| cluster.machines.get(name)).collect();
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let journals = environment::runtime(cx.global)?.block_on(async {
-        let world = environment::read_only(cx, cluster, &state, Approval::default())?;
+    let journals = environment::build_runtime(cx.global)?.block_on(async {
+        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
         let commands = machines.iter().map(|machine| journal::tail(machine)).collect();
         Ok(nix8s_engine::doctor::run_all(&world, commands).await)
     })?;

@@ -15,13 +15,13 @@ use nix8s_core::secret::scrub::Scrubber;
 use nix8s_core::syntax::text::decode_all;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::complete;
-use crate::commands::identity;
-use crate::commands::project;
-use crate::commands::user_file;
-use crate::commands::vault;
-use crate::commands::vault::age;
+use crate::computer::identity;
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::project;
+use crate::context::vault;
+use crate::context::vault::age;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -42,7 +42,7 @@ It queries the machines and changes nothing. Known secrets, and strings that loo
 #[command(after_help = EXAMPLES)]
 pub struct SupportArgs {
     /// The cluster; may be left out when there is only one
-    #[arg(add = ArgValueCandidates::new(complete::clusters))]
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// The file, which must not exist yet [default: nix8s-support-CLUSTER-TIME.tar.gz.age, here]
     #[arg(long, value_name = "FILE")]
@@ -63,7 +63,7 @@ pub struct Piece {
 /// Creates a bundle.
 pub fn run(cx: &Cx<'_>, args: &SupportArgs) -> Result<Exit, CliError> {
     let SupportArgs { cluster, out, recipient } = args;
-    let cluster = project::changing(&project::fleet(cx)?, cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     let at = Timestamp::now();
     let directory = format!("nix8s-support-{}-{}", cluster.name, at.strftime("%Y-%m-%dT%H-%M-%SZ"));
     let path = out.clone().unwrap_or_else(|| PathBuf::from(format!("{directory}.tar.gz.age")));
@@ -82,7 +82,7 @@ pub fn run(cx: &Cx<'_>, args: &SupportArgs) -> Result<Exit, CliError> {
     list(cx, &pieces, &recipients, &path);
     let packed = bundle::pack(&directory, &pieces, at)
         .map_err(|error| CliError::new(ErrorKind::File, "could not create the bundle").because(error))?;
-    user_file::create(&path, &age::seal(&packed, &recipients)?)?;
+    user_file::create_file(&path, &age::encrypt_bytes(&packed, &recipients)?)?;
     match cx.out.format {
         Format::Text => cx.out.data(&format!("{}\n", path.display())),
         Format::Json => {
@@ -115,9 +115,9 @@ fn recipients(cx: &Cx<'_>, cluster: &Arc<Cluster>, named: &[String]) -> Result<V
     let recipients = if !named.is_empty() {
         named.to_vec()
     } else if cx.global.simulate {
-        identity::there().as_deref().map(age::own_recipients).transpose()?.unwrap_or_default()
+        identity::find_identity_file().as_deref().map(age::read_recipients).transpose()?.unwrap_or_default()
     } else {
-        vault::open(cx, cluster)?.readers()?
+        vault::open_vault(cx, cluster)?.list_readers()?
     };
     if recipients.is_empty() {
         let message = "the bundle has no recipient";
@@ -132,7 +132,7 @@ fn known(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
     let settings = &cluster.secrets;
     let mut known: Vec<Redacted> =
         [&settings.token, &settings.agent_token].into_iter().flatten().cloned().collect();
-    if let Some(bytes) = identity::there().and_then(|path| std::fs::read(path).ok()) {
+    if let Some(bytes) = identity::find_identity_file().and_then(|path| std::fs::read(path).ok()) {
         let text = Redacted::new(decode_all(&bytes));
         let lines = text.expose().lines().filter(|line| !line.starts_with('#'));
         known.extend(lines.map(Redacted::from));
@@ -140,7 +140,7 @@ fn known(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
     if cx.global.simulate {
         return known;
     }
-    match vault::open(cx, cluster).and_then(|vault| vault.read()) {
+    match vault::open_vault(cx, cluster).and_then(|vault| vault.read()) {
         Ok(held) => {
             let all = held.all();
             for value in all.values.into_values() {

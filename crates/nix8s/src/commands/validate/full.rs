@@ -17,15 +17,15 @@ use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::commands::Cx;
-use crate::commands::nix_failure;
 use crate::commands::objects::source;
 use crate::commands::objects::source::Places;
 use crate::commands::objects::source::SetError;
 use crate::commands::objects::source::SetErrorCause;
-use crate::commands::real_time;
-use crate::commands::scratch_flake::ScratchFlake;
-use crate::commands::systems;
+use crate::computer::nix_failure;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::scratch_flake::ScratchFlake;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -63,8 +63,9 @@ enum Outcome {
 pub fn run(cx: &Cx<'_>, fleet: &Fleet, mut document: Value) -> Result<Exit, CliError> {
     nix_failure::ensure_nix_can_evaluate()?;
     let charts = tempfile::tempdir()
-        .map_err(|error| systems::failed("could not create a temporary directory", error))?;
-    let places = Places { project: systems::project(cx)?, charts: charts.path().to_owned() };
+        .map_err(|error| systems::explain_file_error("could not create a temporary directory", error))?;
+    let places =
+        Places { project: systems::require_project_directory(cx)?, charts: charts.path().to_owned() };
     let mut checks = Vec::new();
     for cluster in fleet.clusters.values() {
         checks.extend(evaluate_systems(cx, cluster)?);
@@ -125,19 +126,18 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<Check>, CliErr
 /// Returns the error of Nix if it refuses the system of one of these machines.
 fn find_error(systems: &Evaluates, machines: &[MachineName]) -> Result<Option<String>, CliError> {
     let doing = "could not evaluate the systems";
-    let output =
-        real_time::wait(real_time::programs().run(&systems.check(machines)))?.map_err(
-            |error| match error {
-                ExecError::Missing { .. } => {
-                    CliError::new(ErrorKind::NoProgram, doing).because(error).hint(nix::INSTALL_ADVICE)
-                }
-                _ => CliError::new(ErrorKind::ProgramFailed, doing).because(error),
-            },
-        )?;
+    let output = real_time::block_on(real_time::open_local_exec().run(&systems.check(machines)))?.map_err(
+        |error| match error {
+            ExecError::Missing { .. } => {
+                CliError::new(ErrorKind::NoProgram, doing).because(error).hint(nix::INSTALL_ADVICE)
+            }
+            _ => CliError::new(ErrorKind::ProgramFailed, doing).because(error),
+        },
+    )?;
     if output.status == 0 {
         return Ok(nix::evaluated(&output.stdout).err().map(|error| error.to_string()));
     }
-    match nix_failure::diagnose(&output.stderr) {
+    match nix_failure::diagnose_failure(&output.stderr) {
         Some(error) => Err(error),
         None => Ok(Some(nix::evaluation_error(&output.stderr).unwrap_or_else(|| nix::error(&output.stderr)))),
     }

@@ -16,10 +16,10 @@ use nix8s_core::tool::last_lines;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 
-use crate::commands::Cx;
-use crate::commands::real_time;
-use crate::commands::sources;
-use crate::commands::state_dir;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::sources;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -49,7 +49,7 @@ pub fn all<'c>(cx: &Cx<'_>, cluster: &'c Cluster) -> Result<Vec<(String, BackupP
     let Backup { to, endpoint, region, .. } = &cluster.backup;
     if to.is_empty() {
         // Next to the state directory, which `reset` and `destroy` move away: no cluster can have this name.
-        let adjacent = state_dir::state_base(cx.global)?.join(format!("{}.backups", cluster.name));
+        let adjacent = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
         return Ok(vec![(adjacent.display().to_string(), BackupPlace::Directory(adjacent))]);
     }
     let place = |place: &'c Destination| {
@@ -76,7 +76,7 @@ fn directory(cx: &Cx<'_>, path: &str) -> Result<PathBuf, CliError> {
     if let (Some(rest), Some(home)) = (path.strip_prefix("~/"), std::env::var_os("HOME")) {
         return Ok(Path::new(&home).join(rest));
     }
-    let project = sources::directory(cx).map_err(|error| {
+    let project = sources::find_project_directory(cx).map_err(|error| {
         CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
     })?;
     Ok(project.join(path))
@@ -124,7 +124,7 @@ impl BackupPlace<'_> {
 fn asked(doing: &str, argv: &[String], input: String) -> Result<String, CliError> {
     let command = Command::here(argv.iter().cloned(), LONG).reading(input);
     let failed = |why: String| CliError::new(ErrorKind::ProgramFailed, format!("could not {doing}: {why}"));
-    match real_time::wait(real_time::programs().run(&command))? {
+    match real_time::block_on(real_time::open_local_exec().run(&command))? {
         Ok(output) if output.status == 0 => Ok(output.stdout),
         Ok(output) => Err(failed(last_lines(&output.stderr))),
         Err(ExecError::Missing { program }) => {

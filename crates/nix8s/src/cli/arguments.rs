@@ -1,0 +1,129 @@
+//! The command line: the list of commands.
+
+use clap::Parser;
+use clap::Subcommand;
+
+use crate::commands;
+use crate::global::Global;
+
+const EXAMPLES: &str = "\
+Examples:
+  nix8s validate                        every problem in ./nix8s.yaml
+  nix8s plan --simulate                 what it would do to simulated machines
+  nix8s apply --simulate --faults many  do it, with everything going wrong
+  nix8s rehearse --runs 100             how it would go, a hundred times
+  nix8s status --simulate               how it went
+
+Exit codes:
+    0  done
+    1  failed, or did not converge
+    2  there is something to do (plan --detailed-exitcode)
+    3  the configuration is wrong
+    4  refused: lock, approval, policy, safety rule
+    5  a needed program is missing or too old
+    6  a machine was rolled back
+   64  wrong usage
+  130  interrupted";
+
+/// From bare metal to a Ready Kubernetes cluster on NixOS, from one declaration.
+#[derive(Debug, Parser)]
+#[command(name = "nix8s", version, after_help = EXAMPLES, max_term_width = 110, infer_long_args = false)]
+#[command(disable_help_subcommand = true, subcommand_required = true, arg_required_else_help = false)]
+pub struct Cli {
+    #[command(flatten)]
+    pub global: Global,
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+/// The verbs.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    Init(commands::init::InitArgs),
+    Validate(commands::validate::ValidateArgs),
+    Doctor(commands::doctor::DoctorArgs),
+    Config(commands::config::ConfigArgs),
+    Plan(commands::plan::PlanArgs),
+    Apply(commands::apply::ApplyArgs),
+    Rehearse(commands::rehearse::RehearseArgs),
+    Simulate(commands::simulate::SimulateArgs),
+    Run(commands::run::RunArgs),
+    Status(commands::status::StatusArgs),
+    Events(commands::events::EventsArgs),
+    Monitoring(commands::monitoring::MonitoringArgs),
+    Report(commands::report::ReportArgs),
+    Graph(commands::graph::GraphArgs),
+    Explain(commands::explain::ExplainArgs),
+    Node(commands::node::NodeArgs),
+    Pxe(commands::pxe::PxeArgs),
+    Discover(commands::discover::DiscoverArgs),
+    Lima(commands::lima::LimaArgs),
+    Iso(commands::iso::IsoArgs),
+    Hive(commands::hive::HiveArgs),
+    Ssh(commands::ssh::SshArgs),
+    Exec(commands::exec::ExecArgs),
+    Logs(commands::logs::LogsArgs),
+    Kubeconfig(commands::kubeconfig::KubeconfigArgs),
+    Objects(commands::objects::ObjectsArgs),
+    Operator(commands::operator::OperatorArgs),
+    Secrets(commands::secrets::SecretsArgs),
+    Backup(commands::backup::BackupArgs),
+    Restore(commands::restore::RestoreArgs),
+    Recover(commands::recover::RecoverArgs),
+    Certs(commands::certs::CertsArgs),
+    Reset(commands::reset::ResetArgs),
+    Destroy(commands::destroy::DestroyArgs),
+    /// Update nixpkgs and disko for the systems of a YAML project, in nix8s.lock
+    Update(commands::update::UpdateArgs),
+    State(commands::state::StateArgs),
+    Support(commands::support::SupportArgs),
+    Completions(commands::completions::CompletionsArgs),
+    Man(commands::man::ManArgs),
+    Version(commands::version::VersionArgs),
+    #[command(hide = true)]
+    OnNode(nix8s_node::OnNodeArgs),
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_consistent() {
+        Cli::command().debug_assert();
+    }
+
+    fn all_commands() -> Vec<clap::Command> {
+        let mut all = vec![Cli::command()];
+        let mut next = 0;
+        while let Some(command) = all.get(next) {
+            let below: Vec<_> = command.get_subcommands().cloned().collect();
+            all.extend(below);
+            next += 1;
+        }
+        all
+    }
+
+    fn examples(command: &clap::Command) -> String {
+        command.get_after_help().map(ToString::to_string).unwrap_or_default()
+    }
+
+    #[test]
+    fn every_command_has_an_example() {
+        for command in all_commands() {
+            assert!(examples(&command).contains("Example"), "{} has no example", command.get_name());
+        }
+    }
+
+    /// clap wraps longer lines, which breaks the columns. Sentences are on one line each, and wrap well.
+    #[test]
+    fn examples_fit_a_terminal_of_80_columns() {
+        for command in all_commands() {
+            for line in examples(&command).lines().filter(|line| line.starts_with(' ')) {
+                assert!(line.chars().count() <= 80, "{}: {line}", command.get_name());
+            }
+        }
+    }
+}

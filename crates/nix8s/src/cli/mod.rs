@@ -1,0 +1,147 @@
+//! The entry point: parses the command line, runs the command, and turns the result into an exit code.
+
+pub mod arguments;
+mod hints;
+mod usage;
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use clap::CommandFactory;
+use clap::Parser;
+use clap_complete::CompleteEnv;
+
+use crate::cli::arguments::Cli;
+use crate::cli::arguments::Command;
+use crate::commands;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::complete::VARIABLE;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::global::Global;
+use crate::output::Output;
+use crate::report::failure::print_error;
+
+/// Runs the command line of this process.
+pub fn run_command_line() -> Exit {
+    answer_completion_request();
+    let cli = match Cli::try_parse_from(read_arguments()) {
+        Ok(cli) => cli,
+        Err(error) => {
+            return usage::report_usage_error(error);
+        }
+    };
+    let out =
+        Output::new(cli.global.output, cli.global.detail(), cli.global.color).simulating(cli.global.simulate);
+    let cx = Cx { global: &cli.global, out: &out };
+    let exit = match check_flags(&cli.global, &cli.command).and_then(|()| dispatch_command(&cx, &cli.command))
+    {
+        Ok(exit) => exit,
+        Err(error) => {
+            print_error(&out, &error);
+            error.kind.exit()
+        }
+    };
+    match out.failure() {
+        None => exit,
+        Some(error) => {
+            let error = CliError::new(ErrorKind::File, "could not write to stdout").because(error);
+            print_error(&out, &error);
+            if exit == Exit::Done { error.kind.exit() } else { exit }
+        }
+    }
+}
+
+fn dispatch_command(cx: &Cx<'_>, command: &Command) -> Result<Exit, CliError> {
+    if !matches!(command, Command::OnNode(_)) {
+        signal::end_programs_on_signal()?;
+    }
+    match command {
+        Command::Init(args) => commands::init::run(cx, args),
+        Command::Validate(args) => commands::validate::run(cx, args),
+        Command::Doctor(args) => commands::doctor::run(cx, args),
+        Command::Config(args) => commands::config::run(cx, args),
+        Command::Plan(args) => commands::plan::run(cx, args),
+        Command::Apply(args) => commands::apply::run(cx, args),
+        Command::Rehearse(args) => commands::rehearse::run(cx, args),
+        Command::Simulate(args) => commands::simulate::run(cx, args),
+        Command::Run(args) => commands::run::run(cx, args),
+        Command::Status(args) => commands::status::run(cx, args),
+        Command::Events(args) => commands::events::run(cx, args),
+        Command::Monitoring(args) => commands::monitoring::run(cx, args),
+        Command::Report(args) => commands::report::run(cx, args),
+        Command::Graph(args) => commands::graph::run(cx, args),
+        Command::Explain(args) => commands::explain::run(cx, args),
+        Command::Node(args) => commands::node::run(cx, args),
+        Command::Pxe(args) => commands::pxe::run(cx, args),
+        Command::Discover(args) => commands::discover::run(cx, args),
+        Command::Lima(args) => commands::lima::run(cx, args),
+        Command::Iso(args) => commands::iso::run(cx, args),
+        Command::Hive(args) => commands::hive::run(cx, args),
+        Command::Exec(args) => commands::exec::run(cx, args),
+        Command::Ssh(args) => commands::ssh::run(cx, args),
+        Command::Logs(args) => commands::logs::run(cx, args),
+        Command::Kubeconfig(args) => commands::kubeconfig::run(cx, args),
+        Command::Objects(args) => commands::objects::run(cx, args),
+        Command::Operator(args) => commands::operator::run(cx, args),
+        Command::Secrets(args) => commands::secrets::run(cx, args),
+        Command::Backup(args) => commands::backup::run(cx, args),
+        Command::Restore(args) => commands::restore::run(cx, args),
+        Command::Recover(args) => commands::recover::run(cx, args),
+        Command::Certs(args) => commands::certs::run(cx, args),
+        Command::Reset(args) => commands::reset::run(cx, args),
+        Command::Destroy(args) => commands::destroy::run(cx, args),
+        Command::Update(args) => commands::update::run(cx, args),
+        Command::State(args) => commands::state::run(cx, args),
+        Command::Support(args) => commands::support::run(cx, args),
+        Command::Completions(args) => commands::completions::run(cx, args),
+        Command::Man(args) => commands::man::run(cx, args, Cli::command()),
+        Command::Version(args) => commands::version::run(cx, args),
+        Command::OnNode(args) => nix8s_node::run(args).map(|()| Exit::Done).map_err(CliError::from_node),
+    }
+}
+
+/// Refuses contradictory flags, wherever they are on the command line.
+fn check_flags(global: &Global, command: &Command) -> Result<(), CliError> {
+    let alone = [
+        ("--seed", global.seed.is_some()),
+        ("--faults", global.faults.is_some()),
+        ("--pace", global.pace.is_some()),
+    ];
+    let given = alone.iter().find(|(_, given)| *given);
+    if let Command::Rehearse(_) = command {
+        // A rehearsal is always simulated, even if it starts from the real state.
+        if global.pace.is_some() {
+            let message = "--pace has no effect on a rehearsal, whose time always jumps";
+            return Err(CliError::new(ErrorKind::Usage, message));
+        }
+    } else if let Some((flag, _)) = given.filter(|_| !global.simulate) {
+        let message = format!("{flag} needs --simulate");
+        return Err(CliError::new(ErrorKind::Usage, message));
+    }
+    if global.simulate && global.ask_sudo_password {
+        let message = "--ask-sudo-password is for real machines: simulated ones have no sudo";
+        return Err(CliError::new(ErrorKind::Usage, message));
+    }
+    if global.quiet && global.verbose {
+        return Err(CliError::new(ErrorKind::Usage, "-q and -v cannot be combined"));
+    }
+    Ok(())
+}
+
+/// The words of this process's command line. Called as a plugin of kubectl, the program is the operator's part of itself.
+fn read_arguments() -> Vec<OsString> {
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    let name = words.first().map(Path::new).and_then(Path::file_name);
+    if name.is_some_and(|name| name == "kubectl-nix8s") {
+        words.insert(1, "operator".into());
+    }
+    words
+}
+
+/// If a shell asks for completions, prints them and ends the process.
+fn answer_completion_request() {
+    CompleteEnv::with_factory(Cli::command).var(VARIABLE).complete();
+}

@@ -1,0 +1,119 @@
+//! The password for sudo on machines: requested once, at the terminal or from the program that sudo(8) would use too.
+
+use std::fs::File;
+use std::io;
+use std::io::Read;
+use std::io::Write;
+use std::process::Command;
+use std::process::Stdio;
+use std::sync::OnceLock;
+
+use nix8s_core::redacted::Redacted;
+use rustix::termios;
+use rustix::termios::LocalModes;
+use rustix::termios::OptionalActions;
+use rustix::termios::Termios;
+
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::global::Global;
+
+/// The question.
+const PROMPT: &str = "sudo password for the machines: ";
+
+/// The answer, for the lifetime of this process.
+static ANSWER: OnceLock<Redacted> = OnceLock::new();
+
+/// Asks for the password, if the flags require it and it is not known yet.
+pub fn ask_sudo_password(global: &Global) -> Result<(), CliError> {
+    if !global.ask_sudo_password || ANSWER.get().is_some() {
+        return Ok(());
+    }
+    let program = std::env::var_os("SUDO_ASKPASS").filter(|program| !program.is_empty());
+    let answer = match program {
+        Some(program) => ask_program(Command::new(program)),
+        None => ask_at_terminal(),
+    };
+    let answer = answer.map_err(|error| {
+        CliError::new(ErrorKind::Computer, "could not ask for the sudo password")
+            .because(error)
+            .hint("Without a terminal, set $SUDO_ASKPASS to a program that prints it.")
+    })?;
+    ANSWER.get_or_init(|| answer);
+    Ok(())
+}
+
+/// The password, if it was entered.
+pub fn get_sudo_password() -> Option<Redacted> {
+    ANSWER.get().cloned()
+}
+
+fn ask_program(mut program: Command) -> io::Result<Redacted> {
+    let output = program.arg(PROMPT).stdin(Stdio::null()).stderr(Stdio::inherit()).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other("the program in $SUDO_ASKPASS failed"));
+    }
+    take_first_line(
+        String::from_utf8(output.stdout).map_err(|_| io::Error::other("its output is not UTF-8"))?,
+    )
+}
+
+/// The first line, without its newline. The text is not copied, so that all of it is overwritten when it is freed.
+fn take_first_line(mut text: String) -> io::Result<Redacted> {
+    text.truncate(text.find(['\r', '\n']).unwrap_or(text.len()));
+    if text.is_empty() {
+        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "no password was entered"));
+    }
+    Ok(text.into())
+}
+
+/// A terminal that does not show what is typed; dropping this restores its settings.
+struct Silent<'t> {
+    terminal: &'t File,
+    before: Termios,
+}
+
+impl Drop for Silent<'_> {
+    fn drop(&mut self) {
+        let _ = termios::tcsetattr(self.terminal, OptionalActions::Flush, &self.before);
+    }
+}
+
+fn ask_at_terminal() -> io::Result<Redacted> {
+    let mut terminal = File::options().read(true).write(true).open("/dev/tty")?;
+    let before = termios::tcgetattr(&terminal)?;
+    let mut silent = before.clone();
+    silent.local_modes.remove(LocalModes::ECHO);
+    termios::tcsetattr(&terminal, OptionalActions::Flush, &silent)?;
+    terminal.write_all(PROMPT.as_bytes())?;
+    let silent = Silent { terminal: &terminal, before };
+    let answer = read_unbuffered_line(&terminal);
+    drop(silent);
+    terminal.write_all(b"\n")?;
+    take_first_line(answer?)
+}
+
+/// Reads a line without a buffer that would keep it.
+fn read_unbuffered_line(mut terminal: &File) -> io::Result<String> {
+    /// Longer than any password.
+    const BYTES_MAX: usize = 4096;
+    let mut bytes = Vec::with_capacity(BYTES_MAX);
+    let mut one = [0];
+    while bytes.len() < BYTES_MAX && terminal.read(&mut one)? == 1 && one != *b"\n" {
+        bytes.push(one[0]);
+    }
+    String::from_utf8(bytes).map_err(|_| io::Error::other("it is not UTF-8"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_line_is_the_password() {
+        let read = |text: &str| take_first_line(text.to_owned()).map(|text| text.expose().to_owned());
+        assert_eq!(read("a b\r\nc\n").unwrap(), "a b");
+        assert_eq!(read("a").unwrap(), "a");
+        assert!(read("\n").is_err() && read("").is_err());
+    }
+}

@@ -1,0 +1,115 @@
+//! Files that users see: they appear whole or not at all.
+
+use std::fs;
+use std::io;
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::path::PathBuf;
+
+use tempfile::NamedTempFile;
+
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// The absolute form of a path in a configuration: relative to its directory, or to the home directory after `~/`.
+pub fn resolve_in_project(project: &Path, path: &str) -> PathBuf {
+    match (path.strip_prefix("~/"), std::env::var_os("HOME")) {
+        (Some(rest), Some(home)) => Path::new(&home).join(rest),
+        _ => project.join(path.trim_start_matches("./")),
+    }
+}
+
+/// Writes a file that must not exist yet.
+pub fn create_file(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
+    let written = write_temporary_file(path, bytes).map_err(|error| explain_write_error(path, error))?;
+    written.persist_noclobber(path).map(drop).map_err(|error| match error.error.kind() {
+        io::ErrorKind::AlreadyExists => explain_existing_file(path),
+        _ => explain_write_error(path, error.error),
+    })
+}
+
+/// Replaces a file, or the one that a link leads to.
+pub fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
+    let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let written = write_temporary_file(path, bytes).map_err(|error| explain_write_error(path, error))?;
+    written.persist(path).map(drop).map_err(|error| explain_write_error(path, error.error))
+}
+
+/// Writes a document that a command creates each time. It replaces only a file that begins with the same word, so that no other file is lost. Devices and pipes such as /dev/stdout are written to directly.
+pub fn write_output(path: &Path, text: &str) -> Result<(), CliError> {
+    match fs::metadata(path) {
+        Ok(there) if !there.is_file() => {
+            fs::write(path, text).map_err(|error| explain_write_error(path, error))
+        }
+        Ok(_) => {
+            let there = fs::read(path).map_err(|error| explain_write_error(path, error))?;
+            let word = text.split_whitespace().next().unwrap_or_default();
+            if there.is_empty() || there.starts_with(word.as_bytes()) {
+                replace_file(path, text.as_bytes())
+            } else {
+                Err(explain_existing_file(path))
+            }
+        }
+        Err(_) => create_file(path, text.as_bytes()),
+    }
+}
+
+/// A temporary file next to the one that it will become. A killed process leaves it there.
+fn write_temporary_file(path: &Path, bytes: &[u8]) -> io::Result<NamedTempFile> {
+    /// As for every new file; the user's umask restricts it.
+    const MODE: u32 = 0o666;
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let mut temporary = tempfile::Builder::new();
+    let temporary = temporary.prefix(".nix8s.").suffix(".tmp").permissions(fs::Permissions::from_mode(MODE));
+    let mut file = temporary.tempfile_in(directory)?;
+    if let Ok(there) = fs::metadata(path) {
+        file.as_file().set_permissions(there.permissions())?;
+    }
+    file.write_all(bytes)?;
+    file.as_file().sync_all()?;
+    Ok(file)
+}
+
+fn explain_existing_file(path: &Path) -> CliError {
+    CliError::new(ErrorKind::Exists, format!("{} already exists and was not changed", path.display()))
+        .hint("Choose another file, or move that one away.")
+}
+
+fn explain_write_error(path: &Path, error: io::Error) -> CliError {
+    CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_others_are_never_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("nix8s.yaml");
+        create_file(&path, b"nodes: {}\n").unwrap();
+        assert_eq!(create_file(&path, b"").unwrap_err().kind, ErrorKind::Exists);
+        assert_eq!(write_output(&path, "<!doctype html>\n").unwrap_err().kind, ErrorKind::Exists);
+        assert_eq!(fs::read(&path).unwrap(), b"nodes: {}\n");
+        let page = directory.path().join("report.html");
+        write_output(&page, "<!doctype html>\n1").unwrap();
+        write_output(&page, "<!doctype html>\n2").unwrap();
+        assert_eq!(fs::read(&page).unwrap(), b"<!doctype html>\n2");
+        write_output(Path::new("/dev/null"), "text").unwrap();
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2, "no temporary file is left");
+    }
+
+    #[test]
+    fn a_replaced_file_keeps_its_permissions_and_links_to_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, link) = (directory.path().join("nix8s.lock"), directory.path().join("link"));
+        fs::write(&path, "1").unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o666)).unwrap();
+        std::os::unix::fs::symlink(&path, &link).unwrap();
+        replace_file(&link, b"2").unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"2");
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o666, "whatever the umask is");
+        assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
+    }
+}

@@ -1,0 +1,159 @@
+//! The user's approval, from flags and policy.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use clap_complete::engine::ArgValueCandidates;
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::history::History;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::EraseScope;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::MachineName;
+use nix8s_core::model::Policy;
+
+use crate::context::complete;
+use crate::context::suggest;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// Flags that approve changes.
+#[derive(Debug, Clone, Default, clap::Args)]
+#[command(next_help_heading = "Approval")]
+pub struct ApprovalArgs {
+    /// Change only this machine; may be repeated. This also approves a change of its role
+    #[arg(long = "node", value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
+    nodes: Vec<String>,
+    /// Machines that may be erased: NODE (system and etcd disks), NODE:foreign (whatever is on them), NODE:all (data
+    /// disks too), or all-new (every machine that was never installed); may be repeated
+    #[arg(long, value_name = "WHAT", add = ArgValueCandidates::new(complete::list_erase_values))]
+    erase: Vec<String>,
+    /// How many machines may be interrupted or removed [default: policy.maxAffected]
+    #[arg(long, value_name = "N")]
+    max_affected: Option<u32>,
+}
+
+impl ApprovalArgs {
+    /// Whether these flags allow erasing a machine.
+    fn erases(&self) -> bool {
+        !self.erase.is_empty()
+    }
+
+    /// The machines that these flags allow to erase.
+    pub fn list_machines_to_erase(&self, fleet: &Fleet) -> BTreeSet<MachineName> {
+        let names = self.erase.iter().map(|what| what.split(':').next().unwrap_or_default());
+        let of = |name| {
+            fleet
+                .clusters
+                .values()
+                .find_map(|cluster| resolve_machine_name(cluster, &BTreeSet::new(), name).ok())
+        };
+        names.filter_map(of).collect()
+    }
+
+    /// Whether these flags name machines, which all belong to one cluster.
+    pub fn names_machines(&self) -> bool {
+        !self.nodes.is_empty() || self.erase.iter().any(|what| what != "all-new")
+    }
+
+    /// These flags as they are typed, each with a space before it.
+    pub fn format_flags(&self) -> String {
+        let Self { nodes, erase, max_affected } = self;
+        let nodes = nodes.iter().map(|node| format!(" --node {node}"));
+        let erase = erase.iter().map(|what| format!(" --erase {what}"));
+        nodes.chain(erase).chain(max_affected.map(|n| format!(" --max-affected {n}"))).collect()
+    }
+
+    /// The approval from these flags, and from earlier requests: `node reinstall` names a machine that may be erased.
+    /// `history` also contains machines that have left the configuration.
+    pub fn build_approval(
+        &self,
+        cluster: &Cluster,
+        history: &History,
+        denied: BTreeSet<Risk>,
+    ) -> Result<Approval, CliError> {
+        let Self { nodes, erase, max_affected } = self;
+        let known = &history.machines.keys().cloned().collect();
+        let mut approval = Approval {
+            erase: BTreeMap::new(),
+            erase_all_new: false,
+            nodes: None,
+            phase: None,
+            max_affected: *max_affected,
+            denied,
+            approved: BTreeMap::new(),
+            destroy: false,
+        };
+        for node in nodes {
+            approval.nodes.get_or_insert_default().insert(resolve_machine_name(cluster, known, node)?);
+        }
+        for what in erase {
+            if what == "all-new" {
+                approval.erase_all_new = true;
+                continue;
+            }
+            let (node, scope) = match what.split_once(':') {
+                None => (what.as_str(), EraseScope::System),
+                Some((node, "foreign")) => (node, EraseScope::Foreign),
+                Some((node, "all")) => (node, EraseScope::All),
+                Some((node, other)) => {
+                    let message = format!("--erase {what}: {other:?} is neither `foreign` nor `all`");
+                    let error = CliError::new(ErrorKind::Usage, message);
+                    let known = ["foreign".to_owned(), "all".to_owned()];
+                    return Err(match suggest::find_nearest_name(other, &known) {
+                        Some(near) => error.hint(format!("Did you mean {node}:{near}?")),
+                        None => error,
+                    });
+                }
+            };
+            approval.erase.insert(resolve_machine_name(cluster, known, node)?, scope);
+        }
+        for (name, scope) in
+            list_reinstall_requests(history).filter(|(name, _)| cluster.machines.contains_key(*name))
+        {
+            approval.erase.entry(name.clone()).or_insert(scope);
+        }
+        Ok(approval)
+    }
+}
+
+/// The machines that `node reinstall` named, with the disks that may be erased.
+pub fn list_reinstall_requests(history: &History) -> impl Iterator<Item = (&MachineName, EraseScope)> {
+    history.machines.iter().filter_map(|(name, history)| Some((name, history.reinstall?)))
+}
+
+/// The risks that policy forbids without a user to ask. Erasing a machine is approved by naming it, with `--erase` or
+/// `node reinstall`.
+pub fn list_denied_risks(policy: Policy, flags: &ApprovalArgs, history: &History) -> BTreeSet<Risk> {
+    let named = flags.erases() || list_reinstall_requests(history).next().is_some();
+    let allowed =
+        [(Risk::Interrupts, policy.interrupt), (Risk::Removes, policy.remove), (Risk::Erases, named)];
+    allowed.into_iter().filter(|(_, allowed)| !allowed).map(|(risk, _)| risk).collect()
+}
+
+/// The machine with this name or this member name.
+pub fn resolve_machine_name(
+    cluster: &Cluster,
+    known: &BTreeSet<MachineName>,
+    name: &str,
+) -> Result<MachineName, CliError> {
+    let by_name = cluster.machines.keys().chain(known).find(|machine| machine.as_str() == name);
+    let by_member =
+        || cluster.machines.values().find(|machine| machine.member.as_str() == name).map(|m| &m.name);
+    // One that has left the configuration has no member, but its name begins with the cluster's.
+    let by_former_member = || {
+        known
+            .iter()
+            .find(|machine| machine.as_str().strip_prefix(cluster.name.as_str()) == Some(&format!("-{name}")))
+    };
+    by_name.or_else(by_member).or_else(by_former_member).cloned().ok_or_else(|| {
+        let names = cluster.machines.keys().chain(known).map(ToString::to_string);
+        let members = cluster.machines.values().map(|machine| machine.member.to_string());
+        suggest::explain_unknown_name(
+            "machine",
+            name,
+            names.chain(members).collect::<BTreeSet<_>>().into_iter().collect(),
+        )
+    })
+}

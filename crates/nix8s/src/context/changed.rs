@@ -1,0 +1,67 @@
+//! The changes in the configuration since the cluster last converged.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+
+use nix8s_core::input;
+use nix8s_core::input::Source;
+use nix8s_core::model::ClusterName;
+use nix8s_engine::port::Store;
+use nix8s_engine::state::dir::StateDir;
+use serde_json::Value;
+
+use crate::context::Cx;
+use crate::context::sources;
+use crate::error::CliError;
+use crate::report::changed;
+
+/// The resolved configuration of the cluster, without secrets, as `config show` prints it.
+const FILE: &str = "configured.json";
+
+/// A line for each change; none if the earlier configuration is unknown.
+pub fn list_config_changes(
+    cx: &Cx<'_>,
+    cluster: &ClusterName,
+    state: &StateDir,
+) -> Result<Vec<String>, CliError> {
+    let kept = state.read(FILE).ok().flatten();
+    let Some(before) = kept.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else {
+        return Ok(Vec::new());
+    };
+    Ok(changed::lines(&before, &resolve_cluster_config(cx, cluster)?))
+}
+
+/// Saves the configuration when the cluster has converged.
+pub fn save_converged_config(cx: &Cx<'_>, configured: &Value, state: &StateDir) {
+    let written = serde_json::to_vec(configured).map_err(io::Error::other);
+    if let Err(error) = written.and_then(|bytes| state.write(FILE, &bytes)) {
+        cx.out.say(&format!("{} could not write {FILE}: {error}", cx.out.paint_err.yellow("warning:")));
+    }
+}
+
+/// The current configuration of a cluster, with the settings that all clusters share.
+pub fn resolve_cluster_config(cx: &Cx<'_>, cluster: &ClusterName) -> Result<Value, CliError> {
+    let document = resolve_document(sources::read_sources(cx)?);
+    let mut configured = document["clusters"][cluster.as_str()].clone();
+    if let (Some(cluster), Some(shared)) = (configured.as_object_mut(), document.as_object()) {
+        // Settings from templates are already in the members.
+        let shared = shared.iter().filter(|(key, _)| *key != "clusters" && *key != "nodes");
+        let shared = shared.map(|(key, value)| (key.clone(), value.clone())).collect();
+        cluster.insert(changed::SHARED.to_owned(), Value::Object(shared));
+    }
+    Ok(configured)
+}
+
+/// The resolved document of these sources. The last one is kept, because commands ask for it once for each cluster.
+fn resolve_document(sources: Vec<Source>) -> Arc<Value> {
+    static LAST: Mutex<Option<(Vec<Source>, Arc<Value>)>> = Mutex::new(None);
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, document)) = last.as_ref().filter(|(of, _)| *of == sources) {
+        return Arc::clone(document);
+    }
+    let document = Arc::new(input::resolved_document(&sources).0.unwrap_or_default());
+    *last = Some((sources, Arc::clone(&document)));
+    document
+}

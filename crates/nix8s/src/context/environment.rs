@@ -1,0 +1,286 @@
+//! The environment of a command: a cluster's state directory, and real or simulated machines.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::event::What;
+use nix8s_core::model::Cluster;
+use nix8s_core::tool::secrets;
+use nix8s_engine::port::Store;
+use nix8s_engine::real::LoginCredentials;
+use nix8s_engine::real::Machines;
+use nix8s_engine::real::Processes;
+use nix8s_engine::real::leftover;
+use nix8s_engine::state::copy;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::marker;
+use nix8s_engine::state::memory::Memory;
+use nix8s_engine::state::snapshot;
+use nix8s_engine::world::World;
+use nix8s_sim::Options;
+use nix8s_sim::Simulation;
+use nix8s_sim::fault;
+use nix8s_sim::journal::Journal;
+use nix8s_sim::make;
+
+use crate::computer::askpass;
+use crate::context::Cx;
+use crate::context::discarding_store::DiscardingStore;
+use crate::context::former_cluster;
+use crate::context::known_hosts;
+use crate::context::owner;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::systems;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::global::Faults;
+use crate::global::Global;
+use crate::report::names;
+use crate::report::screen::Time;
+
+/// The default seed of a simulation: the same command gives the same result for every user.
+pub const SEED: u64 = 1;
+
+/// How time passes in the simulation.
+pub fn choose_time_mode(global: &Global) -> Time {
+    if global.pace.is_some() || !global.simulate { Time::Passes } else { Time::Jumps }
+}
+
+/// A runtime for one command. In a simulation without a pace, its clock is paused, so that time jumps.
+pub fn build_runtime(global: &Global) -> Result<tokio::runtime::Runtime, CliError> {
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    builder.enable_all();
+    if choose_time_mode(global) == Time::Jumps {
+        builder.start_paused(true);
+    }
+    builder
+        .build()
+        .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))
+}
+
+/// The environment of a command that makes changes, with the simulation if there is one.
+pub struct Environment {
+    /// The cluster and its ports.
+    pub world: World,
+    simulation: Option<Simulation>,
+}
+
+impl Environment {
+    /// Ends the command's work on the simulation.
+    pub fn close(&self) -> std::io::Result<()> {
+        self.simulation.as_ref().map_or(Ok(()), Simulation::close)
+    }
+
+    /// Changes the simulation directly, if there is one.
+    pub fn alter_simulation<T>(&self, change: impl FnOnce(&mut nix8s_sim::world::World) -> T) -> Option<T> {
+        self.simulation.as_ref().map(|simulation| simulation.with(change))
+    }
+
+    /// Fails if the simulation has noticed a broken rule.
+    pub fn check_safety_rules(&self) -> Result<(), CliError> {
+        let broken = self.simulation.as_ref().map(Simulation::violations).unwrap_or_default();
+        let Some(first) = broken.first() else { return Ok(()) };
+        let message = format!("the simulation saw a broken safety rule, which is a bug in nix8s: {first}");
+        Err(CliError::new(ErrorKind::Rule, message))
+    }
+}
+
+/// The environment of a cluster: a simulation, or the real machines. Must be called inside the runtime.
+pub fn open_for_changes(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+    approval: Approval,
+) -> Result<Environment, CliError> {
+    open_with_store(cx, cluster, state, Arc::clone(state) as Arc<dyn Store>, approval)
+}
+
+/// The environment of a cluster whose events are recorded in `store`, which is about the directory of
+/// `state`. Must be called inside the runtime.
+pub fn open_with_store(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+    store: Arc<dyn Store>,
+    approval: Approval,
+) -> Result<Environment, CliError> {
+    owner::check_ownership(cx, cluster, state)?;
+    former_cluster::refuse_claimed_machines(cx, cluster, state)?;
+    if cx.global.simulate {
+        let (world, simulation) = open_simulation(cx.global, cluster, state, store, approval)?;
+        return Ok(Environment { world, simulation: Some(simulation) });
+    }
+    askpass::ask_sudo_password(cx.global)?;
+    let waits = || {
+        cx.out.say(
+            "Terraform is still running from an earlier nix8s: waiting until it has recorded what it \
+             created.",
+        );
+    };
+    let left = leftover::end(&**state, waits).map_err(|error| state_dir::explain_io_error(state, error))?;
+    if left > 0 {
+        let what = names::count(left, "program");
+        cx.out.say(&format!("Stopped {what}, left running by an earlier nix8s."));
+    }
+    let world = open_real_world(cx, cluster, state, store, approval)?;
+    Ok(Environment { world, simulation: None })
+}
+
+/// The real machines; scripts run in the directory of the configuration.
+fn open_real_world(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &StateDir,
+    store: Arc<dyn Store>,
+    approval: Approval,
+) -> Result<World, CliError> {
+    let unreadable = |error| state_dir::explain_io_error(state, error);
+    let directory = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unreadable)?;
+    let flake = systems::find_flake_reference(cx, cluster)?;
+    let reported = build_child_env(cx, state.root().parent()).map_err(unreadable)?;
+    let servers = nix8s_engine::kubeconfig::doors(cluster);
+    known_hosts::update_addresses(state.root(), cluster)?;
+    let ports = nix8s_engine::real::ports(
+        directory,
+        state.root().to_owned(),
+        store,
+        reported,
+        gather_credentials(cluster),
+        servers,
+    );
+    World::new(Arc::clone(cluster), ports, flake, approval).map_err(unreadable)
+}
+
+/// The settings of this process, for another nix8s that it runs.
+fn build_child_env(cx: &Cx<'_>, base: Option<&Path>) -> std::io::Result<Vec<(&'static str, String)>> {
+    let named = [
+        ("NIX8S_STATE_DIR", base),
+        ("NIX8S_CONFIG", cx.global.config.as_deref()),
+        ("SOPS_AGE_KEY_FILE", cx.global.identity.as_deref()),
+    ];
+    let absolute = |path: &Path| Ok(std::path::absolute(path)?.display().to_string());
+    named.into_iter().filter_map(|(name, path)| Some(absolute(path?).map(|path| (name, path)))).collect()
+}
+
+/// The credentials for a cluster's machines.
+fn gather_credentials(cluster: &Cluster) -> LoginCredentials {
+    LoginCredentials { keys: Some(secrets::logins(&cluster.name)), password: askpass::get_sudo_password() }
+}
+
+/// The machines of a cluster, for commands that need nothing else.
+pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliError> {
+    let base = state_dir::find_state_base(cx.global)?;
+    let state = base.join(StateKind::Real.directory(&cluster.name));
+    known_hosts::update_addresses(&state, cluster)?;
+    let made = || {
+        let here = Processes::in_directory(std::path::absolute(sources::find_project_directory(cx)?)?);
+        let machines = Machines::new(here, state);
+        Ok(machines.telling(build_child_env(cx, Some(&base))?).logging_in(gather_credentials(cluster)))
+    };
+    made().map_err(|error: std::io::Error| {
+        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+    })
+}
+
+/// The simulation of a cluster, stored in its state directory. Must be called inside the runtime.
+fn open_simulation(
+    global: &Global,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+    store: Arc<dyn Store>,
+    approval: Approval,
+) -> Result<(World, Simulation), CliError> {
+    let simulation = nix8s_sim::open(state.root(), cluster, build_simulation_options(global))
+        .map_err(|error| explain_simulation_error(state, error))?;
+    let world = open_simulated_world(&simulation, cluster, store, approval)
+        .map_err(|error| state_dir::explain_io_error(state, error))?;
+    Ok((world, simulation))
+}
+
+/// The environment of a cluster for commands that only read: nothing is written to its state. A simulation
+/// stays in memory, and one that does not exist yet is shown in its initial state. Must be called inside the
+/// runtime.
+pub fn open_read_only(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+    approval: Approval,
+) -> Result<World, CliError> {
+    owner::check_ownership(cx, cluster, state)?;
+    former_cluster::refuse_claimed_machines(cx, cluster, state)?;
+    if !cx.global.simulate {
+        askpass::ask_sudo_password(cx.global)?;
+        let store = Arc::new(DiscardingStore(Arc::clone(state) as Arc<dyn Store>));
+        return open_real_world(cx, cluster, state, store, approval);
+    }
+    let options = build_simulation_options(cx.global);
+    let kept =
+        Journal::read(state.root(), cluster).map_err(|error| explain_simulation_error(state, error))?;
+    let mut world = kept.unwrap_or_else(|| make::world(cluster, options.seed, nix8s_sim::BEGINNING));
+    make::provide(&mut world);
+    let simulation = Simulation::new(world, options);
+    let store = Arc::new(DiscardingStore(Arc::clone(state) as Arc<dyn Store>));
+    open_simulated_world(&simulation, cluster, store, approval)
+        .map_err(|error| state_dir::explain_io_error(state, error))
+}
+
+/// The starting point of a rehearsal: a copy of the stored simulation and history, or blank machines.
+pub fn copy_simulation(
+    global: &Global,
+    cluster: &Arc<Cluster>,
+    state: &StateDir,
+) -> Result<(Option<nix8s_sim::world::World>, Memory), CliError> {
+    if !global.simulate {
+        return Ok((None, Memory::new()));
+    }
+    let kept =
+        Journal::read(state.root(), cluster).map_err(|error| explain_simulation_error(state, error))?;
+    let remembered = copy::copy(state.root()).map_err(|error| state_dir::explain_io_error(state, error))?;
+    Ok((kept, remembered))
+}
+
+fn open_simulated_world(
+    simulation: &Simulation,
+    cluster: &Arc<Cluster>,
+    store: Arc<dyn Store>,
+    approval: Approval,
+) -> std::io::Result<World> {
+    simulation.new_run(&approval);
+    // The checks need to know which machines the user has declared lost.
+    let history = snapshot::read(&*store).map(|read| read.history).unwrap_or_default();
+    let reported = marker::pending(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
+        What::MarkedDelete { machine, lost: true, .. } => Some(machine),
+        _ => None,
+    });
+    let lost = history
+        .machines
+        .iter()
+        .filter(|(_, history)| history.lost)
+        .map(|(name, _)| name.clone())
+        .chain(reported);
+    simulation.with(|world| world.check.lost.extend(lost));
+    World::new(Arc::clone(cluster), simulation.ports(store), ".".to_owned(), approval)
+}
+
+fn build_simulation_options(global: &Global) -> Options {
+    let faults = to_fault_level(global.faults.unwrap_or(Faults::None));
+    Options { seed: global.seed.unwrap_or(SEED), faults, pace: global.pace, not_before: None }
+}
+
+/// The simulation's own level of faults.
+pub fn to_fault_level(faults: Faults) -> fault::Level {
+    match faults {
+        Faults::None => fault::Level::None,
+        Faults::Some => fault::Level::Some,
+        Faults::Many => fault::Level::Many,
+    }
+}
+
+fn explain_simulation_error(state: &StateDir, error: std::io::Error) -> CliError {
+    let message = format!("could not open the simulation in {}", state.root().display());
+    let hint = state_dir::suggest_storage_fix(&error).map(str::to_owned);
+    hint.into_iter().fold(CliError::new(ErrorKind::File, message).because(error), CliError::hint)
+}

@@ -1,0 +1,61 @@
+//! Commands that change a cluster outside of `apply` and `run`, while nix8s on other computers waits (rule 11).
+
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::model::Cluster;
+use nix8s_engine::converge::Exclusive;
+use nix8s_engine::progress::Progress;
+use nix8s_engine::state::dir::StateDir;
+use tokio::runtime::Builder;
+use tokio::runtime::Runtime;
+
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::output::clean;
+
+/// The cluster's Lease; dropping it lets others begin.
+pub struct ExclusiveAccess {
+    lease: Option<Exclusive>,
+    /// Renews the Lease while the command works.
+    runtime: Runtime,
+}
+
+/// Waits until no nix8s on another computer changes the cluster, and lets none begin. Without an API server there is none
+/// to ask.
+pub fn acquire_lease(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+) -> Result<ExclusiveAccess, CliError> {
+    let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let runtime = runtime
+        .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
+    let lease = runtime.block_on(async {
+        let world = environment::open_for_changes(cx, cluster, state, Approval::default())?.world;
+        let waits = |host: &str| {
+            cx.out.say(&format!("nix8s on {host} is changing {}: waiting for it to finish", cluster.name));
+        };
+        // The user of the API may not be allowed to write the Lease.
+        let mut hear = |progress: &Progress| {
+            if let Progress::Warning { text } = progress {
+                cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), clean(text)));
+            }
+        };
+        Exclusive::wait(world, &mut hear, waits)
+            .await
+            .map_err(|error| state_dir::explain_io_error(state, error))
+    })?;
+    Ok(ExclusiveAccess { lease: Some(lease), runtime })
+}
+
+impl Drop for ExclusiveAccess {
+    fn drop(&mut self) {
+        if let Some(lease) = self.lease.take() {
+            self.runtime.block_on(lease.end());
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! `--accept-host-key`: the user confirms the SSH host key of a machine.
+
+use std::sync::Arc;
+
+use nix8s_core::model::Cluster;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::Machine;
+use nix8s_engine::real::Machines;
+use nix8s_engine::real::Processes;
+use nix8s_engine::state::dir::StateKind;
+
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// A host key that the user accepts.
+#[derive(Debug, Clone)]
+pub struct Accepted {
+    node: String,
+    fingerprint: String,
+}
+
+impl Accepted {
+    /// The cluster of the key's machine.
+    pub fn find_cluster(&self, fleet: &Fleet) -> Result<Arc<Cluster>, CliError> {
+        project::find_machine(fleet, &self.node).map(|found| found.cluster)
+    }
+}
+
+/// Parses the value of the flag.
+pub fn parse_accepted_key(text: &str) -> Result<Accepted, String> {
+    match text.split_once('=') {
+        Some((node, fingerprint)) if fingerprint.starts_with("SHA256:") => {
+            Ok(Accepted { node: node.to_owned(), fingerprint: fingerprint.to_owned() })
+        }
+        Some(_) | None => Err("it must be NODE=SHA256:..., as shown by a plan or ssh-keygen -l".to_owned()),
+    }
+}
+
+/// Records accepted host keys before any question is asked.
+pub fn accept_host_keys(
+    cx: &Cx<'_>,
+    fleet: &Fleet,
+    cluster: &Cluster,
+    accepted: &[Accepted],
+) -> Result<(), CliError> {
+    if accepted.is_empty() {
+        return Ok(());
+    }
+    if cx.global.simulate {
+        let message = "--accept-host-key is for real machines: simulated ones have no host keys";
+        return Err(CliError::new(ErrorKind::Usage, message));
+    }
+    let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name));
+    let directory = sources::find_project_directory(cx).map_err(|error| {
+        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+    })?;
+    let machines = Machines::new(Processes::in_directory(directory), state);
+    for Accepted { node, fingerprint } in accepted {
+        let found = project::find_machine(fleet, node)?;
+        if found.cluster.name != cluster.name {
+            let message = format!("{node} is a machine of {}, not of {}", found.cluster.name, cluster.name);
+            return Err(CliError::new(ErrorKind::Usage, message));
+        }
+        let Machine { name, ssh, .. } = &*found.machine;
+        real_time::block_on(machines.accept(name, ssh, fingerprint))?.map_err(|why| {
+            let message = format!("the host key of {name} was not accepted: {why}");
+            CliError::new(ErrorKind::HostKey, message).hint("Nothing was done.")
+        })?;
+        cx.out.say(&format!("{name}: host key {fingerprint} accepted"));
+    }
+    Ok(())
+}

@@ -1,0 +1,209 @@
+//! The clusters in the state directory: reading commands use them without the configuration.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::MachineName;
+use nix8s_engine::port::Store;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::layout;
+use nix8s_engine::state::lock::held_by;
+use nix8s_engine::state::overview;
+use nix8s_engine::state::overview::Overview;
+
+use crate::context::Cx;
+use crate::context::owner;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::report::words;
+
+/// A cluster with recorded state.
+#[derive(Clone)]
+pub struct RecordedCluster {
+    pub name: ClusterName,
+    /// Its state, open for reading.
+    pub state: Arc<StateDir>,
+}
+
+impl RecordedCluster {
+    /// The last observation of the cluster.
+    pub fn read_overview(&self) -> Result<Option<Overview>, CliError> {
+        overview::read(&*self.state).map_err(|error| state_dir::explain_io_error(&self.state, error))
+    }
+
+    /// Whether a process works on it now.
+    pub fn is_worked_on(&self) -> bool {
+        // Only for the text output: unknown counts as no.
+        held_by(&self.state.root().join(layout::LOCK)).is_ok_and(|holder| holder.is_some())
+    }
+}
+
+/// The named cluster, or every cluster that has state.
+pub fn open_clusters(cx: &Cx<'_>, name: Option<&str>) -> Result<Vec<RecordedCluster>, CliError> {
+    let names = list_recorded_names(cx)?;
+    let chosen: Vec<ClusterName> = match name {
+        None => names,
+        Some(name) => match names.iter().find(|known| known.as_str() == name) {
+            Some(known) => vec![known.clone()],
+            None if list_configured_names(cx).contains(name) => {
+                let begins = "Run `nix8s apply` first.";
+                return Err(CliError::new(
+                    ErrorKind::Usage,
+                    format!(
+                        "this computer has no state of {name} \
+                                                                    yet"
+                    ),
+                )
+                .hint(begins));
+            }
+            None => {
+                let known = names.iter().map(ToString::to_string).collect();
+                let error = suggest::explain_unknown_name("cluster", name, known);
+                return Err(error.hint("Only clusters that `apply` has worked on have state."));
+            }
+        },
+    };
+    chosen
+        .into_iter()
+        .map(|name| state_dir::open_to_read(cx, &name).map(|state| RecordedCluster { name, state }))
+        .collect()
+}
+
+/// The configuration, if it can be read.
+pub fn try_load_fleet(cx: &Cx<'_>) -> Option<Fleet> {
+    sources::read_sources(cx).ok().and_then(|sources| nix8s_core::input::load(&sources).fleet)
+}
+
+/// The names of the configured clusters, if the configuration can be read.
+pub fn list_configured_names(cx: &Cx<'_>) -> BTreeSet<String> {
+    try_load_fleet(cx)
+        .into_iter()
+        .flat_map(|fleet| fleet.clusters.into_keys())
+        .map(|name| name.to_string())
+        .collect()
+}
+
+/// The clusters that have state of the kind that this command uses.
+fn list_recorded_names(cx: &Cx<'_>) -> Result<Vec<ClusterName>, CliError> {
+    let base = state_dir::find_state_base(cx.global)?;
+    let failed =
+        |error| CliError::new(ErrorKind::File, format!("could not read {}", base.display())).because(error);
+    let entries = match std::fs::read_dir(&base) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => return Err(failed(error)),
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let Ok(directory) = entry.map_err(failed)?.file_name().into_string() else { continue };
+        let name = match (state_dir::choose_state_kind(cx.global), directory.strip_suffix(".sim")) {
+            (StateKind::Simulated, name) => name,
+            (StateKind::Real, None) => Some(directory.as_str()),
+            (StateKind::Real, Some(_)) => None,
+        };
+        names.extend(name.and_then(|name| name.parse().ok()));
+    }
+    names.sort();
+    Ok(names)
+}
+
+/// Prints a message when there is nothing to show.
+pub fn print_no_state(cx: &Cx<'_>) {
+    // Clusters whose state was imported from another tool have events, but no observation.
+    let begun = |cluster: &RecordedCluster| cluster.state.events().is_ok_and(|events| !events.is_empty());
+    let unseen = open_clusters(cx, None).unwrap_or_default().into_iter().filter(begun);
+    let unseen: Vec<String> = unseen.map(|cluster| cluster.name.to_string()).collect();
+    if open_clusters(cx, None)
+        .unwrap_or_default()
+        .iter()
+        .any(|it| it.state.exists(layout::OVERVIEW).unwrap_or(false))
+    {
+        // The state could not be read, which has been reported.
+        return;
+    }
+    if !unseen.is_empty() {
+        let who = words::sentence_list(&unseen);
+        let have = if unseen.len() == 1 { "has" } else { "have" };
+        return cx.out.say(&format!("{who} {have} not been checked yet: run `nix8s apply`."));
+    }
+    cx.out.say("There is no state yet: run `nix8s apply` first.");
+    if !cx.global.simulate {
+        cx.out.say("For simulated clusters, add --simulate.");
+    }
+}
+
+/// A machine with recorded state.
+pub struct RecordedMachine {
+    pub cluster: RecordedCluster,
+    /// The last observation of the cluster.
+    pub overview: Arc<Overview>,
+    pub machine: MachineName,
+}
+
+/// Refuses the state of another project if this one has a cluster with the same name.
+pub fn ensure_owned_by_project(
+    cx: &Cx<'_>,
+    fleet: Option<&Fleet>,
+    remembered: &RecordedCluster,
+) -> Result<(), CliError> {
+    match fleet.and_then(|fleet| fleet.clusters.get(&remembered.name)) {
+        Some(cluster) => owner::check_recorded_ownership(cx, cluster, &remembered.state),
+        None => Ok(()),
+    }
+}
+
+/// The machine with this name, or the only one with this member name. It may be a configured machine that nix8s has not
+/// worked on yet.
+pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError> {
+    let fleet = try_load_fleet(cx);
+    let meant = fleet.as_ref().map(|fleet| project::match_machines(fleet, name)).unwrap_or_default();
+    let (mut found, mut known, mut members) = (Vec::new(), Vec::new(), Vec::new());
+    for cluster in open_clusters(cx, None)? {
+        let Some(overview) = cluster.read_overview()? else { continue };
+        let by_member = format!("{}-{name}", cluster.name);
+        let is_it = |machine: &&MachineName| {
+            machine.as_str() == name
+                || machine.as_str() == by_member
+                || meant.iter().any(|it| it.cluster.name == cluster.name && it.machine.name == **machine)
+        };
+        known.extend(overview.machines.keys().map(ToString::to_string));
+        let prefix = format!("{}-", cluster.name);
+        let member = |machine: &MachineName| machine.as_str().strip_prefix(&prefix).map(str::to_owned);
+        members.extend(overview.machines.keys().filter_map(member));
+        if let Some(machine) = overview.machines.keys().find(is_it).cloned() {
+            found.push(RecordedMachine { cluster, overview: Arc::new(overview), machine });
+        }
+    }
+    // Machines of other projects are only used if this one has none with the name.
+    let is_here = |found: &RecordedMachine| {
+        fleet.as_ref().is_some_and(|fleet| fleet.clusters.contains_key(&found.cluster.name))
+    };
+    if !meant.is_empty() || found.iter().any(is_here) {
+        found.retain(is_here);
+    }
+    let all: BTreeSet<&MachineName> =
+        found.iter().map(|found| &found.machine).chain(meant.iter().map(|it| &it.machine.name)).collect();
+    if all.len() > 1 || found.len() > 1 {
+        return Err(project::explain_ambiguous_name(name, all.into_iter()));
+    }
+    match found.pop() {
+        Some(found) => {
+            ensure_owned_by_project(cx, fleet.as_ref(), &found.cluster)?;
+            Ok(found)
+        }
+        None if !meant.is_empty() => {
+            let message = format!("this computer has no state of {name} yet: only its configuration");
+            let hint = "`nix8s apply` installs it, or recognises it if another computer has installed it.";
+            Err(CliError::new(ErrorKind::Usage, message).hint(hint))
+        }
+        None => Err(suggest::explain_unknown_name_among("machine", name, known, &members)),
+    }
+}

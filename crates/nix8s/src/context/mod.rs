@@ -1,0 +1,37 @@
+//! The context of a command: its flags, project, state, secrets and machines.
+
+pub mod access;
+pub mod approval;
+pub mod changed;
+pub mod complete;
+pub mod confirmation;
+mod discarding_store;
+pub mod environment;
+pub mod exclusive;
+mod former_cluster;
+pub mod host_key;
+pub mod known_clusters;
+pub mod known_hosts;
+pub mod owner;
+pub mod parallel;
+pub mod project;
+pub mod scratch_flake;
+pub mod sources;
+pub mod state_dir;
+pub mod suggest;
+pub mod systems;
+pub mod unconfigured;
+pub mod vault;
+mod vm_records;
+pub mod watch;
+
+use crate::global::Global;
+use crate::output::Output;
+
+/// The context of every command.
+pub struct Cx<'a> {
+    /// The global flags.
+    pub global: &'a Global,
+    /// The output streams.
+    pub out: &'a Output,
+}

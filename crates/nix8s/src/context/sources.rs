@@ -1,0 +1,187 @@
+//! The files of the configuration: where they are, and how they are read.
+
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::OnceLock;
+
+use nix8s_core::input::Source;
+use nix8s_core::tool::nix;
+use nix8s_core::tool::nix::Refusal;
+use nix8s_engine::port::ExecError;
+use nix8s_engine::source;
+use nix8s_engine::source::ConfigLocation;
+use nix8s_engine::source::Found;
+use nix8s_engine::source::Search;
+use nix8s_engine::source::SourceError;
+use nix8s_engine::source::evaluate::EvaluateError;
+
+use crate::computer::nix_failure;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::suggest;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::output::Detail;
+
+/// Finds and reads the sources of the configuration.
+pub fn read_sources(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
+    read_found(find_sources(cx)?)
+}
+
+/// Finds and reads the sources of the configuration, and prints which files are ignored.
+pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
+    let found = find_sources(cx)?;
+    if let (Some(flake), Detail::Verbose) = (&found.passed_over, cx.out.detail) {
+        let flake = flake.display();
+        cx.out.say(&format!(
+            "{flake} is ignored: the YAML next to it has priority. `--config {flake}` uses \
+                             it."
+        ));
+    }
+    if !found.manifests.is_empty() && cx.out.detail != Detail::Quiet {
+        let manifests = suggest::abbreviate_names(found.manifests.iter().cloned());
+        cx.out.say(&match found.manifests.len() {
+            1 => format!("{manifests} is ignored: it is a Kubernetes manifest."),
+            _ => format!("{manifests} are ignored: they are Kubernetes manifests."),
+        });
+    }
+    read_found(found)
+}
+
+fn read_found(found: Found) -> Result<Vec<Source>, CliError> {
+    real_time::block_on(source::read(found, &real_time::open_local_exec()))?.map_err(explain_source_error)
+}
+
+/// The files of the configuration, including a `flake.nix`; nothing is evaluated.
+pub fn list_files(cx: &Cx<'_>) -> Result<Vec<PathBuf>, CliError> {
+    let found = find_sources(cx)?;
+    let texts = found.texts.into_iter().map(|text| text.name);
+    Ok(found.flake.map(|flake| flake.name).into_iter().chain(texts).map(PathBuf::from).collect())
+}
+
+fn find_sources(cx: &Cx<'_>) -> Result<Found, CliError> {
+    /// The content of standard input, which can be read only once.
+    static STDIN: OnceLock<Found> = OnceLock::new();
+    let from = std::env::current_dir().map_err(|error| {
+        CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
+    })?;
+    let search = Search { config: cx.global.config.as_deref(), from: &from };
+    let is_stdin = search.config == Some(Path::new("-"));
+    if let (true, Some(found)) = (is_stdin, STDIN.get()) {
+        return Ok(found.clone());
+    }
+    let found = source::find(&search, &mut io::stdin().lock()).map_err(explain_source_error)?;
+    Ok(if is_stdin { STDIN.get_or_init(|| found).clone() } else { found })
+}
+
+/// The location of the configuration, even if it cannot be read. `None` if there is none, or if it is standard input.
+pub fn locate_config(cx: &Cx<'_>) -> io::Result<Option<ConfigLocation>> {
+    let from = std::env::current_dir()?;
+    let search = Search { config: cx.global.config.as_deref(), from: &from };
+    Ok(source::place(&search).ok().flatten())
+}
+
+/// The error for a configuration that cannot be read.
+pub fn explain_source_error(error: SourceError) -> CliError {
+    if let SourceError::Flake { source: EvaluateError::Refused { why: Refusal::Other, words }, .. } = &error
+        && let Some(cause) = nix_failure::diagnose_failure(&words.join("\n"))
+    {
+        return cause;
+    }
+    let (kind, reported, hints) = match &error {
+        SourceError::NotFound { .. } | SourceError::EmptyDirectory { .. } => {
+            let hint = "Create one with `nix8s init`, or choose one with --config.";
+            (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
+        }
+        SourceError::NoInput => {
+            let hint = "Did the command that writes it fail? For an empty document, write `{}`.";
+            (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
+        }
+        SourceError::Blank { .. } => {
+            let hint = "Was it emptied by accident? Remove the file if it is not needed. For an empty \
+                        document, write `{}`.";
+            (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
+        }
+        SourceError::Part { dir, .. } => {
+            let hint = format!("Use the whole directory: `--config {dir}`.");
+            (ErrorKind::Configuration, Vec::new(), vec![hint])
+        }
+        SourceError::Flake { source, .. } => {
+            (classify_evaluation_error(source), extract_nix_message(source), suggest_evaluation_fixes(source))
+        }
+        SourceError::Exposed { .. } => {
+            let hints = [
+                "Keep keys in another directory; or make this one a Git repository, where Nix only sees \
+                 tracked files: `git init`, then `git add` everything that is not secret.",
+                "If they were copied before, `nix-collect-garbage` removes the copies, but every user of \
+                 this computer could read them.",
+            ];
+            (ErrorKind::Configuration, Vec::new(), hints.map(str::to_owned).to_vec())
+        }
+        SourceError::Several { .. }
+        | SourceError::Name { .. }
+        | SourceError::TooLarge { .. }
+        | SourceError::Read { .. } => (ErrorKind::Configuration, Vec::new(), Vec::new()),
+    };
+    let wrong = CliError::new(kind, "could not read the configuration").because(error).with_output(reported);
+    hints.into_iter().fold(wrong, CliError::hint)
+}
+
+/// The kind of error for a failed evaluation.
+pub fn classify_evaluation_error(error: &EvaluateError) -> ErrorKind {
+    match error {
+        EvaluateError::Exec(ExecError::Missing { .. }) => ErrorKind::NoProgram,
+        EvaluateError::Exec(_) | EvaluateError::TooLong { .. } => ErrorKind::ProgramFailed,
+        EvaluateError::Refused { .. }
+        | EvaluateError::NotJson(_)
+        | EvaluateError::TooLarge
+        | EvaluateError::Name => ErrorKind::Configuration,
+    }
+}
+
+/// The error message of Nix.
+pub fn extract_nix_message(error: &EvaluateError) -> Vec<String> {
+    match error {
+        EvaluateError::Refused { words, .. } => words.clone(),
+        EvaluateError::Exec(_)
+        | EvaluateError::TooLong { .. }
+        | EvaluateError::NotJson(_)
+        | EvaluateError::TooLarge
+        | EvaluateError::Name => Vec::new(),
+    }
+}
+
+/// Advice for a failed evaluation.
+pub fn suggest_evaluation_fixes(error: &EvaluateError) -> Vec<String> {
+    let hint = match error {
+        EvaluateError::Exec(ExecError::Missing { .. }) => nix::INSTALL_ADVICE,
+        EvaluateError::Refused { why: Refusal::NoOutput, .. } => {
+            "The flake needs an output `nix8s` with the configuration; `nix8s init --format flake DIR` \
+             creates an example."
+        }
+        EvaluateError::Refused { why: Refusal::NotTracked, .. } => {
+            "In a Git repository, Nix only sees tracked files: `git add` them; a commit is not needed."
+        }
+        EvaluateError::Refused { why: Refusal::Function, .. } => {
+            "The output must be plain data, as in JSON, without functions or modules."
+        }
+        EvaluateError::NotJson(_) => "Is the `nix` on your PATH the package manager?",
+        EvaluateError::Exec(_)
+        | EvaluateError::TooLong { .. }
+        | EvaluateError::Refused { why: Refusal::Other, .. }
+        | EvaluateError::TooLarge
+        | EvaluateError::Name => return Vec::new(),
+    };
+    vec![hint.to_owned()]
+}
+
+/// Whether there is a configuration, as far as that can be determined without reading it.
+pub fn has_config(cx: &Cx<'_>) -> bool {
+    cx.global.config.is_some() || locate_config(cx).is_ok_and(|place| place.is_some())
+}
+
+/// The directory of the configuration: where users' scripts run.
+pub fn find_project_directory(cx: &Cx<'_>) -> io::Result<PathBuf> {
+    locate_config(cx)?.map_or_else(std::env::current_dir, |place| Ok(place.dir))
+}

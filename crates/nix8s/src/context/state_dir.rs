@@ -1,0 +1,163 @@
+//! The state directory of a cluster: where it is, and how a command opens it.
+
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use nix8s_core::history::History;
+use nix8s_core::model::ClusterName;
+use nix8s_engine::port::Store;
+use nix8s_engine::source;
+use nix8s_engine::source::Search;
+use nix8s_engine::state::dir::Access;
+use nix8s_engine::state::dir::OpenError;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::lock::Holder;
+use nix8s_engine::state::lock::LockError;
+use nix8s_engine::state::snapshot;
+
+use crate::context::Cx;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::global::Global;
+use crate::output::clean;
+
+/// The kind of state that a command uses.
+pub fn choose_state_kind(global: &Global) -> StateKind {
+    if global.simulate { StateKind::Simulated } else { StateKind::Real }
+}
+
+/// The directory that contains the clusters' state directories.
+pub fn find_state_base(global: &Global) -> Result<PathBuf, CliError> {
+    resolve_state_base(global.state_dir.as_deref(), global.config.as_deref(), global.simulate).ok_or_else(
+        || {
+            let message =
+                "could not locate the state directory: none of --state-dir, $XDG_STATE_HOME and $HOME is set";
+            CliError::new(ErrorKind::File, message)
+        },
+    )
+}
+
+/// The directory that contains the clusters' state directories, as these flags choose it. Simulated machines
+/// belong to a project: another project has its own, even if its clusters have the same names.
+pub fn resolve_state_base(
+    state_dir: Option<&Path>,
+    config: Option<&Path>,
+    simulate: bool,
+) -> Option<PathBuf> {
+    if let Some(dir) = state_dir {
+        return Some(dir.to_owned());
+    }
+    let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let base = from("XDG_STATE_HOME").map(|dir| dir.join("nix8s"));
+    let base = base.or_else(|| from("HOME").map(|home| home.join(".local/state/nix8s")))?;
+    if !simulate {
+        return Some(base);
+    }
+    let here = std::env::current_dir().unwrap_or_default();
+    let place = source::place(&Search { config, from: &here }).ok().flatten();
+    let project = place.map_or(here, |place| place.dir);
+    let project = project.canonicalize().unwrap_or(project);
+    let name = project.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+    let digest = nix8s_core::digest::of(project.as_os_str().as_encoded_bytes());
+    Some(base.join(SIMULATED).join(format!("{name}-{}", &digest[..8])))
+}
+
+/// No cluster can have this name.
+const SIMULATED: &str = "simulated.d";
+
+/// Opens a cluster's state for planning, which takes its lock.
+pub fn open_to_plan(cx: &Cx<'_>, cluster: &ClusterName, command: &str) -> Result<Arc<StateDir>, CliError> {
+    let access = Access::Plan(Holder::this(command, Timestamp::now()));
+    open_state(cx, cluster, access)
+}
+
+/// Opens a cluster's state for planning; `None` if another process holds the lock.
+pub fn try_to_plan(
+    cx: &Cx<'_>,
+    cluster: &ClusterName,
+    command: &str,
+) -> Result<Option<Arc<StateDir>>, CliError> {
+    let access = Access::Plan(Holder::this(command, Timestamp::now()));
+    let opened = StateDir::open(&find_state_base(cx.global)?, cluster, choose_state_kind(cx.global), access);
+    match opened {
+        Ok(state) => Ok(Some(Arc::new(state))),
+        Err(OpenError::Lock(LockError::Held(_))) => Ok(None),
+        Err(error) => Err(explain_open_error(cluster, error)),
+    }
+}
+
+/// Opens a cluster's state for reading.
+pub fn open_to_read(cx: &Cx<'_>, cluster: &ClusterName) -> Result<Arc<StateDir>, CliError> {
+    open_state(cx, cluster, Access::Read)
+}
+
+fn open_state(cx: &Cx<'_>, cluster: &ClusterName, access: Access) -> Result<Arc<StateDir>, CliError> {
+    let base = find_state_base(cx.global)?;
+    let opened = StateDir::open(&base, cluster, choose_state_kind(cx.global), access);
+    opened.map(Arc::new).map_err(|error| explain_open_error(cluster, error))
+}
+
+fn explain_open_error(cluster: &ClusterName, error: OpenError) -> CliError {
+    let (kind, hint) = match &error {
+        OpenError::Lock(LockError::Io(why)) | OpenError::Io { source: why, .. } => {
+            let hint = suggest_storage_fix(why).map(str::to_owned);
+            let wrong = CliError::new(ErrorKind::File, format!("could not work on {cluster}")).because(error);
+            return hint.into_iter().fold(wrong, CliError::hint);
+        }
+        OpenError::Lock(LockError::Held(_)) => {
+            (ErrorKind::State, "Wait until it finishes, or stop it; its state is kept.")
+        }
+        OpenError::OtherKind { .. } => {
+            (ErrorKind::State, "Simulated and real machines are kept apart: choose another --state-dir.")
+        }
+    };
+    CliError::new(kind, format!("could not work on {cluster}")).because(error).hint(hint)
+}
+
+/// The history of a cluster, from its state.
+pub fn read_history(state: &StateDir) -> Result<History, CliError> {
+    snapshot::read(state).map(|read| read.history).map_err(|error| explain_io_error(state, error))
+}
+
+/// Prints the warnings of a state directory.
+pub fn print_warnings(cx: &Cx<'_>, state: &StateDir) {
+    for text in state.take_warnings() {
+        cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), clean(&text)));
+    }
+}
+
+/// Advice for an error, if nothing can be written because the disk is full.
+pub fn suggest_storage_fix(error: &std::io::Error) -> Option<&'static str> {
+    use std::io::ErrorKind::PermissionDenied;
+    use std::io::ErrorKind::QuotaExceeded;
+    use std::io::ErrorKind::ReadOnlyFilesystem;
+    use std::io::ErrorKind::StorageFull;
+    match error.kind() {
+        StorageFull | QuotaExceeded => Some(
+            "Free some space; or move its parent directory to another disk, and set --state-dir to the new \
+             path.",
+        ),
+        ReadOnlyFilesystem | PermissionDenied => Some(
+            "Give this user read and write access; or copy its parent directory, and set --state-dir to the \
+             copy.",
+        ),
+        _ => None,
+    }
+}
+
+/// The error for a state directory that cannot be read or written.
+pub fn explain_io_error(state: &StateDir, error: std::io::Error) -> CliError {
+    let hint = suggest_storage_fix(&error).map(str::to_owned);
+    let done = match &hint {
+        // Reading fails for this reason as well as writing.
+        Some(_) if error.kind() == std::io::ErrorKind::PermissionDenied => "open",
+        Some(_) => "write",
+        None => "read",
+    };
+    let wrong =
+        CliError::new(ErrorKind::File, format!("could not {done} the state in {}", state.root().display()));
+    hint.into_iter().fold(wrong.because(error), CliError::hint)
+}

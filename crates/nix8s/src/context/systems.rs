@@ -1,0 +1,449 @@
+//! The flake with a cluster's systems: the user's own, or one that nix8s generates from YAML and its own Nix files.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+
+use include_dir::Dir;
+use include_dir::include_dir;
+use nix8s_core::history::History;
+use nix8s_core::input::check::module;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
+use nix8s_core::project_flake;
+use nix8s_core::project_flake::GIVES_SYSTEMS;
+use nix8s_core::project_flake::LOCK;
+use nix8s_core::project_flake::PROGRAMS;
+use nix8s_core::project_flake::PROJECT;
+use nix8s_core::syntax::text::decode_all;
+use nix8s_core::tool::Command;
+use nix8s_core::tool::nix;
+use nix8s_engine::observe::observed_machines;
+use nix8s_engine::port::Exec;
+use nix8s_engine::port::ExecError;
+use nix8s_engine::real::programs::Programs;
+use nix8s_engine::source;
+use nix8s_engine::state::dir::Durability;
+use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::file;
+use nix8s_engine::state::layout;
+
+use crate::computer::nix_failure;
+use crate::computer::real_time;
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::sources;
+use crate::context::state_dir::find_state_base;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// nix8s's own Nix files.
+static NIX: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../nix");
+
+/// Those that are only needed to develop nix8s.
+const ONLY_FOR_DEVELOPMENT: [&str; 1] = ["tests"];
+
+/// The user's flake with the systems, if there is one.
+pub fn find_user_flake(cx: &Cx<'_>) -> io::Result<Option<PathBuf>> {
+    let directory = std::path::absolute(sources::find_project_directory(cx)?)?;
+    let Ok(text) = fs::read_to_string(directory.join("flake.nix")) else { return Ok(None) };
+    let is_read =
+        sources::list_files(cx).is_ok_and(|files| files.iter().any(|file| file.ends_with("flake.nix")));
+    let gives = is_read || GIVES_SYSTEMS.iter().any(|word| text.contains(word));
+    Ok(gives.then_some(directory))
+}
+
+/// The directory with the sources of the systems, if they are generated from YAML. The modules of a user's flake may
+/// come from anywhere.
+pub fn find_source_directory(cx: &Cx<'_>) -> Option<PathBuf> {
+    if find_user_flake(cx).ok()?.is_some() { None } else { require_project_directory(cx).ok() }
+}
+
+/// Whether nix8s generates the flake with a cluster's systems.
+pub fn is_generated(cx: &Cx<'_>, cluster: &Cluster) -> bool {
+    cluster.flake.is_none() && find_user_flake(cx).is_ok_and(|flake| flake.is_none())
+}
+
+/// The directory of a cluster's generated flake.
+pub fn locate_generated_flake(cx: &Cx<'_>, cluster: &ClusterName) -> Result<PathBuf, CliError> {
+    let dir = find_state_base(cx.global)?.join(StateKind::Real.directory(cluster)).join(layout::FLAKE);
+    std::path::absolute(dir).map_err(|error| explain_file_error("could not find the state directory", error))
+}
+
+/// The directory of the flake with a cluster's systems.
+pub fn find_flake_directory(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, CliError> {
+    if let Some(flake) = &cluster.flake {
+        let flake = resolve_configured_flake(cx, flake)?;
+        return if flake.starts_with('/') { Ok(flake.into()) } else { Err(explain_remote_flake(&flake)) };
+    }
+    let users = find_user_flake(cx)
+        .map_err(|error| explain_file_error("could not find the directory of the configuration", error))?;
+    users.map_or_else(|| locate_generated_flake(cx, &cluster.name), Ok)
+}
+
+/// A flake that the configuration names: paths are relative to it.
+fn resolve_configured_flake(cx: &Cx<'_>, flake: &str) -> Result<String, CliError> {
+    if cx.global.simulate || !flake.starts_with(['.', '/']) {
+        return Ok(flake.to_owned());
+    }
+    let unfound = |error| explain_file_error(format!("could not find the flake {flake}"), error);
+    let directory = sources::find_project_directory(cx).map_err(unfound)?.join(flake);
+    Ok(directory.canonicalize().map_err(unfound)?.display().to_string())
+}
+
+fn explain_remote_flake(flake: &str) -> CliError {
+    CliError::new(
+        ErrorKind::Configuration,
+        format!("the systems are in {flake}, which is not a local directory"),
+    )
+    .hint("Clone it, and set `provisioning.nixos-rebuild.flakeRef` to the directory.")
+}
+
+/// The flake reference for a cluster's systems.
+pub fn find_flake_reference(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
+    if let Some(flake) = &cluster.flake {
+        return resolve_configured_flake(cx, flake);
+    }
+    let users = find_user_flake(cx)
+        .map_err(|error| explain_file_error("could not find the directory of the configuration", error))?;
+    match users {
+        Some(directory) => Ok(directory.display().to_string()),
+        None => Ok(nix::directory(&locate_generated_flake(cx, &cluster.name)?.display().to_string())),
+    }
+}
+
+/// Generates the flake of a cluster from the current configuration, if the user has none. A cluster without a machine
+/// to manage needs none.
+pub fn prepare_systems(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
+    if cx.global.simulate || observed_machines(cluster, history).is_empty() {
+        return Ok(());
+    }
+    prepare_flake(cx, cluster, history)
+}
+
+/// Prepares the flake even if the cluster has no machines yet: it has the image that discovers them.
+pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
+    nix_failure::ensure_nix_can_evaluate()?;
+    if let Some(flake) = &cluster.flake {
+        let flake = resolve_configured_flake(cx, flake)?;
+        return if flake.starts_with('/') {
+            ensure_keys_stay_private(cx, Path::new(&flake), cluster)
+        } else {
+            Ok(())
+        };
+    }
+    let unfound = |error| explain_file_error("could not find the directory of the configuration", error);
+    if let Some(flake) = find_user_flake(cx).map_err(unfound)? {
+        return ensure_keys_stay_private(cx, &flake, cluster);
+    }
+    let project = require_project_directory(cx)?;
+    let dir = locate_generated_flake(cx, &cluster.name)?;
+    let lock = project.join(LOCK);
+    write_flake(cx, cluster, history, &project, &dir)?;
+    if fs::read_to_string(&lock).is_ok_and(|text| !project_flake::locks_other_branch(&text, &cluster.nixpkgs))
+    {
+        return Ok(());
+    }
+    let lock_inputs = nix::lock(&nix::directory(&dir.display().to_string()));
+    run_nix(&lock_inputs, "could not look up the inputs of the systems").map_err(|error| {
+        match error.kind {
+            ErrorKind::NoProgram => {
+                error.hint("`nix8s apply --simulate` works without Nix, on simulated machines.")
+            }
+            _ => error,
+        }
+    })?;
+    let made = dir.join("flake.lock");
+    let text = fs::read_to_string(&made)
+        .map_err(|error| explain_file_error(format!("could not read {}", made.display()), error))?;
+    user_file::replace_file(&lock, text.as_bytes())?;
+    cx.out.say(&format!("Wrote {LOCK}: {}. Commit it with the configuration.", describe_lock(&text)));
+    Ok(())
+}
+
+/// Refuses a flake with which Nix would copy private keys to its store.
+fn ensure_keys_stay_private(cx: &Cx<'_>, flake: &Path, cluster: &Cluster) -> Result<(), CliError> {
+    let project = require_project_directory(cx)?;
+    let named: Vec<String> =
+        list_key_files(cluster).map(|name| project.join(name).display().to_string()).collect();
+    let mut exposed = source::exposed::keys(flake);
+    exposed.extend(source::exposed::named(flake, named.iter().map(String::as_str)));
+    source::keep_private(&exposed).map_err(sources::explain_source_error)
+}
+
+/// Finds the nix8s-node programs that are installed with this nix8s.
+pub fn find_node_programs() -> Result<Programs, CliError> {
+    Programs::find().map_err(|error| explain_file_error("could not read the nix8s-node program", error))
+}
+
+/// Copies nix8s-node next to the generated flake, so that images contain it: an installer without it reports nothing.
+/// A user's flake gets the program from the flake of nix8s.
+pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError> {
+    let unfound = |error| explain_file_error("could not find the directory of the configuration", error);
+    if cluster.flake.is_some() || find_user_flake(cx).map_err(unfound)?.is_some() {
+        return Ok(());
+    }
+    let programs = find_node_programs()?;
+    let directory = locate_generated_flake(cx, &cluster.name)?.join(PROGRAMS);
+    fs::create_dir_all(&directory)
+        .map_err(|error| explain_file_error(format!("could not create {}", directory.display()), error))?;
+    let mut number = 0;
+    for (architecture, program) in programs.for_machines() {
+        let to = directory.join(format!("nix8s-{architecture}-linux"));
+        fs::copy(&program.path, &to)
+            .map_err(|error| explain_file_error(format!("could not write {}", to.display()), error))?;
+        number += 1;
+    }
+    if number == 0 {
+        let message =
+            "this nix8s has no static nix8s-node program, which installers need to report their hardware";
+        return Err(
+            CliError::new(ErrorKind::NoProgram, message).hint("In a clone of nix8s, run `make install`.")
+        );
+    }
+    Ok(())
+}
+
+/// The lock of a project in YAML, if it has one.
+pub fn find_lock_file(cx: &Cx<'_>) -> Option<PathBuf> {
+    sources::find_project_directory(cx)
+        .ok()
+        .map(|directory| directory.join(LOCK))
+        .filter(|lock| lock.is_file())
+}
+
+/// The directory of the configuration; fails if there is none.
+pub fn require_project_directory(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
+    if cx.global.config.as_deref() == Some(Path::new("-")) {
+        let message = "cannot build systems from a configuration on stdin";
+        return Err(
+            CliError::new(ErrorKind::Usage, message).hint("Write it to a file, and use that with --config.")
+        );
+    }
+    let directory = sources::find_project_directory(cx).and_then(std::path::absolute);
+    directory.map_err(|error| explain_file_error("could not find the directory of the configuration", error))
+}
+
+/// Updates the directory of the flake; one without changes is not touched.
+pub fn write_flake(
+    cx: &Cx<'_>,
+    cluster: &Cluster,
+    history: &History,
+    project: &Path,
+    dir: &Path,
+) -> Result<(), CliError> {
+    let sources = sources::read_sources(cx)?;
+    let document = nix8s_core::input::systems_document(&sources, cluster.name.as_str());
+    let mut document = document.ok_or_else(|| {
+        CliError::new(ErrorKind::Configuration, "the configuration has changed and now has errors")
+            .hint("`nix8s validate` shows them.")
+    })?;
+    pin_state_versions(&mut document, history, dir)?;
+    let mut named = project_flake::named(&document).map_err(|module| {
+        let message = format!(
+            "the module {module} is not in the directory of the configuration, {}",
+            project.display()
+        );
+        CliError::new(ErrorKind::Configuration, message).hint("Copy it there, and use its relative path.")
+    })?;
+    // Hardware files are modules too, if there are any.
+    let hardware = cluster.machines.values().filter_map(|machine| machine.hardware.as_deref());
+    let hardware = hardware.filter(|place| project.join(place).exists());
+    named.extend(hardware.filter_map(module::topmost).map(str::to_owned));
+    let mut files: BTreeMap<PathBuf, Vec<u8>> = BTreeMap::new();
+    for (name, text) in project_flake::files(&document) {
+        files.insert(name.into(), text.into_bytes());
+    }
+    for (path, bytes) in list_shipped_files() {
+        files.insert(Path::new("nix").join(path), bytes.to_vec());
+    }
+    // Nix does not accept a missing directory.
+    files.insert(
+        Path::new(PROJECT).join("README"),
+        b"What the configuration names of its directory.\n".to_vec(),
+    );
+    for name in named {
+        let from = project.join(&name);
+        read_tree(&from, &Path::new(PROJECT).join(&name), &mut files)
+            .map_err(|error| explain_file_error(format!("could not read {}", from.display()), error))?;
+    }
+    // There may be a key next to a module, and every user can read the Nix store.
+    let keys: Vec<PathBuf> =
+        list_key_files(cluster).map(|key| Path::new(PROJECT).join(key.trim_start_matches("./"))).collect();
+    files.retain(|path, bytes| {
+        let is_users = path.starts_with(PROJECT);
+        !(is_users && (keys.contains(path) || source::exposed::is_key(&decode_all(bytes))))
+    });
+    if let Ok(lock) = fs::read(project.join(LOCK)) {
+        if let Err(error) = serde_json::from_slice::<serde_json::Value>(&lock) {
+            return Err(CliError::new(ErrorKind::Configuration, format!("{LOCK} is damaged: {error}")).hint(
+                "Restore the file from Git. If you delete the file instead, the next plan updates nixpkgs on all machines.",
+            ));
+        }
+        files.insert("flake.lock".into(), lock);
+    }
+    replace_directory(dir, &files)
+        .map_err(|error| explain_file_error(format!("could not write {}", dir.display()), error))
+}
+
+/// The files with private keys and passwords that the configuration names.
+fn list_key_files(cluster: &Cluster) -> impl Iterator<Item = &str> {
+    let machines = cluster.machines.values();
+    let files =
+        machines.flat_map(|machine| [&machine.disk_key, &machine.ssh.key_file, &machine.ssh.password_file]);
+    files.flatten().map(String::as_str)
+}
+
+/// Adds the NixOS release that each machine was installed with, which is stored next to the flake.
+fn pin_state_versions(
+    document: &mut serde_json::Value,
+    history: &History,
+    dir: &Path,
+) -> Result<(), CliError> {
+    let place = dir.with_file_name(layout::RELEASES);
+    let unread = |error| {
+        explain_file_error(format!("could not read {}", place.display()), error).hint(
+            "It records the NixOS release that each machine was installed with. Restore it from a copy; or \
+             set `stateVersion` of each machine to that release (see /etc/nixos or `nixos-option \
+             system.stateVersion` there), and remove the file.",
+        )
+    };
+    let before = match fs::read(&place) {
+        Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| unread(error.into()))?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),
+        Err(error) => return Err(unread(error)),
+    };
+    let mut kept = before.clone();
+    project_flake::keep_state_versions(document, &mut kept, |name| {
+        let known = history.machines.iter().find(|(known, _)| known.as_str() == name);
+        known.is_some_and(|(_, machine)| machine.provisioned.is_some() || machine.installing.is_some())
+    });
+    if kept == before {
+        return Ok(());
+    }
+    let bytes = serde_json::to_vec_pretty(&kept).expect("a map of strings");
+    let made = dir.parent().map_or(Ok(()), fs::create_dir_all);
+    let written = made.and_then(|()| file::replace(&[(place.clone(), &bytes)], Durability::Fsync));
+    written.map_err(|error| explain_file_error(format!("could not write {}", place.display()), error))
+}
+
+/// nix8s's Nix files that users need, by path.
+pub fn list_shipped_files() -> impl Iterator<Item = (&'static Path, &'static [u8])> {
+    collect_shipped_files(&NIX).into_iter().map(|file| (file.path(), file.contents()))
+}
+
+fn collect_shipped_files<'d>(dir: &'d Dir<'d>) -> Vec<&'d include_dir::File<'d>> {
+    let below =
+        dir.dirs().filter(|dir| !ONLY_FOR_DEVELOPMENT.iter().any(|name| dir.path() == Path::new(name)));
+    dir.files().chain(below.flat_map(collect_shipped_files)).collect()
+}
+
+/// Reads a file, or all files in a directory. Links to directories are not followed.
+fn read_tree(from: &Path, to: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) -> io::Result<()> {
+    if fs::symlink_metadata(from)?.is_dir() {
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            read_tree(&entry.path(), &to.join(entry.file_name()), files)?;
+        }
+        return Ok(());
+    }
+    files.insert(to.to_owned(), fs::read(from)?);
+    Ok(())
+}
+
+/// Replaces the content of a directory by these files, all at once.
+fn replace_directory(dir: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> io::Result<()> {
+    // `plan` may run several times at once, also next to `run`.
+    let _held = dir.parent().map(file::hold).transpose()?;
+    let mut there = BTreeMap::new();
+    // If the directory cannot be read, it is written again.
+    let read = read_tree(dir, Path::new(""), &mut there);
+    let lock = Path::new("flake.lock");
+    if !files.contains_key(lock) {
+        there.remove(lock);
+    }
+    if read.is_ok() && there == *files {
+        return Ok(());
+    }
+    // A process that was killed has left it.
+    let new = dir.with_extension("new");
+    if new.exists() {
+        fs::remove_dir_all(&new)?;
+    }
+    for (path, bytes) in files {
+        let path = new.join(path);
+        fs::create_dir_all(path.parent().unwrap_or(&new))?;
+        fs::write(path, bytes)?;
+    }
+    if dir.exists() {
+        fs::remove_dir_all(dir)?;
+    }
+    fs::rename(&new, dir)
+}
+
+/// The inputs in a lock file, as text.
+pub fn describe_lock(lock: &str) -> String {
+    let input = |name| {
+        let (revision, at) = nix::locked(lock, name)?;
+        let day = at.strftime("%Y-%m-%d");
+        Some(format!("{name} {} of {day}", revision.get(..12).unwrap_or(&revision)))
+    };
+    let all: Vec<String> = ["nixpkgs", "disko"].into_iter().filter_map(input).collect();
+    if all.is_empty() { "no known inputs".to_owned() } else { all.join(", ") }
+}
+
+/// Runs a command of Nix; returns what it printed.
+pub fn run_nix(command: &Command, doing: &str) -> Result<String, CliError> {
+    match real_time::block_on(real_time::open_local_exec().run(command))? {
+        Ok(output) if output.status == 0 => Ok(output.stdout),
+        Ok(output) => {
+            if let Some(error) = nix_failure::diagnose_failure(&output.stderr) {
+                return Err(error);
+            }
+            let reported: Vec<String> = output.stderr.lines().rev().take(6).map(str::to_owned).collect();
+            let error = CliError::new(ErrorKind::ProgramFailed, doing)
+                .with_output(reported.into_iter().rev().collect());
+            Err(error.hint(
+                "Nix looks up nixpkgs and disko once on github.com; after that, nix8s.lock pins \
+                            them.",
+            ))
+        }
+        Err(error @ ExecError::Missing { .. }) => {
+            Err(CliError::new(ErrorKind::NoProgram, doing).because(error).hint(nix::INSTALL_ADVICE))
+        }
+        Err(error) => Err(CliError::new(ErrorKind::ProgramFailed, doing).because(error)),
+    }
+}
+
+/// The error for a file that could not be read or written.
+pub fn explain_file_error(message: impl Into<String>, error: io::Error) -> CliError {
+    CliError::new(ErrorKind::File, message).because(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_plans_write_the_flake_at_the_same_time() {
+        let state = tempfile::tempdir().unwrap();
+        let dir = state.path().join("flake");
+        // What a killed process has left.
+        fs::create_dir(state.path().join("flake.new")).unwrap();
+        std::thread::scope(|scope| {
+            for number in 0..8_u8 {
+                let dir = &dir;
+                scope.spawn(move || {
+                    let files =
+                        ["flake.nix", "nix/module.nix"].map(|name| (PathBuf::from(name), vec![number]));
+                    replace_directory(dir, &files.into()).unwrap();
+                });
+            }
+        });
+        let of = |name: &str| fs::read(dir.join(name)).unwrap();
+        assert_eq!(of("flake.nix"), of("nix/module.nix"), "all files are of one plan");
+        assert_eq!(fs::read_dir(state.path()).unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,169 @@
+//! Encrypts a whole file in the format of age, with ASCII armour.
+
+use std::io::Read;
+use std::io::Write;
+use std::path::Path;
+
+use age::Decryptor;
+use age::Encryptor;
+use age::Identity;
+use age::Recipient;
+use age::armor::ArmoredReader;
+use age::armor::ArmoredWriter;
+use age::armor::Format;
+use age::x25519;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::syntax::text::decode_all;
+
+use crate::computer::identity;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// The first line of such a file.
+const BEGIN: &str = "-----BEGIN AGE ENCRYPTED FILE-----";
+
+/// Whether a string is such a file.
+pub fn is_encrypted(text: &str) -> bool {
+    text.trim_start().starts_with(BEGIN)
+}
+
+/// Encrypts a string for these recipients.
+pub fn encrypt_text(plain: &Redacted, recipients: &[String]) -> Result<String, CliError> {
+    let keys: Vec<x25519::Recipient> =
+        recipients.iter().map(|text| parse_recipient(text)).collect::<Result<_, _>>()?;
+    let failed = |error: std::io::Error| {
+        CliError::new(ErrorKind::File, "could not encrypt the secrets").because(error)
+    };
+    let encryptor =
+        Encryptor::with_recipients(keys.iter().map(|key| key as &dyn Recipient)).map_err(|error| {
+            CliError::new(ErrorKind::Configuration, "could not encrypt the secrets").because(error)
+        })?;
+    let mut out = Vec::new();
+    let armored = ArmoredWriter::wrap_output(&mut out, Format::AsciiArmor).map_err(failed)?;
+    let mut writer = encryptor.wrap_output(armored).map_err(failed)?;
+    writer.write_all(plain.expose().as_bytes()).map_err(failed)?;
+    writer.finish().and_then(ArmoredWriter::finish).map_err(failed)?;
+    Ok(String::from_utf8(out).expect("armour is ASCII"))
+}
+
+/// Encrypts bytes for these recipients, without armour.
+pub fn encrypt_bytes(plain: &[u8], recipients: &[String]) -> Result<Vec<u8>, CliError> {
+    let keys: Vec<x25519::Recipient> =
+        recipients.iter().map(|text| parse_recipient(text)).collect::<Result<_, _>>()?;
+    let encryptor = Encryptor::with_recipients(keys.iter().map(|key| key as &dyn Recipient));
+    let encryptor = encryptor
+        .map_err(|error| CliError::new(ErrorKind::Configuration, "could not encrypt it").because(error))?;
+    let mut out = Vec::new();
+    let sealed = encryptor.wrap_output(&mut out).and_then(|mut writer| {
+        writer.write_all(plain)?;
+        writer.finish().map(drop)
+    });
+    sealed.map_err(|error| CliError::new(ErrorKind::File, "could not encrypt it").because(error))?;
+    Ok(out)
+}
+
+fn parse_recipient(text: &str) -> Result<x25519::Recipient, CliError> {
+    text.parse().map_err(|why| {
+        let message = format!("{text:?} is not an age recipient such as age1…: {why}");
+        let hint = "For SSH keys, PGP and key services, set `secrets.provider: sops`.";
+        CliError::new(ErrorKind::Configuration, message).hint(hint)
+    })
+}
+
+/// Decrypts a file.
+pub fn decrypt_text(text: &str, identity: Option<&Path>) -> Result<Redacted, CliError> {
+    let Some(path) = identity else {
+        return Err(CliError::new(ErrorKind::Secrets, "there is no age identity")
+            .hint(identity::suggest_copying_identity()));
+    };
+    let keys = read_identities(path)?;
+    let wrong = |error: age::DecryptError| {
+        if !matches!(error, age::DecryptError::NoMatchingKeys) {
+            return explain_damage().because(error);
+        }
+        let message = format!("no identity in {} is among its recipients", path.display());
+        let own = read_recipients(path).unwrap_or_default();
+        let own = own.first().map_or("your recipient", String::as_str);
+        let hint = format!(
+            "Ask someone who can read it to add {own} to `secrets.recipients` and run `nix8s secrets \
+             generate`; or use an identity that can read it."
+        );
+        CliError::new(ErrorKind::Secrets, message).hint(hint)
+    };
+    // Editors add spaces and blank lines, which age does not accept.
+    let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let text = lines.join("\n") + "\n";
+    let decryptor = Decryptor::new_buffered(ArmoredReader::new(text.as_bytes())).map_err(wrong)?;
+    let mut reader = decryptor.decrypt(keys.iter().map(|key| key as &dyn Identity)).map_err(wrong)?;
+    let mut plain = String::new();
+    match reader.read_to_string(&mut plain) {
+        Ok(_) => Ok(Redacted::new(plain)),
+        Err(error) => {
+            drop(Redacted::new(plain));
+            Err(explain_damage().because(error))
+        }
+    }
+}
+
+fn explain_damage() -> CliError {
+    CliError::new(ErrorKind::Secrets, "it is damaged").hint("Restore the file from Git or from a copy.")
+}
+
+/// The recipients of all identities in a file.
+pub fn read_recipients(path: &Path) -> Result<Vec<String>, CliError> {
+    Ok(read_identities(path)?.iter().map(|key| key.to_public().to_string()).collect())
+}
+
+/// The identities in a file.
+pub fn read_identities(path: &Path) -> Result<Vec<x25519::Identity>, CliError> {
+    let bytes = std::fs::read(path).map_err(|error| {
+        CliError::new(ErrorKind::File, format!("could not read the age identity {}", path.display()))
+            .because(error)
+    })?;
+    let text = Redacted::new(decode_all(&bytes));
+    let lines = text.expose().lines().map(str::trim).filter(|line| line.starts_with("AGE-SECRET-KEY-1"));
+    let keys: Vec<x25519::Identity> = lines.filter_map(|line| line.parse().ok()).collect();
+    if keys.is_empty() {
+        let message = format!("{} has no age identity that nix8s can use", path.display());
+        let hint = "It needs a line that starts with AGE-SECRET-KEY-1, as `age-keygen` writes it.";
+        return Err(CliError::new(ErrorKind::Secrets, message).hint(hint));
+    }
+    Ok(keys)
+}
+
+#[cfg(test)]
+mod tests {
+    use age::secrecy::ExposeSecret;
+
+    use super::*;
+
+    fn keys(directory: &Path, name: &str) -> (std::path::PathBuf, String) {
+        let key = x25519::Identity::generate();
+        let path = directory.join(name);
+        std::fs::write(&path, format!("# a comment\n{}\n", key.to_string().expose_secret())).unwrap();
+        (path, key.to_public().to_string())
+    }
+
+    #[test]
+    fn only_recipients_can_decrypt() {
+        let directory = tempfile::tempdir().unwrap();
+        let [(a, to_a), (b, to_b), (c, _)] = ["a", "b", "c"].map(|name| keys(directory.path(), name));
+        let text = encrypt_text(&"hunter2".into(), &[to_a.clone(), to_b]).unwrap();
+        assert!(is_encrypted(&text) && !text.contains("hunter2"));
+        for path in [a.as_path(), b.as_path()] {
+            assert_eq!(decrypt_text(&text, Some(path)).unwrap().expose(), "hunter2");
+        }
+        assert!(decrypt_text(&text, Some(&c)).unwrap_err().message.contains("among its recipients"));
+        assert_eq!(decrypt_text(&text, None).unwrap_err().message, "there is no age identity");
+        assert_eq!(read_recipients(&a).unwrap(), [to_a]);
+        let half = &text[..text.len() / 2];
+        assert!(decrypt_text(half, Some(&a)).is_err());
+    }
+
+    #[test]
+    fn a_recipient_of_another_kind_is_refused_by_name() {
+        let error = encrypt_text(&"x".into(), &["ssh-ed25519 AAAA".to_owned()]).unwrap_err();
+        assert!(error.message.contains("\"ssh-ed25519 AAAA\""), "{error:?}");
+        assert!(encrypt_text(&"x".into(), &[]).is_err());
+    }
+}

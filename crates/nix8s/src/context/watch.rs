@@ -1,0 +1,135 @@
+//! Looks again whenever the state directory changes: for `nix8s status --watch` and `events --follow`.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+use std::time::Instant;
+
+use notify::EventKind;
+use notify::RecommendedWatcher;
+use notify::RecursiveMode;
+use notify::Watcher;
+use signal_hook::consts::SIGINT;
+use signal_hook::consts::SIGTERM;
+
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::known_clusters;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+
+/// Changes within this time are shown together, because a step writes several files.
+const SETTLE: Duration = Duration::from_millis(100);
+
+/// If there are changes all the time, they are shown at least this often.
+const AT_LEAST: Duration = Duration::from_secs(1);
+
+/// Why the watch wakes up.
+enum News {
+    /// A state directory has changed.
+    Changed,
+    /// Ctrl-C, or a termination signal.
+    Ended,
+    /// The operating system no longer reports changes.
+    Lost(notify::Error),
+}
+
+/// Calls a function now and after every change, until the user ends it or the reader of the output is gone.
+pub fn watch_state(
+    cx: &Cx<'_>,
+    mut observation: impl FnMut() -> Result<(), CliError>,
+) -> Result<Exit, CliError> {
+    let (tell, hear) = mpsc::channel();
+    listen_for_end(tell.clone())?;
+    let mut watched = Watched { watcher: create_watcher(tell)?, directories: BTreeSet::new() };
+    loop {
+        // The watch starts before the files are read: a change in between is shown twice rather than missed.
+        watched.update_watches(cx)?;
+        observation()?;
+        if cx.out.is_unread() {
+            return Ok(Exit::Done);
+        }
+        match wait_for_change(&hear) {
+            News::Ended => return Ok(Exit::Done),
+            News::Lost(error) => return Err(explain_watch_error(error)),
+            News::Changed => {}
+        }
+    }
+}
+
+/// Waits for a change, and then until there are no more for a moment.
+fn wait_for_change(hear: &mpsc::Receiver<News>) -> News {
+    let mut news = hear.recv().unwrap_or(News::Ended);
+    let began = Instant::now();
+    while let News::Changed = news
+        && began.elapsed() < AT_LEAST
+    {
+        match hear.recv_timeout(SETTLE) {
+            Ok(more) => news = more,
+            Err(_) => break,
+        }
+    }
+    news
+}
+
+struct Watched {
+    watcher: RecommendedWatcher,
+    directories: BTreeSet<PathBuf>,
+}
+
+impl Watched {
+    /// Watches the directory that contains the clusters' directories, and each of these, but nothing below: the files
+    /// for `status` are there, and a large cluster has more directories than a process may watch.
+    fn update_watches(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
+        let base = state_dir::find_state_base(cx.global)?;
+        let mut wanted = BTreeSet::new();
+        // The directory may not exist before the first `apply`: then its nearest existing parent is watched.
+        wanted.extend(base.ancestors().find(|directory| directory.is_dir()).map(PathBuf::from));
+        for cluster in known_clusters::open_clusters(cx, None)? {
+            wanted.insert(cluster.state.root().to_owned());
+        }
+        for directory in &wanted {
+            if !self.directories.contains(directory) {
+                self.watcher.watch(directory, RecursiveMode::NonRecursive).map_err(explain_watch_error)?;
+            }
+        }
+        self.directories = wanted;
+        Ok(())
+    }
+}
+
+fn create_watcher(tell: mpsc::Sender<News>) -> Result<RecommendedWatcher, CliError> {
+    notify::recommended_watcher(move |event: Result<notify::Event, notify::Error>| {
+        let news = match event {
+            // This command reads the files itself.
+            Ok(event) if matches!(event.kind, EventKind::Access(_)) => return,
+            Ok(_) => News::Changed,
+            Err(error) => News::Lost(error),
+        };
+        // The receiver is gone when the command has ended.
+        let _ = tell.send(news);
+    })
+    .map_err(explain_watch_error)
+}
+
+fn explain_watch_error(error: notify::Error) -> CliError {
+    CliError::new(ErrorKind::Computer, "could not watch the state directory")
+        .because(error)
+        .hint("Leave out --watch or --follow. Too many watches may be in use (fs.inotify.max_user_watches).")
+}
+
+fn listen_for_end(tell: mpsc::Sender<News>) -> Result<(), CliError> {
+    let mut signals = signal::catch_signals(&[SIGINT, SIGTERM])
+        .map_err(|error| CliError::new(ErrorKind::Computer, "could not listen for Ctrl-C").because(error))?;
+    // The thread lives as long as the process: it is never joined.
+    thread::spawn(move || {
+        for _ in signals.forever() {
+            let _ = tell.send(News::Ended);
+        }
+    });
+    Ok(())
+}

@@ -1,0 +1,301 @@
+//! Makes a discovered machine a member of a cluster, for `nix8s node approve` and the web page: writes a configuration
+//! file for it.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use nix8s_boot::reports::AcceptedReport;
+use nix8s_core::discovery::Proposal;
+use nix8s_core::discovery::fragment;
+use nix8s_core::discovery::module;
+use nix8s_core::input::At;
+use nix8s_core::input::Source;
+use nix8s_core::input::load;
+use nix8s_core::input::written_document;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::DhcpMode;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::MacAddr;
+use nix8s_core::model::Machine;
+use nix8s_core::model::MemberName;
+use nix8s_core::model::Role;
+use nix8s_core::secret::known_hosts::booted;
+use nix8s_core::tool::on_node::discover::Discovered;
+use nix8s_core::tool::on_node::discover::Disk;
+use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::file;
+
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::known_hosts;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::netboot::reports;
+use crate::netboot::server;
+use crate::report::words;
+
+/// The directory for additional configuration files with top-level keys.
+const FRAGMENTS: &str = "nix8s.d";
+
+/// The smallest disk that is selected for the system by default. Smaller disks in servers have other purposes.
+const SYSTEM_MIN: u64 = 30_000_000_000;
+
+/// The requested settings for a new machine. Missing ones are derived from the configuration and the machine.
+#[derive(Debug, Clone)]
+pub struct Wish {
+    /// The address of its network card.
+    pub mac: MacAddr,
+    /// Its name.
+    pub name: Option<MemberName>,
+    /// Its cluster.
+    pub cluster: Option<String>,
+    /// The template.
+    pub template: Option<String>,
+    /// Its address.
+    pub ip: Option<IpAddr>,
+}
+
+/// A configuration file for a new machine, not written yet.
+pub struct Draft {
+    /// Its path, where no file exists yet.
+    pub path: PathBuf,
+    /// Its content. The whole configuration is valid with it.
+    pub text: String,
+    /// What the user has to do after it is written, before `apply` can install the machine.
+    pub next: Vec<String>,
+    /// The new machine.
+    pub machine: Arc<Machine>,
+    cluster: ClusterName,
+    found: AcceptedReport,
+}
+
+/// Drafts the configuration file that makes a discovered machine a member.
+pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
+    let Wish { mac, name, cluster, template, ip } = wish;
+    let sources = sources::read_sources(cx)?;
+    let fleet = project::load_fleet(cx)?;
+    refuse_configured(&fleet, *mac)?;
+    let mut found = reports::list_discovered(cx, &fleet)?;
+    let Some(at) = found.iter().position(|it| it.mac == *mac) else {
+        let known = found.iter().map(|it| it.mac.to_string()).collect();
+        return Err(suggest::explain_unknown_name("discovered machine", &mac.to_string(), known));
+    };
+    let found = found.swap_remove(at);
+    let cluster = project::select_cluster(&fleet, cluster.as_deref())?;
+    let template = match template {
+        Some(template) => template.clone(),
+        None => reports::match_template(&fleet, &found)?.ok_or_else(|| {
+            let there = words::sentence_list(&list_templates(&sources));
+            CliError::new(ErrorKind::Usage, format!("no rule assigns a template to {mac}"))
+                .hint(format!("Choose one with --template: {there}."))
+                .hint("`provisioning.pxe.discovery.rules` assigns them by hardware.")
+        })?,
+    };
+    let name = name.clone().unwrap_or_else(|| derive_member_name(*mac));
+    if cluster.machines.values().any(|machine| machine.member == name) {
+        let message = format!("{} already has a member {name}: choose another name", cluster.name);
+        return Err(CliError::new(ErrorKind::Exists, message));
+    }
+    ip.map_or(Ok(()), |ip| refuse_reserved_address(&fleet, ip))?;
+    let directory = sources::find_project_directory(cx).map_err(|error| {
+        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+    })?;
+    let is_flake = sources::list_files(cx)?.iter().any(|file| file.ends_with("flake.nix"));
+    let wanted = Wanted {
+        cluster: &cluster,
+        name: &name,
+        template: &template,
+        ip: ip.unwrap_or(found.ip),
+        found: &found,
+        role: choose_role(&fleet),
+        write: if is_flake { module } else { fragment },
+    };
+    let (text, machine) = find_valid_fragment(cx, &wanted, &sources)?;
+    let file = format!("{FRAGMENTS}/{name}.{}", if is_flake { "nix" } else { "yaml" });
+    let mut next = Vec::new();
+    if is_flake {
+        next.push(format!(
+            "Add `./{file}` to `imports` in flake.nix, and to Git if the flake is in a repository."
+        ));
+    }
+    if wanted.ip != found.ip && !found.report.is_installed {
+        let first = if fleet.pxe.dhcp.mode == DhcpMode::Full {
+            ""
+        } else {
+            "reserve the new address in your DHCP server and "
+        };
+        next.push(format!(
+            "The machine has {} now: {first}restart it, so that it gets {}.",
+            found.ip, wanted.ip
+        ));
+    }
+    if found.report.is_installed {
+        next.push(format!("Its disk has a system of nix8s: to erase that, restart it while `nix8s apply --serve --erase {}` runs.", machine.name));
+    }
+    Ok(Draft { path: directory.join(file), text, next, cluster: cluster.name.clone(), machine, found })
+}
+
+fn refuse_configured(fleet: &Fleet, mac: MacAddr) -> Result<(), CliError> {
+    let mut machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
+    let Some(there) = machines.find(|machine| machine.mac == Some(mac)) else { return Ok(()) };
+    Err(CliError::new(ErrorKind::Exists, format!("{mac} is already {} in the configuration", there.name)))
+}
+
+/// Refuses an address that has another purpose in the boot server's network.
+fn refuse_reserved_address(fleet: &Fleet, ip: IpAddr) -> Result<(), CliError> {
+    let net = server::choose_interface(&fleet.pxe).ok().map(|interface| interface.net);
+    let special = [
+        (net.map(|net| net.addr().into()), "the boot server"),
+        (net.map(|net| net.network().into()), "the network"),
+        (net.map(|net| net.broadcast().into()), "the network's broadcasts"),
+        (fleet.pxe.dhcp.gateway, "the gateway"),
+    ];
+    let Some((_, whose)) = special.iter().find(|(address, _)| *address == Some(ip)) else { return Ok(()) };
+    Err(CliError::new(ErrorKind::Usage, format!("{ip} is the address of {whose}: choose another one")))
+}
+
+impl Draft {
+    /// Writes the file. The machine may still run the installer that reported it, so the host key of that installer is
+    /// accepted from now on.
+    pub fn write(&self, cx: &Cx<'_>) -> Result<(), CliError> {
+        if let Some(directory) = self.path.parent() {
+            std::fs::create_dir_all(directory).map_err(|error| {
+                CliError::new(ErrorKind::File, format!("could not create {}", directory.display()))
+                    .because(error)
+            })?;
+        }
+        // Two people may approve the same machine at once.
+        let held = self.path.parent().map(file::hold).transpose();
+        let _held = held.map_err(|error| {
+            CliError::new(ErrorKind::File, format!("could not write {}", self.path.display())).because(error)
+        })?;
+        refuse_configured(&project::load_fleet(cx)?, self.found.mac)?;
+        user_file::create_file(&self.path, self.text.as_bytes())?;
+        if cx.global.simulate {
+            return Ok(());
+        }
+        let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&self.cluster));
+        let key = self.found.report.host_key.as_str();
+        known_hosts::edit_known_hosts(&state, |existing| booted(existing, &self.machine, key))
+    }
+}
+
+/// Approves every new machine to which a rule assigns a template, for `discovery.autoApprove`. Returns a message for
+/// each. Machines in `tried` are skipped; new ones are added to it.
+pub fn approve_automatically(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<MacAddr>) -> Vec<String> {
+    let mut reported = Vec::new();
+    for found in reports::list_discovered(cx, fleet).unwrap_or_default() {
+        let mac = found.mac;
+        // A machine with a mark belongs to another project.
+        let is_wanted =
+            !found.report.is_installed && matches!(reports::match_template(fleet, &found), Ok(Some(_)));
+        if !is_wanted || !tried.insert(mac) {
+            continue;
+        }
+        let wish = Wish { mac, name: None, cluster: None, template: None, ip: None };
+        let written = draft_member(cx, &wish).and_then(|draft| draft.write(cx).map(|()| draft));
+        reported.push(match written {
+            Ok(Draft { machine, next, .. }) => {
+                [vec![format!("{mac} is approved as {}: discovery.autoApprove is set.", machine.name)], next]
+                    .concat()
+                    .join(" ")
+            }
+            Err(error) => format!("{mac} needs approval despite discovery.autoApprove: {error}"),
+        });
+    }
+    reported
+}
+
+fn choose_role(fleet: &Fleet) -> Role {
+    fleet.pxe.discovery.role.unwrap_or(Role::Worker)
+}
+
+/// The templates of a configuration.
+pub fn list_templates(sources: &[Source]) -> Vec<String> {
+    let written = written_document(sources).0;
+    let nodes = written.as_ref().and_then(|written| written.document["nodes"].as_object());
+    nodes.map(|nodes| nodes.keys().cloned().collect()).unwrap_or_default()
+}
+
+/// The default name of a new machine. It contains the end of the MAC address, which makes it unique in practice.
+pub fn derive_member_name(mac: MacAddr) -> MemberName {
+    let [_, _, _, a, b, c] = mac.bytes();
+    format!("n-{a:02x}{b:02x}{c:02x}").parse().expect("letters, digits and a dash")
+}
+
+/// The complete settings for a new machine.
+struct Wanted<'a> {
+    cluster: &'a Arc<Cluster>,
+    name: &'a MemberName,
+    template: &'a str,
+    ip: IpAddr,
+    found: &'a AcceptedReport,
+    role: Role,
+    /// Writes them in the language of the configuration.
+    write: fn(&Proposal<'_>) -> String,
+}
+
+/// The shortest file with which the configuration is valid and names an existing disk of the machine. It contains a
+/// role and a disk only if the template does not set them.
+fn find_valid_fragment(
+    cx: &Cx<'_>,
+    wanted: &Wanted<'_>,
+    sources: &[Source],
+) -> Result<(String, Arc<Machine>), CliError> {
+    let hardware = &wanted.found.report.hardware;
+    let disk = choose_system_disk(hardware).map(|disk| disk.by_id.first().unwrap_or(&disk.device).as_str());
+    let role = wanted.role;
+    let mut last = None;
+    for (role, disk) in [(None, None), (None, disk), (Some(role), None), (Some(role), disk)] {
+        let proposal = Proposal {
+            cluster: &wanted.cluster.name,
+            member: wanted.name,
+            template: wanted.template,
+            ip: wanted.ip,
+            mac: wanted.found.mac,
+            hardware,
+            role,
+            disk,
+        };
+        let name = format!("{FRAGMENTS}/{}.yaml", wanted.name);
+        let part = Source { name, at: At::Document, bytes: fragment(&proposal).into_bytes() };
+        let all: Vec<Source> = sources.iter().cloned().chain([part]).collect();
+        let loaded = load(&all);
+        let machine = loaded.fleet.as_ref().and_then(|fleet| {
+            let machines = &fleet.clusters.get(&wanted.cluster.name)?.machines;
+            machines.values().find(|machine| machine.member == *wanted.name).cloned()
+        });
+        match machine {
+            Some(machine) if disk.is_some() || has_disk(hardware, &machine) => {
+                return Ok(((wanted.write)(&proposal), machine));
+            }
+            Some(_) => {}
+            None => last = Some((loaded, all)),
+        }
+    }
+    let (loaded, all) =
+        last.expect("a file with a disk of the machine is accepted, or the configuration is wrong");
+    let wrong = project::ensure_valid(cx, loaded.fleet, loaded.diagnostics, &all).map(|_| ());
+    let message = format!("{} would not become a member of {}", wanted.name, wanted.cluster.name);
+    Err(wrong.err().unwrap_or_else(|| CliError::new(ErrorKind::Configuration, message)))
+}
+
+/// Whether the machine has reported the disk that it is to be installed on.
+fn has_disk(hardware: &Discovered, machine: &Machine) -> bool {
+    let is_it = |disk: &Disk, name: &String| disk.device == *name || disk.by_id.contains(name);
+    let has = |name| hardware.disks.iter().any(|disk| is_it(disk, name));
+    hardware.disks.is_empty() || machine.disks.main.as_ref().is_none_or(has)
+}
+
+/// The smallest disk with room for a system, or the largest one.
+fn choose_system_disk(hardware: &Discovered) -> Option<&Disk> {
+    // Disks are sorted by size.
+    hardware.disks.iter().find(|disk| disk.size >= SYSTEM_MIN).or(hardware.disks.last())
+}

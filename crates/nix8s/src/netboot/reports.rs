@@ -1,0 +1,136 @@
+//! Reports of machines that booted over the network, and the host keys in them.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::Mutex;
+
+use nix8s_boot::journal::Journal;
+use nix8s_boot::reports;
+use nix8s_boot::reports::AcceptedReport;
+use nix8s_boot::reports::Change;
+use nix8s_boot::reports::Reports;
+use nix8s_boot::server::REPORTS;
+use nix8s_boot::server::Trust;
+use nix8s_boot::server::lock;
+use nix8s_core::discovery;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::MacAddr;
+use nix8s_core::model::Machine;
+use nix8s_core::secret::known_hosts::booted;
+use nix8s_core::secret::known_hosts::distrusted;
+use nix8s_engine::state::created;
+use nix8s_engine::state::dir::StateKind;
+use nix8s_engine::state::file;
+
+use crate::context::Cx;
+use crate::context::known_hosts;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::netboot::server;
+
+/// The journal of simulated machines, next to that of real ones.
+const SIMULATED: &str = "simulated.jsonl";
+
+/// The current configuration, shared with other threads.
+pub type Current = Arc<Mutex<Fleet>>;
+
+/// Returns the function that accepts the reported host keys of configured machines: a report contains a token that only the installer
+/// of this machine got.
+pub fn build_trust_callback(cx: &Cx<'_>, fleet: &Current) -> Result<Trust, CliError> {
+    let (base, fleet) = (state_dir::find_state_base(cx.global)?, Arc::clone(fleet));
+    Ok(Box::new(move |changes| {
+        let last: BTreeMap<MacAddr, Option<&AcceptedReport>> = changes
+            .iter()
+            .map(|change| match change {
+                Change::Reported(reported) => (reported.mac, Some(&**reported)),
+                Change::Forgotten(mac) => (*mac, None),
+            })
+            .collect();
+        let clusters = lock(&fleet).clusters.clone();
+        clusters.values().try_for_each(|cluster| {
+            update_host_keys(&base.join(StateKind::Real.directory(&cluster.name)), cluster, &last)
+        })
+    }))
+}
+
+/// Updates the host keys in the state directory of a cluster. A machine without a report loses its installer's key.
+fn update_host_keys(
+    state: &Path,
+    cluster: &Cluster,
+    reports: &BTreeMap<MacAddr, Option<&AcceptedReport>>,
+) -> io::Result<()> {
+    let mut keys = Vec::new();
+    for machine in cluster.machines.values() {
+        let Some(reported) = machine.mac.and_then(|mac| reports.get(&mac)) else { continue };
+        let mut machine = Machine::clone(machine);
+        if let Some(reported) = reported {
+            // `ip: auto`: the address that it got.
+            if machine.vm.as_ref().is_some_and(|vm| vm.ip.is_none()) {
+                file::make_directory(state)?;
+                created::report(state, &machine.name, reported.ip)?;
+            }
+            machine.ssh.host.get_or_insert_with(|| reported.ip.to_string());
+        }
+        keys.push((machine, reported.map(|reported| reported.report.host_key.as_str())));
+    }
+    if keys.is_empty() {
+        return Ok(());
+    }
+    let change = |existing: &str| {
+        keys.iter().fold(existing.to_owned(), |text, (machine, key)| match key {
+            Some(key) => booted(&text, machine, key),
+            None => distrusted(&text, machine),
+        })
+    };
+    known_hosts::edit_known_hosts(state, change).map_err(|error| io::Error::other(error.to_string()))
+}
+
+/// Stores the report of a simulated machine.
+pub fn write_simulated_report(cx: &Cx<'_>, reported: &AcceptedReport) -> Result<(), CliError> {
+    let directory = server::locate_boot_directory(cx)?;
+    let journal = file::make_directory(&directory).and_then(|()| Journal::open(&directory.join(SIMULATED)));
+    let change = Change::Reported(Arc::new(reported.clone()));
+    journal.and_then(|mut journal| reports::record(&mut journal, &[change])).map_err(|error| {
+        CliError::new(ErrorKind::File, format!("could not write to {}", directory.display())).because(error)
+    })
+}
+
+/// Every report, by network card.
+pub fn read_reports(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
+    let path = server::locate_boot_directory(cx)?.join(if cx.global.simulate { SIMULATED } else { REPORTS });
+    let reports = Reports::read(&path).map_err(|error| {
+        CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
+    })?;
+    if reports.was_damaged {
+        cx.out.say(&format!("{} has damaged lines: restart machines that are missing.", path.display()));
+    }
+    Ok(reports.all().into_iter().map(Arc::unwrap_or_clone).collect())
+}
+
+/// Tells which machines that have reported are not configured, compared by all their network cards.
+pub fn build_unconfigured_filter(fleet: &Fleet) -> impl Fn(&AcceptedReport) -> bool + use<> {
+    let machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
+    let known: BTreeSet<MacAddr> = machines.filter_map(|machine| machine.mac).collect();
+    move |reported| reported.cards().all(|mac| !known.contains(&mac))
+}
+
+/// Machines that have reported and are not configured.
+pub fn list_discovered(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<AcceptedReport>, CliError> {
+    let mut found = read_reports(cx)?;
+    found.retain(build_unconfigured_filter(fleet));
+    Ok(found)
+}
+
+/// The template that rules assign to a machine.
+pub fn match_template(fleet: &Fleet, found: &AcceptedReport) -> Result<Option<String>, CliError> {
+    let template = discovery::template(&fleet.pxe.discovery.rules, &found.report.hardware);
+    template.map(|template| template.map(str::to_owned)).map_err(|error| {
+        CliError::new(ErrorKind::Configuration, "a rule of provisioning.pxe.discovery.rules means nothing")
+            .because(error)
+    })
+}

@@ -1,0 +1,134 @@
+//! Changes the machines of a cluster until they are as configured, and prints the progress.
+
+use std::sync::Arc;
+use std::time::Duration;
+use std::time::Instant;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::model::Cluster;
+use nix8s_engine::converge;
+use nix8s_engine::converge::PATIENCE;
+use nix8s_engine::converge::Report;
+use nix8s_engine::converge::Settings;
+use nix8s_engine::ending::Ending;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::user_reconcilers::State;
+
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::changed;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
+use crate::context::confirmation::Asker;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::report::screen::Screen;
+use crate::report::screen::ScreenObserver;
+use crate::report::summary;
+use crate::report::summary::Run;
+use crate::report::words;
+
+/// Carries out the steps that `approval` allows, and prints the result, unless a cluster is being taken down.
+pub fn converge_cluster(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+    approval: Approval,
+    asked: Approver,
+    covered: Option<Risk>,
+) -> Result<Report, CliError> {
+    let began = Instant::now();
+    let changed = changed::list_config_changes(cx, &cluster.name, state)?;
+    let destroys = approval.destroy;
+    // A user who takes a cluster down is waiting, and should soon see which machines do not answer.
+    let (command, patience) =
+        if destroys { ("destroy", Duration::from_secs(30)) } else { ("apply", PATIENCE) };
+    let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
+    let mut stop = signal::stop_on_signal(screen.teller())?;
+    let report = environment::build_runtime(cx.global)?.block_on(async {
+        let environment = environment::open_for_changes(cx, cluster, state, approval)?;
+        let world = &environment.world;
+        let settings = Settings { command: command.to_owned(), covered, patience };
+        let mut asker = Asker { screen: &screen, out: cx.out, cluster, changed: &changed, asked };
+        let report =
+            converge::converge(world, &settings, &mut asker, &mut stop, &mut ScreenObserver(&screen)).await;
+        if let Err(error) = environment.close() {
+            cx.out.say(&format!(
+                "{} could not save the simulation: {error}",
+                cx.out.paint_err.yellow("warning:")
+            ));
+        }
+        environment.check_safety_rules()?;
+        report.map_err(|error| {
+            let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");
+            CliError::new(
+                ErrorKind::File,
+                format!("could not record the completed steps in {}", state.root().display()),
+            )
+            .because(error)
+            .hint(format!("{fix} No more steps were started: run `nix8s {command}` again to resume."))
+        })
+    })?;
+    if !destroys {
+        let run = Run { cluster, report: &report, took_ms: screen.took_ms(), real: began.elapsed(), state };
+        summary::show(cx.out, &run);
+        if report.ending == Ending::Converged {
+            changed::save_converged_config(cx, &changed::resolve_cluster_config(cx, &cluster.name)?, state);
+        }
+    }
+    Ok(report)
+}
+
+/// The exit code for the result. A rolled back machine has its own code, whatever else happened.
+pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> Result<Exit, CliError> {
+    let name = &cluster.name;
+    match &report.ending {
+        Ending::Interrupted => Ok(Exit::Interrupted),
+        Ending::Refused { .. } => Err(confirmation::explain_refusal(asked, confirmation::BY_POLICY)),
+        Ending::Bug { violations } => {
+            let broken: Vec<String> = violations
+                .iter()
+                .map(|v| {
+                    format!("rule {} ({}), {}: {}", v.rule.row().number, v.rule.row().name, v.step, v.text)
+                })
+                .collect();
+            let message = format!(
+                "the plan would break a safety rule, so none of it was carried out: {}",
+                broken.join("; ")
+            );
+            Err(CliError::new(ErrorKind::Rule, message)
+                .hint("This is a bug in nix8s: please report it with the configuration."))
+        }
+        _ if !report.rolled_back.is_empty() => Ok(Exit::RolledBack),
+        Ending::InPart { .. } => Ok(Exit::Done),
+        Ending::Converged => {
+            let failed = report.reconcilers.iter().filter(|outcome| outcome.state == State::Failed);
+            let names: Vec<String> = failed.map(|outcome| outcome.name.clone()).collect();
+            if names.is_empty() {
+                return Ok(Exit::Done);
+            }
+            let names = words::sentence_list(&names);
+            Err(CliError::new(
+                ErrorKind::NotConverged,
+                format!("everything is as configured, but {names} failed"),
+            )
+            .hint("`nix8s status` shows the errors of custom reconcilers."))
+        }
+        Ending::NeedsApproval { .. } => Err(CliError::new(
+            ErrorKind::Approval,
+            format!("the remaining steps on {name} need your approval, as listed above"),
+        )),
+        Ending::WaitsOutside { .. } => Err(CliError::new(
+            ErrorKind::NotConverged,
+            format!("{name} did not converge: it is blocked, as listed above"),
+        )),
+        Ending::TimedOut { .. } => {
+            Err(CliError::new(ErrorKind::NotConverged, format!("{name} did not converge in time"))
+                .hint("Run `nix8s apply` again to resume; --timeout sets a longer limit."))
+        }
+    }
+}

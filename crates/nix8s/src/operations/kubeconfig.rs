@@ -1,0 +1,161 @@
+//! Fetches the kubeconfig of a cluster, and keeps the user's own kubeconfig files up to date.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use nix8s_core::approval::Approval;
+use nix8s_core::model::Cluster;
+use nix8s_core::observed::KubeconfigSeen;
+use nix8s_engine::execute;
+use nix8s_engine::kubeconfig;
+use nix8s_engine::port::Store;
+use nix8s_engine::real;
+use nix8s_engine::state::dir::Durability;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::file;
+use nix8s_engine::state::layout::KUBECONFIG;
+use nix8s_engine::world::World;
+
+use crate::context::Cx;
+use crate::context::environment;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// Replaces the saved kubeconfig with a new one, also in the user's own file if it was merged there.
+pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -> Result<(), CliError> {
+    let text = fetch_kubeconfig(cx, &environment::open_read_only(cx, cluster, state, Approval::default())?)?;
+    let kept = state.write(KUBECONFIG, text.as_bytes());
+    kept.map_err(|error| explain_write_error(&state.root().join(KUBECONFIG), error))?;
+    for path in list_kubectl_files() {
+        let Ok(theirs) = fs::read_to_string(&path) else { continue };
+        // A file that cannot be written without losing content is left to the user.
+        match kubeconfig::merged(&theirs, &text) {
+            Ok(merged) if merged != theirs && kubeconfig::knows(&theirs, cluster) => {
+                // A restore or a rotation must not stop halfway for this.
+                cx.out.say(&match write_kubeconfig(&choose_backup_path(&path), &theirs)
+                    .and_then(|()| write_kubeconfig(&path, &merged))
+                {
+                    Ok(()) => {
+                        format!("The kubeconfig of {} was also updated in {}.", cluster.name, path.display())
+                    }
+                    Err(error) => format!("warning: {error}. `nix8s kubeconfig` prints the new one."),
+                });
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Asks the control planes one after the other.
+pub fn fetch_kubeconfig(cx: &Cx<'_>, world: &World) -> Result<String, CliError> {
+    let runtime = environment::build_runtime(cx.global)?;
+    let mut failures = Vec::new();
+    let mut hints = Vec::new();
+    let mut silent = None;
+    for machine in world.cluster.managed_control_planes() {
+        match runtime.block_on(execute::fetched_kubeconfig(world, &machine.name)) {
+            Ok(text) => {
+                let seen = runtime.block_on(real::check_kubeconfig(Some(text.as_bytes()), &world.cluster));
+                if !matches!(seen, Ok(KubeconfigSeen::Away(_))) {
+                    return Ok(text);
+                }
+                // Its server does not answer, so another control plane's kubeconfig is better.
+                silent.get_or_insert(text);
+            }
+            Err(failure) => {
+                failures.push(format!("{}: {}", machine.name, failure.message));
+                hints.extend(failure.hint.filter(|hint| !hints.contains(hint)));
+            }
+        }
+    }
+    if let Some(text) = silent {
+        return Ok(text);
+    }
+    let name = &world.cluster.name;
+    if failures.is_empty() {
+        let message = format!("{name} has no control plane to fetch the kubeconfig from");
+        return Err(CliError::new(ErrorKind::NotKnownYet, message));
+    }
+    let error = CliError::new(
+        ErrorKind::MachineFailed,
+        format!(
+            "could not fetch the kubeconfig from any control \
+                                                         plane of {name}"
+        ),
+    );
+    Err(hints.into_iter().fold(error.with_output(failures), CliError::hint))
+}
+
+/// The kubeconfig that kubectl would change.
+pub fn find_merge_target() -> Result<PathBuf, CliError> {
+    let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+    if let Some(list) = from("KUBECONFIG") {
+        let paths: Vec<PathBuf> =
+            std::env::split_paths(&list).filter(|p| !p.as_os_str().is_empty()).collect();
+        if let [path] = paths.as_slice() {
+            return Ok(path.clone());
+        }
+        let message = format!("$KUBECONFIG names {} files", paths.len());
+        return Err(CliError::new(ErrorKind::Usage, message).hint(
+            "Set it to the file to merge into: \
+                                                           KUBECONFIG=FILE.",
+        ));
+    }
+    from("HOME").map(|home| PathBuf::from(home).join(".kube/config")).ok_or_else(|| {
+        CliError::new(ErrorKind::File, "there is no file to merge into: neither $KUBECONFIG nor $HOME is set")
+    })
+}
+
+/// A kubeconfig of the user that contains the entries of a cluster, and its content without them.
+pub struct Merged {
+    /// The path of the file.
+    pub path: PathBuf,
+    /// Its content.
+    pub text: String,
+    /// Its content without the entries.
+    pub without: String,
+}
+
+/// The files that the saved kubeconfig was merged into, as far as they can be read; kubectl cannot use unreadable files
+/// either.
+pub fn find_merged_files(kept: &str) -> Vec<Merged> {
+    let merged = |path: PathBuf| {
+        let text = fs::read_to_string(&path).ok()?;
+        let without = kubeconfig::without(&text, kept).ok()??;
+        Some(Merged { path, text, without })
+    };
+    list_kubectl_files().into_iter().filter_map(merged).collect()
+}
+
+/// The files that kubectl reads.
+fn list_kubectl_files() -> Vec<PathBuf> {
+    let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
+    match from("KUBECONFIG") {
+        Some(list) => std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).collect(),
+        None => from("HOME").map(|home| PathBuf::from(home).join(".kube/config")).into_iter().collect(),
+    }
+}
+
+/// An unused name for a backup next to the file.
+pub fn choose_backup_path(path: &Path) -> PathBuf {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    path.with_file_name(format!("{name}.{}.backup", Timestamp::now().strftime("%Y-%m-%dT%H-%M-%S%.6fZ")))
+}
+
+/// Replaces a file as a whole, or the target of a link.
+pub fn write_kubeconfig(path: &Path, text: &str) -> Result<(), CliError> {
+    let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path));
+    let written = target.and_then(|target| file::replace(&[(target, text.as_bytes())], Durability::Fsync));
+    written.map_err(|error| explain_write_error(path, error))
+}
+
+/// The error for a kubeconfig that could not be written.
+pub fn explain_write_error(path: &Path, error: io::Error) -> CliError {
+    let message = format!("could not write {}, which was not changed", path.display());
+    CliError::new(ErrorKind::File, message).because(error)
+}

@@ -1,0 +1,189 @@
+//! Observes a cluster and plans its changes, without carrying them out.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::effect::ResolvedBy;
+use nix8s_core::event::What;
+use nix8s_core::model::Cluster;
+use nix8s_core::plan::Plan;
+use nix8s_core::plan::Reason;
+use nix8s_core::plan::Step;
+use nix8s_core::plan::Wait;
+use nix8s_core::reconcile;
+use nix8s_engine::observe::observe;
+use nix8s_engine::observe::observed_machines;
+use nix8s_engine::observe::recall;
+use nix8s_engine::progress::Progress;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::journal::Journal;
+use nix8s_engine::state::last_observation;
+use nix8s_engine::state::last_observation::LastObservation;
+use nix8s_engine::state::marker;
+
+use crate::computer::askpass;
+use crate::context::Cx;
+use crate::context::approval::ApprovalArgs;
+use crate::context::changed;
+use crate::context::environment;
+use crate::context::parallel;
+use crate::context::state_dir;
+use crate::context::systems;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::output::Detail;
+use crate::output::clean;
+use crate::report::names::count;
+use crate::report::plan::View;
+use crate::report::words;
+
+/// The plan for a cluster, and the steps that are expected to follow.
+pub struct PlannedCluster {
+    /// The changes in the configuration since the cluster last converged.
+    pub changed: Vec<String>,
+    /// The steps that are possible now.
+    pub plan: Plan,
+    /// The expected following steps until the cluster has converged.
+    pub forecast: Vec<Step>,
+    /// The number of affected machines, if it is more than the flags and policy allow.
+    pub over_limit: Option<u32>,
+}
+
+impl PlannedCluster {
+    /// What describes it.
+    pub fn view<'a>(&'a self, cluster: &'a Cluster) -> View<'a> {
+        View { cluster, changed: &self.changed, plan: &self.plan, forecast: &self.forecast }
+    }
+
+    /// Whether the cluster differs from its configuration, even if nothing can be done about that now.
+    pub fn differs(&self) -> bool {
+        let waits = self.plan.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
+        waits || !self.plan.steps.is_empty() || !self.forecast.is_empty()
+    }
+}
+
+/// Plans several clusters. The results are in the order of `items`.
+pub fn plan_in_parallel<T: Sync, R: Send>(
+    cx: &Cx<'_>,
+    items: &[T],
+    plan: impl Fn(&Cx<'_>, &T) -> Result<R, CliError> + Sync,
+) -> Result<Vec<R>, CliError> {
+    if !cx.global.simulate {
+        // Ask for the password before several threads might do it.
+        askpass::ask_sudo_password(cx.global)?;
+    }
+    parallel::map_in_parallel(cx, items, plan).into_iter().collect()
+}
+
+/// Observes a cluster and plans as `apply` with these flags begins.
+pub fn plan_with_flags(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    flags: &ApprovalArgs,
+) -> Result<PlannedCluster, CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    let approval = flags.build_approval(cluster, &state_dir::read_history(&state)?, BTreeSet::new())?;
+    plan_cluster(cx, cluster, approval, &state, None)
+}
+
+/// Observes a cluster and plans with the approval of an `apply` that has started.
+pub fn plan_with_approval(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    approval: &Approval,
+) -> Result<PlannedCluster, CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    plan_cluster(cx, cluster, approval.clone(), &state, None)
+}
+
+/// Plans from the last recorded observation, and prints its age.
+pub fn plan_offline(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    approval: &ApprovalArgs,
+) -> Result<PlannedCluster, CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    let Some((observation, begun)) =
+        last_observation::read(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?
+    else {
+        let message = format!("{} has not been checked yet", cluster.name);
+        return Err(CliError::new(ErrorKind::NotKnownYet, message).hint(
+            "`apply` and `run` record their observations. Without --offline, `plan` checks the \
+                   machines itself.",
+        ));
+    };
+    let seen = format!("{} as observed at {:.0}", cluster.name, observation.at);
+    match begun {
+        0 if cx.out.detail == Detail::Quiet => {}
+        0 => cx.out.say(&format!("{seen}.")),
+        begun => cx.out.say(&format!(
+            "{} {seen}: this plan does not include the results of {} started since then.",
+            cx.out.paint_err.yellow("warning:"),
+            count(begun, "step")
+        )),
+    }
+    let history = state_dir::read_history(&state)?;
+    let unseen = observed_machines(cluster, &history)
+        .into_iter()
+        .filter(|name| !observation.machines.contains_key(*name));
+    let unseen: Vec<String> = unseen.map(ToString::to_string).collect();
+    if !unseen.is_empty() {
+        let warning = cx.out.paint_err.yellow("warning:");
+        let have = if unseen.len() == 1 { "has" } else { "have" };
+        cx.out.say(&format!("{warning} {} {have} not been checked yet.", words::sentence_list(&unseen)));
+    }
+    plan_cluster(
+        cx,
+        cluster,
+        approval.build_approval(cluster, &history, BTreeSet::new())?,
+        &state,
+        Some(observation),
+    )
+}
+
+fn plan_cluster(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    approval: Approval,
+    state: &Arc<StateDir>,
+    last: Option<LastObservation>,
+) -> Result<PlannedCluster, CliError> {
+    systems::prepare_systems(cx, cluster, &state_dir::read_history(state)?)?;
+    let changed = changed::list_config_changes(cx, &cluster.name, state)?;
+    environment::build_runtime(cx.global)?.block_on(async {
+        let world = environment::open_read_only(cx, cluster, state, approval)?;
+        let ports = &world.ports;
+        let unreadable = |error| state_dir::explain_io_error(state, error);
+        let mut journal =
+            Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).map_err(unreadable)?;
+        journal.record([What::RunStarted { command: "plan".to_owned() }]).map_err(unreadable)?;
+        marker::take_in(&*ports.store, cluster, &mut journal).map_err(unreadable)?;
+        let warn = |text: &str| {
+            cx.out.say(&format!("{} {}: {}", cx.out.paint_err.yellow("warning:"), cluster.name, clean(text)));
+        };
+        let mut hear = |progress: &Progress| {
+            if let Progress::Warning { text } = progress {
+                warn(text);
+            }
+        };
+        let seen = match last {
+            None => observe(&world, &mut journal, &mut hear).await.map_err(unreadable)?,
+            Some(last) => {
+                let (seen, warnings) = recall(&world, journal.history(), last).await;
+                warnings.iter().for_each(|text| warn(text));
+                seen
+            }
+        };
+        let now = ports.clock.now();
+        // Steps beyond the limit of policy are shown as well, because the user has to decide on them.
+        let over_limit = reconcile::over_limit(cluster, &seen, now, &world.approval);
+        let approval =
+            Approval { max_affected: over_limit.or(world.approval.max_affected), ..world.approval.clone() };
+        let mut plan = reconcile::plan(cluster, &seen, now, &approval);
+        let forecast = reconcile::forecast(cluster, seen, &plan, &approval);
+        plan.waits.extend(over_limit.map(|count| Wait::new(None, Reason::ApplyWillAsk { count }, None)));
+        state_dir::print_warnings(cx, state);
+        Ok(PlannedCluster { changed, plan, forecast, over_limit })
+    })
+}

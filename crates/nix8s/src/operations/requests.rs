@@ -1,0 +1,170 @@
+//! Records the user's requests about machines, which the next `apply` carries out.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use jiff::Timestamp;
+use nix8s_core::event::What;
+use nix8s_core::model::MachineName;
+use nix8s_core::model::Role;
+use nix8s_engine::port::Clock;
+use nix8s_engine::port::Store;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::journal::Journal;
+use nix8s_engine::state::layout;
+use nix8s_engine::state::marker;
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::context::known_clusters;
+use crate::context::known_clusters::RecordedMachine;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::output::Detail;
+use crate::output::Format;
+use crate::report::json as document;
+
+/// Tells the user that the only control plane can only be reinstalled after another one has joined, because it has the
+/// only copy of the cluster's data.
+pub fn warn_if_only_control_plane(cx: &Cx<'_>, found: &RecordedMachine) {
+    let RecordedMachine { cluster, overview, machine } = found;
+    let is_server = |name: &MachineName| {
+        let is = overview.machines.get(name);
+        is.is_some_and(|is| is.role == Some(Role::ControlPlane) && is.version.is_some())
+    };
+    if is_server(machine) && !overview.machines.keys().any(|other| other != machine && is_server(other)) {
+        cx.out.say(&format!(
+            "{machine} is the only control plane, and has the only copy of the cluster's data: this waits \
+             until another one has joined. To remove the whole cluster: `nix8s destroy {}`.",
+            cluster.name
+        ));
+    }
+}
+
+/// Every machine that can be rebuilt, in the named cluster or the only one.
+pub fn list_members(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<RecordedMachine>, CliError> {
+    let mut clusters = known_clusters::open_clusters(cx, cluster)?;
+    let names: Vec<String> = clusters.iter().map(|cluster| cluster.name.to_string()).collect();
+    let cluster = match (clusters.pop(), clusters.len()) {
+        (Some(cluster), 0) => cluster,
+        (None, _) => {
+            let error = CliError::new(ErrorKind::Usage, "this computer has no state of any cluster yet");
+            return Err(error.hint("Run `nix8s apply` first."));
+        }
+        (Some(_), _) => {
+            let message = "this computer has state of several clusters: name one";
+            return Err(suggest::add_known_names(CliError::new(ErrorKind::Usage, message), names));
+        }
+    };
+    known_clusters::ensure_owned_by_project(cx, known_clusters::try_load_fleet(cx).as_ref(), &cluster)?;
+    let Some(overview) = cluster.read_overview()?.map(Arc::new) else { return Ok(Vec::new()) };
+    let history = state_dir::read_history(&cluster.state)?;
+    let is_removed = |name: &MachineName| history.machines.get(name).is_some_and(|history| history.removed);
+    let members = overview.machines.iter().filter(|(name, is)| is.role.is_some() && !is_removed(name));
+    let found = members.map(|(name, _)| RecordedMachine {
+        cluster: cluster.clone(),
+        overview: Arc::clone(&overview),
+        machine: name.clone(),
+    });
+    Ok(found.collect())
+}
+
+/// The machine, if it is configured and a member: others are neither built nor installed.
+pub fn ensure_configured(found: &RecordedMachine) -> Result<&MachineName, CliError> {
+    let machine = &found.machine;
+    if found.overview.machines.get(machine).is_none_or(|is| is.role.is_none()) {
+        return Err(CliError::new(ErrorKind::Usage, format!("{machine} has left the configuration"))
+            .hint("Add it to the configuration again, and run `nix8s apply`."));
+    }
+    ensure_not_removed(found)
+}
+
+/// The machine, unless it was removed: nothing is done to a removed machine until the removal is withdrawn.
+pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliError> {
+    let (machine, state) = (&found.machine, &found.cluster.state);
+    if !was_removed(found)? {
+        return Ok(machine);
+    }
+    let comes_back = state
+        .exists(&layout::undelete(machine))
+        .map_err(|error| state_dir::explain_io_error(state, error))?;
+    let (message, hint) = if comes_back {
+        (
+            format!("{machine} was removed and will be added again by the next apply"),
+            "Run `nix8s apply` first.".to_owned(),
+        )
+    } else {
+        let hint = format!("`nix8s node undelete {machine}` adds it again with the next `apply`.");
+        (format!("{machine} was removed from its cluster"), hint)
+    };
+    let then = format!("If `apply` reports another machine in its place: `nix8s node replace {machine}`.");
+    Err(CliError::new(ErrorKind::Usage, message).hint(hint).hint(then))
+}
+
+/// Whether a machine was removed from its cluster at the user's request.
+pub fn was_removed(found: &RecordedMachine) -> Result<bool, CliError> {
+    let history = state_dir::read_history(&found.cluster.state)?;
+    Ok(history.machines.get(&found.machine).is_some_and(|history| history.removed))
+}
+
+/// Records events, or passes them to the owner of the lock: an `apply` or a `run` records them before its next
+/// observation.
+pub fn submit_requests(
+    cx: &Cx<'_>,
+    found: &RecordedMachine,
+    command: &str,
+    whats: Vec<What>,
+) -> Result<(), CliError> {
+    let Some(state) = state_dir::try_to_plan(cx, &found.cluster.name, command)? else {
+        // Enough digits for names that sort by time until the year 2286.
+        let name = format!("{:020}-{}", Timestamp::now().as_nanosecond(), std::process::id());
+        let state = &found.cluster.state;
+        return marker::ask(&**state, &name, &whats)
+            .map_err(|error| state_dir::explain_io_error(state, error));
+    };
+    // A user's request is later than all recorded events, whatever the simulated clock shows.
+    record_events(&state, found.overview.at, command, whats)?;
+    state_dir::print_warnings(cx, &state);
+    Ok(())
+}
+
+/// Records events in the state of a cluster whose lock this process holds.
+pub fn record_events(
+    state: &Arc<StateDir>,
+    at: Timestamp,
+    command: &str,
+    whats: Vec<What>,
+) -> Result<(), CliError> {
+    Journal::open(Arc::clone(state) as Arc<dyn Store>, Arc::new(FixedClock(at)), command.replace(' ', "-"))
+        .and_then(|mut journal| journal.record(whats))
+        .map_err(|error| state_dir::explain_io_error(state, error))
+}
+
+/// A clock that returns the time of the last event.
+pub struct FixedClock(pub Timestamp);
+
+#[async_trait]
+impl Clock for FixedClock {
+    fn now(&self) -> Timestamp {
+        self.0
+    }
+
+    async fn sleep(&self, _duration: Duration) {}
+}
+
+/// Prints what was recorded.
+pub fn print_request(cx: &Cx<'_>, found: &RecordedMachine, kind: &str, text: &str) {
+    match cx.out.format {
+        Format::Json => cx.out.json(&json!({
+            "version": document::VERSION,
+            "cluster": found.cluster.name,
+            "machine": found.machine,
+            "done": kind,
+        })),
+        Format::Text if cx.out.detail == Detail::Quiet => {}
+        Format::Text => cx.out.data(&format!("{} {text}.\n", cx.out.paint.bold(&found.machine))),
+    }
+}

@@ -1,0 +1,69 @@
+//! Approvals and requests in annotations, each of which is for one time.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use nix8s_core::event::What;
+use nix8s_core::history::History;
+use nix8s_core::model::Cluster;
+use nix8s_core::operator::RETRY;
+use nix8s_core::operator::annotation;
+use nix8s_engine::port::Store as _;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::marker;
+
+use crate::context::state_dir;
+use crate::error::CliError;
+
+/// What was done when each approval appeared, in the state directory.
+const APPROVALS: &str = "approvals.json";
+
+/// The value of the annotation for which failures were last forgotten, in the state directory.
+const RETRIED: &str = "retried";
+
+fn read_baselines(state: &StateDir) -> annotation::Before {
+    let kept = state.read(APPROVALS).ok().flatten();
+    kept.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+}
+
+/// The annotation of an object without approvals that are used.
+pub fn list_unused_approvals(
+    state: &StateDir,
+    history: &History,
+    annotations: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, CliError> {
+    let kept = read_baselines(state);
+    let mut now = kept.clone();
+    let open = annotation::unused(annotations, &mut now, history);
+    if now != kept {
+        let bytes = serde_json::to_vec(&now).expect("words and numbers");
+        state.write(APPROVALS, &bytes).map_err(|error| state_dir::explain_io_error(state, error))?;
+    }
+    Ok(open)
+}
+
+/// Whether one of the approvals that [`list_unused_approvals`] returned was used since.
+pub fn has_used(state: &StateDir, history: &History, open: &BTreeMap<String, String>) -> bool {
+    annotation::unused(open, &mut read_baselines(state), history) != *open
+}
+
+/// Does what `nix8s node retry` does, for all machines, once for each value of the annotation.
+pub fn request_retry(
+    state: &StateDir,
+    cluster: &Cluster,
+    history: &History,
+    annotations: &BTreeMap<String, String>,
+) -> Result<(), CliError> {
+    let Some(value) = annotations.get(RETRY).map(String::as_bytes) else { return Ok(()) };
+    let ask = || {
+        if state.read(RETRIED)?.as_deref() == Some(value) {
+            return Ok(());
+        }
+        // Machines that are leaving are no longer configured.
+        let all = cluster.machines.keys().chain(history.machines.keys()).collect::<BTreeSet<_>>();
+        let all: Vec<What> = all.into_iter().map(|name| What::Retry { machine: name.clone() }).collect();
+        marker::ask(state, RETRIED, &all)?;
+        state.write(RETRIED, value)
+    };
+    ask().map_err(|error| state_dir::explain_io_error(state, error))
+}

@@ -1,0 +1,92 @@
+//! The NixosConfiguration of each machine of a cluster: what people and dashboards of the NIO operator look at. The cluster's
+//! own loop does what they say.
+
+use jiff::Timestamp;
+use nix8s_core::operator::CLUSTER_LABEL;
+use nix8s_core::operator::Kind;
+use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::NixosConfiguration;
+use nix8s_core::operator::ROLE_LABEL;
+use nix8s_core::operator::VERSION;
+use nix8s_core::operator::condition::Finding;
+use nix8s_core::operator::condition::update;
+use nix8s_core::operator::nixos_configuration::LocalRef;
+use nix8s_core::operator::nixos_configuration::NixosConfigurationSpec;
+use nix8s_core::operator::nixos_configuration::NixosConfigurationStatus;
+use nix8s_core::operator::status::configuration_name;
+use serde_json::Value;
+use serde_json::json;
+
+/// What the configuration of a machine says.
+pub fn build_spec(cluster: &KubernetesCluster, machine: &str) -> NixosConfigurationSpec {
+    let spec = &cluster.spec;
+    NixosConfigurationSpec {
+        git_repo: spec.git_repo.clone(),
+        // Without one, the API server would add a branch.
+        git_ref: Some(spec.git_ref.clone().unwrap_or_else(|| "HEAD".to_owned())),
+        flake: Some(format!("#{machine}")),
+        on_remove_flake: Some("#minimal".to_owned()),
+        configuration_subdir: spec.configuration_subdir.clone().filter(|subdir| !subdir.is_empty()),
+        credentials_ref: spec.credentials_ref.clone(),
+        full_install: true,
+        machine_ref: LocalRef { name: machine.to_owned() },
+        additional_files: Vec::new(),
+    }
+}
+
+/// The object, for server-side apply.
+pub fn build_object(cluster: &KubernetesCluster, machine: &str, role: &str) -> Value {
+    let row = Kind::NixosConfiguration.row();
+    let owner = Kind::KubernetesCluster.row();
+    let metadata = &cluster.metadata;
+    json!({
+        "apiVersion": format!("{}/{VERSION}", row.group),
+        "kind": row.kind,
+        "metadata": {
+            "name": configuration_name(&metadata.name, machine),
+            "namespace": metadata.namespace,
+            "labels": { CLUSTER_LABEL: metadata.name, ROLE_LABEL: role },
+            "ownerReferences": [{
+                "apiVersion": format!("{}/{VERSION}", owner.group),
+                "kind": owner.kind,
+                "name": metadata.name,
+                "uid": metadata.uid,
+                "controller": true,
+                "blockOwnerDeletion": true,
+            }],
+        },
+        "spec": build_spec(cluster, machine),
+    })
+}
+
+/// Whether a configuration says what the operator wrote. Other fields may be set by others.
+pub fn is_up_to_date(child: &NixosConfiguration, cluster: &KubernetesCluster, machine: &str) -> bool {
+    let json = |spec: &NixosConfigurationSpec| serde_json::to_value(spec).unwrap_or_default();
+    let (is, wanted) = (json(&child.spec), json(&build_spec(cluster, machine)));
+    wanted.as_object().is_some_and(|wanted| wanted.iter().all(|(key, value)| is.get(key) == Some(value)))
+}
+
+/// Whether an object belongs to this cluster.
+pub fn belongs_to_cluster(child: &NixosConfiguration, cluster: &str) -> bool {
+    child.metadata.labels.get(CLUSTER_LABEL).is_some_and(|owner| owner == cluster)
+}
+
+/// The status of the configuration of a machine: the commit that it has, once it has it.
+pub fn build_status(
+    child: &NixosConfiguration,
+    has: Option<&str>,
+    now: Timestamp,
+) -> NixosConfigurationStatus {
+    let before = &child.status;
+    let mut status = before.clone();
+    status.target_machine = Some(child.spec.machine_ref.name.clone());
+    let finding = match has {
+        Some(commit) => {
+            status.has(commit, &child.spec, now);
+            Finding::new("Applied", true, "Success", "")
+        }
+        None => Finding::new("Applied", false, "Changing", "The cluster's conditions show the progress."),
+    };
+    status.conditions = update(&before.conditions, vec![finding], child.metadata.generation, now);
+    status
+}

@@ -1,0 +1,205 @@
+//! Writes the configuration of a cluster or of a machine's system to disk, in its repository if it has one.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::NixosConfiguration;
+use nix8s_core::operator::claim::Claim;
+use nix8s_core::operator::convert;
+use nix8s_core::operator::convert::Refusal;
+use nix8s_core::operator::standalone;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::syntax::json::lay;
+use nix8s_engine::state::dir::Durability;
+use nix8s_engine::state::file;
+use serde_json::Value;
+use serde_json::json;
+
+use crate::computer::identity;
+use crate::context::Cx;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::global::Global;
+use crate::operator::counts::Counts;
+use crate::operator::flake;
+use crate::operator::git::Repository;
+use crate::operator::order::Order;
+use crate::operator::order::Wanted;
+use crate::operator::workspace;
+use crate::operator::workspace::Workspace;
+use crate::output::Colour;
+use crate::output::Detail;
+use crate::output::Output;
+
+/// Where a configuration was written.
+pub struct Written {
+    pub place: PathBuf,
+    /// The commit that it is from.
+    pub commit: Option<String>,
+    /// Why the repository could not be asked whether that is still the right one.
+    pub outage: Option<CliError>,
+}
+
+/// Writes the configuration; `Err` inside: it has values that cannot be used.
+pub fn write_config(
+    workspace: &Workspace,
+    global: &Global,
+    order: &Order,
+    counts: &Counts,
+) -> Result<Result<Written, Vec<Refusal>>, CliError> {
+    let check_out = |from: &Repository| check_out(workspace, order, from, counts);
+    match &order.wanted {
+        Wanted::Cluster(cluster, claim) => {
+            write_cluster_config(workspace, global, order, (cluster, claim), check_out)
+        }
+        Wanted::System(configuration, files) => {
+            write_system_config(workspace, global, order, (configuration, files), check_out)
+        }
+    }
+}
+
+fn write_cluster_config(
+    workspace: &Workspace,
+    global: &Global,
+    order: &Order,
+    (cluster, claim): (&KubernetesCluster, &Claim),
+    check_out: impl Fn(&Repository) -> Result<Written, CliError>,
+) -> Result<Result<Written, Vec<Refusal>>, CliError> {
+    let Order { machines, keys, .. } = order;
+    let (mut more, mut base) = (BTreeMap::new(), None);
+    let mut written = Written { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
+    let last = workspace.locate_last_config(&cluster.metadata.name);
+    if cluster.is_leaving() {
+        base = std::fs::read(&last).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    } else if let Some(repository) = &order.repository {
+        written = check_out(repository)?;
+        let place = &written.place;
+        more.insert("cluster.nix".to_owned(), convert::cluster_nix(cluster, claim, machines).into_bytes());
+        workspace::write_project(place, &json!({}), &more, keys)?;
+        repository.track_files(place, &["cluster.nix"])?;
+        flake::lock_inputs(repository, place)?;
+        let found = evaluate_repository(workspace, global, place, workspace::read_repository_config)?;
+        save_document(&last, &found)?;
+        base = Some(found);
+    } else {
+        // It only exists if the cluster had a repository before.
+        let _ = std::fs::remove_file(last);
+    }
+    match convert::cluster(cluster, claim, machines, base) {
+        Ok(document) => {
+            workspace::write_project(
+                &written.place,
+                &add_secrets_settings(document, workspace, global, order)?,
+                &more,
+                keys,
+            )?;
+            Ok(Ok(written))
+        }
+        Err(refusals) => Ok(Err(refusals)),
+    }
+}
+
+fn write_system_config(
+    workspace: &Workspace,
+    global: &Global,
+    order: &Order,
+    (configuration, files): (&NixosConfiguration, &BTreeMap<String, Redacted>),
+    check_out: impl Fn(&Repository) -> Result<Written, CliError>,
+) -> Result<Result<Written, Vec<Refusal>>, CliError> {
+    let Order { machines, keys, .. } = order;
+    let mut base = None;
+    let mut written = Written { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
+    if order.repository.is_none() && !global.simulate && !configuration.is_leaving() {
+        let message =
+            "no Git repository is set for its system, here or with the operator's --default-git-repo";
+        return Ok(Err(vec![Refusal::own("spec.gitRepo", message)]));
+    }
+    let output = standalone::output(configuration);
+    if let Some((repository, output)) = order.repository.as_ref().zip(output) {
+        written = check_out(repository)?;
+        let place = &written.place;
+        let bytes = |(path, text): (&String, &Redacted)| (path.clone(), text.expose().as_bytes().to_vec());
+        let mut more: BTreeMap<String, Vec<u8>> = files.iter().map(bytes).collect();
+        let former = workspace.record_additional_files(files.keys())?;
+        repository.restore_files(place, &former)?;
+        flake::wrap_flake(repository, place, configuration, &output, &mut more)?;
+        workspace::write_project(place, &json!({}), &more, keys)?;
+        let names: Vec<&str> = more.keys().map(String::as_str).collect();
+        repository.track_files(place, &names)?;
+        flake::lock_inputs(repository, place)?;
+        base = Some(evaluate_repository(workspace, global, place, workspace::read_flake_output)?);
+    }
+    match standalone::document(configuration, machines, base) {
+        Ok(document) => {
+            workspace::write_project(
+                &written.place,
+                &add_secrets_settings(document, workspace, global, order)?,
+                &BTreeMap::new(),
+                keys,
+            )?;
+            Ok(Ok(written))
+        }
+        Err(refusals) => Ok(Err(refusals)),
+    }
+}
+
+/// A document that says where the operator keeps the secrets.
+fn add_secrets_settings(
+    mut document: Value,
+    workspace: &Workspace,
+    global: &Global,
+    order: &Order,
+) -> Result<Value, CliError> {
+    if !global.simulate {
+        let (name, recipient) =
+            (&order.metadata().name, identity::ensure_identity_at(workspace.identity.clone())?.recipient);
+        // The user's keys open backups when the operator's is gone.
+        let given = document["clusters"][name]["secrets"]["recipients"].as_array().into_iter().flatten();
+        let recipients: Vec<Value> = given.cloned().chain([recipient.into()]).collect();
+        let secrets = json!({ "file": workspace.locate_secrets(name), "recipients": recipients });
+        lay(&mut document, json!({ "clusters": { name: { "secrets": secrets } } }));
+    }
+    Ok(document)
+}
+
+fn save_document(path: &Path, document: &Value) -> Result<(), CliError> {
+    file::replace(&[(path.to_owned(), document.to_string().as_bytes())], Durability::PageCache).map_err(
+        |error| CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error),
+    )
+}
+
+/// Checks out the commit that a reference names now, unless it is there.
+fn check_out(
+    workspace: &Workspace,
+    order: &Order,
+    from: &Repository,
+    counts: &Counts,
+) -> Result<Written, CliError> {
+    file::make_directory(&workspace.project)
+        .map_err(|error| CliError::new(ErrorKind::File, "could not create a directory").because(error))?;
+    let began = Instant::now();
+    let fetched = from.resolve_commit_or_last(&workspace.project).and_then(|(commit, outage)| {
+        let is_new = from.check_out(&commit, &workspace.project)?;
+        Ok((commit, outage, is_new))
+    });
+    if !matches!(fetched, Ok((_, _, false))) {
+        let namespace = &order.metadata().namespace;
+        counts.count_fetch(namespace, &from.redact_url(), fetched.is_ok(), began.elapsed());
+    }
+    let (commit, outage, _) = fetched?;
+    Ok(Written { place: workspace.locate_in_checkout(from, order.subdir())?, commit: Some(commit), outage })
+}
+
+/// The configuration that the repository has itself.
+fn evaluate_repository(
+    workspace: &Workspace,
+    global: &Global,
+    place: &Path,
+    read: fn(&Cx<'_>, &Path) -> Result<Value, CliError>,
+) -> Result<Value, CliError> {
+    let out = Output::new(global.output, Detail::Quiet, Colour::Never);
+    read(&Cx { global: &workspace.build_flags(global, place), out: &out }, place)
+}

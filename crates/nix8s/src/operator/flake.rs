@@ -1,0 +1,74 @@
+//! A flake that knows nothing of nix8s: its own `flake.nix` is put aside, and one around it has the same outputs and those that
+//! nix8s reads.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use nix8s_core::operator::NixosConfiguration;
+use nix8s_core::operator::standalone;
+use nix8s_core::project_flake;
+use nix8s_core::project_flake::OWN;
+use nix8s_core::project_flake::SHIPPED;
+use nix8s_core::project_flake::Wanted;
+use nix8s_core::tool::nix;
+
+use crate::context::systems;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operator::git::Repository;
+
+const FLAKE: &str = "flake.nix";
+
+/// Adds the files of the flake around the repository's own.
+pub fn wrap_flake(
+    from: &Repository,
+    place: &Path,
+    configuration: &NixosConfiguration,
+    output: &str,
+    files: &mut BTreeMap<String, Vec<u8>>,
+) -> Result<(), CliError> {
+    // An additional file may replace the repository's. On disk, there may be the one that was put around it last time.
+    let own = match files.remove(FLAKE) {
+        Some(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+        None => from.read_committed_file(place, FLAKE)?,
+    };
+    let reported = systems::run_nix(&nix::inputs(&own), "could not read the inputs of the flake")?;
+    let inputs = serde_json::from_str(&reported).map_err(|error| {
+        CliError::new(ErrorKind::Configuration, "the inputs of the flake are not plain values").because(error)
+    })?;
+    let wanted = Wanted {
+        output,
+        cluster: &configuration.metadata.name,
+        machine: &configuration.spec.machine_ref.name,
+        version: standalone::VERSION,
+        provisioner: standalone::provisioner(configuration),
+    };
+    files.insert(FLAKE.to_owned(), project_flake::around(&inputs, wanted).into_bytes());
+    files.insert(OWN.to_owned(), own.into_bytes());
+    for (path, bytes) in systems::list_shipped_files() {
+        files.insert(format!("{SHIPPED}/{}", path.display()), bytes.to_vec());
+    }
+    Ok(())
+}
+
+/// Locks what the repository has not locked, and refuses inputs that are files of the operator.
+pub fn lock_inputs(from: &Repository, place: &Path) -> Result<(), CliError> {
+    if !place.join(FLAKE).exists() {
+        return Ok(());
+    }
+    systems::run_nix(&nix::lock(&place.display().to_string()), "could not look up the inputs of the flake")?;
+    // There is none for a flake without inputs.
+    let lock = fs::read_to_string(place.join("flake.lock")).unwrap_or_default();
+    let local = project_flake::local_inputs(&lock);
+    if local.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "inputs of the flake in {} are local paths, which the operator does not have: {}",
+        from.redact_url(),
+        local.join(", ")
+    );
+    Err(CliError::new(ErrorKind::Configuration, message)
+        .hint("Use URLs for them, or add them to the repository."))
+}

@@ -1,0 +1,42 @@
+//! Removes old systems from the pod's Nix store, which would otherwise grow with every update until the pod is evicted (N-25).
+
+use std::time::Duration;
+use std::time::Instant;
+
+use nix8s_core::tool::nix;
+use nix8s_engine::port::Exec as _;
+
+use crate::computer::real_time;
+use crate::operator::keeper::Keeper;
+
+/// When garbage is collected.
+pub struct Schedule {
+    interval: Duration,
+    last: Instant,
+}
+
+impl Schedule {
+    /// The first collection is one interval from now.
+    pub fn every(interval: Duration) -> Self {
+        Self { interval, last: Instant::now() }
+    }
+
+    /// Begins a collection if it is due and no cluster has work: a system that was just built has not been copied yet.
+    pub fn collect_if_due<'a>(&mut self, mut keepers: impl Iterator<Item = &'a Keeper>) {
+        if self.last.elapsed() < self.interval || !keepers.all(Keeper::is_idle) {
+            return;
+        }
+        self.last = Instant::now();
+        tokio::spawn(async {
+            match real_time::open_local_exec().run(&nix::collect_garbage()).await {
+                Ok(output) if output.status == 0 => {
+                    println!("Collected garbage in the Nix store: {}", output.stdout.trim());
+                }
+                Ok(output) => {
+                    println!("Could not collect garbage in the Nix store: {}", output.stderr.trim());
+                }
+                Err(error) => println!("Could not collect garbage in the Nix store: {error}"),
+            }
+        });
+    }
+}

@@ -1,0 +1,447 @@
+//! A repository at exactly the commit that a reference names. Nothing is fetched while that stays the same.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::io::Read;
+use std::os::unix::process::CommandExt as _;
+use std::path::Component;
+use std::path::Path;
+use std::path::PathBuf;
+use std::process::Child;
+use std::process::Command;
+use std::process::Stdio;
+use std::time::Duration;
+use std::time::Instant;
+
+use nix8s_core::digest;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::scrub::Scrubber;
+use nix8s_core::tool::ssh;
+use nix8s_engine::state::dir::Durability;
+use nix8s_engine::state::file;
+use rustix::process::Pid;
+use rustix::process::Signal;
+use rustix::process::kill_process_group;
+
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// Which repository, and how it is reached.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Repository {
+    pub url: String,
+    /// A branch, a tag or a commit; by default the branch that the repository shows first.
+    pub reference: Option<String>,
+    /// The Secret with `token`, or with `ssh-privatekey` and `known_hosts`.
+    pub credentials: BTreeMap<String, Redacted>,
+}
+
+/// How long a question may take, and how long a transfer.
+const ASK: Duration = Duration::from_secs(60);
+const FETCH: Duration = Duration::from_secs(900);
+
+/// Protocols that go to another computer.
+const PROTOCOLS: &str = "https:http:ssh:git";
+
+impl Repository {
+    /// Its address without a password or a token, for messages and metrics.
+    pub fn redact_url(&self) -> String {
+        Scrubber::new([]).scrub(&self.url)
+    }
+
+    /// The commit that the reference names now.
+    ///
+    /// # Errors
+    /// When the repository does not answer, or has no such reference.
+    pub fn resolve_commit(&self, directory: &Path) -> Result<String, CliError> {
+        let name = self.reference.as_deref().unwrap_or("HEAD");
+        if is_commit(name) {
+            return Ok(name.to_owned());
+        }
+        // A tag with a message is an object of its own; `^{}` is the commit that it names.
+        let peeled = format!("{name}^{{}}");
+        let reported = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
+        let lines: Vec<(&str, &str)> = reported.lines().filter_map(|line| line.split_once('\t')).collect();
+        let order = [
+            format!("refs/tags/{name}^{{}}"),
+            format!("refs/tags/{name}"),
+            format!("refs/heads/{name}"),
+            name.to_owned(),
+        ];
+        let found = order.iter().find_map(|wanted| lines.iter().find(|(_, is)| is == wanted));
+        found.map(|(commit, _)| (*commit).to_owned()).ok_or_else(|| {
+            CliError::new(
+                ErrorKind::Configuration,
+                format!("{} has no branch or tag {name}", self.redact_url()),
+            )
+        })
+    }
+
+    /// The commit that the reference names, or the one that it named last if the repository does not answer: that must not keep a
+    /// cluster from being repaired. In that case, the error comes with it.
+    ///
+    /// # Errors
+    /// When there is no such reference, or no earlier answer.
+    pub fn resolve_commit_or_last(&self, directory: &Path) -> Result<(String, Option<CliError>), CliError> {
+        let asked = digest::of(format!("{} {:?}", self.url, self.reference).as_bytes());
+        let last = directory.with_extension("commit");
+        match self.resolve_commit(directory) {
+            Ok(commit) => {
+                // Without it, the next failure is reported instead.
+                let _ = fs::write(last, format!("{asked} {commit}"));
+                Ok((commit, None))
+            }
+            Err(error) if error.kind == ErrorKind::Configuration => Err(error),
+            Err(error) => {
+                let known = fs::read_to_string(last).unwrap_or_default();
+                let Some(commit) = known.strip_prefix(&asked).map(str::trim) else { return Err(error) };
+                Ok((commit.to_owned(), Some(error)))
+            }
+        }
+    }
+
+    /// Lets Nix see files that were added: of a repository, it reads what git knows.
+    ///
+    /// # Errors
+    /// When git refuses.
+    pub fn track_files(&self, directory: &Path, files: &[&str]) -> Result<(), CliError> {
+        let arguments = [&["add", "--intent-to-add", "--force", "--"], files].concat();
+        self.run(directory, &arguments, ASK).map(drop)
+    }
+
+    /// A file in `directory` as it is in the commit that is checked out, whatever was written over it.
+    ///
+    /// # Errors
+    /// When there is none.
+    pub fn read_committed_file(&self, directory: &Path, name: &str) -> Result<String, CliError> {
+        self.run(directory, &["show", &format!("HEAD:./{name}")], ASK)
+    }
+
+    /// Makes `directory` hold exactly the files of a commit. Returns whether it did not before.
+    ///
+    /// # Errors
+    /// When the commit cannot be had, or files cannot be written.
+    pub fn check_out(&self, commit: &str, directory: &Path) -> Result<bool, CliError> {
+        let place = digest::of(self.url.as_bytes());
+        let mark = directory.join(".git").join("nix8s-commit");
+        if fs::read_to_string(&mark).is_ok_and(|known| known == format!("{place} {commit}")) {
+            return Ok(false);
+        }
+        let failed = |error: io::Error| {
+            CliError::new(ErrorKind::File, format!("could not write {}", directory.display())).because(error)
+        };
+        file::make_directory(directory).map_err(failed)?;
+        self.run(directory, &["init", "--quiet"], ASK)?;
+        // Until this commit is accepted, the directory has none.
+        fs::write(&mark, "").map_err(failed)?;
+        self.fetch(commit, directory)?;
+        self.run(directory, &["checkout", "--quiet", "--force", "--detach", commit], ASK)?;
+        self.refuse_links_out(directory)?;
+        fs::write(&mark, format!("{place} {commit}")).map_err(failed)?;
+        Ok(true)
+    }
+
+    /// Refuses a commit with a link that leads out of it, to the secrets of other clusters for example, and removes the link.
+    fn refuse_links_out(&self, directory: &Path) -> Result<(), CliError> {
+        let files = self.run(directory, &["ls-files", "--stage", "-z"], ASK)?;
+        let links =
+            files.split('\0').filter_map(|file| Some(file.strip_prefix("120000 ")?.split_once('\t')?.1));
+        let root = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
+        let is_inside = |link: &&str| match root.join(link).canonicalize() {
+            Ok(target) => target.starts_with(&root),
+            // Its target may appear later.
+            Err(_) => fs::read_link(root.join(link))
+                .is_ok_and(|to| to.components().all(|it| matches!(it, Component::Normal(_)))),
+        };
+        let out: Vec<&str> = links.filter(|link| !is_inside(link)).collect();
+        if out.is_empty() {
+            return Ok(());
+        }
+        out.iter().for_each(|link| drop(fs::remove_file(root.join(link))));
+        let message = format!("{} has links that lead out of it: {}", self.redact_url(), out.join(", "));
+        Err(CliError::new(ErrorKind::Configuration, message).hint("Remove them from the repository."))
+    }
+
+    /// Fetches a commit. Over plain SSH, many servers only give what a branch or a tag names, and its history.
+    fn fetch(&self, commit: &str, directory: &Path) -> Result<(), CliError> {
+        let fetch = |how: &[&str], what: &[&str]| {
+            let words = [&["fetch", "--quiet", "--no-tags"], how, &["--", &self.url], what].concat();
+            self.run(directory, &words, FETCH)
+        };
+        let Err(refused) = fetch(&["--depth=1"], &[commit]) else { return Ok(()) };
+        let is_there =
+            || self.run(directory, &["cat-file", "-e", &format!("{commit}^{{commit}}")], ASK).is_ok();
+        let named = self.reference.as_deref().filter(|name| !is_commit(name)).unwrap_or("HEAD");
+        let all = ["+refs/heads/*:refs/nix8s/heads/*", "+refs/tags/*:refs/nix8s/tags/*"];
+        let is_fetched = (fetch(&["--depth=1"], &[named]).is_ok() && is_there())
+            || (fetch(&["--unshallow"], &all).or_else(|_| fetch(&[], &all)).is_ok() && is_there());
+        if is_fetched { Ok(()) } else { Err(refused) }
+    }
+
+    /// Puts files back that were written over those of the commit, or removes them if it has none of that name.
+    ///
+    /// # Errors
+    /// When they cannot be removed.
+    pub fn restore_files(&self, directory: &Path, names: &[String]) -> Result<(), CliError> {
+        for name in names {
+            let path = format!("./{name}");
+            if self.run(directory, &["checkout", "--quiet", "HEAD", "--", &path], ASK).is_err() {
+                self.run(directory, &["rm", "--quiet", "--force", "--ignore-unmatch", "--", &path], ASK)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs git without anything that the user or the computer configured, and without a question to a person.
+    fn run(&self, directory: &Path, arguments: &[&str], limit: Duration) -> Result<String, CliError> {
+        let failed = |error: io::Error| {
+            let kind = if error.kind() == io::ErrorKind::NotFound {
+                ErrorKind::NoProgram
+            } else {
+                ErrorKind::Computer
+            };
+            CliError::new(kind, "could not run git").because(error)
+        };
+        let mut command = Command::new("git");
+        command.args([
+            "-c",
+            "http.lowSpeedLimit=1000",
+            "-c",
+            "http.lowSpeedTime=30",
+            "-c",
+            "http.followRedirects=false",
+        ]);
+        if cfg!(test) {
+            // As with many servers over SSH, which give only what a branch or a tag names.
+            command.args(["-c", "protocol.version=0"]);
+        }
+        command.args(arguments).current_dir(directory);
+        command
+            .env("GIT_TERMINAL_PROMPT", "0")
+            // An additional file called `*` would otherwise add the keys of machines to the flake.
+            .env("GIT_LITERAL_PATHSPECS", "1")
+            .env("GIT_CONFIG_NOSYSTEM", "1")
+            .env("GIT_CONFIG_GLOBAL", "/dev/null");
+        command.env("GIT_ALLOW_PROTOCOL", if cfg!(test) { "file" } else { PROTOCOLS });
+        let key = self.write_key(directory).map_err(failed)?;
+        let identity = key.as_ref().map(|key| format!("-i {} -o IdentitiesOnly=yes", quote_path(key)));
+        let hosts = self.write_known_hosts(directory).map_err(failed)?;
+        let ssh =
+            format!("ssh -o BatchMode=yes -o ConnectTimeout=15 {hosts} {}", identity.unwrap_or_default());
+        command.env("GIT_SSH_COMMAND", ssh);
+        if let Some(token) = self.credentials.get("token") {
+            // Neither in the URL, which is in messages, nor in the arguments, which everyone on the computer sees.
+            command.env("GIT_CONFIG_COUNT", "1").env("GIT_CONFIG_KEY_0", "http.extraHeader");
+            command.env("GIT_CONFIG_VALUE_0", build_authorization_header(token).expose());
+        }
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
+        let child = command.spawn().map_err(failed)?;
+        let ended = wait_with_timeout(child, limit);
+        key.into_iter().for_each(|key| drop(fs::remove_file(key)));
+        match ended.map_err(failed)? {
+            Some((true, stdout, _)) => Ok(stdout),
+            Some((false, _, stderr)) => {
+                let reported =
+                    stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
+                let error = CliError::new(
+                    ErrorKind::ProgramFailed,
+                    format!("git could not read {}", self.redact_url()),
+                );
+                // A token must not follow to another address.
+                let may_redirect = self.url.starts_with("http") && !self.url.ends_with(".git");
+                Err(match may_redirect {
+                    true => error.with_output(reported).hint(
+                        "Redirections are not followed. GitLab needs `.git` at the end of the address.",
+                    ),
+                    false => error.with_output(reported),
+                })
+            }
+            None => {
+                let message =
+                    format!("{} did not answer git within {} s", self.redact_url(), limit.as_secs());
+                Err(CliError::new(ErrorKind::ProgramFailed, message))
+            }
+        }
+    }
+
+    /// The host keys that ssh accepts: those in the Secret, or else the one that the server shows first.
+    fn write_known_hosts(&self, directory: &Path) -> io::Result<String> {
+        let path = directory.with_extension("known_hosts");
+        let check = match self.credentials.get("known_hosts") {
+            Some(hosts) => {
+                let text = format!("{}\n", hosts.expose().trim_end());
+                file::replace(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
+                "yes"
+            }
+            None => "accept-new",
+        };
+        Ok(format!("-o StrictHostKeyChecking={check} -o UserKnownHostsFile={}", quote_path(&path)))
+    }
+
+    /// Writes the private key for ssh, which takes no other.
+    fn write_key(&self, directory: &Path) -> io::Result<Option<PathBuf>> {
+        let Some(key) = self.credentials.get("ssh-privatekey") else { return Ok(None) };
+        let path = directory.with_extension("key");
+        let text = format!("{}\n", key.expose().trim_end());
+        file::replace(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
+        Ok(Some(path))
+    }
+}
+
+fn is_commit(name: &str) -> bool {
+    name.len() == 40 && name.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte))
+}
+
+/// The header with which GitHub, GitLab and Gitea take a token.
+fn build_authorization_header(token: &Redacted) -> Redacted {
+    use base64::Engine as _;
+    let user = format!("x-access-token:{}", token.expose().trim());
+    format!("Authorization: Basic {}", base64::engine::general_purpose::STANDARD.encode(user)).into()
+}
+
+/// A path in the command line that git hands to a shell.
+fn quote_path(path: &Path) -> String {
+    ssh::shell([path.display().to_string()])
+}
+
+/// What a program had printed when it ended; `None`: it took too long, and was stopped with everything that it had started.
+fn wait_with_timeout(mut child: Child, limit: Duration) -> io::Result<Option<(bool, String, String)>> {
+    let read = |mut from: Box<dyn Read + Send>| {
+        std::thread::spawn(move || {
+            let mut bytes = Vec::new();
+            let _ = from.read_to_end(&mut bytes);
+            String::from_utf8_lossy(&bytes).into_owned()
+        })
+    };
+    let stdout = child.stdout.take().map(|out| read(Box::new(out)));
+    let stderr = child.stderr.take().map(|out| read(Box::new(out)));
+    let began = Instant::now();
+    let status = loop {
+        if let Some(status) = child.try_wait()? {
+            break Some(status);
+        }
+        if began.elapsed() > limit {
+            if let Some(group) = i32::try_from(child.id()).ok().and_then(Pid::from_raw) {
+                let _ = kill_process_group(group, Signal::KILL);
+            }
+            child.wait()?;
+            break None;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    };
+    let text = |thread: Option<std::thread::JoinHandle<String>>| {
+        thread.and_then(|thread| thread.join().ok()).unwrap_or_default()
+    };
+    let (stdout, stderr) = (text(stdout), text(stderr));
+    Ok(status.map(|status| (status.success(), stdout, stderr)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A repository with a branch, a tag with a message, and a later commit.
+    fn repository(directory: &Path) -> Repository {
+        let git = |arguments: &[&str]| {
+            let names = ["-c", "user.name=a", "-c", "user.email=a@example.com"];
+            let run =
+                Command::new("git").args(names).args(arguments).current_dir(directory).output().unwrap();
+            assert!(run.status.success(), "{}", String::from_utf8_lossy(&run.stderr));
+        };
+        git(&["init", "--quiet", "--initial-branch=main"]);
+        for (file, more) in [("one", Some("v1")), ("two", None)] {
+            fs::write(directory.join(file), file).unwrap();
+            git(&["add", "."]);
+            git(&["commit", "--quiet", "-m", file]);
+            more.iter().for_each(|tag| git(&["tag", "-a", tag, "-m", tag]));
+        }
+        let url = format!("file://{}", directory.display());
+        Repository { url, reference: None, credentials: BTreeMap::new() }
+    }
+
+    #[test]
+    fn n_08_n_15_exactly_the_reference_is_checked_out() {
+        let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let head = repository(from.path());
+        let tag = Repository { reference: Some("v1".to_owned()), ..head.clone() };
+        let (newest, tagged) =
+            (head.resolve_commit(from.path()).unwrap(), tag.resolve_commit(from.path()).unwrap());
+        assert_ne!(newest, tagged);
+        assert!(head.check_out(&newest, to.path()).unwrap());
+        assert!(to.path().join("two").exists());
+        assert!(!head.check_out(&newest, to.path()).unwrap(), "nothing has changed");
+        assert!(tag.check_out(&tagged, to.path()).unwrap());
+        assert!(to.path().join("one").exists());
+        let named = Repository { reference: Some(newest.clone()), ..head };
+        assert_eq!(named.resolve_commit(from.path()).unwrap(), newest);
+        let fresh = tempfile::tempdir().unwrap();
+        let older = Repository { reference: Some(tagged.clone()), ..named.clone() };
+        assert!(older.check_out(&tagged, fresh.path()).unwrap());
+        assert!(!fresh.path().join("two").exists());
+        let missing = Repository { reference: Some("no".to_owned()), ..named };
+        assert!(
+            missing.resolve_commit(from.path()).unwrap_err().to_string().contains("has no branch or tag no")
+        );
+        let url = "https://name:t0ken@example.com/a.git".to_owned();
+        assert_eq!(Repository { url, ..missing }.redact_url(), "https://(removed)@example.com/a.git");
+    }
+
+    #[test]
+    fn a_repository_that_does_not_answer_stays_at_the_last_commit_of_its_reference() {
+        let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let (head, project) = (repository(from.path()), to.path().join("project"));
+        fs::create_dir(&project).unwrap();
+        let (commit, _) = head.resolve_commit_or_last(&project).unwrap();
+        drop(from);
+        assert!(matches!(head.resolve_commit_or_last(&project), Ok((last, Some(_))) if last == commit));
+        assert!(
+            Repository { reference: Some("v1".to_owned()), ..head }.resolve_commit_or_last(&project).is_err()
+        );
+    }
+
+    #[test]
+    fn files_that_were_written_over_those_of_a_repository_are_restored() {
+        let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let repository = repository(from.path());
+        repository.check_out(&repository.resolve_commit(from.path()).unwrap(), to.path()).unwrap();
+        for name in ["one", "new"] {
+            fs::write(to.path().join(name), "other").unwrap();
+        }
+        repository.track_files(to.path(), &["new"]).unwrap();
+        repository.restore_files(to.path(), &["one".to_owned(), "new".to_owned()]).unwrap();
+        assert_eq!(fs::read_to_string(to.path().join("one")).unwrap(), "one");
+        assert!(!to.path().join("new").exists());
+    }
+
+    #[test]
+    fn a_link_that_leads_out_of_a_repository_is_refused() {
+        for (target, is_accepted) in
+            [("one", true), ("later", true), ("/etc/passwd", false), ("..", false), ("../identity", false)]
+        {
+            let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+            std::os::unix::fs::symlink(target, from.path().join("link")).unwrap();
+            let repository = repository(from.path());
+            let commit = repository.resolve_commit(from.path()).unwrap();
+            for _ in 0..2 {
+                assert_eq!(repository.check_out(&commit, to.path()).is_ok(), is_accepted, "{target}");
+            }
+            assert_eq!(to.path().join("link").is_symlink(), is_accepted, "{target}");
+        }
+    }
+
+    #[test]
+    fn n_09_a_token_is_in_no_message() {
+        let directory = tempfile::tempdir().unwrap();
+        let credentials = BTreeMap::from([("token".to_owned(), Redacted::from("s3cret"))]);
+        let repository = Repository { url: "file:///nowhere".to_owned(), reference: None, credentials };
+        let error = repository.resolve_commit(directory.path()).unwrap_err();
+        assert!(!format!("{error} {:?} {repository:?}", error.reported).contains("s3cret"));
+    }
+
+    #[test]
+    fn a_server_that_hangs_is_given_up() {
+        let child = Command::new("sleep").arg("1000").process_group(0).spawn().unwrap();
+        assert_eq!(wait_with_timeout(child, Duration::from_millis(50)).unwrap(), None);
+    }
+}

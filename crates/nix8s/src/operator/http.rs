@@ -1,0 +1,112 @@
+//! What Kubernetes and monitoring ask the operator over HTTP.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::IntoResponse;
+use axum::routing::get;
+use jiff::SignedDuration;
+use jiff::Timestamp;
+
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::serve::metrics;
+
+/// How the operator is.
+#[derive(Clone, Default)]
+pub struct Health(Arc<Mutex<Inner>>);
+
+#[derive(Default)]
+struct Inner {
+    /// When its loop last came round.
+    alive: Timestamp,
+    /// Why it is of no use at the moment.
+    unready: Option<String>,
+    metrics: String,
+}
+
+/// How long the loop may be silent.
+const SILENT_MAX: SignedDuration = SignedDuration::from_secs(120);
+
+impl Health {
+    /// It works, and this is what monitoring gets.
+    pub fn beat(&self, unready: Option<&str>, metrics: Option<String>) {
+        let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        (inner.alive, inner.unready) = (Timestamp::now(), unready.map(str::to_owned));
+        if let Some(metrics) = metrics {
+            inner.metrics = metrics;
+        }
+    }
+
+    fn find_liveness_problem(&self) -> Option<String> {
+        let alive = self.0.lock().unwrap_or_else(PoisonError::into_inner).alive;
+        let silent = Timestamp::now().duration_since(alive);
+        (silent > SILENT_MAX)
+            .then(|| format!("the control loop has not responded for {} s", silent.as_secs()))
+    }
+
+    fn find_readiness_problem(&self) -> Option<String> {
+        self.find_liveness_problem()
+            .or_else(|| self.0.lock().unwrap_or_else(PoisonError::into_inner).unready.clone())
+    }
+}
+
+/// Answers at these addresses, in a thread of its own, until the process ends. Both have the same answers, and the paths of
+/// the NIO operator too.
+pub fn serve_health(health: &Health, at: &[SocketAddr]) -> Result<Vec<SocketAddr>, CliError> {
+    let announced = |problem: Option<String>| match problem {
+        None => (StatusCode::OK, "ok\n".to_owned()),
+        Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
+    };
+    let alive = move |State(health): State<Health>| async move { announced(health.find_liveness_problem()) };
+    let ready = move |State(health): State<Health>| async move { announced(health.find_readiness_problem()) };
+    let router = Router::new()
+        .route("/healthz", get(alive))
+        .route("/health", get(alive))
+        .route("/live", get(alive))
+        .route("/readyz", get(ready))
+        .route("/ready", get(ready))
+        .route("/metrics", get(get_metrics))
+        .with_state(health.clone());
+    let mut listeners = Vec::new();
+    for at in at {
+        let failed = |error: std::io::Error| {
+            CliError::new(ErrorKind::Computer, format!("could not listen on {at}")).because(error)
+        };
+        let listener = std::net::TcpListener::bind(at).map_err(failed)?;
+        listener.set_nonblocking(true).map_err(failed)?;
+        listeners.push(listener);
+    }
+    let places = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime
+        .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
+    std::thread::spawn(move || {
+        runtime.block_on(async {
+            let serve = |listener| {
+                let router = router.clone();
+                async move {
+                    if let Ok(listener) = tokio::net::TcpListener::from_std(listener) {
+                        let _ = axum::serve(listener, router).await;
+                    }
+                }
+            };
+            let tasks: Vec<_> = listeners.into_iter().map(|listener| tokio::spawn(serve(listener))).collect();
+            for task in tasks {
+                let _ = task.await;
+            }
+        });
+    });
+    Ok(places)
+}
+
+async fn get_metrics(State(health): State<Health>) -> impl IntoResponse {
+    let text = health.0.lock().unwrap_or_else(PoisonError::into_inner).metrics.clone();
+    ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text)
+}

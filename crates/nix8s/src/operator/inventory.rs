@@ -1,0 +1,143 @@
+//! Looks at the machines of a namespace: do they answer, and what are they?
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use nix8s_core::approval::Approval;
+use nix8s_core::history::History;
+use nix8s_core::model::MachineName;
+use nix8s_core::observed::MachineSeen;
+use nix8s_core::redacted::Redacted;
+use nix8s_engine::observe;
+use nix8s_engine::wake::Caller;
+use nix8s_engine::wake::Wake;
+use serde_json::Value;
+use tokio::sync::mpsc::UnboundedSender;
+
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::global::Global;
+use crate::operator::counts::Counts;
+use crate::operator::workspace;
+use crate::operator::workspace::Workspace;
+use crate::output::Output;
+
+/// Which machines are looked at, and how they are reached.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Order {
+    pub document: Value,
+    pub keys: BTreeMap<String, Redacted>,
+}
+
+/// How machines answered at the last probe.
+#[derive(Debug, Clone, Default)]
+pub struct Seen {
+    pub at: Timestamp,
+    pub machines: BTreeMap<MachineName, MachineSeen>,
+}
+
+/// Looks at the machines of a namespace, again and again.
+pub struct Inventory {
+    order: Arc<Mutex<Order>>,
+    seen: Arc<Mutex<Option<Seen>>>,
+    caller: Caller,
+}
+
+/// How often machines are looked at, as NIO did.
+const INTERVAL: Duration = Duration::from_secs(60);
+
+impl Inventory {
+    /// Begins to look. The thread ends with the process: it only reads.
+    pub fn begin(
+        global: &Global,
+        workspace: Workspace,
+        namespace: &str,
+        tell: UnboundedSender<String>,
+        counts: Counts,
+    ) -> Self {
+        let global = workspace.build_flags(global, &workspace.project);
+        let (order, seen, caller) = (Arc::<Mutex<Order>>::default(), Arc::default(), Caller::new());
+        let inventory = Self { order, seen, caller };
+        let (order, seen) =
+            (Arc::clone(&inventory.order), Arc::<Mutex<Option<Seen>>>::clone(&inventory.seen));
+        let (caller, namespace) = (inventory.caller.clone(), namespace.to_owned());
+        std::thread::spawn(move || {
+            loop {
+                let mut wake = caller.listen();
+                let order = lock(&order).clone();
+                if order.document.is_object() {
+                    match probe_machines(&global, &workspace, &order) {
+                        Ok(machines) => {
+                            for (name, seen) in &machines {
+                                counts.count_probe(&namespace, name.as_str(), seen.probe.is_some());
+                            }
+                            *lock(&seen) = Some(Seen { at: Timestamp::now(), machines });
+                        }
+                        Err(error) => println!("{namespace}: could not check the machines: {error}"),
+                    }
+                    if tell.send(namespace.clone()).is_err() {
+                        return;
+                    }
+                }
+                wait_for_next_probe(&global, &mut wake);
+            }
+        });
+        inventory
+    }
+
+    /// Changes which machines are looked at.
+    pub fn set_order(&self, order: Order) {
+        let mut current = lock(&self.order);
+        if *current != order {
+            *current = order;
+            drop(current);
+            self.caller.inspect();
+        }
+    }
+
+    /// How they answered.
+    pub fn get_last_probe(&self) -> Option<Seen> {
+        lock(&self.seen).clone()
+    }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn wait_for_next_probe(global: &Global, wake: &mut Wake) {
+    // The time of simulated machines does not matter here.
+    let Ok(runtime) = environment::build_runtime(&Global { simulate: false, ..global.clone() }) else {
+        return std::thread::sleep(INTERVAL);
+    };
+    runtime.block_on(async {
+        tokio::select! {
+            () = wake.called() => {}
+            () = tokio::time::sleep(INTERVAL) => {}
+        }
+    });
+}
+
+fn probe_machines(
+    global: &Global,
+    workspace: &Workspace,
+    order: &Order,
+) -> Result<BTreeMap<MachineName, MachineSeen>, CliError> {
+    let out = Output::new(global.output, global.detail(), global.color);
+    let cx = Cx { global, out: &out };
+    workspace::write_project(&workspace.project, &order.document, &BTreeMap::new(), &order.keys)?;
+    let fleet = project::load_fleet(&cx)?;
+    let cluster = project::select_cluster(&fleet, None)?;
+    let state = state_dir::open_to_read(&cx, &cluster.name)?;
+    environment::build_runtime(global)?.block_on(async {
+        let world = environment::open_read_only(&cx, &cluster, &state, Approval::default())?;
+        Ok(observe::machines(&world, &History::default()).await)
+    })
+}

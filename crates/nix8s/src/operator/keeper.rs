@@ -1,0 +1,119 @@
+//! Keeps one cluster, in a thread of its own.
+
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::thread::JoinHandle;
+
+use jiff::Timestamp;
+use nix8s_core::operator::status::ClusterSeen;
+use nix8s_engine::converge::PATIENCE;
+use nix8s_engine::stop;
+use nix8s_engine::stop::Level;
+use nix8s_engine::stop::Stop;
+use nix8s_engine::stop::Stopper;
+use nix8s_engine::wake::Caller;
+
+use crate::operator::order::Order;
+use crate::operator::order::Report;
+use crate::operator::worker::Beginning;
+use crate::operator::worker::Worker;
+use crate::operator::worker::lock;
+use crate::serve::board::Board;
+use crate::serve::board::Shared;
+
+/// A cluster that is being kept.
+pub struct Keeper {
+    /// What its loop says.
+    pub board: Shared,
+    order: Arc<Mutex<Order>>,
+    report: Arc<Mutex<Report>>,
+    caller: Caller,
+    stopper: Stopper,
+    stop: Stop,
+    thread: JoinHandle<()>,
+}
+
+impl Keeper {
+    /// Begins to keep a cluster.
+    pub fn begin(beginning: Beginning, order: Order) -> Self {
+        let board = Shared::new(Board::new(&beginning.owner.1.name, Timestamp::now(), PATIENCE));
+        let (stopper, stop) = stop::pair();
+        let (order, report) = (Arc::new(Mutex::new(order)), Arc::default());
+        let caller = Caller::new();
+        let worker = Worker {
+            beginning,
+            order: Arc::clone(&order),
+            report: Arc::clone(&report),
+            caller: caller.clone(),
+            board: board.clone(),
+        };
+        let asked = stop.clone();
+        let thread = std::thread::spawn(move || {
+            lower_priority();
+            worker.work(asked);
+        });
+        Self { board, order, report, caller, stopper, stop, thread }
+    }
+
+    /// Changes what the cluster is to be like.
+    pub fn set_order(&self, order: Order) {
+        let mut current = lock(&self.order);
+        if *current != order {
+            *current = order;
+            drop(current);
+            lock(&self.report).is_outdated = true;
+            self.caller.reload();
+        }
+    }
+
+    /// What is known of it.
+    pub fn get_report(&self) -> Report {
+        lock(&self.report).clone()
+    }
+
+    /// What is known of it, for the status of its object. `is_observed`: the object is as it was when that was last written; otherwise the
+    /// last plan says nothing of it.
+    pub fn describe_cluster(&self, is_observed: bool) -> ClusterSeen {
+        let report = self.get_report();
+        let plan = self.board.get().plan.filter(|_| is_observed && !report.is_outdated);
+        ClusterSeen {
+            refusals: report.refusals,
+            plan: plan.map(|plan| (*plan).clone()),
+            stages: report.stages,
+            trouble: report.trouble,
+            has_kubeconfig: report.kubeconfig.is_some(),
+            unknown_approvals: report.unknown_approvals,
+            outage: report.outage,
+            is_running: !report.has_ended && !self.is_over(),
+        }
+    }
+
+    /// Whether its last plan had no steps, and is for the current order.
+    pub fn is_idle(&self) -> bool {
+        self.board.get().steps == 0 && !lock(&self.report).is_outdated
+    }
+
+    /// Asks it to end after the steps that run.
+    pub fn stop(&self) {
+        if !self.is_stopped() {
+            self.stopper.ask();
+        }
+    }
+
+    /// Whether it was asked to end.
+    pub fn is_stopped(&self) -> bool {
+        self.stop.level() != Level::Go
+    }
+
+    /// Whether it has ended.
+    pub fn is_over(&self) -> bool {
+        self.thread.is_finished()
+    }
+}
+
+/// Lowers the priority of this thread and of the programs that it starts, such as Nix, so that the lease is renewed and probes are
+/// answered while they keep all processors busy. Only Linux has a priority for each thread.
+fn lower_priority() {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::nice(15);
+}

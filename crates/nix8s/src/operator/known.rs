@@ -1,0 +1,142 @@
+//! The resources as last received from the API server.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use nix8s_core::operator::Kind;
+use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::Machine;
+use nix8s_core::operator::NixosConfiguration;
+use nix8s_engine::operator::resources::Change;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// Every resource in a namespace.
+#[derive(Default)]
+pub struct Known {
+    pub machines: Objects<Machine>,
+    pub configurations: Objects<NixosConfiguration>,
+    pub clusters: Objects<KubernetesCluster>,
+}
+
+/// Objects of one kind, by name.
+pub struct Objects<T> {
+    pub all: BTreeMap<String, T>,
+    /// Whether every object was received once.
+    pub is_complete: bool,
+    /// What was received since a watch began again.
+    announced: Option<BTreeSet<String>>,
+    /// The versions of objects that were written here, until the watch has reported them.
+    ahead: BTreeMap<String, u64>,
+}
+
+impl<T> Default for Objects<T> {
+    fn default() -> Self {
+        Self { all: BTreeMap::new(), is_complete: false, announced: None, ahead: BTreeMap::new() }
+    }
+}
+
+impl Known {
+    /// Takes in an object that was written here.
+    pub fn record_write(&mut self, kind: Kind, object: Value) {
+        match kind {
+            Kind::Machine => self.machines.record_write(object),
+            Kind::NixosConfiguration => self.configurations.record_write(object),
+            Kind::KubernetesCluster => self.clusters.record_write(object),
+        }
+    }
+
+    /// Whether everything was received once. Before that, what is missing may be there.
+    pub fn is_complete(&self) -> bool {
+        self.machines.is_complete && self.configurations.is_complete && self.clusters.is_complete
+    }
+}
+
+fn read_name_and_version(object: &Value) -> (String, u64) {
+    let of = |key: &str| object["metadata"][key].as_str().unwrap_or_default();
+    (of("name").to_owned(), of("resourceVersion").parse().unwrap_or_default())
+}
+
+impl<T: DeserializeOwned> Objects<T> {
+    /// Takes in an object that was written here. Earlier versions of it that the watch still has to report are ignored.
+    pub fn record_write(&mut self, object: Value) {
+        let (name, version) = read_name_and_version(&object);
+        if let Ok(object) = serde_json::from_value(object) {
+            self.ahead.insert(name.clone(), version);
+            self.all.insert(name, object);
+        }
+    }
+
+    /// Takes in what a watch tells; returns what is wrong with it.
+    pub fn apply_change(&mut self, change: Change) -> Option<String> {
+        match change {
+            // Versions start lower if the API server was restored from a backup.
+            Change::Begins => (self.announced, self.ahead) = (Some(BTreeSet::new()), BTreeMap::new()),
+            Change::Is(value) => {
+                let (name, version) = read_name_and_version(&value);
+                if let Some(announced) = &mut self.announced {
+                    announced.insert(name.clone());
+                }
+                if self.ahead.get(&name).is_some_and(|ahead| version < *ahead) {
+                    return None;
+                }
+                self.ahead.remove(&name);
+                match serde_json::from_value(value) {
+                    Ok(object) => drop(self.all.insert(name, object)),
+                    // Only objects from before the definition had a schema.
+                    Err(error) => return Some(format!("{name} cannot be read and is ignored: {error}")),
+                }
+            }
+            Change::Gone(_, name) => {
+                self.ahead.remove(&name);
+                self.all.remove(&name);
+            }
+            Change::Complete => {
+                if let Some(announced) = self.announced.take() {
+                    self.all.retain(|name, _| announced.contains(name));
+                }
+                self.is_complete = true;
+            }
+            Change::Failed(why) => return Some(why),
+        }
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_a_new_watch_does_not_tell_is_gone() {
+        let mut machines = Objects::<Machine>::default();
+        let is = |name: &str| Change::Is(json!({ "metadata": { "name": name }, "spec": {} }));
+        for change in [Change::Begins, is("a"), is("b"), Change::Complete, Change::Begins, is("b")] {
+            assert_eq!(machines.apply_change(change), None);
+        }
+        assert_eq!(machines.all.len(), 2, "it may still come");
+        machines.apply_change(Change::Complete);
+        assert_eq!(machines.all.keys().collect::<Vec<_>>(), ["b"]);
+    }
+
+    #[test]
+    fn a_late_watch_does_not_undo_what_was_written() {
+        let mut machines = Objects::<Machine>::default();
+        let at = |version: &str| json!({ "metadata": { "name": "a", "resourceVersion": version }, "spec": { "hostname": version } });
+        machines.record_write(at("10"));
+        for (heard, known) in [("9", "10"), ("11", "11")] {
+            machines.apply_change(Change::Is(at(heard)));
+            assert_eq!(machines.all["a"].spec.hostname.as_deref(), Some(known));
+        }
+    }
+
+    #[test]
+    fn an_object_that_cannot_be_read_stops_nothing() {
+        let mut machines = Objects::<Machine>::default();
+        let change = Change::Is(json!({ "metadata": { "name": "a" }, "spec": { "hostname": 7 } }));
+        assert!(machines.apply_change(change).unwrap().starts_with("a cannot be read"));
+        assert!(machines.all.is_empty());
+    }
+}

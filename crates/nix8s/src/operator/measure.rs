@@ -1,0 +1,131 @@
+//! All metrics, with the names that the NICO and NIO operators gave them.
+
+use std::collections::BTreeMap;
+
+use nix8s_core::operator::kubernetes_cluster::Phase;
+use prometheus_client::encoding::text::encode;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::info::Info;
+use prometheus_client::registry::Registry;
+
+use crate::operator::counts;
+use crate::operator::counts::Counts;
+use crate::operator::counts::Labels;
+use crate::operator::known::Known;
+
+type Gauges = Family<Labels, Gauge>;
+
+/// All metrics as text.
+pub fn render_metrics(known: &BTreeMap<String, Known>, counts: &Counts) -> String {
+    let mut all = Registry::default();
+    for name in ["nico_operator", "nio_operator"] {
+        let version = Info::new(vec![("version", env!("CARGO_PKG_VERSION"))]);
+        all.register(name, "The version of nix8s", version);
+    }
+    register_clusters(&mut all, known);
+    register_machines(&mut all, known);
+    counts.register(&mut all);
+    let mut text = String::new();
+    encode(&mut text, &all).expect("writing into a string does not fail");
+    text
+}
+
+fn register_clusters(all: &mut Registry, known: &BTreeMap<String, Known>) {
+    let [total, phases, control, workers, selected] = [(); 5].map(|()| Gauges::default());
+    for (namespace, known) in known {
+        let place = ("namespace", namespace.as_str());
+        set_gauge(&total, [place], known.clusters.all.len());
+        for phase in Phase::ALL {
+            let is_in = known.clusters.all.values().filter(|cluster| cluster.status.phase == Some(phase));
+            set_gauge(&phases, [place, ("phase", phase.as_str())], is_in.count());
+        }
+        for (name, cluster) in &known.clusters.all {
+            let (status, cluster) = (&cluster.status, ("cluster", name.as_str()));
+            for (family, machines) in [(&control, &status.control_plane), (&workers, &status.data_plane)] {
+                let machines = machines.clone().unwrap_or_default();
+                for (word, count) in [("ready", machines.ready), ("total", machines.total)] {
+                    set_gauge(family, [place, cluster, ("status", word)], count as usize);
+                }
+            }
+            let roles = [
+                ("control-plane", &status.selected_control_plane_machines),
+                ("worker", &status.selected_data_plane_machines),
+            ];
+            for (role, machines) in roles {
+                set_gauge(&selected, [place, cluster, ("role", role)], machines.len());
+            }
+        }
+    }
+    all.register("nico_clusters_total", "Clusters", total);
+    all.register("nico_clusters_by_phase", "Clusters by phase", phases);
+    all.register("nico_cluster_control_plane_nodes", "Control planes of a cluster", control);
+    all.register("nico_cluster_worker_nodes", "Workers of a cluster", workers);
+    all.register("nico_machines_selected", "Machines assigned to a cluster", selected);
+}
+
+fn register_machines(all: &mut Registry, known: &BTreeMap<String, Known>) {
+    let families = [(); 4].map(|()| Gauges::default());
+    let [total, discoverable, configured, configurations] = &families;
+    for (namespace, known) in known {
+        let place = [("namespace", namespace.as_str())];
+        let machines = || known.machines.all.values().map(|machine| &machine.status);
+        set_gauge(total, place, machines().count());
+        set_gauge(discoverable, place, machines().filter(|status| status.discoverable).count());
+        set_gauge(configured, place, machines().filter(|status| status.has_configuration).count());
+        set_gauge(configurations, place, known.configurations.all.len());
+    }
+    let names = [
+        ("nio_machines_total", "Machines"),
+        ("nio_machines_discoverable", "Machines that respond"),
+        ("nio_machines_with_configuration", "Machines that the operator has installed or configured"),
+        ("nio_configurations_total", "NixosConfigurations"),
+    ];
+    for ((name, help), family) in names.into_iter().zip(families) {
+        all.register(name, help, family);
+    }
+}
+
+fn set_gauge<const N: usize>(family: &Gauges, labels: [(&'static str, &str); N], count: usize) {
+    family.get_or_create(&counts::to_labels(labels)).set(i64::try_from(count).unwrap_or(i64::MAX));
+}
+
+#[cfg(test)]
+mod tests {
+    use nix8s_engine::operator::requests::Requests;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn c_14_numbers_are_current_however_often_they_are_scraped() {
+        let mut known = BTreeMap::<String, Known>::new();
+        let cluster = json!({ "metadata": { "name": "prod" }, "spec": {}, "status": { "phase": "Ready" } });
+        let clusters = &mut known.entry("default".to_owned()).or_default().clusters;
+        clusters.all.insert("prod".to_owned(), serde_json::from_value(cluster).unwrap());
+        let counts = Counts::new(Requests::default());
+        for _ in 0..2 {
+            let text = render_metrics(&known, &counts);
+            assert!(
+                text.contains("nico_clusters_by_phase{namespace=\"default\",phase=\"Ready\"} 1\n"),
+                "{text}"
+            );
+            assert!(text.contains("nico_clusters_total{namespace=\"default\"} 1\n"), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_manual_lists_every_number() {
+        let mut known = BTreeMap::<String, Known>::new();
+        let clusters = &mut known.entry("default".to_owned()).or_default().clusters;
+        clusters.all.insert("prod".to_owned(), Default::default());
+        let text = render_metrics(&known, &Counts::new(Requests::default()));
+        let page = include_str!("../../../../docs/operator.md");
+        let names: Vec<&str> =
+            text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" gauge")).collect();
+        assert_eq!(names.len(), 9, "{text}");
+        for name in names {
+            assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/operator.md");
+        }
+    }
+}

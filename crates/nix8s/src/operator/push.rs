@@ -1,0 +1,243 @@
+//! Hands a cluster that was managed from this computer over to the operator.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use nix8s_core::input;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::MachineName;
+use nix8s_core::operator::Kind;
+use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::Metadata;
+use nix8s_core::operator::describe;
+use nix8s_core::operator::describe::Described;
+use nix8s_core::operator::describe::Destination;
+use nix8s_core::operator::describe::Unfit;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::ClusterSecrets;
+use nix8s_core::secret::Secret;
+use nix8s_core::secret::document;
+use nix8s_core::tool::on_node::report::PublicKey;
+use nix8s_core::tool::secrets;
+use nix8s_engine::operator::resources::About;
+use nix8s_engine::operator::resources::Resources;
+use nix8s_engine::operator::state;
+use nix8s_engine::operator::state::Opening;
+use nix8s_engine::operator::state::Root;
+use nix8s_engine::port::KubeError;
+use nix8s_engine::state::dir::Durability;
+use nix8s_engine::state::file;
+use serde_json::Value;
+use serde_json::json;
+
+use crate::computer::askpass;
+use crate::computer::identity;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access::run_for_output;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::systems;
+use crate::context::vault;
+use crate::context::vault::age;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operations::reset;
+use crate::operator::workspace::Workspace;
+
+/// The annotation of a cluster until its push is complete.
+const UNFINISHED: &str = "nix8s.io/push-unfinished";
+
+/// The entry of a Secret with an SSH key.
+const KEY: &str = "ssh-privatekey";
+
+/// What the operator gets besides the state directory.
+struct Parcel {
+    described: Described,
+    /// The Secret with the deploy key, and its name.
+    key: Option<(String, Redacted)>,
+    roots: Vec<Root>,
+}
+
+/// Creates the resources of a cluster, and moves its local state aside. Returns the cluster and the new path of that state.
+pub fn push_cluster(
+    cx: &Cx<'_>,
+    name: Option<&str>,
+    namespace: &str,
+    repository: Option<&Value>,
+) -> Result<(Arc<Cluster>, PathBuf), CliError> {
+    let sources = sources::read_sources(cx)?;
+    let fleet = project::load_fleet(cx)?;
+    let cluster = project::select_cluster(&fleet, name)?;
+    let (written, problems) = input::written_document(&sources);
+    let written = project::ensure_valid(cx, written, problems, &sources)?;
+    if repository.is_none() && systems::require_project_directory(cx)?.join("flake.nix").exists() {
+        return Err(explain_unfit(Unfit::Files(vec!["flake.nix".to_owned()])));
+    }
+    let state = state_dir::open_to_plan(cx, &cluster.name, "state push")?;
+    let host_keys = read_host_keys(cx, &cluster)?;
+    let to = Destination { namespace, repository, host_keys: &host_keys };
+    let described = describe::resources(&written.document, &cluster, &to).map_err(explain_unfit)?;
+    // No cluster has a dot in its name.
+    let base = state.root().with_extension("push");
+    let workspace = Workspace::new(&base, namespace, cluster.name.as_str());
+    let mut parcel =
+        Parcel { described, key: None, roots: vec![Root { name: "state", path: state.root().to_owned() }] };
+    parcel.roots.extend(systems::find_lock_file(cx).map(|path| Root { name: "lock", path }));
+    let pushed = add_secrets(cx, &cluster, &workspace, &mut parcel).and_then(|()| create_resources(parcel));
+    // It has the secrets' new key.
+    let _ = std::fs::remove_dir_all(&base);
+    pushed?;
+    let aside = reset::move_state_aside(&state, &reset::inspect_local_state(&state)?, cx.global.simulate)?;
+    Ok((cluster, aside))
+}
+
+fn explain_unfit(why: Unfit) -> CliError {
+    match why {
+        Unfit::Files(keys) => CliError::new(
+            ErrorKind::Configuration,
+            "the configuration has files, which resources cannot contain",
+        )
+        .with_output(keys)
+        .hint("Push it to a Git repository, and name that with --git-repo."),
+        Unfit::Differs(reasons) => {
+            CliError::new(ErrorKind::Configuration, "the operator could not keep the cluster as it is")
+                .with_output(reasons)
+                .hint("Change these settings and apply them first.")
+        }
+    }
+}
+
+/// The host key that each machine shows, which must be the one that is trusted here: the operator accepts no other.
+fn read_host_keys(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<MachineName, String>, CliError> {
+    askpass::ask_sudo_password(cx.global)?;
+    let machines = environment::connect_machines(cx, cluster)?;
+    let mut keys = BTreeMap::new();
+    for machine in cluster.machines.values().filter(|machine| machine.ssh.host_key.is_none() && !machine.skip)
+    {
+        let shown = real_time::block_on(run_for_output(&machines, &secrets::host_key(machine)))?;
+        let key = shown.and_then(|(stdout, _)| PublicKey::try_from(stdout));
+        let key = key.map_err(|why| {
+            CliError::new(
+                ErrorKind::MachineFailed,
+                format!("could not read the host key of {}: {why}", machine.name),
+            )
+            .hint("Every machine has to be installed and to answer, or to have `ssh.hostKey`.")
+        })?;
+        keys.insert(machine.name.clone(), key.into());
+    }
+    Ok(keys)
+}
+
+/// Encrypts the secrets for a key of the cluster's own: the user's key stays here.
+fn add_secrets(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    workspace: &Workspace,
+    parcel: &mut Parcel,
+) -> Result<(), CliError> {
+    let kept = vault::open_vault(cx, cluster)?.read()?.all();
+    parcel.key =
+        kept.values.get(&Secret::DeployKey).map(|key| (describe::key_secret(cluster), key.text.clone()));
+    let identity = identity::ensure_identity_at(workspace.identity.clone())?;
+    let recipients = vec![identity.recipient];
+    let plain = document::write(&cluster.name, &ClusterSecrets { recipients: recipients.clone(), ..kept });
+    let text = age::encrypt_text(&plain, &recipients)?;
+    parcel.roots.push(Root { name: "secrets", path: workspace.secrets.clone() });
+    parcel.roots.push(Root { name: "identity", path: workspace.identity.clone() });
+    file::replace(
+        &[(workspace.locate_secrets(cluster.name.as_str()), text.as_bytes())],
+        Durability::PageCache,
+    )
+    .map_err(|error| CliError::new(ErrorKind::File, "could not write the secrets").because(error))
+}
+
+fn create_resources(parcel: Parcel) -> Result<(), CliError> {
+    let refused = |error: KubeError| {
+        CliError::new(ErrorKind::ProgramFailed, "the API server did not accept the cluster")
+            .because(error)
+            .hint("Is the operator installed there? `nix8s operator manifests` prints what it needs.")
+    };
+    let Parcel { described: Described { machines, cluster, status }, key, roots } = parcel;
+    let metadata: Metadata = serde_json::from_value(cluster["metadata"].clone()).unwrap_or_default();
+    // Requests run on another thread than the one that waits for them.
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime
+        .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
+    runtime.block_on(async {
+        let resources = Resources::connect("state-push").await.map_err(refused)?;
+        let Metadata { name, namespace, .. } = &metadata;
+        for (kind, own) in
+            [(Kind::KubernetesCluster, std::slice::from_ref(&cluster)), (Kind::Machine, &machines)]
+        {
+            refuse_taken(kind, own, &resources.list(kind, namespace).await.map_err(refused)?)?;
+        }
+        if let Some((secret, key)) = &key {
+            let there = resources.secret(namespace, secret).await.map_err(refused)?;
+            if there.is_some_and(|there| there.get(KEY) != Some(key)) {
+                return Err(CliError::new(
+                    ErrorKind::Exists,
+                    format!("there is already a Secret {secret} with another key"),
+                ));
+            }
+        }
+        // Paused until everything on record is there: otherwise its machines would look like new ones.
+        let mut paused = cluster.clone();
+        (paused["spec"]["paused"], paused["metadata"]["annotations"]) =
+            (true.into(), json!({ UNFINISHED: "true" }));
+        let made =
+            resources.apply(Kind::KubernetesCluster, namespace, name, &paused).await.map_err(refused)?;
+        let made: KubernetesCluster = serde_json::from_value(made).unwrap_or_default();
+        let about = About { kind: Kind::KubernetesCluster, metadata: &made.metadata };
+        // Before its Machines exist, so that no other cluster gets one.
+        resources.set_status(about, &json!({}), &status).await.map_err(refused)?;
+        if let Some((secret, key)) = key {
+            // It has no owner: the machines accept it after their cluster is gone.
+            let data = BTreeMap::from([(KEY.to_owned(), key)]);
+            resources.set_secret((namespace, &secret), None, &data).await.map_err(refused)?;
+        }
+        for machine in &machines {
+            let name = machine["metadata"]["name"].as_str().unwrap_or_default();
+            resources.apply(Kind::Machine, namespace, name, machine).await.map_err(refused)?;
+        }
+        let opening = Opening {
+            resources: resources.clone(),
+            runtime: tokio::runtime::Handle::current(),
+            owner: (Kind::KubernetesCluster, made.metadata),
+            writer: "state-push".to_owned(),
+            roots,
+        };
+        state::push(opening).await.map_err(|error| {
+            CliError::new(ErrorKind::State, "could not write the state of the cluster")
+                .because(error)
+                .hint("Run this again.")
+        })?;
+        resources.apply(Kind::KubernetesCluster, namespace, name, &cluster).await.map_err(refused)?;
+        Ok(())
+    })
+}
+
+/// Refuses objects that exist already, except for those that an interrupted push has left.
+fn refuse_taken(kind: Kind, own: &[Value], there: &[Value]) -> Result<(), CliError> {
+    let is_left = |own: &Value, other: &Value| match kind {
+        Kind::KubernetesCluster => {
+            other["spec"]["paused"] == true && other["metadata"]["annotations"][UNFINISHED].is_string()
+        }
+        Kind::Machine | Kind::NixosConfiguration => {
+            other["spec"]["sshKeySecretRef"] == own["spec"]["sshKeySecretRef"]
+        }
+    };
+    let is_taken = |own: &&Value| {
+        there.iter().any(|other| other["metadata"]["name"] == own["metadata"]["name"] && !is_left(own, other))
+    };
+    match own.iter().find(is_taken) {
+        Some(own) => Err(CliError::new(
+            ErrorKind::Exists,
+            format!("there is already a {} {}", kind.row().kind, own["metadata"]["name"]),
+        )),
+        None => Ok(()),
+    }
+}

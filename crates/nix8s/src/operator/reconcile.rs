@@ -1,0 +1,430 @@
+//! Compares the resources of a namespace with the clusters that are kept, and writes their status.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::time::Instant;
+
+use jiff::Timestamp;
+use nix8s_core::lifecycle::Stage;
+use nix8s_core::operator::CLAIMED;
+use nix8s_core::operator::FINALIZER;
+use nix8s_core::operator::Kind;
+use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::Machine;
+use nix8s_core::operator::Metadata;
+use nix8s_core::operator::NixosConfiguration;
+use nix8s_core::operator::annotation;
+use nix8s_core::operator::claim::Claim;
+use nix8s_core::operator::claim::assign;
+use nix8s_core::operator::convert;
+use nix8s_core::operator::convert::Refusal;
+use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
+use nix8s_core::operator::kubernetes_cluster::Phase;
+use nix8s_core::operator::machine::SecretRef;
+use nix8s_core::operator::standalone::is_standalone;
+use nix8s_core::operator::status;
+use nix8s_core::redacted::Redacted;
+use nix8s_engine::operator::resources::About;
+use nix8s_engine::operator::resources::Resources;
+use nix8s_engine::operator::resources::Tone;
+use nix8s_engine::port::KubeError;
+use serde::Serialize;
+use serde_json::Value;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::UnboundedSender;
+
+use crate::global::Global;
+use crate::operator::children;
+use crate::operator::counts::Counts;
+use crate::operator::inventory::Inventory;
+use crate::operator::keeper::Keeper;
+use crate::operator::known::Known;
+use crate::operator::order::Order;
+use crate::operator::order::Report;
+use crate::operator::secrets;
+use crate::operator::secrets::Secrets;
+use crate::operator::standalone;
+use crate::operator::worker::Beginning;
+use crate::operator::workspace::Workspace;
+
+/// The namespace and the name of something.
+type Key = (String, String);
+
+/// Everything that the operator knows and keeps.
+pub struct Operator {
+    pub resources: Resources,
+    pub global: Global,
+    /// Where working copies are.
+    pub base: PathBuf,
+    pub runtime: Handle,
+    pub instance: String,
+    /// The repository of clusters that name none.
+    pub git_repo: Option<String>,
+    pub tell: UnboundedSender<String>,
+    pub known: BTreeMap<String, Known>,
+    pub keepers: BTreeMap<Key, Keeper>,
+    pub inventories: BTreeMap<String, Inventory>,
+    /// When machines last answered.
+    pub answered: BTreeMap<Key, Timestamp>,
+    pub secrets: Secrets,
+    /// The kubeconfigs that were published, and when: a user may delete the Secret.
+    pub published: BTreeMap<Key, (Instant, Redacted)>,
+    pub counts: Counts,
+}
+
+/// How long a kubeconfig is not published again that has not changed.
+const PUBLISHED_AGE: Duration = Duration::from_secs(600);
+
+impl Operator {
+    /// An operator that knows no resources yet. Must be called on the runtime that requests run on.
+    pub fn new(
+        resources: Resources,
+        global: Global,
+        base: PathBuf,
+        instance: String,
+        tell: UnboundedSender<String>,
+    ) -> Self {
+        Self {
+            counts: Counts::new(resources.requests.clone()),
+            resources,
+            global,
+            base,
+            runtime: Handle::current(),
+            instance,
+            git_repo: None,
+            tell,
+            known: BTreeMap::new(),
+            keepers: BTreeMap::new(),
+            inventories: BTreeMap::new(),
+            answered: BTreeMap::new(),
+            secrets: Secrets::default(),
+            published: BTreeMap::new(),
+        }
+    }
+
+    /// Brings a namespace up to date. Returns whether it has to be tried again without any change: something failed, or a Secret is
+    /// missing.
+    pub async fn reconcile(&mut self, namespace: &str) -> bool {
+        let Some(known) = self.known.get(namespace).filter(|known| known.is_complete()) else { return false };
+        self.secrets.begin(Instant::now());
+        let mut is_well = true;
+        let clusters: Vec<&KubernetesCluster> = known.clusters.all.values().collect();
+        let configurations = known.configurations.all.values().filter(|it| is_standalone(it));
+        let busy: BTreeSet<String> = configurations.map(|it| it.spec.machine_ref.name.clone()).collect();
+        let claims = assign(&clusters, &known.machines.all, &busy);
+        let clusters: Vec<KubernetesCluster> = clusters.into_iter().cloned().collect();
+        for cluster in clusters {
+            let name = cluster.metadata.name.clone();
+            let began = Instant::now();
+            let claim = claims.get(&name).cloned().unwrap_or_default();
+            let result = self.reconcile_cluster(cluster, claim).await;
+            self.counts.count_reconciliation(namespace, &name, result.is_ok(), began.elapsed());
+            if let Err(error) = result {
+                println!("{namespace}/{name}: {error}");
+                is_well = false;
+            }
+        }
+        is_well &= self.reconcile_standalone(namespace).await;
+        // What keepers reported at their end was taken in by now.
+        self.prune_keepers(namespace);
+        self.take_written(namespace);
+        is_well &= self.reconcile_machines(namespace).await;
+        self.take_written(namespace);
+        !is_well || self.secrets.lacks(namespace)
+    }
+
+    fn take_written(&mut self, namespace: &str) {
+        let Some(known) = self.known.get_mut(namespace) else { return };
+        self.resources.written.take().into_iter().for_each(|(kind, object)| known.record_write(kind, object));
+    }
+
+    /// Stops the keepers of objects that are gone, and forgets those that have ended.
+    fn prune_keepers(&mut self, namespace: &str) {
+        let Some(known) = self.known.get(namespace) else { return };
+        self.keepers.retain(|(space, name), keeper| {
+            if space != namespace {
+                return true;
+            }
+            let is_leaving = match standalone::parse_keeper_directory(name) {
+                Some(name) => known.configurations.all.get(name).map(NixosConfiguration::is_leaving),
+                None => known.clusters.all.get(name).map(KubernetesCluster::is_leaving),
+            };
+            if is_leaving.is_none() {
+                keeper.stop();
+            }
+            // Another keeper would release the machines a second time, if the object could not be let go at once.
+            !keeper.is_over() || (is_leaving == Some(true) && keeper.get_report().is_released)
+        });
+        let is_known = |(space, name): &Key| {
+            space != namespace
+                || known.clusters.all.contains_key(name)
+                || known.machines.all.contains_key(name)
+        };
+        self.published.retain(|key, _| is_known(key));
+        self.answered.retain(|key, _| is_known(key));
+    }
+
+    async fn reconcile_cluster(
+        &mut self,
+        mut cluster: KubernetesCluster,
+        claim: Claim,
+    ) -> Result<(), KubeError> {
+        let key = (cluster.metadata.namespace.clone(), cluster.metadata.name.clone());
+        let keeper = self.keepers.get(&key);
+        let report = keeper.map(Keeper::get_report).unwrap_or_default();
+        let is_observed = cluster.metadata.generation == cluster.status.observed_generation;
+        let mut seen = keeper.map(|keeper| keeper.describe_cluster(is_observed)).unwrap_or_default();
+        seen.refusals.extend(self.find_name_conflicts(&cluster, &claim));
+        seen.refusals.extend(self.check_credentials(&key.0, cluster.spec.credentials_ref.as_ref()).await);
+        let after = status::cluster(&cluster, &claim, &seen, Timestamp::now());
+        let metadata = cluster.metadata.clone();
+        let about = About { kind: Kind::KubernetesCluster, metadata: &metadata };
+        // Which machines it has is written before anything is done to them.
+        if self.resources.set_status(about, &to_json(&cluster.status), &to_json(&after)).await? {
+            self.publish_event(about, &cluster.status, &after).await;
+        }
+        cluster.status = after;
+        let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);
+        // Also without a Machine that is left: a cluster that has machines is taken down first.
+        let has_begun = claim.machines().next().is_some();
+        if cluster.is_leaving() {
+            if is_guarded && (report.is_released || !has_begun) {
+                self.release_object(about).await?;
+            }
+            if report.is_released || !is_guarded || !has_begun {
+                return Ok(());
+            }
+        } else if !is_guarded {
+            self.resources.set_finalizers(about, &metadata.finalizers_with(FINALIZER)).await?;
+        }
+        let is_published = |text: &Redacted| {
+            is_observed
+                && self
+                    .published
+                    .get(&key)
+                    .is_some_and(|(at, known)| known == text && at.elapsed() < PUBLISHED_AGE)
+        };
+        if let Some(kubeconfig) = report.kubeconfig.as_ref().filter(|text| !is_published(text)) {
+            let data = BTreeMap::from([("kubeconfig".to_owned(), kubeconfig.clone())]);
+            let written = self
+                .resources
+                .set_secret((&key.0, &format!("{}-kubeconfig", key.1)), Some(about), &data)
+                .await;
+            self.counts.count_kubeconfig(&key.0, &key.1, written.is_ok());
+            written?;
+            self.published.insert(key.clone(), (Instant::now(), kubeconfig.clone()));
+        }
+        if !cluster.is_leaving() {
+            self.reconcile_children(&cluster, &claim, &report).await?;
+        }
+        let is_paused = cluster.spec.paused || cluster.is_paused();
+        if is_paused || !has_begun || annotation::awaited(&cluster).is_some() {
+            self.keepers.get(&key).into_iter().for_each(Keeper::stop);
+            return Ok(());
+        }
+        // A Machine without its finalizer could vanish while it is installed.
+        let machines = self.known.get(&key.0).map(|known| &known.machines.all);
+        let is_loose =
+            |machine: &Machine| !machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIMED);
+        if !cluster.is_leaving()
+            && claim.machines().any(|name| machines.and_then(|all| all.get(name)).is_some_and(is_loose))
+        {
+            return Ok(());
+        }
+        let order = self.build_cluster_order(cluster, claim).await?;
+        self.send_order((Kind::KubernetesCluster, metadata), key, order);
+        Ok(())
+    }
+
+    /// Tells the keeper of an object how that is to be, or begins one.
+    pub(super) fn send_order(&mut self, owner: (Kind, Metadata), key: Key, order: Order) {
+        match self.keepers.get(&key) {
+            // It tells when it is over, and another one begins then.
+            Some(keeper) if keeper.is_stopped() => {}
+            Some(keeper) => keeper.set_order(order),
+            None => {
+                let beginning = Beginning {
+                    global: self.global.clone(),
+                    workspace: Workspace::new(&self.base, &key.0, &key.1),
+                    resources: self.resources.clone(),
+                    runtime: self.runtime.clone(),
+                    owner,
+                    instance: self.instance.clone(),
+                    tell: self.tell.clone(),
+                    counts: self.counts.clone(),
+                };
+                self.keepers.insert(key, Keeper::begin(beginning, order));
+            }
+        }
+    }
+
+    /// Says in Events what a person would want to know.
+    async fn publish_event(
+        &self,
+        about: About<'_>,
+        before: &KubernetesClusterStatus,
+        after: &KubernetesClusterStatus,
+    ) {
+        let ready = |status: &KubernetesClusterStatus| {
+            status.conditions.iter().find(|condition| condition.kind == "Ready").cloned()
+        };
+        let Some(now) = ready(after) else { return };
+        if ready(before).is_some_and(|before| before.reason == now.reason) && before.phase == after.phase {
+            return;
+        }
+        let is_bad = after.phase == Some(Phase::Failed) || now.reason.ends_with("Approval");
+        let tone = if is_bad { Tone::Warning } else { Tone::Normal };
+        let phase = after.phase.map(Phase::as_str).unwrap_or_default();
+        let note =
+            if now.message.is_empty() { phase.to_owned() } else { format!("{phase}: {}", now.message) };
+        self.resources.tell(about, tone, &now.reason, &note).await;
+    }
+
+    /// The keys to log in with, and machines whose key cannot be had.
+    pub(super) async fn read_login_keys(
+        &mut self,
+        namespace: &str,
+        machines: &BTreeMap<String, Machine>,
+    ) -> (BTreeMap<String, Redacted>, Vec<(String, Refusal)>) {
+        let (mut keys, mut missing) = (BTreeMap::new(), Vec::new());
+        if self.global.simulate {
+            return (keys, missing);
+        }
+        for (name, Machine { spec, .. }) in machines {
+            let known = self.known.get(namespace).and_then(|known| known.machines.all.get(name));
+            let answers = known.is_some_and(|known| known.status.discoverable);
+            let age = if answers { secrets::SETTLED_AGE } else { secrets::DOUBTED_AGE };
+            let (key, password) = (&spec.ssh_key_secret_ref, &spec.ssh_password_secret_ref);
+            for (file, field, named, usual) in [
+                (name.clone(), "sshKeySecretRef", key, "ssh-privatekey"),
+                (convert::password(name), "sshPasswordSecretRef", password, "password"),
+            ] {
+                let Some(SecretRef { name: secret, namespace: other, key }) = named else { continue };
+                let key = key.as_deref().unwrap_or(usual);
+                let found = match other.as_deref().filter(|other| *other != namespace) {
+                    Some(other) => Err(format!("it refers to another namespace, {other}")),
+                    None => match self.read_secret(namespace, secret, age).await {
+                        Ok(data) => data.get(key).cloned().ok_or(format!("the Secret {secret} has no {key}")),
+                        Err(error) => Err(error.to_string()),
+                    },
+                };
+                match found {
+                    Ok(key) => drop(keys.insert(file, key)),
+                    Err(message) => {
+                        let refusal = Refusal { object: None, path: format!("spec.{field}"), message };
+                        missing.push((name.clone(), refusal));
+                    }
+                }
+            }
+        }
+        (keys, missing)
+    }
+
+    /// What is in a Secret, which may be this old.
+    pub(super) async fn read_secret(
+        &mut self,
+        namespace: &str,
+        name: &str,
+        age: Duration,
+    ) -> Result<secrets::Data, KubeError> {
+        let key = (namespace.to_owned(), name.to_owned());
+        let missing = || KubeError::NotFound { what: format!("Secret {namespace}/{name}") };
+        if let Some(known) = self.secrets.get(&key, age, Instant::now()) {
+            return known.ok_or_else(missing);
+        }
+        match self.resources.secret(namespace, name).await {
+            Ok(data) => {
+                self.secrets.put(key, data.clone(), Instant::now());
+                data.ok_or_else(missing)
+            }
+            // What was there a while ago is better than nothing: without its keys, a machine cannot be reached.
+            Err(error) => self.secrets.last(&key).ok_or(error),
+        }
+    }
+
+    /// NixosConfigurations that have the names of those of this cluster's machines, and belong to others. They are left as they are.
+    fn find_name_conflicts(&self, cluster: &KubernetesCluster, claim: &Claim) -> Vec<Refusal> {
+        let Metadata { namespace, name: owner, .. } = &cluster.metadata;
+        let Some(known) = self.known.get(namespace).filter(|_| !cluster.is_leaving()) else {
+            return Vec::new();
+        };
+        let names = claim.machines().map(|machine| status::configuration_name(owner, machine));
+        let is_others = |name: &String| {
+            known
+                .configurations
+                .all
+                .get(name)
+                .is_some_and(|child| !children::belongs_to_cluster(child, owner))
+        };
+        let refusal = |name: String| Refusal {
+            object: Some(format!("NixosConfiguration {name}")),
+            path: "metadata.name".to_owned(),
+            message: format!(
+                "it does not belong to the cluster {owner}, whose machine needs that name: rename one of them"
+            ),
+        };
+        names.filter(is_others).map(refusal).collect()
+    }
+
+    /// Writes the NixosConfigurations of a cluster's machines, and removes those of machines that have left.
+    async fn reconcile_children(
+        &self,
+        cluster: &KubernetesCluster,
+        claim: &Claim,
+        report: &Report,
+    ) -> Result<(), KubeError> {
+        let Metadata { namespace, name: owner, .. } = &cluster.metadata;
+        let Some(known) = self.known.get(namespace) else { return Ok(()) };
+        let there = &known.configurations.all;
+        for (role, chosen) in [("control-plane", &claim.control_planes), ("worker", &claim.workers)] {
+            for machine in &chosen.machines {
+                let name = status::configuration_name(owner, machine);
+                if there.get(&name).is_some_and(|child| !children::belongs_to_cluster(child, owner)) {
+                    continue;
+                }
+                let Some(child) =
+                    there.get(&name).filter(|child| children::is_up_to_date(child, cluster, machine))
+                else {
+                    let object = children::build_object(cluster, machine, role);
+                    self.resources.apply(Kind::NixosConfiguration, namespace, &name, &object).await?;
+                    if !there.contains_key(&name) {
+                        self.counts.count_created_child(namespace, owner, role);
+                    }
+                    continue;
+                };
+                let has = (report.stages.get(machine) == Some(&Stage::Ready))
+                    .then(|| report.commit.as_ref().or_else(|| report.systems.get(machine)))
+                    .flatten();
+                if report.stages.is_empty() {
+                    continue;
+                }
+                let after = children::build_status(child, has.map(String::as_str), Timestamp::now());
+                let about = About { kind: Kind::NixosConfiguration, metadata: &child.metadata };
+                self.resources.set_status(about, &to_json(&child.status), &to_json(&after)).await?;
+            }
+        }
+        let is_gone = |machine: &String| {
+            let is_chosen = claim.machines().any(|chosen| chosen == machine);
+            let is_left = matches!(report.stages.get(machine), None | Some(Stage::Gone));
+            !report.stages.is_empty() && !is_chosen && is_left
+        };
+        for child in there.values().filter(|child| children::belongs_to_cluster(child, owner)) {
+            let about = About { kind: Kind::NixosConfiguration, metadata: &child.metadata };
+            let left = child.metadata.finalizers_without(FINALIZER);
+            if child.is_leaving() && left != child.metadata.finalizers {
+                self.resources.set_finalizers(about, &left).await?;
+            } else if is_gone(&child.spec.machine_ref.name) && !child.is_leaving() {
+                self.resources.delete(about).await?;
+                self.counts.count_deleted_child(namespace, owner);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Converts a status to JSON.
+pub fn to_json(value: &impl Serialize) -> Value {
+    serde_json::to_value(value).unwrap_or_default()
+}

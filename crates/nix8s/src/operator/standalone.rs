@@ -1,0 +1,137 @@
+//! Keeps the systems of machines that have a NixosConfiguration of their own, and belong to no cluster.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use nix8s_core::operator::FINALIZER;
+use nix8s_core::operator::Kind;
+use nix8s_core::operator::NixosConfiguration;
+use nix8s_core::operator::convert::Refusal;
+use nix8s_core::operator::standalone;
+use nix8s_core::redacted::Redacted;
+use nix8s_engine::operator::resources::About;
+use nix8s_engine::operator::resources::Tone;
+use nix8s_engine::operator::state;
+use nix8s_engine::port::KubeError;
+
+use crate::operator::keeper::Keeper;
+use crate::operator::reconcile::Operator;
+use crate::operator::reconcile::to_json;
+use crate::operator::secrets::SETTLED_AGE;
+
+/// The directory of a configuration's keeper. No cluster has a name like this.
+pub fn format_keeper_directory(configuration: &str) -> String {
+    format!(".systems/{configuration}")
+}
+
+/// The NixosConfiguration that a keeper's directory is of.
+pub fn parse_keeper_directory(place: &str) -> Option<&str> {
+    place.strip_prefix(".systems/")
+}
+
+impl Operator {
+    /// Brings every NixosConfiguration of its own up to date.
+    ///
+    /// Returns whether all of that succeeded.
+    pub(super) async fn reconcile_standalone(&mut self, namespace: &str) -> bool {
+        let Some(known) = self.known.get(namespace) else { return true };
+        let mut is_well = true;
+        let all: Vec<NixosConfiguration> = known.configurations.all.values().cloned().collect();
+        for configuration in all.iter().filter(|it| standalone::is_standalone(it)) {
+            if let Err(error) = self.reconcile_system(configuration, &all).await {
+                println!("{namespace}/{}: {error}", configuration.metadata.name);
+                is_well = false;
+            }
+        }
+        is_well
+    }
+
+    async fn reconcile_system(
+        &mut self,
+        configuration: &NixosConfiguration,
+        all: &[NixosConfiguration],
+    ) -> Result<(), KubeError> {
+        let metadata = &configuration.metadata;
+        let key = (metadata.namespace.clone(), format_keeper_directory(&metadata.name));
+        let keeper = self.keepers.get(&key);
+        let report = keeper.map(Keeper::get_report).unwrap_or_default();
+        let machines = self.known.get(&key.0).map(|known| &known.machines.all);
+        let refusal =
+            machines.and_then(|all_machines| standalone::refused(configuration, all.iter(), all_machines));
+        let (files, missing) = match &refusal {
+            Some(_) => Default::default(),
+            None => self.read_additional_files(configuration).await,
+        };
+        let conditions = &configuration.status.conditions;
+        let is_observed = conditions.iter().any(|it| it.observed_generation == metadata.generation);
+        let mut seen =
+            self.keepers.get(&key).map(|keeper| keeper.describe_cluster(is_observed)).unwrap_or_default();
+        seen.refusals.extend(refusal.iter().chain(&missing).cloned());
+        seen.refusals
+            .extend(self.check_credentials(&key.0, configuration.spec.credentials_ref.as_ref()).await);
+        let machine = &configuration.spec.machine_ref.name;
+        // Simulated machines have no commit.
+        let system = report.systems.get(machine).filter(|_| self.global.simulate);
+        let has = report.commit.as_ref().or(system);
+        let after = standalone::status(configuration, &seen, has.map(String::as_str), Timestamp::now());
+        let about = About { kind: Kind::NixosConfiguration, metadata };
+        self.resources.set_status(about, &to_json(&configuration.status), &to_json(&after)).await?;
+        let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);
+        if configuration.is_leaving() {
+            // A machine that is not described any more, or that another one has, is left as it is.
+            if is_guarded && (report.is_released || refusal.is_some()) {
+                self.release_object(about).await?;
+            }
+            if !is_guarded || report.is_released || refusal.is_some() {
+                return Ok(());
+            }
+        }
+        // What is left to do when it is deleted needs no additional files.
+        let lacks_files = !missing.is_empty() && !configuration.is_leaving();
+        if refusal.is_some() || lacks_files || configuration.is_paused() {
+            self.keepers.get(&key).into_iter().for_each(Keeper::stop);
+            return Ok(());
+        }
+        if !is_guarded {
+            self.resources.set_finalizers(about, &metadata.finalizers_with(FINALIZER)).await?;
+        }
+        let order = self.build_system_order(configuration, files).await?;
+        self.send_order((Kind::NixosConfiguration, metadata.clone()), key, order);
+        Ok(())
+    }
+
+    /// Lets an object go that has no machines any more. What belongs to it goes with it.
+    pub(super) async fn release_object(&self, about: About<'_>) -> Result<(), KubeError> {
+        state::release(&self.resources, about).await?;
+        self.resources.tell(about, Tone::Normal, "Released", "Its machines are available.").await;
+        self.resources.set_finalizers(about, &about.metadata.finalizers_without(FINALIZER)).await
+    }
+
+    /// The additional files of a configuration, and those that have no content.
+    async fn read_additional_files(
+        &mut self,
+        configuration: &NixosConfiguration,
+    ) -> (BTreeMap<String, Redacted>, Vec<Refusal>) {
+        let (namespace, spec) = (&configuration.metadata.namespace, &configuration.spec);
+        let (mut files, mut missing) = (BTreeMap::new(), Vec::new());
+        for (at, file) in spec.additional_files.iter().enumerate() {
+            let secret = match &file.secret_ref {
+                Some(wanted) => self.read_secret(namespace, &wanted.name, SETTLED_AGE).await.ok(),
+                None => None,
+            };
+            let machine =
+                self.known.get(namespace).and_then(|known| known.machines.all.get(&spec.machine_ref.name));
+            match standalone::content(file, machine, secret.as_ref()) {
+                Ok(content) => drop(files.insert(file.path.clone(), content)),
+                Err(message) => {
+                    missing.push(Refusal {
+                        object: None,
+                        path: format!("spec.additionalFiles[{at}]"),
+                        message,
+                    });
+                }
+            }
+        }
+        (files, missing)
+    }
+}

@@ -1,0 +1,242 @@
+//! The operator's main loop: leader election, watches, and reconciliation of the namespaces that have changed.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::select_all;
+use nix8s_core::operator::Kind;
+use nix8s_core::operator::manifests::NAME;
+use nix8s_engine::operator::lease::Election;
+use nix8s_engine::operator::lease::Leadership;
+use nix8s_engine::operator::resources::Change;
+use nix8s_engine::operator::resources::Resources;
+use nix8s_engine::operator::resources::Written;
+use nix8s_engine::stop::Level;
+use nix8s_engine::stop::Stop;
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::computer::memory;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::global::Global;
+use crate::operator::garbage::Schedule;
+use crate::operator::http;
+use crate::operator::http::Health;
+use crate::operator::keeper::Keeper;
+use crate::operator::measure;
+use crate::operator::reconcile::Operator;
+
+/// How long changes are collected before something is done: they often come together.
+const TOGETHER: Duration = Duration::from_millis(200);
+
+/// How often the loop comes round when nothing happens.
+const BEAT: Duration = Duration::from_secs(15);
+
+/// Minutes of simulated time in each second, if the user does not say.
+const PACE: f64 = 10.0;
+
+/// The settings of one instance of the operator.
+pub struct Settings {
+    /// The namespaces whose resources it manages.
+    pub watch: Vec<String>,
+    /// The namespace of the lease for leader election.
+    pub namespace: String,
+    /// The prefix of the instance's name.
+    pub instance: Option<String>,
+    /// The address for /healthz and /readyz.
+    pub health: Option<SocketAddr>,
+    /// The address for /metrics.
+    pub metrics: Option<SocketAddr>,
+    /// The Git repository for clusters that name none.
+    pub default_git_repo: Option<String>,
+    /// The interval of garbage collection in the Nix store.
+    pub collect_garbage: Option<Duration>,
+}
+
+/// Runs the operator until a signal stops it.
+pub fn run_operator(cx: &Cx<'_>, settings: &Settings) -> Result<Exit, CliError> {
+    let global = Global { pace: cx.global.pace.or(cx.global.simulate.then_some(PACE)), ..cx.global.clone() };
+    memory::use_small_pages();
+    let stop = signal::stop_on_signal(|text| eprintln!("{text}"))?;
+    environment::build_runtime(&Global { simulate: false, ..global.clone() })?
+        .block_on(lead_and_supervise(cx, settings, global, stop))
+}
+
+async fn lead_and_supervise(
+    cx: &Cx<'_>,
+    settings: &Settings,
+    global: Global,
+    mut stop: Stop,
+) -> Result<Exit, CliError> {
+    let Settings { watch, namespace, instance, health: at, metrics, default_git_repo, collect_garbage } =
+        settings;
+    let random = getrandom::u64().map_err(|error| {
+        CliError::new(ErrorKind::Computer, "the system gives no random numbers").because(error)
+    })?;
+    let instance = format!("{}_{random:016x}", instance.as_deref().unwrap_or(NAME));
+    let unreached = |error| {
+        CliError::new(ErrorKind::ProgramFailed, "could not reach the API server of the operator's cluster")
+            .because(error)
+            .hint(
+                "It uses $KUBECONFIG, or the cluster it runs in. `nix8s operator manifests` prints what it \
+                   needs there.",
+            )
+    };
+    let resources = Resources::connect(&instance).await.map_err(unreached)?;
+    let health = Health::default();
+    health.beat(Some("waiting to become the leader"), None);
+    let places: Vec<SocketAddr> = at.iter().chain(metrics).copied().collect();
+    for place in http::serve_health(&health, &places)? {
+        cx.out.say(&format!("Listening on http://{place}."));
+    }
+    let election = Election::new(&resources, namespace, NAME, &instance);
+    let Some(mut held) = wait_for_leadership(cx, &election, &health, &mut stop).await else {
+        return Ok(Exit::Done);
+    };
+    cx.out.say(&format!("{instance} is the leader and manages {}.", watch.join(", ")));
+    let (give_back, back) = oneshot::channel::<()>();
+    let lease = tokio::spawn(async move {
+        tokio::select! {
+            why = election.hold(&mut held) => {
+                // At once: another instance begins, and what runs here would do the same a second time.
+                eprintln!("This instance is no longer the leader and stops: {why}.");
+                std::process::exit(1);
+            }
+            _ = back => election.release(held).await,
+        }
+    });
+    let (tell, announced) = mpsc::unbounded_channel();
+    let base = state_dir::find_state_base(&Global { simulate: false, ..global.clone() })?.join("operator.d");
+    let mut operator = Operator::new(resources, global, base, instance, tell);
+    operator.git_repo = default_git_repo.clone();
+    operator.known = watch.iter().map(|namespace| (namespace.clone(), Default::default())).collect();
+    supervise_namespaces(
+        cx,
+        &mut operator,
+        announced,
+        collect_garbage.map(Schedule::every),
+        &health,
+        &mut stop,
+    )
+    .await;
+    stop_keepers(&operator, &health, &stop).await;
+    if give_back.send(()).is_ok() {
+        let _ = lease.await;
+    }
+    Ok(Exit::Done)
+}
+
+/// Waits until this instance leads; `None` if it is asked to stop before.
+async fn wait_for_leadership(
+    cx: &Cx<'_>,
+    election: &Election,
+    health: &Health,
+    stop: &mut Stop,
+) -> Option<Leadership> {
+    let mut win = Box::pin(election.win(|text| cx.out.say(text)));
+    loop {
+        tokio::select! {
+            () = stop.reaches(Level::AfterRunning) => return None,
+            held = &mut win => return Some(held),
+            // An instance that waits is well: Kubernetes may count on it.
+            () = beat_after_interval(health) => {}
+        }
+    }
+}
+
+/// Follows the resources, and reconciles each namespace in which something changed, until it is asked to stop.
+async fn supervise_namespaces(
+    cx: &Cx<'_>,
+    operator: &mut Operator,
+    mut announced: UnboundedReceiver<String>,
+    mut garbage: Option<Schedule>,
+    health: &Health,
+    stop: &mut Stop,
+) {
+    let watches = operator.known.keys().flat_map(|namespace| Kind::ALL.map(|kind| (namespace.clone(), kind)));
+    let mut changes = select_all(watches.map(|(namespace, kind)| {
+        let stream = operator.resources.watch(kind, &namespace);
+        Box::pin(stream.map(move |change| (namespace.clone(), kind, change)))
+    }));
+    let (mut due, mut open) = (Instant::now() + BEAT, BTreeSet::<String>::new());
+    loop {
+        tokio::select! {
+            biased;
+            () = stop.reaches(Level::AfterRunning) => return,
+            () = tokio::time::sleep_until(due) => {
+                for namespace in std::mem::take(&mut open) {
+                    let written = operator.resources.written.clone();
+                    let is_open = tokio::select! {
+                        is_open = operator.reconcile(&namespace) => is_open,
+                        never = beat_while_writing(&written, health) => match never {},
+                    };
+                    if is_open {
+                        open.insert(namespace);
+                    }
+                }
+                let is_complete = operator.known.values().all(|known| known.is_complete());
+                let unready = (!is_complete).then_some("the resources have not been read yet");
+                health.beat(unready, Some(measure::render_metrics(&operator.known, &operator.counts)));
+                garbage.iter_mut().for_each(|garbage| garbage.collect_if_due(operator.keepers.values()));
+                due = Instant::now() + BEAT;
+            }
+            Some((namespace, kind, change)) = changes.next() => {
+                if let Some(wrong) = apply_change(operator, &namespace, kind, change) {
+                    cx.out.say(&format!("{namespace}: {}: {wrong}", kind.row().plural));
+                }
+                open.insert(namespace);
+                due = due.min(Instant::now() + TOGETHER);
+            }
+            Some(namespace) = announced.recv() => {
+                open.insert(namespace);
+                due = due.min(Instant::now() + TOGETHER);
+            }
+        }
+    }
+}
+
+/// Ends after the steps that run, or at once if it is asked again.
+async fn stop_keepers(operator: &Operator, health: &Health, stop: &Stop) {
+    health.beat(Some("it is stopping"), None);
+    operator.keepers.values().for_each(Keeper::stop);
+    while operator.keepers.values().any(|keeper| !keeper.is_over()) && stop.level() != Level::Now {
+        health.beat(Some("it is stopping"), None);
+        tokio::time::sleep(TOGETHER).await;
+    }
+}
+
+/// Keeps the operator alive for Kubernetes while it writes: the first comparison of thousands of objects takes minutes.
+async fn beat_while_writing(written: &Written, health: &Health) -> Infallible {
+    loop {
+        let before = written.count();
+        tokio::time::sleep(BEAT).await;
+        if written.count() != before {
+            health.beat(Some("it is bringing many objects up to date"), None);
+        }
+    }
+}
+
+async fn beat_after_interval(health: &Health) {
+    tokio::time::sleep(BEAT).await;
+    health.beat(None, None);
+}
+
+fn apply_change(operator: &mut Operator, namespace: &str, kind: Kind, change: Change) -> Option<String> {
+    let known = operator.known.get_mut(namespace)?;
+    match kind {
+        Kind::Machine => known.machines.apply_change(change),
+        Kind::NixosConfiguration => known.configurations.apply_change(change),
+        Kind::KubernetesCluster => known.clusters.apply_change(change),
+    }
+}

@@ -1,0 +1,465 @@
+//! The thread that keeps one cluster: the loop of `nix8s run`, with the state in the API server.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::PoisonError;
+use std::time::Duration;
+use std::time::Instant;
+
+use jiff::Timestamp;
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::model::Cluster;
+use nix8s_core::operator::Kind;
+use nix8s_core::operator::Metadata;
+use nix8s_core::operator::annotation;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::secret::Secret;
+use nix8s_engine::converge;
+use nix8s_engine::converge::LoopEnd;
+use nix8s_engine::converge::PreApproved;
+use nix8s_engine::converge::Settings;
+use nix8s_engine::ending::Ending;
+use nix8s_engine::operator::mirrored::Mirrored;
+use nix8s_engine::operator::resources::Resources;
+use nix8s_engine::operator::state;
+use nix8s_engine::operator::state::Opening;
+use nix8s_engine::port::Store as _;
+use nix8s_engine::progress::Progress;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::layout;
+use nix8s_engine::state::marker;
+use nix8s_engine::state::marker::Leaving;
+use nix8s_engine::state::overview;
+use nix8s_engine::stop::Level;
+use nix8s_engine::stop::Stop;
+use nix8s_engine::wake::Caller;
+use nix8s_engine::wake::Wake;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc::UnboundedSender;
+
+use crate::computer::identity;
+use crate::context::Cx;
+use crate::context::approval;
+use crate::context::approval::ApprovalArgs;
+use crate::context::environment;
+use crate::context::project;
+use crate::context::state_dir;
+use crate::context::systems;
+use crate::context::vault;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::global::Global;
+use crate::operator::approvals;
+use crate::operator::counts::Counts;
+use crate::operator::document;
+use crate::operator::document::Written;
+use crate::operator::git::Repository;
+use crate::operator::order::Order;
+use crate::operator::order::Report;
+use crate::operator::workspace::Workspace;
+use crate::output::Colour;
+use crate::output::Detail;
+use crate::output::Output;
+use crate::output::Paint;
+use crate::report::lines::Lines;
+use crate::report::lines::Starts;
+use crate::serve::board::Shared;
+
+/// What a keeper needs to begin.
+pub struct Beginning {
+    pub global: Global,
+    pub workspace: Workspace,
+    pub resources: Resources,
+    /// The runtime of the main thread: requests about state run there.
+    pub runtime: Handle,
+    pub owner: (Kind, Metadata),
+    /// This instance.
+    pub instance: String,
+    /// Notified when something has changed.
+    pub tell: UnboundedSender<String>,
+    pub counts: Counts,
+}
+
+/// Locks what the thread shares with its keeper.
+pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// An error with what a program has printed and what to try, for a status.
+fn format_in_one_line(error: &CliError) -> String {
+    error.reported.iter().chain(&error.hints).fold(error.to_string(), |text, line| format!("{text}; {line}"))
+}
+
+/// The thread of a keeper, and what it shares with that.
+pub struct Worker {
+    pub beginning: Beginning,
+    pub order: Arc<Mutex<Order>>,
+    pub report: Arc<Mutex<Report>>,
+    pub caller: Caller,
+    pub board: Shared,
+}
+
+/// How long to wait after something failed: longer each time, up to the second.
+const AGAIN_MIN: Duration = Duration::from_secs(2);
+const AGAIN_MAX: Duration = Duration::from_secs(300);
+
+/// How often a repository is asked for new commits.
+const FOLLOW: Duration = Duration::from_secs(120);
+
+impl Worker {
+    /// Keeps the cluster until it is released, or this is to end.
+    pub fn work(self, mut stop: Stop) {
+        let mut pause = AGAIN_MIN;
+        while stop.level() == Level::Go && !lock(&self.report).is_released {
+            let (mut wake, began) = (self.caller.listen(), Instant::now());
+            let Err(error) = self.attempt(&mut stop) else { continue };
+            if began.elapsed() > AGAIN_MAX {
+                pause = AGAIN_MIN;
+            }
+            let mut trouble = format_in_one_line(&error);
+            if error.kind == ErrorKind::State {
+                trouble.push_str(
+                    "; the files of the state are copies of the Secrets of type nix8s.io/state: change those",
+                );
+            }
+            self.say(&trouble);
+            self.change(|report| report.trouble = Some(trouble));
+            if self.idle(&mut wake, &mut stop, Some(pause)).is_err() {
+                break;
+            }
+            pause = (pause * 2).min(AGAIN_MAX);
+        }
+        self.change(|report| report.has_ended = true);
+    }
+
+    /// Takes the state over and keeps the cluster until that fails, or it is to end.
+    fn attempt(&self, stop: &mut Stop) -> Result<(), CliError> {
+        let place = self.beginning.workspace.locate_config(lock(&self.order).subdir())?;
+        let kept = self.open(&place)?;
+        let ended = self.process_orders(&place, &kept, stop);
+        let is_released = lock(&self.report).is_released;
+        if !is_released && self.beginning.workspace.save_overview(&self.state_name()) {
+            // Everything that a step depends on was written before.
+            let _ = kept.save();
+        }
+        ended
+    }
+
+    /// Works on one order after the other.
+    fn process_orders(
+        &self,
+        place: &Path,
+        kept: &Arc<state::SavedState>,
+        stop: &mut Stop,
+    ) -> Result<(), CliError> {
+        let Beginning { global, workspace, .. } = &self.beginning;
+        let out = Output::new(global.output, Detail::Quiet, Colour::Never);
+        loop {
+            // Created before the order is read: a change in between causes another round.
+            let mut wake = self.caller.listen();
+            let order = lock(&self.order).clone();
+            if self.beginning.workspace.locate_config(order.subdir())? != place {
+                // Its lock file is in another directory: the state is opened again.
+                return Ok(());
+            }
+            let Some((project, commit)) = self.write_config(&order)? else {
+                if order.is_leaving() && !workspace.state.join(self.state_name()).join(layout::LOG).exists() {
+                    // Nothing was ever done to its machines.
+                    self.change(|report| report.is_released = true);
+                    return Ok(());
+                }
+                self.idle(&mut wake, stop, None)?;
+                if stop.level() == Level::Go { continue } else { return Ok(()) }
+            };
+            let flags = workspace.build_flags(global, &project);
+            let cx = Cx { global: &flags, out: &out };
+            let fleet = project::load_fleet(&cx)?;
+            let cluster = project::select_cluster(&fleet, Some(&order.metadata().name))?;
+            let state = state_dir::open_to_plan(&cx, &cluster.name, "operator")?;
+            let history = state_dir::read_history(&state)?;
+            let annotations =
+                approvals::list_unused_approvals(&state, &history, &order.metadata().annotations)?;
+            for name in annotation::lost(&annotations) {
+                if history.machines.get(&name).is_some_and(|history| !history.lost && !history.removed) {
+                    marker::delete(&*state, &name, Leaving::Lost)
+                        .map_err(|error| state_dir::explain_io_error(&state, error))?;
+                }
+            }
+            approvals::request_retry(&state, &cluster, &history, &order.metadata().annotations)?;
+            let none = ApprovalArgs::default();
+            let mut approval = none.build_approval(
+                &cluster,
+                &history,
+                approval::list_denied_risks(fleet.policy, &none, &history),
+            )?;
+            let unknown_approvals = annotation::grant(&mut approval, &annotations);
+            self.change(|report| {
+                (report.unknown_approvals, report.trouble, report.refusals) =
+                    (unknown_approvals, None, Vec::new());
+            });
+            systems::prepare_systems(&cx, &cluster, &history)?;
+            kept.save().map_err(|error| state_dir::explain_io_error(&state, error))?;
+            let follows = order.repository.as_ref().zip(commit.as_deref());
+            let work = Work {
+                cx: &cx,
+                cluster: &cluster,
+                state: &state,
+                kept,
+                wake: &wake,
+                approvals: &annotations,
+                order: &order,
+                follows,
+            };
+            let is_over = match order.is_leaving() {
+                true => self.release(&work, &order, approval, stop)?,
+                false => self.keep(&work, approval, stop)?,
+            };
+            if is_over {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Writes the configuration; returns where, and the commit that it is from. `None`: it has values that cannot be used.
+    fn write_config(&self, order: &Order) -> Result<Option<(PathBuf, Option<String>)>, CliError> {
+        let Beginning { workspace, global, counts, .. } = &self.beginning;
+        match document::write_config(workspace, global, order, counts)? {
+            Ok(Written { place, commit, outage }) => {
+                self.report_outage(outage.as_ref());
+                Ok(Some((place, commit)))
+            }
+            Err(refusals) => {
+                refusals.iter().for_each(|refusal| self.say(&refusal.to_string()));
+                self.change(|report| report.refusals = refusals);
+                Ok(None)
+            }
+        }
+    }
+
+    /// Reports whether the repository has answered.
+    fn report_outage(&self, outage: Option<&CliError>) {
+        let outage =
+            outage.map(|error| format!("The last commit stays in use: {}", format_in_one_line(error)));
+        if lock(&self.report).outage != outage {
+            self.say(outage.as_deref().unwrap_or("The repository answers again."));
+            self.change(|report| report.outage = outage);
+        }
+    }
+
+    /// Waits for another order, for the end, or for as long as this.
+    fn idle(&self, wake: &mut Wake, stop: &mut Stop, pause: Option<Duration>) -> Result<(), CliError> {
+        environment::build_runtime(&Global { simulate: false, ..self.beginning.global.clone() })?.block_on(
+            async {
+                tokio::select! {
+                    () = stop.reaches(Level::AfterRunning) => {}
+                    () = wake.called() => {}
+                    () = tokio::time::sleep(pause.unwrap_or(AGAIN_MAX)) => {}
+                }
+            },
+        );
+        Ok(())
+    }
+
+    fn open(&self, place: &Path) -> Result<Arc<state::SavedState>, CliError> {
+        let Beginning { workspace, resources, runtime, owner, instance, .. } = &self.beginning;
+        let opening = Opening {
+            resources: resources.clone(),
+            runtime: runtime.clone(),
+            owner: owner.clone(),
+            writer: instance.clone(),
+            roots: workspace.list_saved_roots(&self.state_name(), place),
+        };
+        let (tell, announced) = std::sync::mpsc::sync_channel(1);
+        runtime.spawn(async move { drop(tell.send(state::SavedState::open(opening).await)) });
+        let opened = announced.recv().map_err(std::io::Error::other).flatten();
+        let kept = opened.map(Arc::new).map_err(|error| {
+            CliError::new(ErrorKind::State, "could not read the state of the cluster").because(error)
+        })?;
+        if !self.beginning.global.simulate {
+            // The first time, there is none to open. It is saved before it is used.
+            identity::ensure_identity_at(workspace.identity.clone())?;
+        }
+        Ok(kept)
+    }
+
+    /// The name of the state directory.
+    fn state_name(&self) -> String {
+        let Beginning { owner, global, .. } = &self.beginning;
+        format!("{}{}", owner.1.name, if global.simulate { ".sim" } else { "" })
+    }
+
+    /// Keeps the cluster as it is ordered. Returns whether that is over.
+    fn keep(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
+        let mut hear = self.build_listener(work);
+        let kept = environment::build_runtime(work.cx.global)?.block_on(async {
+            let environment = work.environment(approval)?;
+            let kept = tokio::select! {
+                kept = converge::keep(&environment.world, work.wake, stop, &mut hear) => kept,
+                // Ends never: it causes the loop to end.
+                kept = self.follow(work) => kept,
+            };
+            environment.close().map_err(|error| state_dir::explain_io_error(work.state, error))?;
+            environment.check_safety_rules()?;
+            kept.map_err(|error| state_dir::explain_io_error(work.state, error))
+        })?;
+        Ok(kept == LoopEnd::Stopped)
+    }
+
+    /// Asks the repository now and then whether its reference names another commit.
+    async fn follow(&self, work: &Work<'_>) -> std::io::Result<LoopEnd> {
+        let Some((repository, commit)) = work.follows else { return std::future::pending().await };
+        loop {
+            tokio::time::sleep(FOLLOW).await;
+            let (repository, directory) = (repository.clone(), self.beginning.workspace.project.clone());
+            let Ok(asked) = tokio::task::spawn_blocking(move || repository.resolve_commit(&directory)).await
+            else {
+                continue;
+            };
+            self.report_outage(asked.as_ref().err());
+            if asked.is_ok_and(|now| now != commit) {
+                self.caller.reload();
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Lets the machines go; one with `onRemoveFlake` gets that system first. Returns whether that is over.
+    fn release(
+        &self,
+        work: &Work<'_>,
+        order: &Order,
+        approval: Approval,
+        stop: &mut Stop,
+    ) -> Result<bool, CliError> {
+        if order.has_last_system() && !self.finish(work, "apply", approval, Risk::Interrupts, stop)? {
+            return Ok(true);
+        }
+        let approval = Approval { destroy: true, ..Approval::default() };
+        if self.finish(work, "destroy", approval, Risk::Removes, stop)? {
+            self.change(|report| report.is_released = true);
+        }
+        Ok(true)
+    }
+
+    /// Runs until nothing is left to do. Returns whether it came to that, and was not asked to end.
+    fn finish(
+        &self,
+        work: &Work<'_>,
+        command: &str,
+        approval: Approval,
+        risk: Risk,
+        stop: &mut Stop,
+    ) -> Result<bool, CliError> {
+        let mut hear = self.build_listener(work);
+        let patience = Duration::from_secs(30);
+        let settings = Settings { command: command.to_owned(), covered: Some(risk), patience };
+        let report = environment::build_runtime(work.cx.global)?.block_on(async {
+            let environment = work.environment(approval)?;
+            let mut approver = PreApproved(risk);
+            let report =
+                converge::converge(&environment.world, &settings, &mut approver, stop, &mut hear).await;
+            environment.close().map_err(|error| state_dir::explain_io_error(work.state, error))?;
+            environment.check_safety_rules()?;
+            report.map_err(|error| state_dir::explain_io_error(work.state, error))
+        })?;
+        let waits = match &report.ending {
+            Ending::Converged => return Ok(true),
+            Ending::Interrupted => return Ok(false),
+            Ending::WaitsOutside { waits }
+            | Ending::NeedsApproval { waits }
+            | Ending::TimedOut { waits }
+            | Ending::InPart { waits } => waits.iter().map(|wait| wait.text.clone()).collect(),
+            Ending::Refused { .. } | Ending::Bug { .. } => vec![report.ending.as_str().to_owned()],
+        };
+        Err(CliError::new(ErrorKind::NotConverged, "not every machine is released yet").with_output(waits))
+    }
+
+    /// Hears the loop: for the log, for the status, and for metrics.
+    fn build_listener<'a>(&'a self, work: &'a Work<'_>) -> impl FnMut(&Progress) + Send + 'a {
+        let mut lines = Lines::new(Paint::PLAIN, work.cx.out.detail, Starts::Long);
+        move |progress| {
+            self.board.change(|board| board.hear(progress, Timestamp::now()));
+            self.beginning.counts.count_progress(&self.beginning.owner, progress);
+            if let Some(line) = lines.line(progress) {
+                self.say(&line);
+            }
+            if let Progress::Rested { .. } = progress
+                && state_dir::read_history(work.state)
+                    .is_ok_and(|history| approvals::has_used(work.state, &history, work.approvals))
+            {
+                // Otherwise what was approved once would be approved for ever.
+                self.caller.reload();
+            }
+            if let Progress::CycleBegan { .. } | Progress::Rested { .. } | Progress::Waiting { .. } = progress
+            {
+                let is_current = *lock(&self.order) == *work.order;
+                let is_done = matches!(progress, Progress::Rested { ending: Ending::Converged, .. });
+                let commit = work.follows.map(|(_, commit)| commit.to_owned());
+                let report = Report { deploy_key: work.deploy_key(), ..self.inspect(work.state) };
+                self.change(|before| {
+                    let unknown_approvals = std::mem::take(&mut before.unknown_approvals);
+                    let commit = if is_done { commit } else { before.commit.take() };
+                    let is_outdated = before.is_outdated && !is_current;
+                    let outage = before.outage.take();
+                    *before = Report { unknown_approvals, commit, is_outdated, outage, ..report };
+                });
+            }
+        }
+    }
+
+    fn inspect(&self, state: &StateDir) -> Report {
+        let overview = overview::read(state).ok().flatten();
+        let machines = overview.into_iter().flat_map(|overview| overview.machines);
+        let (mut stages, mut systems) = (BTreeMap::new(), BTreeMap::new());
+        for (name, machine) in machines {
+            stages.insert(name.to_string(), machine.stage);
+            systems.extend(machine.system.map(|system| (name.to_string(), system.short().to_owned())));
+        }
+        let kubeconfig = state.read(layout::KUBECONFIG).ok().flatten();
+        let kubeconfig = kubeconfig.and_then(|bytes| String::from_utf8(bytes).ok()).map(Redacted::from);
+        Report { stages, systems, kubeconfig, ..Report::default() }
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Report)) {
+        change(&mut lock(&self.report));
+        // The receiver is gone when the operator ends.
+        let _ = self.beginning.tell.send(self.beginning.owner.1.namespace.clone());
+    }
+
+    fn say(&self, text: &str) {
+        let Metadata { namespace, name, .. } = &self.beginning.owner.1;
+        println!("{namespace}/{name}: {text}");
+    }
+}
+
+/// One round of a worker.
+struct Work<'a> {
+    cx: &'a Cx<'a>,
+    cluster: &'a Arc<Cluster>,
+    state: &'a Arc<StateDir>,
+    kept: &'a Arc<state::SavedState>,
+    wake: &'a Wake,
+    /// The annotation with approvals that are not used yet.
+    approvals: &'a BTreeMap<String, String>,
+    order: &'a Order,
+    /// The repository, and the commit of it that is kept.
+    follows: Option<(&'a Repository, &'a str)>,
+}
+
+impl Work<'_> {
+    fn deploy_key(&self) -> Option<Redacted> {
+        self.order.machines.values().find(|machine| machine.spec.ssh_key_secret_ref.is_none())?;
+        let mut all = vault::open_vault(self.cx, self.cluster).ok()?.read().ok()?.all();
+        all.values.remove(&Secret::DeployKey).map(|key| key.text)
+    }
+
+    fn environment(&self, approval: Approval) -> Result<environment::Environment, CliError> {
+        let store = Mirrored { local: Arc::clone(self.state), kept: Arc::clone(self.kept) };
+        environment::open_with_store(self.cx, self.cluster, self.state, Arc::new(store), approval)
+    }
+}

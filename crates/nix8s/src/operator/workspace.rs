@@ -1,0 +1,268 @@
+//! A directory with a configuration, as the command line has one, made from resources and a repository.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::path::Component;
+use std::path::Path;
+use std::path::PathBuf;
+
+use nix8s_core::input;
+use nix8s_core::operator::convert::KEYS;
+use nix8s_core::redacted::Redacted;
+use nix8s_engine::operator::state::Root;
+use nix8s_engine::state::dir::Durability;
+use nix8s_engine::state::file;
+use nix8s_engine::state::layout;
+use serde_json::Value;
+
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::sources;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::global::Global;
+use crate::operator::git::Repository;
+use crate::output::Colour;
+use crate::output::Format;
+
+/// Where a cluster has its files.
+#[derive(Debug, Clone)]
+pub struct Workspace {
+    /// The configuration, or the repository that it is in.
+    pub project: PathBuf,
+    /// State directories.
+    pub state: PathBuf,
+    /// What its secrets are encrypted for: each cluster has its own, which is kept with its state.
+    pub identity: PathBuf,
+    /// The directory with its secrets. It is not in the repository, which may have a file of that name for another key.
+    pub secrets: PathBuf,
+}
+
+/// The name of the configuration: the repository has none with it.
+const FILE: &str = "nix8s.operator.yaml";
+
+/// The copy of the overview that is kept in Secrets. The overview itself is not, because each observation changes it.
+const SAVED_OVERVIEW: &str = "saved-overview.json";
+
+/// The largest overview that is copied: a Secret has room for little more.
+const OVERVIEW_MAX: usize = 512 << 10;
+
+impl Workspace {
+    /// Lets the overview be kept in Secrets: commands of `operator exec` look for machines in it. Returns whether there is one.
+    pub fn save_overview(&self, state: &str) -> bool {
+        let [from, to] = [layout::OVERVIEW, SAVED_OVERVIEW].map(|name| self.state.join(state).join(name));
+        let bytes = fs::read(from).ok().filter(|bytes| bytes.len() <= OVERVIEW_MAX);
+        bytes.is_some_and(|bytes| file::replace(&[(to, bytes.as_slice())], Durability::PageCache).is_ok())
+    }
+
+    /// Uses the overview that was kept in Secrets, if there is one.
+    pub fn load_overview(&self, state: &str) {
+        let [from, to] = [SAVED_OVERVIEW, layout::OVERVIEW].map(|name| self.state.join(state).join(name));
+        let _ = fs::copy(from, to);
+    }
+
+    /// The directories of a cluster.
+    pub fn new(base: &Path, namespace: &str, cluster: &str) -> Self {
+        let own = base.join(namespace).join(cluster);
+        Self {
+            project: own.join("project"),
+            state: own.join("state"),
+            identity: own.join("identity"),
+            secrets: own.join("secrets"),
+        }
+    }
+
+    /// The file with the secrets of a cluster.
+    pub fn locate_secrets(&self, cluster: &str) -> PathBuf {
+        self.secrets.join(format!("{cluster}.yaml"))
+    }
+
+    /// The file with the last configuration that came from a cluster's repository: it is taken down with that, also when the
+    /// repository is gone.
+    pub fn locate_last_config(&self, cluster: &str) -> PathBuf {
+        self.state.join(cluster).join("repository.json")
+    }
+
+    /// What is kept in Secrets: this state directory, the secrets with their key, and the lock file next to the configuration.
+    pub fn list_saved_roots(&self, state: &str, place: &Path) -> Vec<Root> {
+        vec![
+            Root { name: "state", path: self.state.join(state) },
+            Root { name: "secrets", path: self.secrets.clone() },
+            Root { name: "lock", path: place.join("nix8s.lock") },
+            Root { name: "identity", path: self.identity.clone() },
+        ]
+    }
+
+    /// The flags of a command line with the configuration in this directory.
+    pub fn build_flags(&self, global: &Global, place: &Path) -> Global {
+        Global {
+            config: Some(place.join(FILE)),
+            state_dir: Some(self.state.clone()),
+            output: Format::Text,
+            color: Colour::Never,
+            quiet: true,
+            verbose: false,
+            identity: Some(self.identity.clone()),
+            ..global.clone()
+        }
+    }
+
+    /// The directory with the configuration: that of the project, or one in its repository.
+    pub fn locate_config(&self, subdir: Option<&str>) -> Result<PathBuf, CliError> {
+        let subdir = Path::new(subdir.unwrap_or_default());
+        if subdir.components().all(is_plain) {
+            return Ok(self.project.join(subdir));
+        }
+        let message = format!("the directory {:?} would be outside of the repository", subdir.display());
+        Err(CliError::new(ErrorKind::Configuration, message))
+    }
+
+    /// Records which additional files the repository gets now. Returns those that it got before, and gets no more.
+    pub fn record_additional_files<'n>(
+        &self,
+        names: impl Iterator<Item = &'n String>,
+    ) -> Result<Vec<String>, CliError> {
+        let path = self.project.join(".git").join("nix8s-additional");
+        let names: Vec<&String> = names.collect();
+        let before =
+            fs::read(&path).ok().and_then(|bytes| serde_json::from_slice::<Vec<String>>(&bytes).ok());
+        let bytes = serde_json::to_vec(&names).expect("names are strings");
+        file::replace(&[(path, bytes.as_slice())], Durability::PageCache).map_err(|error| {
+            CliError::new(ErrorKind::File, format!("could not write into {}", self.project.display()))
+                .because(error)
+        })?;
+        Ok(before.unwrap_or_default().into_iter().filter(|name| !names.contains(&name)).collect())
+    }
+
+    /// The directory with the configuration in a repository that is checked out.
+    pub fn locate_in_checkout(&self, from: &Repository, subdir: Option<&str>) -> Result<PathBuf, CliError> {
+        let place = resolve_inside(&self.project, Path::new(subdir.unwrap_or_default()));
+        place.filter(|place| place.is_dir()).ok_or_else(|| {
+            let message = format!("{} has no directory {}", from.redact_url(), subdir.unwrap_or_default());
+            CliError::new(ErrorKind::Configuration, message)
+        })
+    }
+}
+
+/// Writes the configuration, further files, and the keys and passwords of machines. Nothing is written outside of the directory, also
+/// where a repository has links.
+pub fn write_project(
+    place: &Path,
+    document: &Value,
+    more: &BTreeMap<String, Vec<u8>>,
+    keys: &BTreeMap<String, Redacted>,
+) -> Result<(), CliError> {
+    let failed = |error: io::Error| {
+        CliError::new(ErrorKind::File, format!("could not write into {}", place.display())).because(error)
+    };
+    file::make_directory(place).map_err(failed)?;
+    let text = serde_json::to_vec_pretty(document).expect("a document has string keys");
+    let mut files = vec![(FILE.to_owned(), text)];
+    files.extend(more.iter().map(|(name, bytes)| (name.clone(), bytes.clone())));
+    for (name, key) in keys {
+        // ssh wants a line end.
+        files.push((format!("{KEYS}/{name}"), format!("{}\n", key.expose().trim_end()).into_bytes()));
+    }
+    let mut all = Vec::new();
+    for (name, bytes) in &files {
+        let path = resolve_inside(place, Path::new(name)).ok_or_else(|| {
+            CliError::new(
+                ErrorKind::Configuration,
+                format!("the file {name:?} would be outside of the repository"),
+            )
+        })?;
+        all.push((path, bytes.as_slice()));
+    }
+    file::replace(&all, Durability::PageCache).map_err(failed)?;
+    let unneeded =
+        |entry: &fs::DirEntry| !entry.file_name().to_str().is_some_and(|name| keys.contains_key(name));
+    let there = fs::read_dir(place.join(KEYS)).into_iter().flatten().flatten();
+    there.filter(unneeded).try_for_each(|entry| fs::remove_file(entry.path())).map_err(failed)
+}
+
+/// Whether a part of a path leads down, and not to where git reads what it runs.
+fn is_plain(part: Component<'_>) -> bool {
+    match part {
+        Component::Normal(name) => !name.eq_ignore_ascii_case(".git"),
+        Component::CurDir => true,
+        Component::Prefix(_) | Component::RootDir | Component::ParentDir => false,
+    }
+}
+
+/// A path below a directory; `None` if it leads out of it, by itself or through a link.
+fn resolve_inside(directory: &Path, path: &Path) -> Option<PathBuf> {
+    if !path.components().all(is_plain) {
+        return None;
+    }
+    if !path.components().any(|part| matches!(part, Component::Normal(_))) {
+        return Some(directory.to_owned());
+    }
+    let full = directory.join(path);
+    // What is there already of the way to it.
+    let there = full.ancestors().skip(1).find(|above| above.exists())?;
+    let root = directory.canonicalize().ok()?;
+    let real = there.canonicalize().ok()?;
+    let is_link_out = full.is_dir() && !full.canonicalize().ok()?.starts_with(&root);
+    (real.starts_with(&root) && !is_link_out).then_some(full)
+}
+
+/// What the flake around a system prints. It is no whole configuration yet: how the machine is reached is in its object.
+pub fn read_flake_output(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
+    let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
+    let sources = sources::read_sources(&Cx { global: &global, out: cx.out })?;
+    let text = sources.first().map(|source| source.bytes.as_slice()).unwrap_or_default();
+    serde_json::from_slice(text).map_err(|error| {
+        CliError::new(ErrorKind::Configuration, "the flake printed no configuration").because(error)
+    })
+}
+
+/// The configuration that a repository has itself, in YAML or as a flake.
+pub fn read_repository_config(cx: &Cx<'_>, place: &Path) -> Result<Value, CliError> {
+    let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
+    let cx = Cx { global: &global, out: cx.out };
+    let sources = sources::read_sources(&cx)?;
+    let (written, problems) = input::written_document(&sources);
+    project::ensure_valid(&cx, written, problems, &sources).map(|written| written.document)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn n_10_no_file_leaves_the_repository() {
+        let directory = tempfile::tempdir().unwrap();
+        let place = directory.path().join("project");
+        fs::create_dir_all(place.join("config")).unwrap();
+        std::os::unix::fs::symlink("/tmp", place.join("out")).unwrap();
+        let write = |name: &str| {
+            write_project(&place, &json!({}), &[(name.to_owned(), b"x".to_vec())].into(), &BTreeMap::new())
+        };
+        for name in
+            ["../a", "/etc/a", "config/../../a", "out/a", ".git/config", "config/.GIT/hooks/post-checkout"]
+        {
+            let error = write(name).unwrap_err().to_string();
+            assert!(error.contains("outside of the repository"), "{name}: {error}");
+        }
+        for name in ["", ".", "./config"] {
+            assert!(resolve_inside(&place, Path::new(name)).unwrap().is_dir(), "{name}");
+        }
+        write("config/new/a.nix").unwrap();
+        assert!(place.join("config/new/a.nix").exists());
+    }
+
+    #[test]
+    fn keys_that_are_needed_no_more_are_removed() {
+        let directory = tempfile::tempdir().unwrap();
+        let keys = |name: &str| BTreeMap::from([(name.to_owned(), Redacted::from("key"))]);
+        for name in ["a", "b"] {
+            write_project(directory.path(), &json!({}), &BTreeMap::new(), &keys(name)).unwrap();
+        }
+        let there: Vec<_> =
+            fs::read_dir(directory.path().join(KEYS)).unwrap().flatten().map(|e| e.file_name()).collect();
+        assert_eq!(there, ["b"]);
+    }
+}

@@ -1,0 +1,45 @@
+//! Prints the error that ends a command.
+
+use serde_json::json;
+
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::output::Format;
+use crate::output::Output;
+use crate::output::clean;
+
+/// The prefix of every error message.
+pub fn format_error_prefix(out: &Output, kind: ErrorKind) -> String {
+    out.paint_err.red(format_args!("error[{}]:", kind.code()))
+}
+
+/// Prints an error for people, and for programs.
+pub fn print_error(out: &Output, error: &CliError) {
+    let paint = out.paint_err;
+    out.say(&format!("{} {}", format_error_prefix(out, error.kind), clean(&error.to_string())));
+    for line in &error.reported {
+        out.say(&format!("  {}", clean(line)));
+    }
+    for hint in &error.hints {
+        out.say(&format!("{} {}", paint.green("hint:"), clean(hint)));
+    }
+    if out.format == Format::Json {
+        print_error_json(out, error);
+    }
+}
+
+/// Prints an error for programs.
+pub fn print_error_json(out: &Output, error: &CliError) {
+    out.json_line(&json!({
+        "version": 1,
+        "type": "error",
+        "error": {
+            "code": error.kind.code(),
+            "kind": error.kind.exit().as_str(),
+            "message": error.to_string(),
+            "said": error.reported,
+            "hints": error.hints,
+            "problems": error.problems,
+        },
+    }));
+}

@@ -1,0 +1,450 @@
+//! Runs a boot server, and updates it when the configuration or the state of a machine changes.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::MutexGuard;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc;
+use std::thread;
+use std::thread::JoinHandle;
+use std::time::Duration;
+use std::time::Instant;
+use std::time::SystemTime;
+
+use axum::Router;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+use jiff::Timestamp;
+use nix8s_boot::image::ANY;
+use nix8s_boot::image::Images;
+use nix8s_boot::interface::Condition;
+use nix8s_boot::interface::Interface;
+use nix8s_boot::known;
+use nix8s_boot::known::Logins;
+use nix8s_boot::news::News;
+use nix8s_boot::serve::NotBound;
+use nix8s_boot::serve::Sockets;
+use nix8s_boot::serve::drop_privileges;
+use nix8s_boot::server::Server;
+use nix8s_boot::server::lock;
+use nix8s_boot::state::State;
+use nix8s_boot::tls::Identity;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::MacAddr;
+use nix8s_core::model::MachineName;
+use tokio::sync::oneshot;
+
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::sources;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::netboot::messages::RecentMessages;
+use crate::netboot::messages::format_timed_line;
+use crate::netboot::new_member;
+use crate::netboot::presence::Presence;
+use crate::netboot::reports;
+use crate::netboot::reports::Current;
+use crate::netboot::request_log;
+use crate::netboot::server;
+use crate::report::failure;
+use crate::serve::metrics;
+use crate::serve::site;
+use crate::serve::site::Site;
+
+/// How often the keeper checks for changes: an installed machine reboots within seconds.
+const POLL: Duration = Duration::from_secs(1);
+/// How long it takes to react to a request to stop.
+const PAUSE: Duration = Duration::from_millis(200);
+/// How often it looks for login keys while one is missing.
+const KEYS_AGAIN: Duration = Duration::from_secs(5);
+/// The maximum number of queued messages. Powering on a rack causes a few for each machine.
+const NEWS_MAX: usize = 16_384;
+/// Threads that answer machines: DHCP, downloads and reports each get one, if there are that many processors.
+const THREADS_MAX: usize = 4;
+
+/// What a boot server offers, and to which machines.
+pub struct Offer {
+    /// The directory with loaders and images.
+    pub files: PathBuf,
+    /// Machines that may be installed again.
+    pub approved: BTreeSet<MachineName>,
+    /// The only cluster whose machines get installers.
+    pub cluster: Option<ClusterName>,
+}
+
+/// A boot server on its own thread.
+pub struct BootServer {
+    server: Arc<Server>,
+    serving: Option<JoinHandle<io::Result<()>>>,
+    /// Dropping it stops the server.
+    _stop: oneshot::Sender<()>,
+    /// Dropping it stops asking discovered machines.
+    _presence: mpsc::Sender<()>,
+    news: mpsc::Receiver<News>,
+    offer: Offer,
+    /// What keeps machines from booting, as it was last printed.
+    troubles: Vec<String>,
+    current: Current,
+    /// The page, once it is served.
+    site: Option<Arc<Site>>,
+    /// The lock on the server's directory.
+    _held: File,
+    /// The public keys that installers accept for logins, and when they were last read.
+    logins: Logins,
+    asked: Option<Instant>,
+    /// The interface on which it listens.
+    pub interface: Interface,
+}
+
+impl BootServer {
+    /// Starts the server.
+    pub fn start(cx: &Cx<'_>, fleet: &Fleet, offer: Offer) -> Result<Self, CliError> {
+        let interface = server::choose_interface(&fleet.pxe)?;
+        let directory = server::locate_boot_directory(cx)?;
+        let held = server::lock_directory(&directory)?;
+        let identity = server::ensure_tls_identity(cx, &directory)?;
+        let (settings, range) = server::build_settings(&fleet.pxe, &interface, &identity)?;
+        let sockets = Sockets::open(&interface, &settings).map_err(explain_bind_error)?;
+        drop_privileges().map_err(|error| {
+            CliError::new(ErrorKind::Computer, "could not drop privileges").because(error)
+        })?;
+        let mut state = State::new(settings, server::read_loaders(&offer.files)?, range);
+        state.update(server::read_known_machines(cx, fleet, &offer.approved)?, read_images(&offer.files)?);
+        let (tell, news) = mpsc::sync_channel(NEWS_MAX);
+        let current: Current = Arc::new(Mutex::new(fleet.clone()));
+        let server = Server::open(&directory, state, reports::build_trust_callback(cx, &current)?, tell);
+        let server =
+            Arc::new(server.map_err(|error| server::explain_write_error(&error.path, error.source))?);
+        for path in &server.damaged {
+            cx.out.say(&format!(
+                "Damaged lines were removed from {}: restart machines that are missing.",
+                path.display()
+            ));
+        }
+        let presence = Presence {
+            server: Arc::clone(&server),
+            fleet: Arc::clone(&current),
+            settings: fleet.pxe.discovery.clone(),
+        };
+        let (stop, stopped) = oneshot::channel();
+        let mut keeper = Self {
+            server,
+            serving: None,
+            _stop: stop,
+            _presence: presence.watch(),
+            news,
+            offer,
+            troubles: Vec::new(),
+            current,
+            site: None,
+            _held: held,
+            logins: Logins::default(),
+            asked: None,
+            interface,
+        };
+        // The first machine needs the keys, and must be recognised by all its cards.
+        keeper.refresh_state(cx)?;
+        keeper.serving = Some(spawn_server(Arc::clone(&keeper.server), sockets, identity, stopped)?);
+        Ok(keeper)
+    }
+
+    /// The server.
+    pub fn server(&self) -> &Server {
+        &self.server
+    }
+
+    /// Messages about files that machines need and that do not exist.
+    pub fn list_missing_files(&self) -> Vec<String> {
+        let (loaders, images) = self
+            .server
+            .with(|state| (!state.loaders.served().is_empty(), state.images.names().next().is_some()));
+        let loaders = (!loaders).then_some(
+            "There are no boot loaders: install your system's package `ipxe` or run `nix8s pxe images`, and \
+             start this again.",
+        );
+        let image = self.offer.files.join(ANY);
+        let image =
+            format!("There is no installer in {} yet: `nix8s pxe images` builds one.", image.display());
+        let images = (!images).then_some(image.as_str());
+        let key = self
+            .logins
+            .keys(None)
+            .is_none()
+            .then_some("There is no deploy key yet: `nix8s secrets generate` makes it.");
+        loaders.into_iter().chain(images).chain(key).map(str::to_owned).collect()
+    }
+
+    /// Reports requests and keeps the server's data up to date until `is_over` returns true.
+    pub fn run_until(
+        &mut self,
+        cx: &Cx<'_>,
+        is_over: impl Fn() -> bool,
+        mut tell: impl FnMut(&News),
+    ) -> Result<(), CliError> {
+        let (mut reported, mut read, mut probed) =
+            (RecentMessages::default(), stat_config_files(cx), None::<Instant>);
+        let mut log = request_log::Log::open(cx)?;
+        // The number of changes to reports that were handled, and the machines that were tried.
+        let (mut approved, mut tried, mut dropped) = (None, BTreeSet::new(), 0);
+        while !is_over() {
+            if let Ok(news) = self.news.recv_timeout(PAUSE) {
+                log.record_request(&news, Timestamp::now());
+                if reported.is_new(&news, Instant::now()) {
+                    tell(&news);
+                }
+            }
+            if let Some(ended) = self.serving.take_if(|serving| serving.is_finished()) {
+                let why = ended.join().unwrap_or_else(|_| Err(io::Error::other("it panicked")));
+                let error = why.err().unwrap_or_else(|| io::Error::other("it ended"));
+                return Err(CliError::new(ErrorKind::Computer, "the boot server failed").because(error));
+            }
+            if probed.is_some_and(|probed| probed.elapsed() < POLL) {
+                continue;
+            }
+            let now = stat_config_files(cx);
+            if now != read {
+                read = now;
+                self.reload_config(cx);
+                (approved, tried) = (None, BTreeSet::new());
+            }
+            let reported = Some(self.server.reports().changes);
+            if reported != approved {
+                approved = reported;
+                self.approve_discovered(cx, &mut tried);
+            }
+            self.refresh_state(cx)?;
+            self.server
+                .with(|state| state.late(Timestamp::now()))
+                .into_iter()
+                .for_each(|late| self.server.tell(late));
+            let before = std::mem::replace(&mut dropped, self.server.counts().dropped);
+            if dropped > before {
+                cx.out.say_meanwhile(&format!(
+                    "{} requests were answered and not printed: they came too fast.",
+                    dropped - before
+                ));
+            }
+            // It is only displayed, and the next request writes it again.
+            let _ = log.write();
+            probed = Some(Instant::now());
+        }
+        Ok(())
+    }
+
+    /// Serves the web page until the process ends.
+    pub fn serve_page(&mut self, cx: &Cx<'_>, listen: Option<SocketAddr>) -> Result<(), CliError> {
+        let server = Arc::clone(&self.server);
+        let measured = move || {
+            let text = metrics::boots(&server.counts());
+            async { ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text) }
+        };
+        let more = Router::new().route("/metrics", get(measured));
+        let site = site::serve_site(cx, site::bind_address_or_default(listen)?, &self.current, None, more)?;
+        cx.out.say(&site.describe_access());
+        self.site = Some(site);
+        Ok(())
+    }
+
+    fn fleet(&self) -> MutexGuard<'_, Fleet> {
+        lock(&self.current)
+    }
+
+    /// Reads the configuration again. If it has errors, the previous one stays in use.
+    fn reload_config(&self, cx: &Cx<'_>) {
+        // A run may be showing live lines.
+        let out = cx.out.kept();
+        let read = project::load_fleet(&Cx { global: cx.global, out: &out });
+        self.site.iter().for_each(|site| site.is_outdated.store(read.is_err(), Ordering::Relaxed));
+        match read {
+            Ok(fleet) => {
+                let mut current = self.fleet();
+                if fleet.pxe != current.pxe {
+                    cx.out.say_meanwhile("provisioning.pxe has changed: restart the boot server to use it.");
+                }
+                current.clusters = fleet.clusters;
+            }
+            Err(error) => {
+                failure::print_error(&out, &error);
+                out.say("The previous configuration stays in use until this is fixed.");
+                cx.out.say_meanwhile(&out.into_messages().join("\n"));
+            }
+        }
+    }
+
+    /// Approves new machines, if `discovery.autoApprove` is set.
+    fn approve_discovered(&self, cx: &Cx<'_>, tried: &mut BTreeSet<MacAddr>) {
+        let fleet = self.fleet().clone();
+        if fleet.pxe.discovery.auto_approve {
+            let out = cx.out.kept();
+            let reported =
+                new_member::approve_automatically(&Cx { global: cx.global, out: &out }, &fleet, tried);
+            reported.iter().for_each(|reported| cx.out.say_meanwhile(reported));
+        }
+    }
+
+    /// Reads the deploy keys that are missing: `apply` may generate them at the same time. Decrypting them takes a moment.
+    fn find_logins(&mut self, cx: &Cx<'_>) {
+        let is_first = self.asked.replace(Instant::now()).is_none();
+        let clusters = self.fleet().clusters.clone();
+        for (name, cluster) in &clusters {
+            let is_other = self.offer.cluster.as_ref().is_some_and(|only| only != name);
+            if is_other || matches!(self.logins.of.get(name), Some(Some(_))) {
+                continue;
+            }
+            match server::read_deploy_key(cx, cluster) {
+                Ok(key) => drop(self.logins.of.insert(name.clone(), key)),
+                Err(error) if is_first => cx.out.say_meanwhile(&format!(
+                    "Installers of {name} accept only the keys in their image, because its deploy key is not available: {error}"
+                )),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Updates the server's data about machines and images. What cannot be read stays as it was, so that installed machines still
+    /// count as installed.
+    fn refresh_state(&mut self, cx: &Cx<'_>) -> Result<(), CliError> {
+        if self.asked.is_none_or(|asked| asked.elapsed() > KEYS_AGAIN) {
+            self.find_logins(cx);
+        }
+        let (mut troubles, name) = (Vec::new(), &self.interface.name);
+        match self.interface.condition() {
+            Condition::Usable => {}
+            Condition::Down => {
+                troubles.push(format!("{name} is down or has no address: machines get no answers."));
+            }
+            Condition::Replaced => {
+                let message = format!(
+                    "the boot server has stopped: {name} was made again, or no longer has {}",
+                    self.interface.ip()
+                );
+                return Err(CliError::new(ErrorKind::Computer, message).hint("Start it again."));
+            }
+        }
+        let mut unread =
+            |error| troubles.push(format!("The boot server uses what it has read before: {error}"));
+        let known = server::read_known_machines(cx, &self.fleet(), &self.offer.approved)
+            .map_err(&mut unread)
+            .map(|mut known| {
+                self.offer.cluster.iter().for_each(|only| known.keep_only(only));
+                let reports = self.server.reports().all();
+                known::Fleet { logins: self.logins.clone(), ..known }
+                    .with_reports(reports.iter().map(Arc::as_ref))
+            });
+        let images = read_images(&self.offer.files).map_err(&mut unread);
+        self.server.with(|state| {
+            state.update(
+                known.unwrap_or_else(|()| state.fleet.clone()),
+                images.unwrap_or_else(|()| state.images.clone()),
+            );
+        });
+        troubles.iter().filter(|it| !self.troubles.contains(it)).for_each(|new| cx.out.say_meanwhile(new));
+        self.troubles = troubles;
+        Ok(())
+    }
+}
+
+/// Answers machines in the background, until the sender of `stopped` is dropped.
+fn spawn_server(
+    server: Arc<Server>,
+    sockets: Sockets,
+    identity: Identity,
+    stopped: oneshot::Receiver<()>,
+) -> Result<JoinHandle<io::Result<()>>, CliError> {
+    let threads = thread::available_parallelism().map_or(1, usize::from).min(THREADS_MAX);
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build();
+    let runtime = runtime
+        .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
+    Ok(thread::spawn(move || {
+        runtime.block_on(async {
+            // Neither needs a cleanup.
+            tokio::select! {
+                ended = server.serve(sockets, identity) => ended,
+                _ = stopped => Ok(()),
+            }
+        })
+    }))
+}
+
+fn read_images(directory: &Path) -> Result<Images, CliError> {
+    Images::read(directory).map_err(|error| {
+        CliError::new(ErrorKind::File, format!("could not read the images in {}", directory.display()))
+            .because(error)
+    })
+}
+
+fn explain_bind_error(error: NotBound) -> CliError {
+    let hint = match error.source.kind() {
+        std::io::ErrorKind::PermissionDenied => {
+            "Ports below 1024 need a privilege: `sudo setcap cap_net_bind_service,cap_net_raw=ep $(command \
+             -v nix8s)`, or `sudo sysctl net.ipv4.ip_unprivileged_port_start=67`."
+        }
+        std::io::ErrorKind::AddrInUse if error.what.starts_with("HTTP") => {
+            "Another program uses this port: choose others with `port` and `tlsPort` in provisioning.pxe.http."
+        }
+        std::io::ErrorKind::AddrInUse => {
+            "Another server uses this port: stop it, or run this one on another computer. With \
+             `provisioning.pxe.dhcp.mode: off`, the other one does DHCP."
+        }
+        _ => "Is the interface up?",
+    };
+    CliError::new(ErrorKind::Computer, "could not start the boot server").because(error).hint(hint)
+}
+
+/// The modification times and sizes of the configuration files, to detect changes.
+fn stat_config_files(cx: &Cx<'_>) -> Vec<(PathBuf, Option<(SystemTime, u64)>)> {
+    let stamp = |path: &PathBuf| {
+        let about = std::fs::metadata(path).ok()?;
+        Some((about.modified().ok()?, about.len()))
+    };
+    let files = sources::list_files(cx).unwrap_or_default();
+    files.into_iter().map(|path| (path.clone(), stamp(&path))).collect()
+}
+
+/// Runs `work` while a boot server answers machines.
+pub fn run_with_boot_server<T>(
+    cx: &Cx<'_>,
+    fleet: &Fleet,
+    approved: BTreeSet<MachineName>,
+    listen: Option<SocketAddr>,
+    work: impl FnOnce() -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let mut keeper = BootServer::start(
+        cx,
+        fleet,
+        Offer { files: server::locate_boot_directory(cx)?, approved, cluster: None },
+    )?;
+    cx.out.say(&format!("Machines on {} can boot over the network.", keeper.interface.name));
+    keeper.list_missing_files().iter().for_each(|missing| cx.out.say(missing));
+    keeper.serve_page(cx, listen)?;
+    let is_over = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let kept = scope.spawn(|| {
+            let kept = keeper.run_until(
+                cx,
+                || is_over.load(Ordering::Relaxed),
+                |news| cx.out.say_meanwhile(&format_timed_line(news)),
+            );
+            // The work may wait for machines for a long time.
+            kept.inspect_err(|error| cx.out.say_meanwhile(&format!("No more machines can boot: {error}")))
+        });
+        let done = work();
+        is_over.store(true, Ordering::Relaxed);
+        cx.out.say(
+            "The boot server and its page stop now. `nix8s pxe serve` keeps them running, for new machines.",
+        );
+        match kept.join() {
+            Ok(Err(error)) if done.is_ok() => Err(error),
+            Ok(_) | Err(_) => done,
+        }
+    })
+}

@@ -1,0 +1,178 @@
+//! The content of the pages. It is read from the state directory, so it is the same in every process.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use jiff::Timestamp;
+use nix8s_boot::known::Discovers;
+use nix8s_boot::known::Life;
+use nix8s_boot::reports::AcceptedReport;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::MacAddr;
+use nix8s_core::plan::Plan;
+use nix8s_engine::port::Store as _;
+use nix8s_engine::state::overview::Overview;
+
+use crate::context::Cx;
+use crate::context::known_clusters;
+use crate::context::known_clusters::RecordedCluster;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::netboot::reports;
+use crate::netboot::request_log;
+use crate::netboot::request_log::Asked;
+use crate::netboot::server;
+use crate::report::history;
+use crate::report::history::Run;
+use crate::report::html::Page;
+use crate::report::html::Planned;
+use crate::report::html::form;
+use crate::report::html::live;
+use crate::report::html::live::Boots;
+use crate::report::html::live::Home;
+use crate::report::html::live::Reader;
+use crate::serve::site::Site;
+
+/// A cluster's last observation, its runs and its plan.
+struct Seen {
+    overview: Overview,
+    runs: Vec<Run>,
+    plan: Option<Arc<Plan>>,
+}
+
+impl Seen {
+    fn page(&self, cx: &Cx<'_>) -> Page<'_> {
+        let plan = self.plan.as_ref().map(|plan| Planned { steps: &plan.steps, forecast: &[] });
+        Page { overview: &self.overview, runs: &self.runs, plan, is_simulated: cx.global.simulate }
+    }
+}
+
+/// The data about a cluster; `None` if it was not observed yet.
+fn read_cluster(
+    site: &Site,
+    cx: &Cx<'_>,
+    fleet: &Fleet,
+    name: &ClusterName,
+) -> Result<Option<Seen>, CliError> {
+    let cluster = RecordedCluster { name: name.clone(), state: state_dir::open_to_read(cx, name)? };
+    known_clusters::ensure_owned_by_project(cx, Some(fleet), &cluster)?;
+    let Some(overview) = cluster.read_overview()? else { return Ok(None) };
+    let events =
+        cluster.state.events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
+    let runs = if cluster.is_worked_on() {
+        // In a simulation, the time is that of the last observation.
+        let now = if cx.global.simulate { overview.at } else { Timestamp::now() };
+        history::under_way(&events, now)
+    } else {
+        history::runs(&events)
+    };
+    let board = site.board.as_ref().map(|board| board.get()).filter(|board| board.cluster == name.as_str());
+    Ok(Some(Seen { overview, runs, plan: board.and_then(|board| board.plan) }))
+}
+
+/// The start page, with all clusters.
+pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Option<&str>) -> String {
+    let fleet = site.fleet().clone();
+    let (mut clusters, mut unseen, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
+    if site.is_outdated.load(Ordering::Relaxed)
+        || site.board.as_ref().is_some_and(|it| it.get().wrong.is_some())
+    {
+        // Not the errors themselves: they quote the files, and the page needs no login.
+        wrong.push(
+            "The configuration has errors, and the previous one stays in use. `nix8s validate` shows them."
+                .to_owned(),
+        );
+    }
+    for (name, cluster) in &fleet.clusters {
+        match read_cluster(site, cx, &fleet, name) {
+            Ok(Some(seen)) if !seen.overview.machines.is_empty() => {
+                let new =
+                    cluster.machines.keys().filter(|machine| !seen.overview.machines.contains_key(machine));
+                unseen.extend(new.take(live::UNKNOWN_MAX).map(ToString::to_string));
+                clusters.push(seen);
+            }
+            Ok(_) => unseen.push(name.to_string()),
+            Err(error) => wrong.push(format!("{name}: {error}")),
+        }
+    }
+    let mut found = reports::read_reports(cx).unwrap_or_else(|error| {
+        wrong.push(error.to_string());
+        Vec::new()
+    });
+    let boots = list_boots(cx, &fleet, &found).unwrap_or_else(|error| {
+        wrong.push(error.to_string());
+        Vec::new()
+    });
+    found.retain(reports::build_unconfigured_filter(&fleet));
+    let template = |found: &AcceptedReport| reports::match_template(&fleet, found).ok().flatten();
+    let mut machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.keys());
+    let approved = approved.filter(|name| machines.any(|machine| machine.as_str() == *name));
+    let next = match &site.board {
+        Some(_) => "nix8s installs it when it answers, if `policy` allows that.",
+        None => "`nix8s apply` installs it.",
+    };
+    live::home(&Home {
+        reader,
+        notice: approved.map(|name| format!("{name} is now configured. {next}")),
+        clusters: clusters.iter().map(|seen| seen.page(cx)).collect(),
+        unseen,
+        found: found.iter().map(|found| (found, template(found))).collect(),
+        boots,
+        wrong,
+    })
+}
+
+/// The page of one cluster.
+pub fn render_cluster(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, name: &ClusterName) -> String {
+    let fleet = site.fleet().clone();
+    match read_cluster(site, cx, &fleet, name) {
+        Ok(Some(seen)) => live::one(&seen.page(cx), reader),
+        Ok(None) => {
+            let lines = ["It has not been checked yet: `nix8s apply` installs it.".to_owned()];
+            form::problem(name.as_str(), &lines, reader)
+        }
+        Err(error) => form::problem(name.as_str(), &[error.to_string()], reader),
+    }
+}
+
+/// What the server sent to a machine, or why it sent nothing.
+fn describe_answer(asked: Asked) -> String {
+    if asked.got == "nothing" { format!("nothing: {}", asked.why) } else { asked.got }
+}
+
+/// What machines boot: the configured ones, and others that have sent a request.
+fn list_boots(cx: &Cx<'_>, fleet: &Fleet, reports: &[AcceptedReport]) -> Result<Vec<Boots>, CliError> {
+    let mut asked: BTreeMap<MacAddr, _> =
+        request_log::read_requests(cx)?.into_iter().map(|asked| (asked.mac, asked)).collect();
+    let fleet = server::read_known_machines(cx, fleet, &BTreeSet::new())?.with_reports(reports);
+    let mut all = Vec::new();
+    for (mac, known) in &fleet.machines {
+        let last = asked.remove(mac);
+        if last.is_none() && matches!(known.life, Life::LeftAlone(_)) {
+            continue;
+        }
+        let (boots, why) = fleet.boots(*mac, Discovers::Yes);
+        all.push(Boots {
+            name: Some(known.name.to_string()),
+            mac: *mac,
+            boots: server::describe_boot_target(boots).to_owned(),
+            is_own_disk: boots == nix8s_boot::known::Boots::Disk,
+            why,
+            asked: last.map(|asked| (asked.at, describe_answer(asked))),
+        });
+    }
+    let reported: BTreeSet<MacAddr> = reports.iter().map(|found| found.mac).collect();
+    let silent = asked.into_values().filter(|asked| !reported.contains(&asked.mac));
+    all.extend(silent.take(live::UNKNOWN_MAX).map(|asked| Boots {
+        name: None,
+        mac: asked.mac,
+        boots: asked.got.clone(),
+        is_own_disk: false,
+        why: asked.why,
+        asked: Some((asked.at, asked.got)),
+    }));
+    Ok(all)
+}

@@ -1,0 +1,244 @@
+//! Watches the files that a loop depends on: the configuration, and markers in the state directory.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+use std::time::Instant;
+
+use nix8s_core::model::Cluster;
+use nix8s_engine::state::layout;
+use nix8s_engine::wake::Caller;
+use notify::EventKind;
+use notify::RecommendedWatcher;
+use notify::RecursiveMode;
+use notify::Watcher as _;
+
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// Editors and version control write a file in several steps: it is read when there was no change for this long.
+const SETTLE: Duration = Duration::from_millis(300);
+
+/// If there are changes all the time, the files are read after this long.
+const AT_LATEST: Duration = Duration::from_secs(3);
+
+/// What a change means for the loop.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum News {
+    /// A file of the configuration has changed, or a user has requested something: the loop starts again.
+    Configuration,
+    /// A user has created a marker.
+    Marker,
+}
+
+/// Watches until the returned value is dropped. It watches directories instead of files, because editors replace files.
+pub fn watch_config(
+    sources: &[PathBuf],
+    state: &Path,
+    caller: &Caller,
+) -> Result<RecommendedWatcher, CliError> {
+    let (tell, hear) = mpsc::channel();
+    let wake = state.join(layout::WAKE);
+    let mut watcher = notify::recommended_watcher(move |event: Result<notify::Event, notify::Error>| {
+        let Ok(event) = event else { return };
+        if let Some(news) = classify_event(&event, &wake) {
+            // The receiver is gone when the process ends.
+            let _ = tell.send(news);
+        }
+    })
+    .map_err(explain_watch_error)?;
+    for directory in list_config_directories(sources, state).iter().map(PathBuf::as_path).chain([state]) {
+        watcher.watch(directory, RecursiveMode::NonRecursive).map_err(explain_watch_error)?;
+    }
+    let caller = caller.clone();
+    // Ends with the watcher, which holds the sender.
+    thread::spawn(move || {
+        while let Ok(first) = hear.recv() {
+            let (mut all, began) = (vec![first], Instant::now());
+            while began.elapsed() < AT_LATEST
+                && let Ok(more) = hear.recv_timeout(SETTLE)
+            {
+                all.push(more);
+            }
+            if all.contains(&News::Configuration) {
+                caller.reload();
+            } else {
+                caller.inspect();
+            }
+        }
+    });
+    Ok(watcher)
+}
+
+/// Watches the paths that users' reconcilers depend on, until the returned value is dropped. For a path that does not
+/// exist yet, it watches the nearest parent directory that does.
+pub fn watch_paths(
+    directory: &Path,
+    cluster: &Cluster,
+    caller: &Caller,
+) -> Result<Option<RecommendedWatcher>, CliError> {
+    let mut paths: Vec<(PathBuf, String)> = Vec::new();
+    for (name, reconciler) in cluster.bootstrap.reconcilers.iter().filter(|(_, it)| it.enable) {
+        let own = reconciler.watch_paths.iter().map(|path| (directory.join(path), name.clone()));
+        paths.extend(own);
+    }
+    if paths.is_empty() {
+        return Ok(None);
+    }
+    let watched: BTreeSet<PathBuf> = paths.iter().map(|(path, _)| find_existing_directory(path)).collect();
+    let caller = caller.clone();
+    let mut watcher = notify::recommended_watcher(move |event: Result<notify::Event, notify::Error>| {
+        let Ok(event) = event else { return };
+        if matches!(event.kind, EventKind::Access(_)) {
+            return;
+        }
+        let touched = paths.iter().filter(|(path, _)| event.paths.iter().any(|at| at.starts_with(path)));
+        let names: BTreeSet<&str> = touched.map(|(_, name)| name.as_str()).collect();
+        names.into_iter().for_each(|name| caller.touch(name));
+    })
+    .map_err(explain_watch_error)?;
+    for path in watched {
+        watcher.watch(&path, RecursiveMode::Recursive).map_err(explain_watch_error)?;
+    }
+    Ok(Some(watcher))
+}
+
+/// The directory to watch for a path: the path itself, its directory, or the nearest parent that exists. Editors
+/// replace files, but not directories.
+fn find_existing_directory(path: &Path) -> PathBuf {
+    let directory = path.ancestors().find(|above| above.is_dir());
+    directory.map_or_else(|| PathBuf::from("/"), Path::to_owned)
+}
+
+/// Subdirectories of a project that may contain parts of the configuration.
+const PARTS: [&str; 3] = ["nodes", "clusters", "nix8s.d"];
+
+/// The directories that contain files of the configuration, or may contain some later.
+fn list_config_directories(sources: &[PathBuf], state: &Path) -> BTreeSet<PathBuf> {
+    let here = |path: &Path| if path == Path::new("") { PathBuf::from(".") } else { path.to_owned() };
+    let mut directories: BTreeSet<PathBuf> =
+        sources.iter().filter_map(|file| file.parent()).map(here).collect();
+    // The other directories of a configuration may still be empty.
+    for directory in directories.clone() {
+        let adjacent = PARTS.map(|name| directory.join(name));
+        directories.extend(adjacent.into_iter().filter(|path| path.is_dir()));
+        let above = directory.parent().filter(|_| is_part(&directory));
+        directories.extend(above.map(here));
+    }
+    // A flake may read any file below its directory.
+    for flake in sources.iter().filter(|file| file.extension().is_some_and(|end| end == "nix")) {
+        collect_subdirectories(&here(flake.parent().unwrap_or(flake)), state, &mut directories);
+    }
+    directories
+}
+
+fn is_part(directory: &Path) -> bool {
+    directory.file_name().and_then(OsStr::to_str).is_some_and(|name| PARTS.contains(&name))
+}
+
+/// The directories of a project, except hidden ones, links (`result` leads to the Nix store) and state.
+fn collect_subdirectories(directory: &Path, state: &Path, directories: &mut BTreeSet<PathBuf>) {
+    /// Projects have dozens of directories. Changes in further ones take effect with the next change that is noticed.
+    const DIRECTORIES_MAX: usize = 1000;
+    let Ok(entries) = std::fs::read_dir(directory) else { return };
+    for entry in entries.filter_map(Result::ok) {
+        let path = entry.path();
+        let is_directory = entry.file_type().is_ok_and(|kind| kind.is_dir());
+        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+        let holds_state = state.parent().is_some_and(
+            |base| matches!((base.canonicalize(), path.canonicalize()), (Ok(base), Ok(path)) if base == path),
+        );
+        if is_directory && !is_hidden && !holds_state && directories.len() < DIRECTORIES_MAX {
+            directories.insert(path.clone());
+            collect_subdirectories(&path, state, directories);
+        }
+    }
+}
+
+/// The meaning of an event, if it has one: nix8s itself writes many files to its state directory.
+pub fn classify_event(event: &notify::Event, wake: &Path) -> Option<News> {
+    if matches!(event.kind, EventKind::Access(_)) {
+        return None;
+    }
+    let is_configuration = |path: &PathBuf| {
+        let ending = path.extension().and_then(OsStr::to_str);
+        let hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+        matches!(ending, Some("yaml" | "yml" | "nix" | "lock")) && !hidden
+            || ending == Some("json") && !hidden && path.parent() != wake.parent()
+    };
+    // A new directory may already contain its first file, and is watched from then on.
+    let is_made = matches!(event.kind, EventKind::Create(_));
+    if event.paths.iter().any(|path| is_configuration(path) || is_made && is_part(path)) {
+        return Some(News::Configuration);
+    }
+    // The request may be an approval, which a loop reads when it starts.
+    if event.paths.iter().any(|path| path.parent() == wake.parent() && path.ends_with(layout::WAKE_ASKED)) {
+        return Some(News::Configuration);
+    }
+    event.paths.iter().any(|path| path == wake).then_some(News::Marker)
+}
+
+fn explain_watch_error(error: notify::Error) -> CliError {
+    CliError::new(ErrorKind::Computer, "could not watch the configuration and the state directory")
+        .because(error)
+        .hint("Too many watches may be in use (fs.inotify.max_user_watches, fs.inotify.max_user_instances).")
+}
+
+#[cfg(test)]
+mod tests {
+    use notify::event::AccessKind;
+    use notify::event::CreateKind;
+    use notify::event::ModifyKind;
+
+    use super::*;
+
+    fn of(kind: EventKind, path: &str) -> Option<News> {
+        classify_event(&notify::Event::new(kind).add_path(PathBuf::from(path)), Path::new("/state/prod/wake"))
+    }
+
+    #[test]
+    fn only_configuration_files_and_markers_cause_events() {
+        let written = EventKind::Modify(ModifyKind::Any);
+        let made = EventKind::Create(CreateKind::File);
+        assert_eq!(of(written, "/project/nix8s.yaml"), Some(News::Configuration));
+        assert_eq!(of(made, "/project/clusters/prod.json"), Some(News::Configuration));
+        assert_eq!(of(written, "/project/modules/disks.nix"), Some(News::Configuration));
+        assert_eq!(of(written, "/project/flake.lock"), Some(News::Configuration));
+        assert_eq!(of(EventKind::Create(CreateKind::Folder), "/project/nix8s.d"), Some(News::Configuration));
+        assert_eq!(of(EventKind::Access(AccessKind::Any), "/project/nix8s.yaml"), None);
+        assert_eq!(of(written, "/project/.nix8s.yaml.swp"), None);
+        assert_eq!(of(written, "/project/.hidden.yaml"), None);
+        assert_eq!(of(written, "/state/prod/overview.json"), None);
+        assert_eq!(of(written, "/state/prod/events.jsonl"), None);
+        assert_eq!(of(made, "/state/prod/wake"), Some(News::Marker));
+        assert_eq!(of(made, "/state/prod/wake-asked"), Some(News::Configuration));
+    }
+
+    #[test]
+    fn the_directories_of_a_configuration_are_watched() {
+        let of = |names: &[&str]| {
+            list_config_directories(
+                &names.iter().map(PathBuf::from).collect::<Vec<_>>(),
+                Path::new("/state/prod"),
+            )
+        };
+        assert_eq!(of(&["nix8s.yaml"]), BTreeSet::from([PathBuf::from(".")]));
+        let both = BTreeSet::from([PathBuf::from("x"), PathBuf::from("x/nodes")]);
+        assert_eq!(of(&["x/nodes/w.yaml"]), both);
+    }
+
+    #[test]
+    fn all_directories_of_a_flake_are_watched_but_for_state_and_hidden_ones() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["modules/deep", ".git/refs", "state/prod/nodes"] {
+            std::fs::create_dir_all(dir.path().join(name)).unwrap();
+        }
+        let found = list_config_directories(&[dir.path().join("flake.nix")], &dir.path().join("state/prod"));
+        let expected = ["", "modules", "modules/deep"].map(|name| dir.path().join(name));
+        assert_eq!(found, BTreeSet::from(expected.map(|path| path.components().collect())));
+    }
+}
