@@ -65,6 +65,11 @@ in
     # Joining includes copying the datastore; this is less than nix8s allows for a switch (15 minutes). Later
     # releases of NixOS set no limit.
     serviceConfig.TimeoutStartSec = lib.mkOverride 90 "10min";
+    # k3s writes a changed agent token into this file but not into its datastore, and refuses the next start
+    # because the file is newer (pkg/cluster/bootstrap.go). k3s creates a missing file from the current tokens.
+    preStart = lib.mkIf isServer ''
+      rm -f /var/lib/rancher/k3s/server/cred/passwd
+    '';
   };
 
   # Starts k3s when the file is created or changed, and does not affect a running one. `PathExists` would
