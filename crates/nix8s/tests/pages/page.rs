@@ -50,6 +50,11 @@ impl Page {
     /// Runs the page and compares the result with it, or writes it.
     pub fn hold(&self) {
         let done = self.done();
+        // snapbox knows `...` only at the start of a line, and the blocks in numbered steps are indented.
+        let pattern = self.text.replace("\n   ...\n", "\n...\n");
+        if Assert::new().try_eq(None, Data::text(&done), Data::text(pattern)).is_ok() {
+            return;
+        }
         let there = Data::read_from(&self.path, Some(DataFormat::Text));
         Assert::new().action_env(DEFAULT_ACTION_ENV).eq(done, there);
     }
