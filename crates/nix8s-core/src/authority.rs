@@ -32,11 +32,17 @@ impl Trust {
     }
 }
 
+/// What a control plane will trust after it has taken these staged authorities, which are a JSON map of files.
+pub fn read_staged_trust(staged: &str) -> Option<Trust> {
+    Trust::of(serde_json::from_str::<serde_json::Value>(staged).ok()?["ca.crt"].as_str()?)
+}
+
 /// What each machine trusts; `None` if it does not answer or has no Kubernetes.
 pub type Seen = BTreeMap<MachineName, Option<Trust>>;
 
 /// The phase that a rotation should reach.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Goal {
     /// A new authority signs, and the old one is still trusted.
     New,

@@ -9,13 +9,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Deserialize;
-use serde::Serialize;
-
 pub(crate) use about::StepKey;
 pub use cause::Cause;
 pub use cause::ResolvedBy;
 pub use kind::EffectKind;
+use serde::Deserialize;
+use serde::Serialize;
 
 use crate::created::ResourceChange;
 use crate::hardware::Hardware;
@@ -340,9 +339,9 @@ pub enum Effect {
         /// The machine whose member is defragmented.
         machine: MachineName,
     },
-    /// One action of a restore or a recovery. Only [`crate::recovery`] plans these actions.
+    /// One action of a procedure, such as a restore. Only [`crate::procedure_plan`] plans these actions.
     Procedure {
-        /// The control plane that carries out the action.
+        /// The machine that the action concerns.
         machine: MachineName,
         /// The action.
         action: ProcedureAction,

@@ -1,4 +1,5 @@
-//! A restore or a recovery: its actions, and the record that control planes keep of its progress.
+//! The actions of the four procedures (restore, recovery, CA rotation and secret delivery), and the record that control planes keep of
+//! their progress.
 //!
 //! The record is on the machines, so that every computer sees an unfinished procedure, and can finish it.
 
@@ -8,8 +9,11 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::authority::Goal;
 use crate::model::ClusterName;
 use crate::model::MachineName;
+use crate::model::StorePath;
+use crate::secret::Secret;
 
 /// The file on control planes that holds a [`ProcedureRecord`]. `probe.sh` reads this file.
 pub const RECORD_FILE: &str = "/var/lib/nix8s/procedure.json";
@@ -20,18 +24,31 @@ pub const RECORD_FILE: &str = "/var/lib/nix8s/procedure.json";
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProcedureRecord {
-    /// The cluster that the procedure restarts.
+    /// The cluster that the procedure changes.
     pub cluster: ClusterName,
     /// Orders the procedures of a cluster: a later procedure has a higher number.
     pub sequence: i64,
     /// How far the procedure has progressed.
     pub stage: ProcedureStage,
-    /// The backup that is restored; `None` for a recovery.
+    /// The backup, if the procedure is a restore.
     pub backup: Option<BackupSource>,
-    /// The control plane on which the cluster restarts.
+    /// The credentials, if the procedure is a rotation. A record without a backup and without credentials belongs to a recovery.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rotates: Option<Credentials>,
+    /// The control plane on which the cluster restarts, or on which the credentials are replaced first.
     pub on: MachineName,
     /// The control planes that the user has declared lost.
     pub lost: BTreeSet<MachineName>,
+}
+
+/// The credentials that a rotation replaces in a running cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Credentials {
+    /// The certificate authorities (CAs).
+    Authorities(Goal),
+    /// The tokens of k3s.
+    Tokens,
 }
 
 /// The backup of a restore.
@@ -49,13 +66,15 @@ pub struct BackupSource {
 pub enum ProcedureStage {
     /// Control planes may have been stopped or emptied.
     Begun,
-    /// The cluster has restarted on one control plane, and may have accepted writes since.
-    Restarted,
+    /// The step that must not be repeated is done: the cluster has restarted and may have accepted writes, or the new credentials
+    /// may be in use.
+    #[serde(alias = "restarted")]
+    Committed,
     /// Ordinary plans can do the rest.
     Finished,
 }
 
-/// One change that a procedure makes on a control plane.
+/// One change that a procedure makes on a machine. An action names secrets, and never contains their values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcedureAction {
@@ -73,6 +92,44 @@ pub enum ProcedureAction {
     AwaitAddress,
     /// Deletes the Node objects of the machines that have to join again.
     DeleteNodes(BTreeSet<MachineName>),
+    /// Restores the backup into a temporary directory.
+    TestBackup,
+    /// Copies the backup to the machine.
+    SendBackup,
+    /// Writes the backup's keys for encrypted objects, if the machine lacks them.
+    WriteEncryptionKeys,
+    /// Saves the machine's admin kubeconfig in the state directory.
+    FetchKubeconfig,
+    /// Creates the next CAs. k3s stores them in its datastore; the other distributions stage them in a file.
+    StageAuthorities(Goal),
+    /// Copies the staged CAs from this control plane.
+    CopyAuthorities(MachineName),
+    /// Stops k0s, and puts the staged CAs in place.
+    TakeAuthorities,
+    /// Starts k0s, and waits until the API server accepts the kubelet.
+    StartK0s,
+    /// Restarts Kubernetes with new certificates, and waits until the machine trusts the same CAs as this control plane.
+    RenewCertificates(MachineName),
+    /// Gives the kubelet of a kubeadm control plane a new certificate, without restarting etcd.
+    RenewKubelet,
+    /// Runs the cluster's health checks for the machine, which runs this system.
+    CheckHealth(StorePath),
+    /// Makes the CAs known inside the cluster: kubeadm publishes them for joining machines, and k0s restarts its system pods.
+    PublishAuthorities,
+    /// Deletes the file with the staged CAs.
+    DeleteStagedAuthorities,
+    /// Encrypts the k3s datastore with the current server token.
+    ReplaceServerToken,
+    /// Writes the current server token into the file that k3s reads when it starts.
+    WriteServerToken,
+    /// Writes the machine's SSH keys and changed tokens, and verifies a new host key over a new connection.
+    WriteSecrets,
+    /// Restarts k3s if it has started with older tokens, and waits until it works again.
+    ReloadTokens,
+    /// Removes the previous deploy key from the authorized keys.
+    RevokeDeployKey,
+    /// Deletes the previous values of these secrets from the project's secrets file.
+    ForgetSecrets(BTreeSet<Secret>),
 }
 
 impl ProcedureAction {
@@ -81,7 +138,7 @@ impl ProcedureAction {
         match self {
             Self::Record(record) => match record.stage {
                 ProcedureStage::Begun => "begin",
-                ProcedureStage::Restarted => "checkpoint",
+                ProcedureStage::Committed => "checkpoint",
                 ProcedureStage::Finished => "finish",
             },
             Self::StopEtcd => "stop-etcd",
@@ -90,21 +147,54 @@ impl ProcedureAction {
             Self::ResetEtcd => "reset-etcd",
             Self::AwaitAddress => "await-address",
             Self::DeleteNodes(_) => "delete-nodes",
+            Self::TestBackup => "test-backup",
+            Self::SendBackup => "send-backup",
+            Self::WriteEncryptionKeys => "write-encryption-keys",
+            Self::FetchKubeconfig => "fetch-kubeconfig",
+            Self::StageAuthorities(_) => "stage-authorities",
+            Self::CopyAuthorities(_) => "copy-authorities",
+            Self::TakeAuthorities => "take-authorities",
+            Self::StartK0s => "start-k0s",
+            Self::RenewCertificates(_) => "renew-certificates",
+            Self::RenewKubelet => "renew-kubelet",
+            Self::CheckHealth(_) => "check-health",
+            Self::PublishAuthorities => "publish-authorities",
+            Self::DeleteStagedAuthorities => "delete-staged-authorities",
+            Self::ReplaceServerToken => "replace-server-token",
+            Self::WriteServerToken => "write-server-token",
+            Self::WriteSecrets => "write-secrets",
+            Self::ReloadTokens => "reload-tokens",
+            Self::RevokeDeployKey => "revoke-deploy-key",
+            Self::ForgetSecrets(_) => "forget-secrets",
         }
+    }
+
+    /// Whether the machine is no working member of its former cluster after this action.
+    pub fn ends_membership(&self) -> bool {
+        matches!(self, Self::StopEtcd | Self::SetAside | Self::RestoreBackup | Self::ResetEtcd)
     }
 }
 
 impl ProcedureRecord {
-    /// `restore` or `recovery`, for messages.
+    /// The name of the procedure in messages.
     pub fn noun(&self) -> &'static str {
-        if self.backup.is_some() { "restore" } else { "recovery" }
+        match (self.rotates, &self.backup) {
+            (Some(Credentials::Authorities(_)), _) => "CA rotation",
+            (Some(Credentials::Tokens), _) => "token delivery",
+            (None, Some(_)) => "restore",
+            (None, None) => "recovery",
+        }
     }
 
     /// The command line that finishes the procedure.
     pub fn finishing_command(&self) -> String {
-        let command = match &self.backup {
-            Some(backup) => format!("restore {} --from {}", self.cluster, quote_for_shell(&backup.name)),
-            None => format!("recover {}", self.cluster),
+        let cluster = &self.cluster;
+        let command = match (self.rotates, &self.backup) {
+            (Some(Credentials::Authorities(Goal::New)), _) => format!("certs rotate {cluster}"),
+            (Some(Credentials::Authorities(Goal::NewAlone)), _) => format!("certs rotate {cluster} --finish"),
+            (Some(Credentials::Tokens), _) => format!("secrets deliver {cluster}"),
+            (None, Some(backup)) => format!("restore {cluster} --from {}", quote_for_shell(&backup.name)),
+            (None, None) => format!("recover {cluster}"),
         };
         let lost: String = self.lost.iter().map(|name| format!(" --lost {name}")).collect();
         format!("nix8s {command}{lost}")
@@ -138,7 +228,7 @@ mod tests {
 
     fn make_record(sequence: i64, stage: ProcedureStage) -> ProcedureRecord {
         let (cluster, on) = ("prod".parse().unwrap(), "prod-cp1".parse().unwrap());
-        ProcedureRecord { cluster, sequence, stage, backup: None, on, lost: BTreeSet::new() }
+        ProcedureRecord { cluster, sequence, stage, backup: None, rotates: None, on, lost: BTreeSet::new() }
     }
 
     #[test]
@@ -148,10 +238,10 @@ mod tests {
                 records.iter().map(|(sequence, stage)| make_record(*sequence, *stage)).collect();
             find_unfinished(&cluster.parse().unwrap(), &records).map(|found| (found.sequence, found.stage))
         };
-        assert_eq!(find("prod", &[(1, Restarted), (1, Begun)]), Some((1, Restarted)));
+        assert_eq!(find("prod", &[(1, Committed), (1, Begun)]), Some((1, Committed)));
         assert_eq!(find("prod", &[(1, Finished), (1, Begun)]), None);
         assert_eq!(find("prod", &[(1, Finished), (2, Begun)]), Some((2, Begun)));
-        assert_eq!(find("prod", &[(2, Finished), (1, Restarted)]), None);
+        assert_eq!(find("prod", &[(2, Finished), (1, Committed)]), None);
         assert_eq!(find("other", &[(1, Begun)]), None);
     }
 

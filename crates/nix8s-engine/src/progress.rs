@@ -36,6 +36,15 @@ pub enum Progress {
         /// What blocks it, for display.
         why: String,
     },
+    /// A step is still running. This message is repeated every minute.
+    StepRunning {
+        /// When it was reported.
+        at: Timestamp,
+        /// The step.
+        step: Arc<Step>,
+        /// When the step started.
+        since: Timestamp,
+    },
     /// A step succeeded.
     StepDone {
         /// When it ended.

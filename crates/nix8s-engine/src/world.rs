@@ -28,6 +28,7 @@ use crate::port::KubeError;
 use crate::port::Ports;
 use crate::state::created;
 use crate::state::export;
+use crate::supplies::Supplies;
 use crate::wanted::Wanted;
 
 /// How long one request to the API server may take: the server's own limit for requests that do not watch.
@@ -48,6 +49,8 @@ pub struct World {
     pub run: String,
     /// Machines that have left the configuration, as they were last configured: how to reach them.
     pub former: Arc<BTreeMap<MachineName, Arc<Machine>>>,
+    /// The secret inputs of a procedure.
+    pub supplies: Supplies,
     membership: Arc<Mutex<Arc<Membership>>>,
     objects: Arc<Mutex<Arc<Wanted>>>,
 }
@@ -62,7 +65,17 @@ impl World {
         let former = Arc::new(export::former(&*ports.store, &cluster)?);
         let membership = Arc::new(Mutex::new(Arc::new(membership::render(&cluster, None))));
         let objects = Arc::default();
-        Ok(Self { cluster, ports, flake, approval, run, former, membership, objects })
+        Ok(Self {
+            cluster,
+            ports,
+            flake,
+            approval,
+            run,
+            former,
+            supplies: Supplies::default(),
+            membership,
+            objects,
+        })
     }
 
     /// This world, with the addresses of machines that were created since it was made.

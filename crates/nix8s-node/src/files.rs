@@ -13,6 +13,7 @@ use nix8s_core::secret::delivery::AUTHORIZED_KEYS;
 use nix8s_core::secret::delivery::HOST_KEY;
 use nix8s_core::secret::delivery::INSTALLER_KEYS;
 use nix8s_core::secret::delivery::SECRETS;
+use nix8s_core::tool::k3s::SAVED_TOKEN;
 use nix8s_core::tool::nixos_anywhere::IDENTITY_FILE;
 use nix8s_core::tool::on_node;
 use nix8s_core::tool::secrets;
@@ -76,7 +77,10 @@ fn wait_for_watchers(machine: &Machine) {
 
 /// Prints a file.
 pub fn read(machine: &Machine, path: &str) -> Result<(), NodeError> {
-    if !is_managed(path) && !distribution::ROWS.iter().any(|row| row.kubeconfig == path) {
+    if !is_managed(path)
+        && path != SAVED_TOKEN
+        && !distribution::ROWS.iter().any(|row| row.kubeconfig == path)
+    {
         let message = format!("{path:?} is neither below {MANAGED} nor an admin kubeconfig");
         return Err(NodeError::new(ErrorKind::Refused, message));
     }

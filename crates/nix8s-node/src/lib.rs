@@ -28,15 +28,16 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use machine::Machine;
 use nix8s_core::authority::Goal;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::StorePath;
 use nix8s_core::observed::Mark;
+use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::tool::on_node::Expected;
 
 use crate::error::ErrorKind;
 use crate::error::NodeError;
-use machine::Machine;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -254,6 +255,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
             Ok(())
         }
         Verb::Discover => discover::discover(&machine),
+        Verb::Write { path } if path == RECORD_FILE => restore::write_procedure_record(&machine, &stdin()?),
         Verb::Write { path } => files::write(&machine, path, stdin()?.as_bytes()),
         Verb::Read { path } => files::read(&machine, path),
         Verb::Adopt => files::adopt(&machine, &from_stdin::<Mark>("an identity mark")?),

@@ -2,6 +2,8 @@
 //!
 //! Each function works on an open [`Simulation`](crate::Simulation); its world keeps the change.
 
+use std::collections::BTreeMap;
+
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::CORDON_ANNOTATION;
 
@@ -100,8 +102,15 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
         disk.content = Content::Managed("by hand".to_owned());
     }
     host.store.insert(path.clone(), now);
-    host.installed =
-        Some(Installed { running: path.clone(), default: path, once: None, mark: None, procedure: None });
+    host.installed = Some(Installed {
+        running: path.clone(),
+        default: path,
+        once: None,
+        mark: None,
+        procedure: None,
+        secrets: BTreeMap::new(),
+        archive: None,
+    });
     host.os = Running::NixOs;
 }
 

@@ -27,6 +27,7 @@ pub mod random;
 pub mod rehearse;
 pub mod shared;
 pub mod store;
+pub mod supplies;
 pub mod watch;
 pub mod world;
 
@@ -36,16 +37,15 @@ use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::PoisonError;
 
+use check::Violation;
+use clock::SimClock;
+use fault::Faults;
+use journal::Journal;
 use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_engine::port::Ports;
 use nix8s_engine::port::Rng;
 use nix8s_engine::port::Store;
-
-use check::Violation;
-use clock::SimClock;
-use fault::Faults;
-use journal::Journal;
 use random::Random;
 use shared::Death;
 use shared::Shared;

@@ -13,16 +13,23 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::time::Instant;
 
+use mimalloc::MiMalloc;
 use nix8s_sim::explore::Finding;
+use nix8s_sim::explore::Scope;
 use nix8s_sim::explore::Settings;
 use nix8s_sim::explore::Trace;
 use nix8s_sim::explore::shrink;
 use nix8s_sim::explore::shrink::Replay;
 
-const USAGE: &str = "\
-Usage: cargo xtask explore [--seeds N] [--first N] [--minutes M] [--keep-going] [--tries N]
-       cargo xtask explore --seed N [--salt N] [--only 'DECISION; DECISION; ...']
+/// The allocator of the binary, which is faster than that of the C library.
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
 
+const USAGE: &str = "\
+Usage: cargo xtask explore [--procedures] [--seeds N] [--first N] [--minutes M] [--keep-going] [--tries N]
+       cargo xtask explore [--procedures] --seed N [--salt N] [--only 'DECISION; DECISION; ...']
+
+  --procedures   short lives with only restores, recoveries, CA rotations and secret deliveries
   --seeds N      how many seeds [default: 100000]
   --first N      the first of them [default: 0]
   --minutes M    stop after so many minutes
@@ -32,6 +39,7 @@ Usage: cargo xtask explore [--seeds N] [--first N] [--minutes M] [--keep-going] 
 ";
 
 struct Args {
+    settings: Settings,
     seeds: u64,
     first: u64,
     limit: Option<Duration>,
@@ -58,13 +66,14 @@ fn main() -> ExitCode {
     // A panic is a finding: it is reported once, with its seed.
     panic::set_hook(Box::new(|_| {}));
     match args.seed {
-        Some(seed) => replay(seed, args.kept.as_ref()),
+        Some(seed) => replay(seed, args.settings, args.kept.as_ref()),
         None => explore(&args),
     }
 }
 
 fn read(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
     let mut args = Args {
+        settings: Settings::default(),
         seeds: 100_000,
         first: 0,
         limit: None,
@@ -77,6 +86,10 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
         if word == "--help" {
             print!("{USAGE}");
             std::process::exit(0);
+        }
+        if word == "--procedures" {
+            args.settings.scope = Scope::Procedures;
+            continue;
         }
         if word == "--keep-going" {
             args.after_finding = AfterFinding::GoOn;
@@ -105,8 +118,8 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
 }
 
 /// Prints the events of one life.
-fn replay(seed: u64, kept: Option<&Replay>) -> ExitCode {
-    let settings = Settings { trace: Trace::Print, ..Settings::default() };
+fn replay(seed: u64, settings: Settings, kept: Option<&Replay>) -> ExitCode {
+    let settings = Settings { trace: Trace::Print, ..settings };
     let ended = match kept {
         None => shrink::explore(seed, settings),
         Some(kept) => shrink::again(seed, settings, kept),
@@ -171,7 +184,7 @@ impl Hunt<'_> {
             if at >= self.args.seeds || is_late || self.stop.load(Ordering::Relaxed) {
                 return;
             }
-            match shrink::explore(self.args.first.wrapping_add(at), Settings::default()) {
+            match shrink::explore(self.args.first.wrapping_add(at), self.args.settings) {
                 Ok(report) => drop(self.steps.fetch_add(report.steps as u64, Ordering::Relaxed)),
                 Err(finding) => self.tell(&finding),
             }
@@ -189,7 +202,7 @@ impl Hunt<'_> {
             let _voice = self.voice.lock().unwrap_or_else(PoisonError::into_inner);
             println!("FOUND {finding}\n");
         }
-        let shrunk = shrink::shrink(finding, Settings::default(), self.args.tries);
+        let shrunk = shrink::shrink(finding, self.args.settings, self.args.tries);
         let _voice = self.voice.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(shrunk) = shrunk else {
             println!(
@@ -205,13 +218,17 @@ impl Hunt<'_> {
             life.decisions.len(),
             shrunk.tried
         );
-        let settings = Settings { trace: Trace::Print, ..Settings::default() };
+        let settings = Settings { trace: Trace::Print, ..self.args.settings };
         // The reduced life shows the same problem again: that is its purpose.
         if let Err(finding) = shrink::again(seed, settings, life) {
             println!("{}", finding.problem);
         }
         let only = life.decisions.join("; ");
-        println!("replay it with: cargo xtask explore --seed {seed} --salt {} --only '{only}'\n", life.salt);
+        let scope = if settings.scope == Scope::Procedures { " --procedures" } else { "" };
+        println!(
+            "replay it with: cargo xtask explore{scope} --seed {seed} --salt {} --only '{only}'\n",
+            life.salt
+        );
     }
 
     fn tell_progress(&self) {

@@ -11,6 +11,7 @@ use nix8s_core::plan::rule::RuleRow;
 use nix8s_core::plan::rule::take_out;
 use nix8s_sim::explore;
 use nix8s_sim::explore::Problem;
+use nix8s_sim::explore::Scope;
 use nix8s_sim::explore::Settings;
 use nix8s_sim::explore::shrink::Shrunk;
 use nix8s_sim::explore::shrink::again;
@@ -24,6 +25,9 @@ const SEEDS_MAX: u64 = 3000;
 /// from there; the test prints the seed that it found.
 const FIRST_SEEDS: &[(u8, u64)] =
     &[(1, 1545), (2, 19), (4, 13), (6, 87), (7, 53), (14, 18), (16, 30), (18, 129)];
+
+/// The rules that only procedures can break.
+const PROCEDURE_RULES: &[u8] = &[20, 21, 22];
 
 /// How a disabled rule was noticed.
 struct Noticed {
@@ -105,7 +109,8 @@ fn notice(row: &RuleRow, seed: u64) -> Option<String> {
     if seed == u64::MAX {
         return None;
     }
-    let finding = explore::run(seed, Settings::default()).err()?;
+    let scope = if PROCEDURE_RULES.contains(&row.number) { Scope::Procedures } else { Scope::WholeLife };
+    let finding = explore::run(seed, Settings { scope, ..Settings::default() }).err()?;
     match finding.problem {
         Problem::Rule(violation) if violation.rule == format!("r{}", row.number) => {
             let machine = violation.machine.map_or_else(|| "the cluster".to_owned(), |name| name.to_string());

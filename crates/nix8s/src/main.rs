@@ -1,5 +1,6 @@
 //! The nix8s command line.
 
+mod backups;
 mod cli;
 mod commands;
 mod computer;
@@ -11,6 +12,7 @@ mod netboot;
 mod operations;
 mod operator;
 mod output;
+mod procedures;
 #[cfg(test)]
 mod reference;
 mod report;

@@ -258,8 +258,24 @@ pub fn clean(text: &str) -> String {
 }
 
 /// Commands that work on simulated machines with `--simulate`, and on real ones without.
-const BOTH: [&str; 10] =
-    ["apply", "destroy", "discover", "events", "node", "plan", "rehearse", "report", "reset", "status"];
+const BOTH: &[&str] = &[
+    "apply",
+    "destroy",
+    "discover",
+    "events",
+    "node",
+    "plan",
+    "rehearse",
+    "report",
+    "reset",
+    "status",
+    "backup",
+    "certs",
+    "recover",
+    "restore",
+    "secrets deliver",
+    "secrets rotate",
+];
 
 /// Changes the commands in a string for simulated machines: `nix8s apply` becomes `nix8s apply --simulate`.
 fn simulated(text: &str) -> Cow<'_, str> {
@@ -270,8 +286,7 @@ fn simulated(text: &str) -> Cow<'_, str> {
     let mut out = String::with_capacity(text.len() + 32);
     for (at, part) in parts.iter().enumerate() {
         let command = part.strip_prefix("nix8s ").filter(|_| at % 2 == 1 && at + 1 < parts.len());
-        let is_both =
-            command.and_then(|rest| rest.split(' ').next()).is_some_and(|word| BOTH.contains(&word));
+        let is_both = command.is_some_and(|rest| BOTH.iter().any(|words| rest.starts_with(words)));
         let has_flag = part.contains("--simulate")
             || parts.get(at + 1).is_some_and(|next| next.starts_with(" without --simulate"));
         out.push_str(part);

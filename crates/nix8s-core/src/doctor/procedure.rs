@@ -1,4 +1,4 @@
-//! Reports a restore or a recovery that was not finished.
+//! Reports a procedure, such as a restore, that was not finished.
 
 use super::Check;
 use super::Facts;

@@ -16,6 +16,7 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::StorePath;
 use crate::model::Transition;
+use crate::procedure::ProcedureAction;
 
 impl History {
     pub(super) fn failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
@@ -200,6 +201,10 @@ impl History {
                     let history = self.machine(machine);
                     (history.renewed, history.renew) = (Some(at), false);
                 }
+            }
+            Effect::Procedure { machine, action: ProcedureAction::RenewCertificates(_) } => {
+                let history = self.machine(machine);
+                (history.renewed, history.renew) = (Some(at), false);
             }
             Effect::Drain { machine, .. } => self.happens(machine, Transition::Drain, at),
             Effect::Clean { machine, .. } => {

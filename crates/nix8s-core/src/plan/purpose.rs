@@ -90,13 +90,21 @@ sentences! {
     BackupBeforeUpgrade "control planes are upgraded, and the newest backup is older than an hour";
     BackupBeforeRemoval "a control plane is removed, and the newest backup is older than an hour";
 
-    // Restores and recoveries.
+    // Procedures.
     ProgressIsShared "so that any computer can see the procedure and finish it";
     OnlyOneClusterRuns "the old members must not continue as a second cluster";
     ClusterRestartsHere "the cluster restarts on this control plane";
     JoinsRestartedCluster "the machine will join the restarted cluster";
     BackupHasFormerAddress "the backup may have the address of a former machine";
     NodesRegisterAgain "these machines register again when they join";
+    BackupMustWork "no data is replaced before the backup is known to work";
+    BackupHasOtherKeys "the backup is encrypted with the keys of its time";
+    AuthoritiesChange "the certificate authorities change";
+    KubeconfigMustFit "the kubeconfig must match the certificate authorities";
+    RenewalWasInterrupted "the renewal may have been interrupted";
+    TokenChanges "k3s must use the current tokens";
+    SecretsAreDelivered "the machine must have the current secrets";
+    NoLongerNeeded "every machine has the replacement";
 
     // What is on the cluster, and on this computer.
     NodeMetadata { keys: List } "{keys}";

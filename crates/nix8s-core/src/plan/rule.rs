@@ -51,6 +51,12 @@ pub enum Rule {
     VolumeCopies,
     /// 19. A machine is erased, or leaves its cluster to be erased, only if the new system fits its hardware.
     SystemFits,
+    /// 20. A cluster restarts on one control plane only after every other member has been stopped or declared lost.
+    OneCluster,
+    /// 21. etcd data is set aside only after its replacement is known to work.
+    ReplacementWorks,
+    /// 22. A certificate authority, key or token is withdrawn only after every machine has its replacement.
+    TrustIsKept,
 }
 
 /// Where a rule is enforced.
@@ -104,6 +110,9 @@ pub const RULES: &[RuleRow] = rows! {
     17 BlastRadius "few machines at a time" [Plan];
     18 VolumeCopies "volumes keep a copy" [Plan];
     19 SystemFits "the system fits the hardware" [Plan, Executor];
+    20 OneCluster "never two clusters" [Plan];
+    21 ReplacementWorks "data stays until its replacement works" [Plan];
+    22 TrustIsKept "no machine is locked out" [Plan];
 };
 
 impl Rule {
@@ -175,6 +184,6 @@ mod tests {
             assert_eq!(row.rule.row().number, number);
             assert_eq!(row.rule as u8 + 1, number);
         }
-        assert_eq!(RULES.len(), 19);
+        assert_eq!(RULES.len(), 22);
     }
 }

@@ -9,6 +9,7 @@ use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::Role;
+use crate::model::Transition;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
@@ -58,7 +59,14 @@ fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
         return out.wait(Some(name), Reason::DataIsUnknown { name: name.clone() });
     }
     // nix8s never joined it, and it works: it belongs to a cluster that the user created.
-    if probe.kubelet && probe.datastore && view.history.joined.is_none() && !view.history.joining {
+    // A member that missed a recovery also works and has no Node, but its etcd has no quorum.
+    let mut records =
+        cx.seen.machines.values().filter_map(|machine| machine.probe.as_ref()?.procedure.as_ref());
+    let was_member = view.history.transitions.contains_key(&Transition::Join)
+        || records.any(|record| record.lost.contains(name));
+    let has_joined_before = was_member && !probe.sees_quorum();
+    let is_known = view.history.joined.is_some() || view.history.joining || has_joined_before;
+    if probe.kubelet && probe.datastore && !is_known {
         return out.wait(Some(name), Reason::RunsOtherCluster { name: name.clone() });
     }
     // A join whose result is unknown may still be in progress.

@@ -2,6 +2,7 @@
 //! have the new one.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
@@ -110,6 +111,15 @@ impl ClusterSecrets {
     pub fn delivered(&mut self, secret: &Secret) -> Result<(), Unchanged> {
         let value = self.values.get_mut(secret).ok_or(Unchanged::Missing)?;
         value.before.take().map(drop).ok_or(Unchanged::NothingBefore)
+    }
+
+    /// The secrets whose previous value some machines may still have.
+    pub fn list_undelivered(&self) -> BTreeSet<Secret> {
+        self.values
+            .iter()
+            .filter(|(_, value)| value.before.is_some())
+            .map(|(secret, _)| secret.clone())
+            .collect()
     }
 
     /// Marks values that the user has edited since `earlier` as new, because machines do not have them yet.

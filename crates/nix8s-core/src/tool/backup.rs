@@ -1,6 +1,7 @@
 //! `nix8s backup`: runs as a separate program, so that the planning process never contains the content of a
 //! backup. Also the commands for backups on machines.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -9,6 +10,7 @@ use serde::Serialize;
 use super::Command;
 use super::NotUnderstood;
 use super::SHORT;
+use super::Upload;
 use super::json;
 use crate::backup::BackupCheck;
 use crate::backup::LastBackup;
@@ -95,6 +97,19 @@ pub fn print_uid(distribution: Distribution) -> Vec<String> {
 
 /// The file on a machine from which a backup is restored: decrypted, readable only by root.
 pub const ARCHIVE: &str = "/var/lib/nix8s/restore/backup.tar.gz";
+
+/// Copies a decrypted backup to [`ARCHIVE`].
+pub fn send_archive(machine: &Machine, content: Arc<Vec<u8>>) -> Command {
+    Command {
+        upload: Some(Upload { path: ARCHIVE, content }),
+        ..Command::on(machine, ["upload", ARCHIVE], LONG)
+    }
+}
+
+/// Reads the number of keys from the output of [`check`]; `None` if the backup has no keys.
+pub fn count_restored_keys(stdout: &str) -> Option<u64> {
+    serde_json::from_str::<serde_json::Value>(stdout).ok()?["totalKey"].as_u64().filter(|keys| *keys > 0)
+}
 
 /// Restores the cluster on this control plane from [`ARCHIVE`].
 pub fn restore(machine: &Machine, distribution: Distribution) -> Command {

@@ -4,7 +4,6 @@ use super::Command;
 use super::NotUnderstood;
 use super::error_message::ErrorMessage;
 use super::error_message::transient;
-use crate::authority::Trust;
 use crate::model::Machine;
 use crate::model::Role;
 use crate::redacted::Redacted;
@@ -87,27 +86,12 @@ pub fn make_authorities(via: &Machine) -> Command {
     Command::on(via, ["nix8s", "on-node", "k0s-authorities"], super::SHORT)
 }
 
-/// Prints [`NEXT_AUTHORITIES`]; nothing if no rotation has begun.
-pub fn sent_authorities(machine: &Machine) -> Command {
-    Command::on(machine, ["sh", "-c", r#"[ ! -e "$0" ] || cat "$0""#, NEXT_AUTHORITIES], super::SHORT)
-}
-
-/// What a machine trusts once it has these next authorities.
-pub fn trust_in(next: &str) -> Option<Trust> {
-    Trust::of(serde_json::from_str::<serde_json::Value>(next).ok()?["ca.crt"].as_str()?)
-}
-
 /// Stops k0s on a control plane, and puts [`NEXT_AUTHORITIES`] in place.
 pub fn take_authorities(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART)
 }
 
-/// Starts k0s and does not wait for it, which a control plane cannot before the others have started.
-pub fn start(machine: &Machine) -> Command {
-    Command::on(machine, ["systemctl", "start", "--no-block", "k0s.service"], super::SHORT)
-}
-
-/// Waits until k0s has started, and fails if the API server does not accept its kubelet: its Node would still look Ready for a while.
+/// Starts k0s, waits until it has started, and fails if the API server does not accept its kubelet: its Node would still look Ready for a while.
 pub fn logs_in(machine: &Machine) -> Command {
     Command::on(machine, ["sh", "-c", LOGS_IN], super::RESTART)
 }
@@ -115,11 +99,6 @@ pub fn logs_in(machine: &Machine) -> Command {
 /// The script of [`logs_in`].
 pub const LOGS_IN: &str =
     "systemctl start k0s.service && k0s kubectl --kubeconfig=/var/lib/k0s/kubelet.conf auth whoami";
-
-/// Removes [`NEXT_AUTHORITIES`].
-pub fn end_rotation(machine: &Machine) -> Command {
-    Command::on(machine, ["rm", "-f", NEXT_AUTHORITIES], super::SHORT)
-}
 
 /// Known error messages of k0s.
 pub const MESSAGES: &[ErrorMessage] = &[transient(

@@ -109,6 +109,9 @@ fn request(token: &Redacted, more: &str) -> String {
     )
 }
 
+/// The file in which a server saves the token of its datastore, also when that token is replaced (k3s, pkg/server/handlers/token.go).
+pub const SAVED_TOKEN: &str = "/var/lib/rancher/k3s/server/token";
+
 /// The password in a token, without user name and digest of the authority: `K10HASH::server:PASSWORD`.
 pub fn password(token: &Redacted) -> &str {
     let text = token.expose().trim();

@@ -1,6 +1,7 @@
 //! External programs: one file each, which builds the arguments and parses the output. Nothing here runs
 //! anything.
 
+pub mod authority;
 pub mod backup;
 pub mod boot_image;
 pub mod boot_loader;
@@ -19,6 +20,7 @@ pub mod journal;
 pub mod k0s;
 pub mod k3s;
 pub mod kubeadm;
+pub mod kubectl;
 pub mod kustomize;
 pub mod lima;
 pub mod nix;
@@ -84,6 +86,23 @@ pub struct Command {
     pub evaluates: Option<nix::Evaluates>,
     /// Whether it may create another deploy key.
     pub changes_keys: bool,
+    /// The file that is copied to the machine instead of running a program. `argv` then only describes the command.
+    pub upload: Option<Upload>,
+}
+
+/// A large binary file for a machine. The file appears completely or not at all, and only root can read it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Upload {
+    /// The path on the machine.
+    pub path: &'static str,
+    /// The content, which may be secret.
+    pub content: std::sync::Arc<Vec<u8>>,
+}
+
+impl std::fmt::Debug for Upload {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} bytes for {}", self.content.len(), self.path)
+    }
 }
 
 /// The SSH connection that a command uses.
@@ -181,6 +200,7 @@ impl Command {
             instead: None,
             evaluates: None,
             changes_keys: false,
+            upload: None,
         }
     }
 

@@ -12,8 +12,10 @@ use nix8s_core::model::Backup;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::Transition;
-use nix8s_core::restore::NoWayBack;
-use nix8s_core::restore::way_back;
+use nix8s_core::plan::Plan;
+use nix8s_core::plan::Step;
+use nix8s_core::procedure_plan::Refusal;
+use nix8s_core::procedure_plan::plan_way_back;
 
 use crate::world::*;
 
@@ -87,7 +89,9 @@ fn no_backup_is_made_in_the_middle_of_an_upgrade() {
 #[test]
 fn machines_go_back_to_an_earlier_release_before_their_cluster_is_restored() {
     let mut world = ready(K3s, &["cp1", "cp2", "w1"]);
-    let back = |world: &World| way_back(&world.cluster, &world.seen, &name("cp1"));
+    let back = |world: &World| plan_way_back(&world.cluster, &world.seen, &name("cp1"));
+    let empty = Plan { waits: Vec::new(), ..world.plan() };
+    let show = |steps: &[Step]| show(&Plan { steps: steps.to_vec(), ..empty.clone() });
     // Nothing is later than configured.
     let none = back(&world).unwrap();
     assert!(none.prepare.is_empty() && none.switch.is_empty());
@@ -101,7 +105,7 @@ fn machines_go_back_to_an_earlier_release_before_their_cluster_is_restored() {
     world.probe("w1").running = Some(earlier);
     assert!(!show(&back(&world).unwrap().switch).contains("w1"));
     world.silence("cp2");
-    assert_eq!(back(&world), Err(NoWayBack::Silent(name("cp2"))));
+    assert_eq!(back(&world), Err(Refusal::WouldStayNewer(name("cp2"))));
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod objects;
 mod recovery;
 mod removals;
 mod replacements;
+mod rotation;
 mod rules;
 mod scripts;
 mod table;

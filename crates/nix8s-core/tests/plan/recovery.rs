@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use insta::assert_snapshot;
+use nix8s_core::backup::Manifest;
 use nix8s_core::effect::Effect;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::plan::Plan;
+use nix8s_core::plan::rule::Rule;
 use nix8s_core::procedure::*;
-use nix8s_core::recovery::*;
+use nix8s_core::procedure_plan::*;
 use nix8s_core::tool::etcd_wal::LogEnd;
 
 use crate::world::*;
@@ -24,30 +26,54 @@ fn stopped_cluster() -> World {
     world
 }
 
-fn take_survey(world: &mut World, lost: &[&str]) -> Survey {
+pub fn take_survey(world: &mut World, lost: &[&str]) -> Survey {
     let present = CONTROL_PLANES.into_iter().filter(|machine| !lost.contains(machine)).map(|machine| {
         let probe = world.probe(machine).clone();
         let log_end =
             probe.datastore.then_some(LogEnd { term: 2, index: if machine == "cp2" { 20 } else { 10 } });
-        Present { machine: Arc::clone(&world.cluster.machines[&name(machine)]), probe, log_end }
+        Present { log_end, ..Present::new(Arc::clone(&world.cluster.machines[&name(machine)]), probe) }
     });
-    Survey { at: now(), present: present.collect(), lost: lost.iter().copied().map(name).collect() }
+    Survey {
+        at: now(),
+        control_planes: present.collect(),
+        lost: lost.iter().copied().map(name).collect(),
+        ..Survey::default()
+    }
 }
 
-fn recover(world: &mut World, lost: &[&str], chosen: Option<&str>) -> Result<Recovery, RecoveryRefusal> {
+fn recover(world: &mut World, lost: &[&str], chosen: Option<&str>) -> Result<ProcedurePlan, Refusal> {
     let survey = take_survey(world, lost);
     plan_recovery(&world.cluster, &survey, chosen.map(name).as_ref())
 }
 
-fn restore(world: &mut World, made_at: &str) -> Restore {
+fn restore(world: &mut World, made_at: &str) -> ProcedurePlan {
     let survey = take_survey(world, &[]);
-    let backup = BackupSource { name: "backup.age".to_owned(), at: made_at.parse().unwrap() };
-    let request = RestoreRequest { backup, chosen: None, switches: Vec::new() };
-    plan_restore(&world.cluster, &survey, &world.seen.history, request)
+    let manifest = &Manifest {
+        version: 1,
+        cluster: world.cluster.name.clone(),
+        uid: None,
+        distribution: K3s,
+        kubernetes: world.cluster.version.clone(),
+        etcd: None,
+        at: made_at.parse().unwrap(),
+        machine: name("cp1"),
+    };
+    let request = RestoreRequest {
+        name: "backup.age",
+        manifest,
+        is_of_another_cluster: false,
+        has_keys: false,
+        token: BackupToken::Current,
+        chosen: None,
+        way_back: WayBack::default(),
+    };
+    let restore = plan_restore(&world.cluster, &survey, &world.seen.history, request).unwrap();
+    assert_eq!(check_procedure(&world.cluster, &survey, &restore.plan), []);
+    restore
 }
 
 /// The ids of the steps, with a semicolon where a step waits for all steps before it.
-fn list_steps(plan: &Plan) -> String {
+pub fn list_steps(plan: &Plan) -> String {
     let groups = plan.steps.chunk_by(|a, b| a.after == b.after);
     let ids = groups.map(|group| {
         group.iter().map(|step| step.id.replace("procedure:", "")).collect::<Vec<_>>().join(" ")
@@ -80,16 +106,16 @@ fn a_recovery_keeps_the_data_of_the_others_until_the_newest_member_has_restarted
 fn a_recovery_is_refused_while_a_quorum_exists_or_without_data() {
     let mut world = stopped_cluster();
     world.probe("cp1").datastore = false;
-    assert_eq!(recover(&mut world, &[], Some("cp1")).unwrap_err(), RecoveryRefusal::NoData(name("cp1")));
+    assert_eq!(recover(&mut world, &[], Some("cp1")).unwrap_err(), Refusal::NoData(name("cp1")));
     give_quorum(&mut world, "cp3", &CONTROL_PLANES);
-    assert_eq!(recover(&mut world, &[], None).unwrap_err(), RecoveryRefusal::HasQuorum(name("cp3")));
+    assert_eq!(recover(&mut world, &[], None).unwrap_err(), Refusal::HasQuorum(name("cp3")));
 }
 
 #[test]
 fn an_interrupted_recovery_continues_with_its_own_quorum() {
     let mut world = stopped_cluster();
-    let record = recover(&mut world, &["cp3"], None).unwrap().record;
-    write_record(&mut world, &["cp1", "cp2"], record.at_stage(ProcedureStage::Restarted));
+    let record = recover(&mut world, &["cp3"], None).unwrap().record.unwrap();
+    write_record(&mut world, &["cp1", "cp2"], record.at_stage(ProcedureStage::Committed));
     give_quorum(&mut world, "cp2", &["cp2"]);
     assert_snapshot!(list_steps(&recover(&mut world, &["cp3"], None).unwrap().plan), @"set-aside:cp1; delete-nodes:cp2; finish:cp1 finish:cp2");
 }
@@ -97,11 +123,11 @@ fn an_interrupted_recovery_continues_with_its_own_quorum() {
 #[test]
 fn the_user_chooses_if_the_old_members_have_formed_a_quorum_meanwhile() {
     let mut world = stopped_cluster();
-    let record = recover(&mut world, &["cp3"], None).unwrap().record;
+    let record = recover(&mut world, &["cp3"], None).unwrap().record.unwrap();
     write_record(&mut world, &["cp1", "cp2"], record);
     give_quorum(&mut world, "cp2", &["cp2"]);
     give_quorum(&mut world, "cp1", &["cp1", "cp3"]);
-    let diverged = RecoveryRefusal::Diverged { first: name("cp2"), other: name("cp1") };
+    let diverged = Refusal::Diverged { first: name("cp2"), other: name("cp1") };
     assert_eq!(recover(&mut world, &[], None).unwrap_err(), diverged);
     let steps = list_steps(&recover(&mut world, &[], Some("cp1")).unwrap().plan);
     assert!(steps.contains("stop-etcd:cp2 stop-etcd:cp3; reset-etcd:cp1"), "{steps}");
@@ -110,10 +136,10 @@ fn the_user_chooses_if_the_old_members_have_formed_a_quorum_meanwhile() {
 #[test]
 fn an_unfinished_procedure_is_cancelled_if_the_original_cluster_works() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
-    let record = restore(&mut world, "2025-12-01T00:00:00Z").record;
+    let record = restore(&mut world, "2025-12-01T00:00:00Z").record.unwrap();
     write_record(&mut world, &["cp1"], record);
     let recovery = recover(&mut world, &[], None).unwrap();
-    assert!(recovery.cancels);
+    assert!(recovery.is_cancellation());
     assert_snapshot!(list_steps(&recovery.plan), @"finish:cp1 finish:cp2 finish:cp3");
 }
 
@@ -121,19 +147,23 @@ fn an_unfinished_procedure_is_cancelled_if_the_original_cluster_works() {
 fn an_interrupted_restore_does_not_restore_the_same_backup_twice() {
     let mut world = stopped_cluster();
     let first = restore(&mut world, "2025-12-01T00:00:00Z");
-    assert_snapshot!(list_steps(&first.plan), @"begin:cp1 begin:cp2 begin:cp3; set-aside:cp2 set-aside:cp3; restore-backup:cp1; checkpoint:cp1 checkpoint:cp2 checkpoint:cp3; await-address:cp1; delete-nodes:cp1");
-    write_record(&mut world, &CONTROL_PLANES, first.record.at_stage(ProcedureStage::Restarted));
+    assert_snapshot!(list_steps(&first.plan), @"test-backup:cp1; send-backup:cp1; begin:cp1 begin:cp2 begin:cp3; set-aside:cp2 set-aside:cp3; restore-backup:cp1; checkpoint:cp1 checkpoint:cp2 checkpoint:cp3; await-address:cp1; delete-nodes:cp1; fetch-kubeconfig:cp1");
+    write_record(
+        &mut world,
+        &CONTROL_PLANES,
+        first.record.as_ref().unwrap().at_stage(ProcedureStage::Committed),
+    );
     for machine in ["cp2", "cp3"] {
         (world.probe(machine).datastore, world.probe(machine).distribution_state) = (false, false);
     }
-    assert_snapshot!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan), @"reset-etcd:cp1; await-address:cp1; delete-nodes:cp1");
+    assert_snapshot!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan), @"reset-etcd:cp1; await-address:cp1; delete-nodes:cp1; fetch-kubeconfig:cp1");
     give_quorum(&mut world, "cp1", &["cp1"]);
-    assert_snapshot!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan), @"await-address:cp1; delete-nodes:cp1");
-    assert!(matches!(recover(&mut world, &[], None), Err(RecoveryRefusal::RestoreIsUnfinished(_))));
+    assert_snapshot!(list_steps(&restore(&mut world, "2025-12-01T00:00:00Z").plan), @"await-address:cp1; delete-nodes:cp1; fetch-kubeconfig:cp1");
+    assert!(matches!(recover(&mut world, &[], None), Err(Refusal::Unfinished(_))));
 
     let other = restore(&mut world, "2025-12-02T00:00:00Z");
     assert!(
-        other.record.sequence > first.record.sequence
+        other.record.unwrap().sequence > first.record.unwrap().sequence
             && list_steps(&other.plan).contains("restore-backup:cp1")
     );
     world.probe("cp1").datastore = false;
@@ -146,20 +176,51 @@ fn an_approval_does_not_cover_a_plan_with_other_changes() {
     let approved = recover(&mut world, &[], None).unwrap().plan;
     let mut later = take_survey(&mut world, &[]);
     later.at += jiff::SignedDuration::from_mins(5);
-    assert!(have_same_changes(&approved, &plan_recovery(&world.cluster, &later, None).unwrap().plan));
-    later.present[0].log_end = Some(LogEnd { term: 3, index: 21 });
-    assert!(!have_same_changes(&approved, &plan_recovery(&world.cluster, &later, None).unwrap().plan));
+    assert!(is_covered_by(&plan_recovery(&world.cluster, &later, None).unwrap().plan, &approved));
+    later.control_planes[0].log_end = Some(LogEnd { term: 3, index: 21 });
+    assert!(!is_covered_by(&plan_recovery(&world.cluster, &later, None).unwrap().plan, &approved));
 }
 
 #[test]
 fn an_unfinished_procedure_blocks_every_other_step() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
     world.evaluate("b");
-    let record = restore(&mut world, "2025-12-01T00:00:00Z").record;
+    let record = restore(&mut world, "2025-12-01T00:00:00Z").record.unwrap();
     write_record(&mut world, &["cp3"], record.clone());
     let plan = world.plan();
     assert_eq!(plan.steps, []);
     assert_snapshot!(plan.waits[0].text, @"a restore of prod is unfinished. If no other nix8s is working on it, finish it with `nix8s restore prod --from backup.age`");
     write_record(&mut world, &["cp1"], record.at_stage(ProcedureStage::Finished));
     assert_ne!(world.plan().steps, []);
+}
+
+/// The rules that a plan breaks if this step does not wait for any other step.
+pub fn find_broken_rules(world: &World, survey: &Survey, plan: &Plan, id: &str) -> BTreeSet<Rule> {
+    let mut plan = plan.clone();
+    plan.steps.iter_mut().find(|step| step.id.ends_with(id)).unwrap().after.clear();
+    check_procedure(&world.cluster, survey, &plan).into_iter().map(|violation| violation.rule).collect()
+}
+
+#[test]
+fn rule_20_a_cluster_restarts_only_after_all_other_members_are_stopped_or_lost() {
+    let mut world = stopped_cluster();
+    let (plan, mut survey) =
+        (recover(&mut world, &["cp3"], None).unwrap().plan, take_survey(&mut world, &["cp3"]));
+    assert_eq!(find_broken_rules(&world, &survey, &plan, "reset-etcd:cp2"), [Rule::OneCluster].into());
+    survey.lost.clear();
+    survey.unavailable.insert(name("cp3"), "no answer".to_owned());
+    assert!(matches!(plan_recovery(&world.cluster, &survey, None), Err(Refusal::MayStillRun { .. })));
+    assert_eq!(check_procedure(&world.cluster, &survey, &plan)[0].rule, Rule::OneCluster);
+}
+
+#[test]
+fn rule_21_data_is_set_aside_only_after_its_replacement_has_worked() {
+    let mut world = stopped_cluster();
+    let survey = take_survey(&mut world, &[]);
+    for procedure in [recover(&mut world, &[], None).unwrap(), restore(&mut world, "2025-12-01T00:00:00Z")] {
+        assert_eq!(
+            find_broken_rules(&world, &survey, &procedure.plan, "set-aside:cp3"),
+            [Rule::ReplacementWorks].into()
+        );
+    }
 }

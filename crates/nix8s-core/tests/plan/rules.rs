@@ -81,7 +81,7 @@ const FIVE: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 
 #[test]
 fn every_rule_for_plans_has_a_test() {
-    let attacked = [1, 2, 3, 4, 5, 6, 7, 8, 9, 14, 16, 17, 18, 19];
+    let attacked = [1, 2, 3, 4, 5, 6, 7, 8, 9, 14, 16, 17, 18, 19, 20, 21, 22];
     let held: Vec<u8> =
         RULES.iter().filter(|r| r.held.contains(&EnforcedBy::Plan)).map(|r| r.number).collect();
     assert_eq!(held, attacked);

@@ -147,15 +147,17 @@ pub struct Exclusive {
 }
 
 impl Exclusive {
-    /// Waits until no run on another computer changes the cluster. `waits` hears of the host of such a run, once.
+    /// Waits until no run on another computer changes the cluster.
     ///
     /// # Errors
     /// When the state directory cannot be read or written.
-    pub async fn wait(world: World, hear: &mut dyn Observer, waits: impl Fn(&str)) -> io::Result<Self> {
+    pub async fn wait(world: World, hear: &mut dyn Observer) -> io::Result<Self> {
         let (mut claim, mut has_reported) = (Claim::default(), false);
         while let LeaseState::HeldBy(host) = claim.take(&world, true, hear).await? {
             if !std::mem::replace(&mut has_reported, true) {
-                waits(&host);
+                let text =
+                    format!("nix8s on {host} is changing {}: waiting for it to finish", world.cluster.name);
+                hear.hear(&Progress::Warning { text });
             }
             world.sleep(POLL).await;
         }

@@ -12,11 +12,11 @@ use super::failure::run;
 use super::failure::transient;
 use crate::world::World;
 
-/// Gives a kubelet a new certificate, made by the first control plane that can: the machine itself if it is one, because
-/// the others may have the same problem.
+/// Gives a kubelet a new certificate from the first control plane that can sign it. A control plane always signs for itself: the
+/// certificate comes with the signer's `ca.crt`, which during a CA rotation may not match this machine's `ca.key`.
 pub async fn renew_certificate(world: &World, machine: &Machine) -> Result<(), Failure> {
     let own = (machine.role == Role::ControlPlane).then_some(machine);
-    let others = world.cluster.managed_control_planes().filter(|other| other.name != machine.name);
+    let others = world.cluster.managed_control_planes().filter(|_| own.is_none());
     let mut failure = transient("no control plane can make a certificate for its kubelet");
     for via in own.into_iter().chain(others) {
         let doing = format!("making a certificate for its kubelet on {}", via.name);

@@ -15,6 +15,7 @@ mod objects;
 mod platform;
 mod pods;
 mod procedure;
+mod running;
 mod schedule;
 mod script;
 mod system;
@@ -25,9 +26,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use blocked::ObstacleReporter;
+pub use cluster::fetched_kubeconfig;
 use futures_util::FutureExt;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+pub use gates::Answer;
+pub use gates::HealthCheck;
+pub use gates::ask as ask_gates;
 use jiff::Timestamp;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Effect;
@@ -37,6 +43,10 @@ use nix8s_core::model::Action;
 use nix8s_core::model::OnFailure;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
+pub use pods::NotPaused;
+pub use pods::pause;
+use running::RunningSteps;
+use schedule::Schedule;
 
 use crate::progress::Observer;
 use crate::progress::Progress;
@@ -44,14 +54,6 @@ use crate::state::journal::Journal;
 use crate::stop::Level;
 use crate::stop::Stop;
 use crate::world::World;
-use blocked::ObstacleReporter;
-pub use cluster::fetched_kubeconfig;
-pub use gates::Answer;
-pub use gates::HealthCheck;
-pub use gates::ask as ask_gates;
-pub use pods::NotPaused;
-pub use pods::pause;
-use schedule::Schedule;
 
 /// The result of one step: a note for display, or a failure.
 pub type StepResult = Result<Option<String>, Failure>;
@@ -105,6 +107,7 @@ pub async fn execute(
     let mut running = FuturesUnordered::new();
     let (says, mut reported) = blocked::channel();
     let closes = world.ports.clock.now() + limits.window;
+    let mut watched = RunningSteps::default();
     loop {
         let mut level = stop.level();
         if world.ports.clock.now() >= closes {
@@ -113,12 +116,14 @@ pub async fn execute(
         let is_late = world.ports.clock.now() >= limits.deadline;
         if level == Level::Go && !is_late {
             let begun = begin(world, journal, &mut schedule, limits.covered, hear, &mut carried)?;
+            watched.add(&begun, world.ports.clock.now());
             running
                 .extend(begun.into_iter().map(|(index, step)| carry_out(world, index, step, says.clone())));
         }
         if running.is_empty() {
             break;
         }
+        let Some(pause) = watched.report_and_schedule(world.ports.clock.now(), level, hear) else { break };
         let next_level = if level == Level::Go { Level::AfterRunning } else { Level::Now };
         let mut ended = Vec::new();
         tokio::select! {
@@ -132,6 +137,7 @@ pub async fn execute(
                 hear.hear(&Progress::StepHeld { at, step, why });
                 continue;
             }
+            () = world.sleep(pause) => continue,
         }
         if level == Level::Now {
             break;
@@ -140,6 +146,7 @@ pub async fn execute(
         while let Some(Some(end)) = running.next().now_or_never() {
             ended.push(end);
         }
+        ended.iter().for_each(|end| watched.remove(end.index));
         end(world, journal, &mut schedule, ended, hear, &mut carried)?;
     }
     let why = match stop.level() {
@@ -330,7 +337,7 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::BackUp { via } => cluster::back_up(world, via).await,
         Effect::CheckBackup => cluster::check_backup(world).await,
         Effect::Defragment { machine } => system::defragment(world, machine).await,
-        Effect::Procedure { machine, action } => procedure::run_action(world, machine, action).await,
+        Effect::Procedure { machine, action } => procedure::run_action(world, machine, action, hold).await,
         Effect::RunScript { script, machine, digest, .. } => {
             script::run(world, script, machine.as_ref(), digest).await
         }

@@ -15,6 +15,7 @@ use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::observed::EtcdMember;
+use nix8s_core::observed::Probe;
 use nix8s_core::observed::is_needed;
 use nix8s_core::observed::votes;
 use nix8s_core::redacted::Redacted;
@@ -190,12 +191,17 @@ pub async fn restart(world: &World, name: &MachineName, voted: bool, renew: bool
     let probe = on_node::probed(&asked.stdout).map_err(|e| transient(e.to_string()))?;
     if probe.datastore
         && !probe.sqlite
-        && let Some(why) = why_not(world, name, voted, probe.etcd).await
+        && let Some(why) = why_not(world, name, voted, probe.etcd.clone()).await
     {
         // A node that was not Ready may have recovered; expired certificates have not.
         let why = format!("not restarted: {why}");
         return if renew { Err(transient(why)) } else { Ok(Some(why)) };
     }
+    restart_kubernetes(world, machine, &probe, renew).await
+}
+
+/// Restarts Kubernetes on a machine whose vote in etcd is not needed.
+pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe, renew: bool) -> StepResult {
     let is_expired = probe.kubelet_end.is_some_and(|end| end <= world.ports.clock.now());
     let command = match world.cluster.distribution {
         Distribution::K3s if renew => k3s::renew(machine),
@@ -294,7 +300,7 @@ async fn why_not(
 }
 
 /// The member list from the first other control plane that knows it.
-async fn members_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
+pub async fn members_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
     let others = world.cluster.managed_control_planes().filter(|machine| machine.name != *name);
     let asked: FuturesUnordered<_> = others.map(|machine| inspect(world, &machine.name)).collect();
     pin!(asked.filter_map(async |seen| seen.probe?.etcd)).next().await

@@ -2,10 +2,10 @@
 
 pub(crate) mod build_platforms;
 mod changes;
-pub mod control_planes;
 pub(crate) mod machine;
 mod objects;
 pub(crate) mod platform;
+pub mod survey;
 #[cfg(test)]
 mod tests;
 

@@ -4,6 +4,8 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
+use nix8s_core::tool::ssh::Why;
+use nix8s_core::tool::ssh::denied_advice;
 
 /// Runs commands.
 #[async_trait]
@@ -73,4 +75,21 @@ pub enum ExecError {
         /// The program.
         program: String,
     },
+}
+
+impl ExecError {
+    /// The error, followed by advice.
+    pub fn describe_with_advice(&self) -> String {
+        let advice = match self {
+            Self::Refused => Why::Refused.advice(),
+            Self::TimedOut => Why::TimedOut.advice(),
+            Self::NoAddress => Why::NoAddress.advice(),
+            Self::WrongKey { .. } => Why::WrongKey.advice(),
+            Self::UnknownKey { .. } => Why::UnknownKey.advice(),
+            Self::NotConnected { .. } | Self::Lost => Why::Closed.advice(),
+            Self::Denied { reported } => denied_advice(reported),
+            Self::Missing { .. } => "`nix8s doctor` lists what is needed",
+        };
+        format!("{self}: {advice}")
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::PoisonError;
 
@@ -21,16 +22,22 @@ use crate::port::Exec;
 use crate::port::ExecError;
 
 /// The additional credentials that a run was given.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct LoginCredentials {
+    /// Compares an unknown host key with the project's secrets, so that a computer without state trusts the cluster's machines.
+    pub accept_host_key: Option<AcceptHostKey>,
     /// The command that prints the keys to log in with ([`secrets::logins`]).
     pub keys: Option<Command>,
     /// The password for sudo, if sudo needs one.
     pub password: Option<Redacted>,
 }
 
+/// Adds a machine's host key to `known_hosts` if nix8s has generated the key with this fingerprint for that machine, and returns
+/// whether it did so. The function may block.
+pub type AcceptHostKey = Arc<dyn Fn(&MachineName, &str) -> bool + Send + Sync>;
+
 /// The additional credentials, in use.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Login {
     given: LoginCredentials,
     agent: tokio::sync::Mutex<DeployKey>,
@@ -74,6 +81,13 @@ impl Login {
             DeployKey::Agent(agent) => Some(agent.socket().display().to_string()),
             DeployKey::Unasked | DeployKey::Nothing(_) => None,
         }
+    }
+
+    /// Whether the host key with this fingerprint was generated for the machine, and is accepted from now on.
+    pub async fn accept_generated_key(&self, name: &MachineName, fingerprint: &str) -> bool {
+        let Some(accept) = self.given.accept_host_key.clone() else { return false };
+        let (name, fingerprint) = (name.clone(), fingerprint.to_owned());
+        tokio::task::spawn_blocking(move || accept(&name, &fingerprint)).await.unwrap_or(false)
     }
 
     /// Why the deploy key cannot be used, if there is a problem.

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
 use nix8s_core::model::Sudo;
@@ -20,6 +19,7 @@ use nix8s_core::tool::Connection;
 use nix8s_core::tool::Host;
 use nix8s_core::tool::KNOWN_HOSTS;
 use nix8s_core::tool::Output;
+use nix8s_core::tool::Upload;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::ssh::SUDO_ASKS;
 use nix8s_core::tool::ssh::SUDO_REFUSES;
@@ -116,6 +116,7 @@ impl Machines {
             Err(error) => return Some(Err(error)),
         };
         let (mut is_put, mut is_tried, link) = (false, false, self.connections.link(name));
+        let mut is_key_compared = ssh.host_key.is_some();
         loop {
             let remote = remote::remote(command, program, ssh.sudo, password);
             let outcome = self.connected(&target, command, &remote, &mut stop).await?;
@@ -127,6 +128,12 @@ impl Machines {
                 // Tries the other way to log in, which becomes the first one if it works.
                 is_tried = true;
                 link.is_theirs.fetch_xor(true, Ordering::Relaxed);
+                continue;
+            }
+            if let Err(ExecError::UnknownKey { fingerprint } | ExecError::WrongKey { fingerprint }) = &outcome
+                && !std::mem::replace(&mut is_key_compared, true)
+                && self.login.accept_generated_key(name, fingerprint).await
+            {
                 continue;
             }
             let lacks = outcome.as_ref().ok().filter(|_| command.is_own()).and_then(remote::lacks);
@@ -225,18 +232,10 @@ impl Machines {
         })
     }
 
-    /// Writes a file on a machine atomically, readable by root only. The SHA-256 of the content is `digest`.
-    ///
-    /// # Errors
-    /// When it is unknown whether the file was written.
-    pub async fn send(
-        &self,
-        machine: &Machine,
-        content: &[u8],
-        digest: &str,
-        path: &str,
-    ) -> Result<Output, ExecError> {
-        let Machine { name, ssh, .. } = machine;
+    /// Writes a file on a machine atomically, readable by root only.
+    async fn upload(&self, name: &MachineName, ssh: &Ssh, upload: &Upload) -> Result<Output, ExecError> {
+        let Upload { path, content } = upload;
+        let digest = &nix8s_core::digest::sha256(content);
         let host = ssh.host.as_deref().ok_or(ExecError::NoAddress)?;
         let target = Target { name, ssh, host };
         let Remote { line, input } =
@@ -352,7 +351,14 @@ impl Exec for Machines {
                 }
                 Err(error) => Some(Ok(cannot("read the host keys that it knows", &error))),
             },
-            Host::Machine { name, ssh } => self.on_machine(command, name, ssh, stop).await,
+            Host::Machine { name, ssh } => match &command.upload {
+                // Both arms can be dropped: the machine discards an incomplete file.
+                Some(upload) => tokio::select! {
+                    outcome = self.upload(name, ssh, upload) => Some(outcome),
+                    () = stop => None,
+                },
+                None => self.on_machine(command, name, ssh, stop).await,
+            },
         }
     }
 }

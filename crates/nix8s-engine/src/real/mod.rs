@@ -24,21 +24,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+pub use group::end_running_programs;
+pub use host_key::NotAccepted;
 use jiff::Timestamp;
+pub use kube::Api;
+pub use kube::check as check_kubeconfig;
+pub(crate) use kube::failure;
+pub use login::AcceptHostKey;
+pub use login::LoginCredentials;
+pub use machines::Machines;
+pub use process::Processes;
+pub use ssh_options::Ways;
 
 use crate::port::Clock;
 use crate::port::Ports;
 use crate::port::Rng;
 use crate::port::Store;
-pub use group::end_running_programs;
-pub use host_key::NotAccepted;
-pub use kube::Api;
-pub use kube::check as check_kubeconfig;
-pub(crate) use kube::failure;
-pub use login::LoginCredentials;
-pub use machines::Machines;
-pub use process::Processes;
-pub use ssh_options::Ways;
 
 /// The ports to the real world. Commands on this computer run in `directory` (nix8s itself with `reported` in its
 /// environment), and accepted host keys are in the state directory `state`. The API server is asked with the kubeconfig

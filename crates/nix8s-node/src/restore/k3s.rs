@@ -35,9 +35,10 @@ pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), NodeError
     let server = machine.at("/var/lib/rancher/k3s/server");
     keep(machine, &IDENTITY.map(|name| server.join(name)))?;
     // The data is encrypted with the token of that time. `nix8s restore` delivers the current one afterwards.
-    let token = fs::read_to_string(directory.at(archive::FILES).join(SERVER_TOKEN.trim_start_matches('/')));
+    let token =
+        fs::read_to_string(directory.at(archive::FILES).join(k3s::SAVED_TOKEN.trim_start_matches('/')));
     let token = Redacted::new(token.map_err(cannot)?);
-    machine.write(SERVER_TOKEN, token.expose().as_bytes()).map_err(cannot)?;
+    machine.write(k3s::SAVED_TOKEN, token.expose().as_bytes()).map_err(cannot)?;
     machine.write(TOKEN, k3s::password(&token).as_bytes()).map_err(cannot)?;
     reset(machine, Some(&snapshot))
 }
@@ -47,11 +48,8 @@ pub fn copies(machine: &Machine) -> Vec<PathBuf> {
     let entries = fs::read_dir(machine.at("/var/lib/rancher/k3s/server/db")).into_iter().flatten().flatten();
     let is_copy = |name: &str| name == "snapshots" || name.starts_with("etcd-old-");
     let copies = entries.filter(|entry| is_copy(&entry.file_name().to_string_lossy()));
-    copies.map(|entry| entry.path()).chain([machine.at(SERVER_TOKEN)]).collect()
+    copies.map(|entry| entry.path()).chain([machine.at(k3s::SAVED_TOKEN)]).collect()
 }
-
-/// The token that k3s saves. Without it, k3s restores nothing.
-const SERVER_TOKEN: &str = "/var/lib/rancher/k3s/server/token";
 
 /// The token that the unit of k3s reads.
 const TOKEN: &str = "/var/lib/nix8s/secrets/token";
@@ -113,6 +111,14 @@ pub fn reset(machine: &Machine, snapshot: Option<&Path>) -> Result<(), NodeError
     machine.write(ROLE, b"write-kubeconfig-mode: \"0600\"\n").map_err(cannot)?;
     turn("start")?;
     machine.run(&["systemctl", "start", "k3s.service"])
+}
+
+/// Undoes the changes to systemd of a [`reset`] that was killed. Otherwise k3s would neither start for a join nor restart after a crash.
+pub fn undo_killed_reset(machine: &Machine) -> Result<(), NodeError> {
+    if fs::remove_file(machine.at(ONCE)).is_ok() {
+        machine.run(&["systemctl", "daemon-reload"])?;
+    }
+    machine.status(&["systemctl", "start", "nix8s-turn.path"]).map(drop)
 }
 
 /// The command of k3s's unit, if it copies snapshots to a bucket. `unit` is its text, with that of its drop-ins.

@@ -16,11 +16,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::time::Instant;
 
-use crate::file::PRIVATE;
 use flate2::read::GzDecoder;
 use jiff::Timestamp;
 use nix8s_core::distribution::ROWS;
 use nix8s_core::model::Distribution;
+use nix8s_core::procedure::ProcedureRecord;
+use nix8s_core::procedure::ProcedureStage;
 use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
@@ -34,6 +35,7 @@ use super::kubernetes;
 use super::machine::Machine;
 use crate::archive;
 use crate::error::NodeError;
+use crate::file::PRIVATE;
 
 /// The directory of the unpacked backup, while it is needed.
 const UNPACKED: &str = "/var/lib/nix8s/restored";
@@ -173,11 +175,37 @@ pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<(), No
     let data = machine.at(distribution.row().etcd_data).join("member");
     let kept = keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::copies(machine));
     keep(machine, &kept.collect::<Vec<_>>())?;
-    kubernetes::clean(machine, distribution)
+    kubernetes::clean(machine, distribution)?;
+    if distribution == Distribution::K3s { k3s::undo_killed_reset(machine) } else { Ok(()) }
+}
+
+/// Writes the record of a procedure. When the procedure has finished, no copy of a backup is needed any more.
+pub fn write_procedure_record(machine: &Machine, text: &str) -> Result<(), NodeError> {
+    if serde_json::from_str::<ProcedureRecord>(text)
+        .is_ok_and(|record| record.stage == ProcedureStage::Finished)
+    {
+        delete_backup_copies(machine)?;
+    }
+    crate::files::write(machine, RECORD_FILE, text.as_bytes())
+}
+
+/// Deletes the copies of a backup that a killed restore has left. They contain the cluster's keys in clear text.
+fn delete_backup_copies(machine: &Machine) -> Result<(), NodeError> {
+    let (archive, unpacked) = (machine.at(ARCHIVE), machine.at(UNPACKED));
+    archive
+        .parent()
+        .into_iter()
+        .chain([unpacked.as_path()])
+        .filter(|directory| directory.exists())
+        .try_for_each(|directory| {
+            fs::remove_dir_all(directory)
+                .map_err(|error| failed(format!("could not remove {}", directory.display())).because(error))
+        })
 }
 
 /// Deletes the record of the latest procedure from a machine that leaves its cluster, so that the record blocks no later cluster.
 pub fn delete_procedure_record(machine: &Machine) -> Result<(), NodeError> {
+    delete_backup_copies(machine)?;
     match fs::remove_file(machine.at(RECORD_FILE)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(failed(format!("could not remove {RECORD_FILE}")).because(error))

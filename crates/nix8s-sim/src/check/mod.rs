@@ -6,6 +6,7 @@ mod copies;
 pub mod disk;
 mod hardware;
 mod intent;
+mod procedure;
 pub mod quorum;
 pub mod roll;
 pub mod script;

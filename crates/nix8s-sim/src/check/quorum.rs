@@ -60,11 +60,11 @@ impl World {
         }
     }
 
-    /// A recovery stops or resets a member, which is only safe if the members have no quorum together.
+    /// Rule 20: a recovery stops or resets a member, which is only safe if the members have no quorum together.
     pub(crate) fn check_quorum_is_lost(&mut self, name: &MachineName, what: &str) {
         let (all, working) = self.voters();
         if all > 1 && working.len() * 2 > all {
-            self.broken("r4", name, format!("{what} while {} of {all} voters work", working.len()));
+            self.broken("r20", name, format!("{what} while {} of {all} voters work", working.len()));
         }
     }
 

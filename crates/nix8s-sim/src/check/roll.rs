@@ -18,7 +18,9 @@ fn level(version: &Version) -> (u32, Option<u32>) {
 impl World {
     /// Rule 17: one more machine is interrupted or removed.
     pub(crate) fn check_affected(&mut self, name: &MachineName) {
-        let Some(approval) = &self.check.approval else { return };
+        let Some(approval) = self.check.approval.as_ref().filter(|_| !self.is_being_restored()) else {
+            return;
+        };
         if approval.nodes.as_ref().is_some_and(|n| n.contains(name))
             || !self.check.affected.insert(name.clone())
         {
@@ -64,7 +66,7 @@ impl World {
 
     /// A switch is requested. Rollbacks are not checked here.
     pub(crate) fn check_switch(&mut self, name: &MachineName, to: &StorePath, interrupts: bool) {
-        let Some(host) = self.hosts.get(name).cloned() else { return };
+        let Some(host) = self.hosts.get(name).filter(|_| !self.is_being_restored()).cloned() else { return };
         if host.failed.contains_key(to) {
             self.broken("r16", name, format!("{to} failed its health checks here before"));
         }

@@ -1,6 +1,8 @@
 //! nixos-anywhere: boots an installer, erases, installs, reboots. A machine that is lost on the way stays in
 //! the state that it had reached.
 
+use std::collections::BTreeMap;
+
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
@@ -227,6 +229,8 @@ fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
         once: None,
         mark: Some(mark.clone()),
         procedure: None,
+        secrets: BTreeMap::new(),
+        archive: None,
     });
     world.happens(name, Transition::Provision);
 }

@@ -37,9 +37,7 @@ impl SimExec {
                 "/etc/kubernetes/kubeadm.yaml",
                 "--skip-token-print",
             ] => self.init(to).await,
-            ["sh", "-c", nix8s_core::tool::kubeadm::UPLOAD_CERTS] => {
-                self.effect(to, (2, 5), certificates).await
-            }
+            ["sh", "-c", kubeadm::UPLOAD_CERTS] => self.effect(to, (2, 5), certificates).await,
             ["kubeadm", "token", "create", "--ttl", "10m", "--print-join-command"] => {
                 self.effect(to, (1, 3), token).await
             }
@@ -51,9 +49,6 @@ impl SimExec {
                 self.effect(to, (20, 60), |w, m| node(w, m, system)).await
             }
             ["nix8s", "on-node", "kubeadm-renew"] => self.effect(to, (5, 15), renew).await,
-            ["sh", "-c", kubeadm::KUBELET_CERTIFICATE | kubeadm::TAKE_CERTIFICATE, ..] => {
-                self.effect(to, (1, 3), |_, _| prints("")).await
-            }
             ["nix8s", "on-node", "etcdctl", "member", "remove", id] => {
                 self.effect(to, (1, 4), |w, m| remove_member(w, m, id)).await
             }
@@ -122,6 +117,7 @@ fn begin(world: &mut World, name: &MachineName) -> Output {
 fn joined(world: &mut World, name: &MachineName, id: u64) {
     let Some(kind) = world.kind_on(name).cloned() else { return };
     let version = kind.system.version.clone();
+    world.hand_out_authority(name);
     let end = (kind.role == Role::ControlPlane).then_some(world.now + CERTIFICATES);
     if let Some(host) = world.host_mut(name) {
         host.kube.certificates_end = end;
@@ -281,6 +277,9 @@ fn renew(world: &mut World, name: &MachineName) -> Output {
     }
     if let Some(host) = world.host_mut(name) {
         host.kube.certificates_end = Some(end);
+        if let Some(staged) = host.kube.staged.take() {
+            world.set_authority(name, staged);
+        }
     }
     world.start_kubernetes(name);
     prints(

@@ -1,6 +1,7 @@
 //! Interprets exactly the commands that `nix8s_core::tool` builds: any other one is an error that stops the
 //! test.
 
+mod authority;
 mod install;
 pub mod k0s;
 mod kubeadm;
@@ -8,6 +9,7 @@ mod lima;
 mod on_node;
 mod recovery;
 mod remote_build;
+mod secret;
 mod switch;
 mod terraform;
 mod this_computer;

@@ -16,9 +16,12 @@ use nix8s_core::observed::Probe;
 use nix8s_core::observed::Space;
 use nix8s_core::observed::votes;
 use nix8s_core::procedure::RECORD_FILE;
+use nix8s_core::secret::Secret;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
+use nix8s_core::tool::k0s;
 use nix8s_core::tool::k3s;
+use nix8s_core::tool::kubeadm;
 use nix8s_core::tool::on_node::Expected;
 use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_core::tool::on_node::NOT_CONFIRMED;
@@ -39,6 +42,7 @@ use crate::world::host::Content;
 use crate::world::host::Host;
 use crate::world::host::KubeState;
 use crate::world::host::Running;
+use crate::world::secret::render_value;
 use crate::world::system::Poison;
 use crate::world::system::release_of;
 
@@ -65,7 +69,6 @@ impl SimExec {
             }
             ["nix8s", "on-node", "read", path] => self.effect(&to, (0, 2), |w, m| read(w, m, path)).await,
             ["nix8s", "on-node", "adopt"] => self.effect(&to, (0, 2), |w, m| adopt(w, m, &stdin)).await,
-            ["nix8s", "on-node", "deliver"] => self.effect(&to, (0, 1), |_, _| prints("")).await,
             ["nix8s", "on-node", "confirm"] => self.effect(&to, (0, 2), |w, m| confirm(w, m, &stdin)).await,
             ["nix8s", "on-node", "gates"] => self.effect(&to, (1, 5), |w, m| gates(w, m, &stdin)).await,
             ["nix8s", "on-node", "stay-out"] => self.effect(&to, (0, 1), stay_out).await,
@@ -93,6 +96,12 @@ impl SimExec {
                     return done;
                 }
                 if let Some(done) = self.run_recovery_command(&to, command).await {
+                    return done;
+                }
+                if let Some(done) = self.run_authority_command(&to, command).await {
+                    return done;
+                }
+                if let Some(done) = self.run_secret_command(&to, command).await {
                     return done;
                 }
                 self.kubeadm(&to, command).await.unwrap_or_else(|| Ok(unknown(command)))
@@ -249,6 +258,10 @@ fn write(world: &mut World, name: &MachineName, path: &str, content: String) -> 
             }
             prints("")
         }
+        kubeadm::NEXT_AUTHORITIES | k0s::NEXT_AUTHORITIES => {
+            host.kube.staged = super::authority::parse_staged(&content);
+            prints("")
+        }
         other => complained(1, format!("error: the simulated world keeps no file {other}")),
     }
 }
@@ -258,7 +271,7 @@ fn read(world: &World, name: &MachineName, path: &str) -> Output {
     let missing = || complained(1, format!("error: could not read {path}: No such file or directory"));
     match path {
         _ if distribution::ROWS.iter().any(|row| row.kubeconfig == path) => {
-            let Some(id) = host.kube.datastore.filter(|_| host.kube.active) else { return missing() };
+            let Some(id) = host.kube.datastore else { return missing() };
             let ca = certificate(id);
             prints(format!(
                 "apiVersion: v1\nkind: Config\nclusters:\n- name: default\n  cluster:\n    {ca}\n    server: https://127.0.0.1:6443\n\
@@ -267,6 +280,10 @@ fn read(world: &World, name: &MachineName, path: &str) -> Output {
             ))
         }
         k3s::ROLE_FILE => host.kube.role_file.clone().map_or_else(missing, prints),
+        k3s::SAVED_TOKEN => {
+            let etcd = world.common.etcd.as_ref().filter(|etcd| host.kube.datastore == Some(etcd.id));
+            etcd.map_or_else(missing, |etcd| prints(render_value(&Secret::Token, etcd.token)))
+        }
         _ => missing(),
     }
 }

@@ -1,8 +1,11 @@
-//! The commands with which `nix8s recover` restarts etcd on one control plane.
+//! The commands with which a restore or a recovery restarts etcd on one control plane.
+
+use std::fmt::Write;
 
 use nix8s_core::model::MachineName;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
+use nix8s_core::tool::Upload;
 use nix8s_engine::port::ExecError;
 
 use super::Connection;
@@ -11,10 +14,11 @@ use super::complained;
 use super::prints;
 use super::words;
 use crate::world::World;
-use crate::world::host::KubeState;
+use crate::world::backup::Backup;
+use crate::world::backup::KEYS;
 
 impl SimExec {
-    /// Runs the command if it belongs to a recovery.
+    /// Runs the command if it belongs to a restore or a recovery.
     pub(super) async fn run_recovery_command(
         &self,
         to: &Connection,
@@ -24,12 +28,15 @@ impl SimExec {
             ["nix8s", "on-node", "etcd-end"] => self.effect(to, (0, 2), print_log_end).await,
             ["nix8s", "on-node", "stop", _] => self.effect(to, (1, 5), stop_etcd).await,
             ["nix8s", "on-node", "clean", "--keep-data", _] => self.effect(to, (5, 20), set_aside).await,
-            ["nix8s", "on-node", "go-on-alone", ..] => match self.effect(to, (5, 15), reset_etcd).await {
-                Ok(output) if output.status == 0 => {
-                    self.effect(to, (20, 40), |world, _| ask_api(world)).await
-                }
-                failed => failed,
-            },
+            ["nix8s", "on-node", "go-on-alone", ..] => self.start_and_wait_for_api(to, reset_etcd).await,
+            ["upload", _] => {
+                self.effect(to, (1, 5), |w, m| receive_archive(w, m, command.upload.as_ref())).await
+            }
+            ["nix8s", "on-node", "check-backup"] => self.effect(to, (2, 6), test_archive).await,
+            ["nix8s", "on-node", "restore", ..] => self.start_and_wait_for_api(to, restore_archive).await,
+            ["sh", "-c", _, "kubectl", _, "get", kind, ..] => {
+                self.effect(to, (0, 2), |w, m| list_objects(w, m, kind)).await
+            }
             [
                 "sh",
                 "-c",
@@ -49,6 +56,18 @@ impl SimExec {
             _ => return None,
         })
     }
+
+    /// Simulates a command that starts a control plane, and ends when the API server answers.
+    pub(super) async fn start_and_wait_for_api(
+        &self,
+        to: &Connection,
+        start: fn(&mut World, &MachineName) -> Output,
+    ) -> Result<Output, ExecError> {
+        match self.effect(to, (5, 15), start).await {
+            Ok(output) if output.status == 0 => self.effect(to, (25, 40), |world, _| ask_api(world)).await,
+            failed => failed,
+        }
+    }
 }
 
 fn print_log_end(world: &mut World, name: &MachineName) -> Output {
@@ -57,11 +76,7 @@ fn print_log_end(world: &mut World, name: &MachineName) -> Output {
 
 fn stop_etcd(world: &mut World, name: &MachineName) -> Output {
     world.check_quorum_is_lost(name, "etcd was stopped for a recovery");
-    if let Some(host) = world.host_mut(name) {
-        host.kube.active = false;
-        host.kube.start += 1;
-    }
-    world.refresh(name);
+    world.stop_kubernetes(name);
     prints("")
 }
 
@@ -76,13 +91,61 @@ fn reset_etcd(world: &mut World, name: &MachineName) -> Output {
 }
 
 fn set_aside(world: &mut World, name: &MachineName) -> Output {
-    world.check_left(name, "its data was set aside");
-    if let Some(host) = world.host_mut(name) {
-        host.kube = KubeState { start: host.kube.start + 1, ..KubeState::default() };
-    }
-    world.lose_copies(name);
-    world.refresh(name);
+    world.check_replacement(name);
+    world.delete_kubernetes(name);
     prints("")
+}
+
+/// The archive of a simulated backup contains only the backup's name.
+fn receive_archive(world: &mut World, name: &MachineName, upload: Option<&Upload>) -> Output {
+    let now = world.now;
+    let installed =
+        world.host_mut(name).filter(|host| now >= host.full).and_then(|host| host.installed.as_mut());
+    let Some(installed) = installed else {
+        return complained(1, "cat: write error: No space left on device");
+    };
+    installed.archive = upload.map(|upload| String::from_utf8_lossy(&upload.content).into_owned());
+    prints("")
+}
+
+fn unpack_archive(world: &mut World, name: &MachineName) -> Result<Backup, Output> {
+    let archive = world.host_mut(name).and_then(|host| host.installed.as_mut()?.archive.take());
+    let backup = archive.and_then(|archive| world.find_backup(&archive)).filter(|backup| !backup.is_damaged);
+    backup.cloned().ok_or_else(|| complained(1, "error: etcdutl could not read etcd's data in the backup"))
+}
+
+fn test_archive(world: &mut World, name: &MachineName) -> Output {
+    unpack_archive(world, name)
+        .map_or_else(|failure| failure, |_| prints(format!(r#"{{"totalKey":{KEYS}}}"#)))
+}
+
+fn restore_archive(world: &mut World, name: &MachineName) -> Output {
+    world.check_replacement(name);
+    let backup = match unpack_archive(world, name) {
+        Ok(backup) => backup,
+        Err(failure) => return failure,
+    };
+    world.check_single_cluster(name);
+    world.restore_backup(name, backup);
+    prints("")
+}
+
+/// Answers `kubectl get`. The world does not know when other objects than Nodes were created, and lists none.
+fn list_objects(world: &World, via: &MachineName, kind: &str) -> Output {
+    let mut output = ask_api(world);
+    match kind {
+        "node" => {
+            output.stdout.extend(world.nodes.get(via).and_then(|node| node.ip).map(|ip| ip.to_string()));
+        }
+        "nodes" => {
+            for (name, node) in &world.nodes {
+                let paused = if node.seen().is_paused() { "true" } else { "<none>" };
+                let _ = writeln!(output.stdout, "{name} {paused} {paused}");
+            }
+        }
+        _ => {}
+    }
+    output
 }
 
 fn ask_api(world: &World) -> Output {

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use nix8s_core::backup;
 use nix8s_core::backup::BackupCheck;
-use nix8s_core::backup::LastBackup;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::PromqlGate;
 use nix8s_core::model::StorePath;
@@ -36,6 +35,7 @@ use super::unknown;
 use super::words;
 use crate::object;
 use crate::world::World;
+use crate::world::backup::KEYS;
 use crate::world::host::Running;
 
 /// The error of nix if the disk is full.
@@ -125,9 +125,9 @@ impl SimExec {
             ["sh", "-c", _, "nix8s-forward", name, _] => self.shared.with(|w| forward(w, name)),
             ["terraform" | "tofu", "version"] => prints("OpenTofu v1.10.7\n"),
             ["terraform" | "tofu", _, rest @ ..] => self.terraform(rest, command).await,
-            ["nix8s", "-o", "json", "backup", "now", cluster, "--from", machine] => {
+            ["nix8s", "-o", "json", "backup", "now", _, "--from", machine] => {
                 self.take("backup", (5, 30)).await;
-                self.shared.with(|w| back_up(w, cluster, machine))
+                self.shared.with(|w| back_up(w, machine))
             }
             ["nix8s", "-o", "json", "backup", "check", cluster] => {
                 self.take("backup", (5, 30)).await;
@@ -320,25 +320,14 @@ fn part(world: &mut World, attribute: &str) -> Output {
 }
 
 /// Makes a backup from a control plane that works.
-fn back_up(world: &World, cluster: &str, machine: &str) -> Output {
+fn back_up(world: &mut World, machine: &str) -> Output {
     let host = machine.parse().ok().and_then(|name: MachineName| world.hosts.get(&name));
-    let works = host.is_some_and(|host| host.answers(world.now) && host.kube.datastore.is_some());
-    if !works || !world.api_answers() {
-        return complained(1, "error[N8S-0215]: no control plane gave a backup");
+    let host =
+        host.filter(|host| host.answers(world.now) && host.kube.datastore.is_some() && world.api_answers());
+    match host.map(|host| host.name.clone()).and_then(|name| world.make_backup(&name)) {
+        Some(backup) => prints(serde_json::to_string(&backup.to_record()).expect("plain data")),
+        None => complained(1, "error[N8S-0215]: no control plane gave a backup"),
     }
-    let at = Timestamp::from_millisecond(world.now).expect("the present is a time");
-    let name = cluster.parse().map_or_else(|_| String::new(), |cluster| backup::name(&cluster, at, None));
-    let places = vec!["the simulated world".to_owned()];
-    let last = LastBackup {
-        at,
-        name,
-        size: 1 << 20,
-        places,
-        missed: Vec::new(),
-        last_complete: None,
-        checked: None,
-    };
-    prints(serde_json::to_string(&last).expect("plain data"))
 }
 
 /// Checks a backup on a control plane that answers.
@@ -349,7 +338,9 @@ fn check_backup(world: &World, cluster: &str) -> Output {
     }
     let at = Timestamp::from_millisecond(world.now).expect("the present is a time");
     let name = cluster.parse().map_or_else(|_| String::new(), |cluster| backup::name(&cluster, at, None));
-    prints(serde_json::to_string(&BackupCheck { at, name, keys: 1000 }).expect("plain data"))
+    // A world that was derived from real records has no backup of its own.
+    let name = world.common.backups.last().map_or(name, |newest| newest.name.clone());
+    prints(serde_json::to_string(&BackupCheck { at, name, keys: KEYS }).expect("plain data"))
 }
 
 /// The files of a machine that contain secrets; they are empty, because this world has no values.

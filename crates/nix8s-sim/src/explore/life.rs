@@ -27,9 +27,11 @@ use nix8s_engine::stop::Stop;
 use super::Finding;
 use super::Problem;
 use super::Report;
+use super::Scope;
 use super::Settings;
 use super::Trace;
 use super::change;
+use super::procedure;
 use super::tape::Tape;
 use crate::BEGINNING;
 use crate::Options;
@@ -55,10 +57,10 @@ pub(super) struct Life {
     /// Members that were removed by command and are still configured.
     pub(super) away: BTreeSet<MachineName>,
     pub(super) approval: Approval,
-    level: Level,
+    pub(super) level: Level,
     trace: Trace,
     tape: Option<Arc<Tape>>,
-    report: Report,
+    pub(super) report: Report,
 }
 
 /// How many runs a phase may have before it counts as not converging.
@@ -79,7 +81,10 @@ pub(super) struct Script {
 pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Result<Report, Box<Finding>> {
     let Script { tape, salt } = script;
     let mut random = Random::new(seed, "life");
-    let mut fleet = fleet::generate(&mut random);
+    let mut fleet = match settings.scope {
+        Scope::WholeLife => fleet::generate(&mut random),
+        Scope::Procedures => procedure::generate_small_fleet(&mut random),
+    };
     if let Some(tape) = &tape {
         leave_machines_out(&mut fleet, tape);
     }
@@ -110,31 +115,49 @@ pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Resul
         tape,
         report: Report::default(),
     };
-    change::first_damage(&mut life);
-    for phase in 1..=phases {
-        if phase > 1 && !life.happens(|| format!("phase {phase}")) {
-            continue;
+    let found = |phase, problem| Box::new(Finding { seed, scope: settings.scope, phase, problem });
+    match settings.scope {
+        Scope::WholeLife => {
+            live_through_changes(&mut life, phases)
+                .await
+                .map_err(|(phase, problem)| found(phase, problem))?;
         }
-        if phase > 1 {
-            life.approval.nodes = None;
-            change::change(&mut life, phase);
-            change::damage(&mut life, phase);
-            let level = life.level;
-            life.sim.with(|w| w.begin_faults(level, HORIZON));
+        Scope::Procedures => {
+            life.end_faults();
+            life.run(Death::Never).await.map_err(|problem| found(1, problem))?;
         }
-        life.say(|| format!("--- phase {phase}, faults {level:?}"));
-        let settled = life.settle(phase).await;
-        settled.map_err(|problem| Box::new(Finding { seed, phase, problem }))?;
-        life.report.phases = phase;
     }
+    procedure::live_through_procedures(&mut life).await.map_err(|problem| found(phases + 1, problem))?;
     let now = life.sim.with(|w| w.now);
     life.report.took = Duration::from_millis((now - BEGINNING) as u64);
     life.report.machines = life.fleet.machines.len();
     Ok(life.report)
 }
 
+/// Fails with the number of the phase and its problem.
+async fn live_through_changes(life: &mut Life, phases: u32) -> Result<(), (u32, Problem)> {
+    let level = life.level;
+    change::first_damage(life);
+    for phase in 1..=phases {
+        if phase > 1 && !life.happens(|| format!("phase {phase}")) {
+            continue;
+        }
+        if phase > 1 {
+            life.approval.nodes = None;
+            change::change(life, phase);
+            change::damage(life, phase);
+            life.sim.with(|w| w.begin_faults(level, HORIZON));
+        }
+        life.say(|| format!("--- phase {phase}, faults {level:?}"));
+        let settled = life.settle(phase).await;
+        settled.map_err(|problem| (phase, problem))?;
+        life.report.phases = phase;
+    }
+    Ok(())
+}
+
 /// The result of a run of nix8s.
-enum Run {
+pub(super) enum Run {
     Ended(Ending),
     Died,
 }
@@ -177,7 +200,7 @@ impl Life {
     }
 
     /// Runs nix8s repeatedly until it has converged to the configuration and has nothing left to do.
-    async fn settle(&mut self, phase: u32) -> Result<(), Problem> {
+    pub(super) async fn settle(&mut self, phase: u32) -> Result<(), Problem> {
         self.begin(|| format!("settling {phase}"));
         let mut kills = if self.level == Level::None { 0 } else { self.random.between(0, 4) };
         let (mut retries, mut calm) = (0, 0);
@@ -238,6 +261,20 @@ impl Life {
         }
     }
 
+    pub(super) fn end_faults(&self) {
+        self.sim.with(|w| w.common_mut().faults_until = w.now);
+    }
+
+    /// An observer that prints the progress of a run, if the life is traced.
+    pub(super) fn make_observer(&self) -> impl FnMut(&Progress) + Send + use<> {
+        let (print, clock) = (self.trace == Trace::Print, Arc::clone(&self.sim.shared().clock));
+        move |progress: &Progress| {
+            if print {
+                show(clock.ms() - BEGINNING, progress);
+            }
+        }
+    }
+
     /// Half of the time, faults continue; otherwise they end now.
     async fn wait_for_calm(&mut self, which: impl FnOnce() -> String) {
         let random = &mut self.random;
@@ -247,13 +284,13 @@ impl Life {
             Some(tape) => tape.drawn(which(), || u64::from(draw())) != Some(0),
         };
         if ends {
-            self.sim.with(|w| w.common_mut().faults_until = w.now);
+            self.end_faults();
         } else {
             self.sim.shared().pass(1_200_000).await;
         }
     }
 
-    async fn run(&mut self, death: Death) -> Result<Run, Problem> {
+    pub(super) async fn run(&mut self, death: Death) -> Result<Run, Problem> {
         self.report.runs += 1;
         let shared = Arc::clone(self.sim.shared());
         shared.revive(death);
@@ -274,13 +311,7 @@ impl Life {
             covered: Some(Risk::Erases),
             patience: PATIENCE,
         };
-        let print = self.trace == Trace::Print;
-        let clock = Arc::clone(&shared.clock);
-        let mut hear = move |progress: &Progress| {
-            if print {
-                show(clock.ms() - BEGINNING, progress);
-            }
-        };
+        let mut hear = self.make_observer();
         let (mut approver, mut stop) = (PreApproved(Risk::Erases), Stop::never());
         let ended = tokio::select! {
             biased;
@@ -405,7 +436,7 @@ fn show(at: i64, progress: &Progress) {
             println!("{at:>7}   FAIL  {}: {}", step.id, failure.message);
         }
         Progress::StepSkipped { step, why } => println!("{at:>7}   skip  {}: {why}", step.id),
-        Progress::Waiting { .. } | Progress::Rested { .. } => {}
+        Progress::StepRunning { .. } | Progress::Waiting { .. } | Progress::Rested { .. } => {}
         Progress::Warning { text } => println!("{at:>7}   warning: {text}"),
         Progress::Ended { ending } => println!("{at:>7} {}", ending.as_str()),
     }

@@ -3,15 +3,17 @@
 
 mod change;
 mod life;
+mod procedure;
 pub mod scale;
 pub mod shrink;
 pub mod tape;
 
 use std::time::Duration;
 
+use life::Script;
+
 use crate::check::Violation;
 use crate::fault::Level;
-use life::Script;
 
 /// The settings of an exploration.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +22,17 @@ pub struct Settings {
     pub faults: Option<Level>,
     /// Whether the actions of nix8s are recorded line by line.
     pub trace: Trace,
+    /// What happens in each life.
+    pub scope: Scope,
+}
+
+/// What happens in a life.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// An installation, changes and damage. If the cluster is healthy afterwards, procedures follow.
+    WholeLife,
+    /// An installation of a small cluster without faults, followed by procedures. These lives are much shorter.
+    Procedures,
 }
 
 /// Whether the actions of nix8s are recorded.
@@ -33,7 +46,7 @@ pub enum Trace {
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { faults: None, trace: Trace::Off }
+        Self { faults: None, trace: Trace::Off, scope: Scope::WholeLife }
     }
 }
 
@@ -46,6 +59,8 @@ pub struct Report {
     pub phases: u32,
     /// How many runs of nix8s there were.
     pub runs: u32,
+    /// How many restores, recoveries, rotations and deliveries were finished.
+    pub procedures: u32,
     /// How many runs were killed.
     pub kills: u32,
     /// How many steps were carried out.
@@ -61,6 +76,8 @@ pub struct Report {
 pub struct Finding {
     /// The seed that reproduces it.
     pub seed: u64,
+    /// The scope of the life.
+    pub scope: Scope,
     /// The phase in which it appeared.
     pub phase: u32,
     /// What went wrong.
@@ -82,11 +99,12 @@ pub enum Problem {
 
 impl std::fmt::Display for Finding {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { seed, phase, problem } = self;
+        let Self { seed, scope, phase, problem } = self;
+        let test = if *scope == Scope::Procedures { "procedures" } else { "generated" };
         write!(f, "seed {seed} in phase {phase}: {problem}")?;
         write!(
             f,
-            "replay it with: NIX8S_SEED={seed} cargo test -p nix8s-sim --test converge generated -- --nocapture"
+            "replay it with: NIX8S_SEED={seed} cargo test -p nix8s-sim --test converge {test} -- --nocapture"
         )
     }
 }

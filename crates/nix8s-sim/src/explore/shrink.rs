@@ -197,7 +197,7 @@ fn lived(seed: u64, settings: Settings, script: Script) -> Ended {
     let life = || super::paused().block_on(life::live(seed, settings, script));
     catch_unwind(AssertUnwindSafe(life)).unwrap_or_else(|panic| {
         let problem = Problem::Panicked(text_of(&*panic));
-        Err(Box::new(Finding { seed, phase: 0, problem }))
+        Err(Box::new(Finding { seed, scope: settings.scope, phase: 0, problem }))
     })
 }
 

@@ -4,6 +4,7 @@
 //! Nothing outside memory is read or written. A run depends only on its seed and its start, so that an
 //! interesting one can be repeated.
 
+pub mod drill;
 pub mod recorded;
 pub mod run;
 pub mod spread;
@@ -22,10 +23,10 @@ use nix8s_engine::progress::Silent;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::stop::Level as StopLevel;
 use nix8s_engine::stop::Stop;
+use run::Run;
 
 use crate::fault::Level;
 use crate::world::World;
-use run::Run;
 
 /// The start of every run.
 pub struct Start {

@@ -32,6 +32,7 @@ use crate::BEGINNING;
 use crate::make;
 use crate::world::Ms;
 use crate::world::World;
+use crate::world::authority::Authority;
 use crate::world::etcd::Etcd;
 use crate::world::host::Belongs;
 use crate::world::host::Content;
@@ -150,8 +151,17 @@ impl Maker<'_> {
         let version = self.overview.as_ref().map(|overview| overview.version.clone());
         // It is assumed that the cluster was created with the current configuration.
         let (endpoint, encrypts) = (None, self.cluster.secrets.encryption_at_rest);
-        self.world.common_mut().etcd =
-            Some(Etcd { id, members, learners: BTreeSet::new(), first, version, endpoint, encrypts });
+        self.world.common_mut().etcd = Some(Etcd {
+            id,
+            members,
+            learners: BTreeSet::new(),
+            first,
+            version,
+            endpoint,
+            encrypts,
+            authority: Authority::default(),
+            token: 0,
+        });
         Some(id)
     }
 
@@ -235,6 +245,8 @@ impl Maker<'_> {
             default: path.clone(),
             once: None,
             procedure: None,
+            secrets: BTreeMap::new(),
+            archive: None,
             mark: Some(Mark {
                 cluster: self.cluster.name.to_string(),
                 machine: host.name.to_string(),

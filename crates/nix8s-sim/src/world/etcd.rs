@@ -15,6 +15,7 @@ use serde::Serialize;
 use super::Ms;
 use super::SECOND;
 use super::World;
+use super::authority::Authority;
 use super::due::Due;
 use super::host::Host;
 
@@ -42,6 +43,12 @@ pub struct Etcd {
     /// k3s: whether Secrets are encrypted in it.
     #[serde(default)]
     pub encrypts: bool,
+    /// The CAs that joining machines get, and that k3s servers load when they start.
+    #[serde(default)]
+    pub authority: Authority,
+    /// k3s: the version of the server token with which the data is encrypted.
+    #[serde(default)]
+    pub token: u32,
 }
 
 impl Etcd {
@@ -136,6 +143,8 @@ impl World {
             version,
             endpoint,
             encrypts: self.fleet.secrets.encryption_at_rest,
+            authority: Authority::default(),
+            token: self.read_token_file(name),
         });
         self.common_mut().platforms.clear();
         self.common_mut().objects.clear();

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Ms;
+use super::authority::Authority;
 use super::equipment::Quirk;
 
 /// The hardware of a machine, with its state.
@@ -128,9 +129,15 @@ pub struct Installed {
     pub once: Option<StorePath>,
     /// Its identity mark.
     pub mark: Option<Mark>,
-    /// Its record of the latest recovery.
+    /// Its record of the latest procedure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<ProcedureRecord>>,
+    /// The versions of the rotated secrets in its files, by name. A secret without an entry has its current version.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub secrets: BTreeMap<String, BTreeSet<u32>>,
+    /// The name of the backup that was copied to the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<String>,
 }
 
 /// The state of a Kubernetes distribution on a machine.
@@ -157,6 +164,15 @@ pub struct KubeState {
     pub certificates_end: Option<Ms>,
     /// Counts starts: timers of earlier starts are ignored.
     pub start: u32,
+    /// The CAs that the machine uses.
+    #[serde(default, skip_serializing_if = "Authority::is_original")]
+    pub authority: Authority,
+    /// The CAs in its staging file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staged: Option<Authority>,
+    /// Whether a token file has changed since k3s has started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_older_tokens: bool,
 }
 
 /// The cluster that such state belongs to.

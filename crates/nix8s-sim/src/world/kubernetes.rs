@@ -9,6 +9,7 @@ use super::SECOND;
 use super::World;
 use super::due::Due;
 use super::host::Belongs;
+use super::host::KubeState;
 use super::host::Running;
 use super::system::BuiltSystem;
 use crate::exec::k0s::accepts_token;
@@ -33,6 +34,24 @@ impl World {
         let start = host.kube.start;
         self.refresh(name);
         self.later(takes, Due::Kubernetes(name.clone(), start));
+    }
+
+    /// Stops the distribution's units until the next start or reboot.
+    pub fn stop_kubernetes(&mut self, name: &MachineName) {
+        if let Some(host) = self.host_mut(name) {
+            host.kube.active = false;
+            host.kube.start += 1;
+        }
+        self.refresh(name);
+    }
+
+    /// Stops the distribution, and deletes its files and its etcd data.
+    pub fn delete_kubernetes(&mut self, name: &MachineName) {
+        if let Some(host) = self.host_mut(name) {
+            host.kube = KubeState { start: host.kube.start + 1, ..KubeState::default() };
+        }
+        self.lose_copies(name);
+        self.refresh(name);
     }
 
     /// The running system of a machine.
@@ -68,8 +87,12 @@ impl World {
         let cut = self.now < host.peers_cut || self.now < host.skewed;
         let current = self.common.etcd.as_ref().map(|e| e.id);
         let member = self.common.etcd.as_ref().is_some_and(|e| e.members.contains_key(name));
+        let has_other_token =
+            self.common.etcd.as_ref().is_some_and(|etcd| etcd.token != self.read_token_file(name));
         match (role, host.kube.datastore, host.kube.state) {
             (Role::None, _, _) => Started::Not,
+            // "bootstrap data already found and encrypted with different token"
+            (Role::ControlPlane, Some(_), _) if has_other_token => Started::Later,
             (Role::ControlPlane, Some(id), _) if Some(id) == current && member => {
                 let encrypts = self.fleet.secrets.encryption_at_rest;
                 // A single server can start encrypting at any time.
@@ -143,6 +166,9 @@ impl World {
     }
 
     fn belongs(&mut self, name: &MachineName, id: u64) -> Started {
+        if self.hosts.get(name).is_some_and(|host| host.kube.state != Some(Belongs::Joined(id))) {
+            self.hand_out_authority(name);
+        }
         if let Some(host) = self.host_mut(name) {
             host.kube.state = Some(Belongs::Joined(id));
         }
@@ -156,6 +182,11 @@ impl World {
     }
 
     fn kubelet_runs(&mut self, name: &MachineName, kind: &BuiltSystem, start: u32) {
+        if kind.distribution == Distribution::K3s
+            && self.hosts.get(name).is_some_and(|host| !host.kube.active)
+        {
+            self.load_k3s_credentials(name, kind.role);
+        }
         let version = kind.system.version.clone();
         let now = self.now;
         let Some(host) = self.host_mut(name) else { return };

@@ -1,6 +1,8 @@
 //! The model of reality: machines, etcd, the API server's objects, the operator's own computer, and future
 //! events. Every change goes through a `…_mut` method, which marks the record for the journal.
 
+pub mod authority;
+pub mod backup;
 pub mod due;
 pub mod equipment;
 pub mod etcd;
@@ -9,6 +11,7 @@ pub mod kubernetes;
 pub mod node;
 pub mod pod;
 pub mod power;
+pub mod secret;
 pub mod system;
 pub mod vm;
 pub mod volume;
@@ -17,24 +20,24 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use due::Due;
+use etcd::Etcd;
+use host::Host;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
 use nix8s_core::secret::Secret;
+use node::Node;
+use pod::Workload;
+use pod::WorldPod;
 use serde::Deserialize;
 use serde::Serialize;
+use system::BuiltSystem;
 
 use crate::check::Check;
 use crate::explore::tape::Tape;
 use crate::random::Random;
 use crate::watch::Watch;
-use due::Due;
-use etcd::Etcd;
-use host::Host;
-use node::Node;
-use pod::Workload;
-use pod::WorldPod;
-use system::BuiltSystem;
 
 /// Milliseconds since 1970: cheap to compare and to store.
 pub type Ms = i64;
@@ -133,6 +136,12 @@ pub struct Common {
     /// cluster was initialised.
     #[serde(default)]
     pub connected: Ms,
+    /// The backups, with the oldest backup first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub backups: Vec<backup::Backup>,
+    /// The secrets that were rotated, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub rotated: BTreeMap<String, secret::Versions>,
 }
 
 /// The key of a record in the journal.

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 use mimalloc::MiMalloc;
 use nix8s_sim::explore;
+use nix8s_sim::explore::Scope;
 use nix8s_sim::explore::Settings;
 use nix8s_sim::explore::Trace;
 
@@ -24,8 +25,17 @@ fn number(name: &str) -> Option<u64> {
 
 #[test]
 fn generated_clusters_converge_and_break_no_rule() {
+    explore_seeds(Settings::default());
+}
+
+#[test]
+fn procedures_finish_in_spite_of_faults_and_kills() {
+    explore_seeds(Settings { scope: Scope::Procedures, ..Settings::default() });
+}
+
+fn explore_seeds(settings: Settings) {
     if let Some(seed) = number("NIX8S_SEED") {
-        match explore::run(seed, Settings { trace: Trace::Print, ..Settings::default() }) {
+        match explore::run(seed, Settings { trace: Trace::Print, ..settings }) {
             Ok(report) => println!("{report:?}"),
             Err(finding) => panic!("{finding}"),
         }
@@ -40,20 +50,25 @@ fn generated_clusters_converge_and_break_no_rule() {
             scope.spawn(|| {
                 loop {
                     let at = next.fetch_add(1, Ordering::Relaxed);
-                    if at >= seeds || findings.lock().unwrap().len() >= most {
+                    if at >= seeds || findings.lock().expect("no thread has panicked").len() >= most {
                         return;
                     }
-                    match explore::run(first + at, Settings::default()) {
+                    match explore::run(first + at, settings) {
                         Ok(report) => {
+                            assert!(
+                                settings.scope == Scope::WholeLife || report.procedures > 0,
+                                "seed {}",
+                                first + at
+                            );
                             steps.fetch_add(report.steps as u64, Ordering::Relaxed);
                         }
-                        Err(finding) => findings.lock().unwrap().push(finding),
+                        Err(finding) => findings.lock().expect("no thread has panicked").push(finding),
                     }
                 }
             });
         }
     });
-    let findings = findings.into_inner().unwrap();
+    let findings = findings.into_inner().expect("no thread has panicked");
     println!("{seeds} seeds, {} steps carried out", steps.into_inner());
     for finding in &findings {
         println!("{finding}\n");

@@ -1,8 +1,6 @@
 //! `nix8s certs`: checks, renews and replaces certificates.
 
-mod k0s;
 mod rotate;
-pub mod trust;
 
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;

@@ -158,7 +158,7 @@ async fn everywhere(
                 match tokio::time::timeout(command.timeout, machines.run_until(&command, stopped)).await {
                     Ok(None) => Outcome::Stopped,
                     Ok(Some(Ok(output))) => Outcome::Ran(output),
-                    Ok(Some(Err(error))) => Outcome::NotReached(access::explain_unreachable(&error)),
+                    Ok(Some(Err(error))) => Outcome::NotReached(error.describe_with_advice()),
                     Err(_) => Outcome::NotReached(format!(
                         "{} after {} s",
                         ExecError::TimedOut,

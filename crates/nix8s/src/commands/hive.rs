@@ -20,7 +20,6 @@ use nix8s_engine::real::Machines;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::Private;
 
-use crate::commands::procedure;
 use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::access;
@@ -34,6 +33,7 @@ use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::procedures;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -100,7 +100,7 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
     };
     let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, &cluster, &state)).transpose()?;
     if verb == "apply" {
-        procedure::ensure_none_is_unfinished(&cluster, &environment::connect_machines(cx, &cluster)?)?;
+        procedures::ensure_none_is_unfinished(cx, &cluster, &state)?;
     }
     let version =
         real_time::block_on(real_time::open_local_exec().run(&colmena::version()))?.map_err(missing)?.stdout;
@@ -152,7 +152,7 @@ fn login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Pri
     let mut keys = BTreeMap::<String, String>::new();
     for (machine, (error, _)) in all.iter().zip(&tried) {
         if let Some(error @ (ExecError::UnknownKey { .. } | ExecError::WrongKey { .. })) = error {
-            let message = format!("could not reach {}: {}", machine.name, access::explain_unreachable(error));
+            let message = format!("could not reach {}: {}", machine.name, error.describe_with_advice());
             return Err(CliError::new(ErrorKind::HostKey, message));
         }
         let accepted = machines.host_keys(&machine.ssh).map_err(cannot)?;

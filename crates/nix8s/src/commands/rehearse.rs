@@ -1,7 +1,9 @@
-//! `nix8s rehearse`: runs `apply` many times in simulation, with faults.
+//! `nix8s rehearse`: runs `apply` many times in simulation, with faults, or practises the loss of machines.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
+use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
@@ -20,6 +22,7 @@ use nix8s_sim::rehearse::tally::Rehearsal;
 use serde_json::json;
 
 use crate::computer::signal;
+use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
 use crate::context::complete;
@@ -33,6 +36,8 @@ use crate::global::Faults;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
+use crate::procedures;
+use crate::report::drill::DrillReport;
 use crate::report::json as document;
 use crate::report::rehearsal;
 use crate::report::screen::Screen;
@@ -44,12 +49,13 @@ Examples:
   nix8s rehearse                                   from the last observation
   nix8s rehearse prod --simulate --faults many     with copies of simulated ones
   nix8s rehearse --simulate --runs 1 --seed 37 -v  one run, with its history
+  nix8s rehearse --lose cp1,cp2 --runbook drill.md a fire drill
   nix8s rehearse --runs 1000 -o json               for programs
 
 Everything happens in memory: neither machines nor their recorded state change. Every question of `apply` is answered \
 with yes, and it is started again, up to ten times, if it ends too early.";
 
-/// Run `apply` many times in simulation, with faults, and show the results
+/// Run `apply` many times in simulation, with faults, or practise a disaster
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RehearseArgs {
@@ -59,14 +65,24 @@ pub struct RehearseArgs {
     /// Number of runs; each has another seed, and so other faults
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     runs: u32,
+    /// Run a fire drill instead: lose these machines with their disks, and bring the cluster back; may be repeated
+    #[arg(long, value_name = "NODE", value_delimiter = ',', conflicts_with_all = ["runs", "ApprovalArgs"], add = ArgValueCandidates::new(complete::list_machines))]
+    lose: Vec<String>,
+    /// Save the result of the fire drill as a Markdown runbook
+    #[arg(long, value_name = "FILE", requires = "lose")]
+    runbook: Option<PathBuf>,
     #[command(flatten)]
     approval: ApprovalArgs,
 }
 
 /// Runs a rehearsal, and prints the results.
 pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
-    let RehearseArgs { cluster, runs, approval } = args;
+    let RehearseArgs { cluster, runs, lose, runbook, approval } = args;
     let fleet = project::load_fleet(cx)?;
+    if !lose.is_empty() {
+        let start = start(cx, &project::select_cluster(&fleet, cluster.as_deref())?, approval)?;
+        return print_drill(cx, &procedures::run_drill(cx, start, lose)?, runbook.as_deref());
+    }
     // The names of machines are only unique in their own cluster.
     let clusters = if approval.names_machines() {
         vec![project::select_cluster(&fleet, cluster.as_deref())?]
@@ -108,6 +124,18 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
     }
     rehearsals.iter().try_for_each(|(rehearsal, _)| ended(rehearsal))?;
     Ok(Exit::Done)
+}
+
+fn print_drill(cx: &Cx<'_>, drill: &DrillReport, runbook: Option<&Path>) -> Result<Exit, CliError> {
+    match cx.out.format {
+        Format::Json => cx.out.json(drill),
+        Format::Text => cx.out.data(&drill.render_text()),
+    }
+    if let Some(path) = runbook {
+        user_file::write_output(path, &drill.render_runbook())?;
+        cx.out.say(&format!("Saved the runbook as {}.", path.display()));
+    }
+    Ok(if drill.failure.is_none() { Exit::Done } else { Exit::Failed })
 }
 
 /// The starting point of every run of a cluster.

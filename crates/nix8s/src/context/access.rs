@@ -10,8 +10,6 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::Connection;
 use nix8s_core::tool::SHORT;
 use nix8s_core::tool::ssh::Asks;
-use nix8s_core::tool::ssh::Why;
-use nix8s_core::tool::ssh::denied_advice;
 use nix8s_core::tool::ssh::known_hosts;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
@@ -66,21 +64,6 @@ pub fn build_argv(command: &[String]) -> Vec<String> {
     }
 }
 
-/// The reason why a machine was not reached, with advice.
-pub fn explain_unreachable(error: &ExecError) -> String {
-    let advice = match error {
-        ExecError::Refused => Why::Refused.advice(),
-        ExecError::TimedOut => Why::TimedOut.advice(),
-        ExecError::NoAddress => Why::NoAddress.advice(),
-        ExecError::WrongKey { .. } => Why::WrongKey.advice(),
-        ExecError::UnknownKey { .. } => Why::UnknownKey.advice(),
-        ExecError::NotConnected { .. } | ExecError::Lost => Why::Closed.advice(),
-        ExecError::Denied { reported } => denied_advice(reported),
-        ExecError::Missing { .. } => "`nix8s doctor` lists what is needed",
-    };
-    format!("{error}: {advice}")
-}
-
 /// `ssh` and its arguments up to the machine, for a user at a terminal.
 ///
 /// A connection is opened first, and ssh shares it. So ssh logs in as `apply` does, including with the deploy key,
@@ -105,7 +88,7 @@ pub fn prepare_ssh_argv(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Resu
         )));
     }
     if let Err(error @ (ExecError::Refused | ExecError::TimedOut | ExecError::NoAddress)) = outcome {
-        let message = format!("could not reach {}: {}", machine.name, explain_unreachable(&error));
+        let message = format!("could not reach {}: {}", machine.name, error.describe_with_advice());
         return Err(CliError::new(ErrorKind::MachineFailed, message));
     }
     let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&cluster.name));

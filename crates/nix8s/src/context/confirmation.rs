@@ -77,7 +77,8 @@ impl Approves for Asker<'_> {
 }
 
 impl Asker<'_> {
-    fn show(&self, plan: &Plan, forecast: &[Step]) {
+    /// Prints a plan and the steps that are expected to follow.
+    pub fn show(&self, plan: &Plan, forecast: &[Step]) {
         let view = View { cluster: self.cluster, changed: self.changed, plan, forecast };
         match self.out.format {
             Format::Text => {

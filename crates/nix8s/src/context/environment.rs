@@ -18,6 +18,7 @@ use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::marker;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::state::snapshot;
+use nix8s_engine::supplies::Supplies;
 use nix8s_engine::world::World;
 use nix8s_sim::Options;
 use nix8s_sim::Simulation;
@@ -34,6 +35,7 @@ use crate::context::owner;
 use crate::context::sources;
 use crate::context::state_dir;
 use crate::context::systems;
+use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Faults;
@@ -72,6 +74,14 @@ impl Environment {
     /// Ends the command's work on the simulation.
     pub fn close(&self) -> std::io::Result<()> {
         self.simulation.as_ref().map_or(Ok(()), Simulation::close)
+    }
+
+    /// Gives a procedure its secret inputs. A simulation has secrets of its own.
+    pub fn add_supplies(&mut self, supplies: &Supplies) {
+        self.world.supplies = supplies.clone();
+        if let Some(simulation) = &self.simulation {
+            self.world.supplies.secrets = simulation.open_supplies(None).secrets;
+        }
     }
 
     /// Changes the simulation directly, if there is one.
@@ -148,7 +158,7 @@ fn open_real_world(
         state.root().to_owned(),
         store,
         reported,
-        gather_credentials(cluster),
+        gather_credentials(cx, cluster),
         servers,
     );
     World::new(Arc::clone(cluster), ports, flake, approval).map_err(unreadable)
@@ -166,8 +176,14 @@ fn build_child_env(cx: &Cx<'_>, base: Option<&Path>) -> std::io::Result<Vec<(&'s
 }
 
 /// The credentials for a cluster's machines.
-fn gather_credentials(cluster: &Cluster) -> LoginCredentials {
-    LoginCredentials { keys: Some(secrets::logins(&cluster.name)), password: askpass::get_sudo_password() }
+fn gather_credentials(cx: &Cx<'_>, cluster: &Cluster) -> LoginCredentials {
+    let accept_host_key =
+        vault::open_vault(cx, &Arc::new(cluster.clone())).ok().map(vault::supply::accept_generated_host_keys);
+    LoginCredentials {
+        accept_host_key,
+        keys: Some(secrets::logins(&cluster.name)),
+        password: askpass::get_sudo_password(),
+    }
 }
 
 /// The machines of a cluster, for commands that need nothing else.
@@ -178,7 +194,7 @@ pub fn connect_machines(cx: &Cx<'_>, cluster: &Cluster) -> Result<Machines, CliE
     let made = || {
         let here = Processes::in_directory(std::path::absolute(sources::find_project_directory(cx)?)?);
         let machines = Machines::new(here, state);
-        Ok(machines.telling(build_child_env(cx, Some(&base))?).logging_in(gather_credentials(cluster)))
+        Ok(machines.telling(build_child_env(cx, Some(&base))?).logging_in(gather_credentials(cx, cluster)))
     };
     made().map_err(|error: std::io::Error| {
         CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
@@ -209,12 +225,25 @@ pub fn open_read_only(
     state: &Arc<StateDir>,
     approval: Approval,
 ) -> Result<World, CliError> {
+    open_for_reading(cx, cluster, state, approval).map(|environment| environment.world)
+}
+
+/// Opens the world of [`open_read_only`] together with its simulation.
+pub fn open_for_reading(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+    approval: Approval,
+) -> Result<Environment, CliError> {
     owner::check_ownership(cx, cluster, state)?;
     former_cluster::refuse_claimed_machines(cx, cluster, state)?;
     if !cx.global.simulate {
         askpass::ask_sudo_password(cx.global)?;
         let store = Arc::new(DiscardingStore(Arc::clone(state) as Arc<dyn Store>));
-        return open_real_world(cx, cluster, state, store, approval);
+        return Ok(Environment {
+            world: open_real_world(cx, cluster, state, store, approval)?,
+            simulation: None,
+        });
     }
     let options = build_simulation_options(cx.global);
     let kept =
@@ -223,8 +252,36 @@ pub fn open_read_only(
     make::provide(&mut world);
     let simulation = Simulation::new(world, options);
     let store = Arc::new(DiscardingStore(Arc::clone(state) as Arc<dyn Store>));
-    open_simulated_world(&simulation, cluster, store, approval)
-        .map_err(|error| state_dir::explain_io_error(state, error))
+    let world = open_simulated_world(&simulation, cluster, store, approval)
+        .map_err(|error| state_dir::explain_io_error(state, error))?;
+    Ok(Environment { world, simulation: Some(simulation) })
+}
+
+/// A copy of a cluster's simulated world. A world that does not exist yet is returned in its initial state.
+pub fn read_simulated_world(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+) -> Result<nix8s_sim::world::World, CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    let stored =
+        Journal::read(state.root(), cluster).map_err(|error| explain_simulation_error(&state, error))?;
+    Ok(stored.unwrap_or_else(|| make::world(cluster, SEED, nix8s_sim::BEGINNING)))
+}
+
+/// Takes the lock for `command`, lets `work` change the cluster's environment, and saves the simulation if there is one.
+pub fn change_environment<T>(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    command: &str,
+    work: impl AsyncFnOnce(&Environment) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let state = state_dir::open_to_plan(cx, &cluster.name, command)?;
+    build_runtime(cx.global)?.block_on(async {
+        let environment = open_for_changes(cx, cluster, &state, Approval::default())?;
+        let result = work(&environment).await;
+        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
+        result
+    })
 }
 
 /// The starting point of a rehearsal: a copy of the stored simulation and history, or blank machines.

@@ -36,18 +36,12 @@ pub fn acquire_lease(
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
     let lease = runtime.block_on(async {
         let world = environment::open_for_changes(cx, cluster, state, Approval::default())?.world;
-        let waits = |host: &str| {
-            cx.out.say(&format!("nix8s on {host} is changing {}: waiting for it to finish", cluster.name));
-        };
-        // The user of the API may not be allowed to write the Lease.
         let mut hear = |progress: &Progress| {
             if let Progress::Warning { text } = progress {
                 cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), clean(text)));
             }
         };
-        Exclusive::wait(world, &mut hear, waits)
-            .await
-            .map_err(|error| state_dir::explain_io_error(state, error))
+        Exclusive::wait(world, &mut hear).await.map_err(|error| state_dir::explain_io_error(state, error))
     })?;
     Ok(ExclusiveAccess { lease: Some(lease), runtime })
 }

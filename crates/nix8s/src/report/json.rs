@@ -67,6 +67,6 @@ pub fn progress(progress: &Progress) -> Option<Value> {
             json!({ "type": "rested", "until": until, "ending": ending })
         }
         Progress::Warning { text } => json!({ "type": "warning", "text": text }),
-        Progress::Ended { .. } => return None,
+        Progress::StepRunning { .. } | Progress::Ended { .. } => return None,
     })
 }

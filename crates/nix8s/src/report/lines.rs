@@ -81,6 +81,16 @@ impl Lines {
                 subject(&step.effect, paint),
                 clean(why)
             )),
+            Progress::StepRunning { at, step, since } => (self.starts != Starts::None).then(|| {
+                let elapsed =
+                    show_duration(Duration::from_secs(at.duration_since(*since).as_secs().unsigned_abs()));
+                format!(
+                    "{} {}    {}, for {elapsed} so far",
+                    time(*at, paint),
+                    paint.cyan("runs"),
+                    subject(&step.effect, paint)
+                )
+            }),
             Progress::StepDone { at, step, took_ms, note } => {
                 // The next pause of the loop is printed again, because it shows that a repair is complete.
                 self.rested = None;

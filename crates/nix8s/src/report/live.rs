@@ -87,6 +87,7 @@ impl Live {
                 self.done += 1;
                 self.ended(*at, step);
             }
+            Progress::StepRunning { at, .. } => self.now = Some(*at),
             Progress::StepFailed { at, step, .. } => self.ended(*at, step),
             Progress::Waiting { waits, until } => {
                 let open = waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
@@ -132,7 +133,9 @@ impl Live {
         let paint = self.paint;
         let mut texts: Vec<String> = Vec::new();
         for Running { since, step, held } in self.running.values().take(RUNNING_MAX) {
-            let since = paint.dim(format_args!("since {}", lines::clock(*since)));
+            let minutes = self.now.map_or(0, |now| now.duration_since(*since).as_mins());
+            let elapsed = if minutes > 0 { format!(" ({minutes}m)") } else { String::new() };
+            let since = paint.dim(format_args!("since {}{elapsed}", lines::clock(*since)));
             let held = held.as_ref().map(|why| format!(": {}", paint.yellow(why))).unwrap_or_default();
             texts.push(format!("  {} {} {since}{held}", paint.cyan(">"), subject(&step.effect, paint)));
         }

@@ -3,6 +3,7 @@
 pub mod change;
 pub mod changed;
 pub mod diagnostic;
+pub mod drill;
 pub mod event;
 pub mod failure;
 pub mod findings;

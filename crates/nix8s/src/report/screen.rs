@@ -138,6 +138,7 @@ fn matters(progress: &Progress) -> bool {
         Progress::StepFailed { .. } | Progress::StepHeld { .. } | Progress::Warning { .. } => true,
         Progress::CycleBegan { .. }
         | Progress::StepStarted { .. }
+        | Progress::StepRunning { .. }
         | Progress::StepDone { .. }
         | Progress::StepSkipped { .. }
         | Progress::Waiting { .. }
@@ -151,6 +152,7 @@ fn time(progress: &Progress) -> Option<Timestamp> {
         Progress::CycleBegan { plan, .. } => Some(plan.at),
         Progress::StepStarted { at, .. }
         | Progress::StepHeld { at, .. }
+        | Progress::StepRunning { at, .. }
         | Progress::StepDone { at, .. }
         | Progress::StepFailed { at, .. } => Some(*at),
         Progress::StepSkipped { .. }

@@ -220,7 +220,7 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
     stages.extend(overview.machines.is_empty().then(|| "no machines".to_owned()));
     let todo = match overview.steps {
         _ if overview.waits.iter().any(|wait| wait.cause == Cause::Unfinished) => {
-            paint.red(" A restore or a recovery is unfinished.")
+            paint.red(" A restore, recovery or rotation is unfinished.")
         }
         0 => String::new(),
         steps => format!(" {} were ready to run.", count(steps, "step")),

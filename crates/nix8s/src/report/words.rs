@@ -1,6 +1,7 @@
 //! Descriptions of effects, risks and causes.
 
 use nix8s_core::approval::Risk;
+use nix8s_core::authority::Goal;
 use nix8s_core::created::ResourceAction;
 use nix8s_core::created::ResourceChange;
 use nix8s_core::effect::Effect;
@@ -115,7 +116,10 @@ fn describe_action(action: &ProcedureAction) -> String {
     match action {
         ProcedureAction::Record(record) => match record.stage {
             ProcedureStage::Begun => format!("record that a {} has begun", record.noun()),
-            ProcedureStage::Restarted => format!("record that the cluster has restarted on {}", record.on),
+            ProcedureStage::Committed if record.rotates.is_some() => {
+                "record that the new credentials exist".to_owned()
+            }
+            ProcedureStage::Committed => format!("record that the cluster has restarted on {}", record.on),
             ProcedureStage::Finished => format!("record that the {} has ended", record.noun()),
         },
         ProcedureAction::StopEtcd => "stop etcd".to_owned(),
@@ -123,6 +127,28 @@ fn describe_action(action: &ProcedureAction) -> String {
         ProcedureAction::RestoreBackup => "restore the cluster from the backup".to_owned(),
         ProcedureAction::ResetEtcd => "restart etcd with this member alone".to_owned(),
         ProcedureAction::AwaitAddress => "wait until the Node has the machine's address".to_owned(),
+        ProcedureAction::TestBackup => "test the backup in a temporary directory".to_owned(),
+        ProcedureAction::SendBackup => "copy the backup".to_owned(),
+        ProcedureAction::WriteEncryptionKeys => "write the encryption keys of the backup".to_owned(),
+        ProcedureAction::FetchKubeconfig => "fetch the kubeconfig".to_owned(),
+        ProcedureAction::StageAuthorities(Goal::New) => "prepare the new CAs".to_owned(),
+        ProcedureAction::StageAuthorities(Goal::NewAlone) => "prepare the removal of the old CAs".to_owned(),
+        ProcedureAction::TakeAuthorities => "stop k0s, and replace its CAs".to_owned(),
+        ProcedureAction::StartK0s => "start k0s".to_owned(),
+        ProcedureAction::RenewCertificates(_) => "restart Kubernetes with new certificates".to_owned(),
+        ProcedureAction::RenewKubelet => "renew the kubelet's certificate".to_owned(),
+        ProcedureAction::CheckHealth(_) => "check health".to_owned(),
+        ProcedureAction::PublishAuthorities => "publish the CAs in the cluster".to_owned(),
+        ProcedureAction::DeleteStagedAuthorities => "delete the temporary copy of the CAs".to_owned(),
+        ProcedureAction::ReplaceServerToken => "replace the server token in the datastore".to_owned(),
+        ProcedureAction::WriteServerToken => "write the server token".to_owned(),
+        ProcedureAction::WriteSecrets => "write the keys and tokens".to_owned(),
+        ProcedureAction::ReloadTokens => "restart k3s with the current tokens".to_owned(),
+        ProcedureAction::RevokeDeployKey => "revoke the previous deploy key".to_owned(),
+        ProcedureAction::CopyAuthorities(source) => format!("copy the prepared CAs from {source}"),
+        ProcedureAction::ForgetSecrets(secrets) => {
+            format!("delete {} from the project's secrets file", count(secrets.len(), "previous value"))
+        }
         ProcedureAction::DeleteNodes(nodes) => {
             format!("delete the Node objects of {}", nodes.iter().collect::<List>())
         }

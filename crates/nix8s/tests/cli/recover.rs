@@ -7,36 +7,42 @@ use crate::project::Project;
 use crate::project::Ran;
 
 const RECOVER: &str = "recover prod --lost cp3 --lost cp4 --lost cp5 --confirm prod --simulate";
-const ADVICE: &str = "`nix8s recover prod --lost prod-cp3 --lost prod-cp4 --lost prod-cp5`";
+const ADVICE: &str = "`nix8s recover prod --lost prod-cp3 --lost prod-cp4 --lost prod-cp5 --simulate`";
 
-fn run(project: &Project, line: &str) -> Ran {
+pub fn run(project: &Project, line: &str) -> Ran {
     project.run(&line.split(' ').collect::<Vec<_>>())
 }
 
 #[track_caller]
-fn run_checked(project: &Project, line: &str) -> String {
+pub fn run_checked(project: &Project, line: &str) -> String {
     let ran = run(project, line);
     assert_eq!(ran.code, 0, "{line}: {}", ran.all());
     ran.all()
 }
 
-/// Five control planes, of which only `cp1` and `cp2` are left.
-fn lose_quorum(distribution: &str) -> Project {
+/// A simulated cluster with one worker.
+pub fn install_cluster(distribution: &str, control_planes: u32) -> Project {
     let member = |n| format!("      cp{n}: {{ node: server, role: control-plane, ip: 10.0.0.1{n} }}\n");
     let project = Project::new(&format!(
         "nodes: {{ server: {{ install: {{ disk: /dev/sda }} }} }}\nprovisioning: {{ nixos-anywhere: {{}} }}\n\
          clusters:\n  prod:\n    distribution: {distribution}\n    version: '1.35'\n    ha: {{ vip: 10.0.0.9 }}\n    members:\n{}\
          \x20     w1: {{ node: server, role: worker, ip: 10.0.0.21 }}\n",
-        (1..=5).map(member).collect::<String>()
+        (1..=control_planes).map(member).collect::<String>()
     ));
     run_checked(&project, "apply --simulate --yes -q");
+    project
+}
+
+/// Five control planes, of which only `cp1` and `cp2` are left.
+fn lose_quorum(distribution: &str) -> Project {
+    let project = install_cluster(distribution, 5);
     for machine in ["cp3", "cp4", "cp5"] {
         run_checked(&project, &format!("simulate power-off {machine}"));
     }
     project
 }
 
-fn copy_project(project: &Project) -> Project {
+pub fn copy_project(project: &Project) -> Project {
     let copy = Project::new("");
     assert!(Command::new("cp").arg("-aT").args([project.path(), copy.path()]).status().unwrap().success());
     copy
@@ -56,10 +62,6 @@ fn every_distribution_recovers_and_the_lost_machines_join_again() {
         assert!(run_checked(&project, "events --simulate").contains("restart etcd with this member alone"));
         let again = run(&project, RECOVER);
         assert!(again.code == 4 && again.stderr.contains("there is nothing to recover"), "{}", again.all());
-        // A simulated kubelet of kubeadm registers its Node again. `tests/clusters/recovery.rs` tests the real kubelet.
-        if distribution == "kubeadm" {
-            continue;
-        }
         for machine in ["cp3", "cp4", "cp5"] {
             run_checked(&project, &format!("simulate power-on {machine}"));
         }
@@ -97,7 +99,10 @@ fn every_command_names_an_unfinished_recovery_and_apply_changes_nothing() {
         project
     };
     let project = (1..).map(kill).find(has_stopped_etcd).unwrap();
-    assert!(run_checked(&project, "status --simulate -q").contains("A restore or a recovery is unfinished."));
+    assert!(
+        run_checked(&project, "status --simulate -q")
+            .contains("A restore, recovery or rotation is unfinished.")
+    );
     for (command, code) in [("status", 0), ("status --probe", 1), ("doctor", 1), ("apply --yes", 1)] {
         let ran = run(&project, &format!("{command} --simulate"));
         assert!(ran.code == code && ran.all().contains(ADVICE), "{command}: {}", ran.all());

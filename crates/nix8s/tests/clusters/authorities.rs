@@ -9,6 +9,9 @@ use nix8s_lab::FIRST;
 use nix8s_lab::Lab;
 use nix8s_lab::VERSIONS;
 
+use crate::interrupted::deliver_with_interruptions;
+use crate::interrupted::kill_procedure_at;
+use crate::interrupted::move_to_another_computer;
 use crate::real::command;
 use crate::real::edit;
 use crate::real::install;
@@ -94,18 +97,25 @@ fn authorities_are_replaced(distribution: Distribution) {
     let printed = nix8s(&lab, &["certs", "rotate", "prod"], 4);
     assert!(printed.contains("The former ones stay trusted"), "{printed}");
 
-    // nix8s is killed while control planes restart, and a worker is unreachable.
+    deliver_with_interruptions(&lab, distribution);
+
+    // nix8s is killed three times. The last time, a control plane restarts, and a worker is unreachable.
+    kill_procedure_at(&lab, &ROTATE, "done    prod-cp1: prepare the new CAs");
+    kill_procedure_at(&lab, &ROTATE, "begins  prod-cp1: restart Kubernetes");
     lab.host("w1").cut();
     let mut broken_off = command(&lab, &ROTATE).spawn().unwrap();
     while trusted(&lab, "cp1").len() == 1 {
+        assert_eq!(broken_off.try_wait().unwrap(), None);
         std::thread::sleep(Duration::from_secs(1));
     }
     broken_off.kill().unwrap();
     broken_off.wait().unwrap();
+    move_to_another_computer(&lab);
     let printed = nix8s(&lab, &FINISH, 4);
     assert!(printed.contains("still needed") && printed.contains("prod-w1"), "{printed}");
     lab.host("w1").reconnect();
-    nix8s(&lab, &ROTATE, 0);
+    assert!(nix8s(&lab, &["plan"], 0).contains("a CA rotation of prod is unfinished"));
+    println!("{}", nix8s(&lab, &ROTATE, 0));
     is_well(&lab, &["prod-cp1", "prod-cp2", "prod-cp3", "prod-w1"], &distribution.version(FIRST));
     assert!(works(&lab, "earlier"), "who knows the former authorities only is served as before");
 

@@ -30,7 +30,8 @@ impl<'lab> Apply<'lab> {
     /// Runs another command of nix8s in the same way.
     pub fn begin_command(lab: &'lab Lab, args: &[&str]) -> Self {
         let log = lab.home().join("apply.log");
-        let (out, errors) = (File::create(&log).unwrap(), File::options().append(true).open(&log).unwrap());
+        let out = File::create(&log).unwrap();
+        let errors = out.try_clone().unwrap();
         let mut apply = command(lab, args);
         let running = apply.stdin(Stdio::null()).stdout(out).stderr(errors).spawn().unwrap();
         Self { lab, running, log }
@@ -48,7 +49,7 @@ impl<'lab> Apply<'lab> {
         while !self.output().contains(words) {
             let ended = self.running.try_wait().unwrap();
             assert!(ended.is_none() && begun.elapsed() < PATIENCE, "no {words:?} in {}", self.output());
-            std::thread::sleep(Duration::from_millis(100));
+            std::thread::sleep(Duration::from_millis(10));
         }
     }
 

@@ -84,6 +84,8 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     assert!(status["clusters"][0]["backup"]["at"].is_string(), "{status}");
     let checked = nix8s(lab, &["backup", "check"], 0);
     assert!(checked.contains("can be restored"), "{checked}");
+    let drill = nix8s(lab, &["rehearse", "--lose", "cp1,cp2,cp3"], 0);
+    assert!(drill.contains("nix8s restore prod --from prod-"), "{drill}");
     let listed = json(lab, &["backup", "list", "-o", "json"]);
     let name = listed["backups"][0]["name"].as_str().unwrap().to_owned();
     let at = format!(".local/state/nix8s/prod.backups/{name}");
@@ -162,7 +164,14 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     let printed = nix8s(lab, &["recover", "prod", "--confirm", "prod"], 1);
     assert!(printed.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{printed}");
     let recover = ["recover", "prod", "--lost", "cp1", "--lost", "cp2", "--confirm", "prod"];
-    kill_procedure_at(lab, &recover, "restart etcd with this member alone");
+    for words in [
+        "record that a recovery has begun",
+        "restart etcd with this member alone",
+        "done    prod-cp3: restart etcd",
+    ] {
+        kill_procedure_at(lab, &recover, words);
+    }
+    move_to_another_computer(lab);
     let finish = read_finishing_command(lab);
     let finish: Vec<&str> = finish.iter().map(String::as_str).collect();
     let output = crate::real::command(lab, &finish).output().unwrap();

@@ -136,7 +136,7 @@ async fn no_step_above_the_approved_risk_starts() {
 #[tokio::test(start_paused = true)]
 async fn the_first_request_to_stop_lets_running_steps_finish() {
     let fakes = Fakes::new();
-    fakes.exec.on("nix copy", [Reply::Takes(Duration::from_secs(60))]);
+    fakes.exec.on("nix copy", [Reply::Takes(Duration::from_secs(15))]);
     let world = fakes.world(cluster(Distribution::K3s, &["w1"]));
     fakes.api.set("w1", node("u1"));
     let plan = plan(&[(copy("w1"), &[]), (Effect::Cordon { machine: name("w1") }, &[0])]);
@@ -147,7 +147,24 @@ async fn the_first_request_to_stop_lets_running_steps_finish() {
     };
     let ((carried, _), ()) = tokio::join!(carry_out(&world, &plan, ANYTHING, &mut stop), ask);
     assert_eq!((carried.done, carried.skipped), (1, 1));
-    assert_eq!(world.ports.clock.now().as_second(), 60);
+    assert_eq!(world.ports.clock.now().as_second(), 15);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_step_that_hangs_is_reported_every_minute_and_abandoned_soon_after_a_stop() {
+    let fakes = Fakes::new();
+    fakes.exec.on("nix copy", [Reply::Hangs]);
+    let world = fakes.world(cluster(Distribution::K3s, &["w1"]));
+    let (stopper, mut stop) = stop::pair();
+    let ask = async {
+        tokio::time::sleep(Duration::from_secs(130)).await;
+        stopper.ask();
+    };
+    let plan = plan(&[(copy("w1"), &[])]);
+    let ((_, heard), ()) = tokio::join!(carry_out(&world, &plan, ANYTHING, &mut stop), ask);
+    assert_eq!(heard.iter().filter(|line| *line == "running copy:w1").count(), 2, "{heard:?}");
+    assert_eq!(world.ports.clock.now().as_second(), 150);
+    assert_eq!(kinds(&fakes), ["started copy:w1"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -193,7 +193,11 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     with_sudo(&server);
     let ssh = Ssh { sudo: Sudo::Password, ..server.ssh(true) };
     let machines = |password: Option<&str>| {
-        server.machines().logging_in(LoginCredentials { keys: None, password: password.map(Into::into) })
+        server.machines().logging_in(LoginCredentials {
+            accept_host_key: None,
+            keys: None,
+            password: password.map(Into::into),
+        })
     };
     let calls = || std::fs::read_to_string(server.at("programs/called")).unwrap_or_default();
     let hello = on(&ssh, &["cat"]).reading("hello");
@@ -231,6 +235,7 @@ fn keys(server: &Server, names: &[&str]) -> LoginCredentials {
         names.iter().map(|name| std::fs::read_to_string(server.at(name)).unwrap().into()).collect();
     std::fs::write(server.at("keys.json"), secrets::print_logins(&keys).expose()).unwrap();
     LoginCredentials {
+        accept_host_key: None,
         keys: Some(Command::here(["cat".to_owned(), server.at("keys.json")], Duration::from_secs(60))),
         password: None,
     }
@@ -253,10 +258,14 @@ async fn the_deploy_key_is_accepted_and_so_are_the_users_own_keys() {
     key(&server.directory.path().join("other"));
     let machines = server.machines().logging_in(keys(&server, &["other"]));
     assert_eq!(machines.run(&on(&server.ssh(true), &["echo", "in"])).await.unwrap().stdout, "in\n");
-    let broken =
-        LoginCredentials { keys: Some(Command::here(["false"], Duration::from_secs(60))), password: None };
+    let broken = LoginCredentials {
+        accept_host_key: None,
+        keys: Some(Command::here(["false"], Duration::from_secs(60))),
+        password: None,
+    };
     std::fs::write(server.at("keys.json"), "no keys, and maybe a secret").unwrap();
-    for given in [broken, LoginCredentials { password: None, keys: keys_of(&server) }] {
+    for given in [broken, LoginCredentials { accept_host_key: None, password: None, keys: keys_of(&server) }]
+    {
         let machines = server.machines().logging_in(given);
         let denied = machines.run(&on(&without, &["true"]).over_new_connection()).await.unwrap_err();
         assert!(denied.to_string().contains("the deploy key could not be used"), "{denied}");

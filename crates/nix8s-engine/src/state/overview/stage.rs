@@ -3,12 +3,11 @@
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::lifecycle::Stage;
-use nix8s_core::procedure::ProcedureAction;
 
 /// The stage of a machine while a step runs, if the step determines it; `leaves`: whether the machine is being removed.
 pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
     if let Effect::Procedure { action, .. } = effect {
-        return (!matches!(action, ProcedureAction::Record(_))).then_some(Stage::Joining);
+        return action.ends_membership().then_some(Stage::Joining);
     }
     match effect.kind() {
         EffectKind::StartMachine | EffectKind::Install | EffectKind::Adopt => Some(Stage::Provisioning),

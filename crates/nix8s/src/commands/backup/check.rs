@@ -1,24 +1,13 @@
 //! `nix8s backup check`: restores the newest backup into a temporary directory, to show that it is usable.
 
-use jiff::Timestamp;
 use nix8s_core::backup::BackupCheck;
-use nix8s_core::backup::with_checked;
-use nix8s_core::tool::backup::ARCHIVE;
-use nix8s_core::tool::backup::check;
-use serde_json::Value;
 use serde_json::json;
 
 use super::Of;
-use super::find;
-use super::record;
-use crate::computer::askpass;
-use crate::computer::real_time;
+use crate::backups;
 use crate::context::Cx;
-use crate::context::access::run_for_output;
-use crate::context::environment;
 use crate::context::project;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::output::Format;
 
@@ -44,48 +33,10 @@ pub struct CheckArgs {
 pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let CheckArgs { of, from } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
-    let opened = find::open(cx, &cluster, from, record::last(cx, &cluster)?.as_ref())?;
-    let (plain, digest) = opened.plain()?;
-    askpass::ask_sudo_password(cx.global)?;
-    let machines = environment::connect_machines(cx, &cluster)?;
-    let mut why = Vec::new();
-    for machine in cluster.managed_control_planes() {
-        let outcome = real_time::block_on(async {
-            let sent = machines.send(machine, &plain, &digest, ARCHIVE).await;
-            match sent {
-                Ok(output) if output.status == 0 => {
-                    run_for_output(&machines, &check(machine)).await.map(|(reported, _)| reported)
-                }
-                Ok(output) => Err(output.stderr),
-                Err(error) => Err(error.to_string()),
-            }
-        })?;
-        let reported = match outcome {
-            Ok(reported) => reported,
-            Err(error) => {
-                why.push(format!("{}: {}", machine.name, error.trim()));
-                continue;
-            }
-        };
-        let keys =
-            serde_json::from_str::<Value>(&reported).ok().and_then(|status| status["totalKey"].as_u64());
-        let keys = keys.filter(|keys| *keys > 0).ok_or_else(|| {
-            CliError::new(
-                ErrorKind::MachineFailed,
-                format!("{} contains no keys after a test restore", opened.name),
-            )
-        })?;
-        let checked = BackupCheck { at: Timestamp::now(), name: opened.name, keys };
-        match cx.out.format {
-            Format::Json => cx
-                .out
-                .json(&json!({ "version": 1, "name": checked.name, "keys": checked.keys, "at": checked.at })),
-            Format::Text => cx.out.data(&format!("{} can be restored: {keys} keys\n", checked.name)),
-        }
-        let last = with_checked(record::last(cx, &cluster)?, checked);
-        last.map_or(Ok(()), |last| record::note(cx, &cluster, &last))?;
-        return Ok(Exit::Done);
+    let BackupCheck { at, name, keys } = backups::check_backup(cx, &cluster, from)?;
+    match cx.out.format {
+        Format::Json => cx.out.json(&json!({ "version": 1, "name": name, "keys": keys, "at": at })),
+        Format::Text => cx.out.data(&format!("{name} can be restored: {keys} keys\n")),
     }
-    let message = format!("{} is complete, but no control plane could test restoring it", opened.name);
-    Err(CliError::new(ErrorKind::MachineFailed, message).with_output(why))
+    Ok(Exit::Done)
 }

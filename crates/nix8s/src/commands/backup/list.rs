@@ -1,13 +1,11 @@
 //! `nix8s backup list`: shows the backups in all places.
 
-use jiff::Timestamp;
 use nix8s_core::backup::BackupCheck;
 use nix8s_core::value::age;
 use serde_json::json;
 
 use super::Of;
-use super::find;
-use super::record;
+use crate::backups;
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
@@ -32,9 +30,9 @@ pub struct ListArgs {
 /// Lists the backups.
 pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     let cluster = project::select_cluster(&project::load_fleet(cx)?, args.of.cluster.as_deref())?;
-    let (all, silent) = find::all(cx, &cluster)?;
-    let now = Timestamp::now();
-    let checked = record::last(cx, &cluster)?.and_then(|last| last.checked);
+    let (all, silent) = backups::list_backups(cx, &cluster)?;
+    let now = backups::read_clock(cx, &cluster)?;
+    let checked = backups::read_last_backup(cx, &cluster)?.and_then(|last| last.checked);
     match cx.out.format {
         Format::Json => {
             let backups: Vec<_> = all
@@ -50,8 +48,9 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                 .say(&format!("There is no backup of {0}. `nix8s backup now {0}` makes one.", cluster.name));
         }
         Format::Text => {
-            let row = |one: &find::Found| {
-                let texts = [&one.name, &age(now, one.at), &find::sized(one.size), &one.places.join(", ")];
+            let row = |one: &backups::Found| {
+                let texts =
+                    [&one.name, &age(now, one.at), &backups::format_size(one.size), &one.places.join(", ")];
                 texts.map(|text| Cell::new(text.as_str())).into()
             };
             let rows: Vec<_> = all.iter().map(row).collect();

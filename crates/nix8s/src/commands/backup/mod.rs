@@ -1,24 +1,16 @@
 //! `nix8s backup`: makes, lists, shows and checks backups.
 
 mod check;
-mod find;
 mod list;
 mod now;
-mod place;
-mod record;
 mod show;
 
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::context::Cx;
-use crate::context::access;
 use crate::context::complete;
 use crate::error::CliError;
 use crate::error::Exit;
-
-pub use find::Opened;
-pub use find::open;
-pub use record::last;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -57,7 +49,6 @@ struct Of {
 /// Runs a verb on backups.
 pub fn run(cx: &Cx<'_>, args: &BackupArgs) -> Result<Exit, CliError> {
     let BackupArgs { verb } = args;
-    access::refuse_simulated(cx, "backup")?;
     match verb {
         Verb::Now(args) => now::run(cx, args),
         Verb::List(args) => list::run(cx, args),

@@ -3,8 +3,7 @@
 use serde_json::json;
 
 use super::Of;
-use super::find;
-use super::record;
+use crate::backups;
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
@@ -33,7 +32,7 @@ pub struct ShowArgs {
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { of, from } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
-    let opened = find::open(cx, &cluster, from, record::last(cx, &cluster)?.as_ref())?;
+    let opened = backups::open_backup(cx, &cluster, from, backups::read_last_backup(cx, &cluster)?.as_ref())?;
     let (held, manifest) = (&opened.held, &opened.held.manifest);
     if cx.out.format == Format::Json {
         cx.out.json(&json!({
@@ -50,7 +49,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         date(manifest.at),
         manifest.machine,
         manifest.kubernetes,
-        find::sized(held.etcd),
+        backups::format_size(held.etcd),
     ));
     if cx.global.verbose {
         cx.out.data(&format!("\n{}", yaml::render(&held.configuration)));

@@ -98,7 +98,7 @@ fn ask(machines: &Machines, command: &Command) -> Result<String, CliError> {
         unreachable!("machines are asked")
     };
     let output = real_time::block_on(machines.run(command))?.map_err(|error| {
-        let message = format!("could not reach {name}: {}", access::explain_unreachable(&error));
+        let message = format!("could not reach {name}: {}", error.describe_with_advice());
         CliError::new(ErrorKind::MachineFailed, message)
     })?;
     if output.status == 0 {

@@ -10,7 +10,6 @@ mod logins;
 mod rotate;
 mod settled;
 mod show;
-mod tokens;
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
@@ -18,16 +17,13 @@ use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
-use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan::Follow;
-use nix8s_core::tool::k3s;
 use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
-use crate::context::confirmation::Approver;
 use crate::context::project;
 use crate::context::suggest;
 use crate::context::vault;
@@ -101,43 +97,6 @@ pub fn run(cx: &Cx<'_>, args: &SecretsArgs) -> Result<Exit, CliError> {
         Verb::Logins(args) => logins::run(cx, args),
         Verb::Settled(args) => settled::run(cx, args),
     }
-}
-
-/// Whether the server token is another one than at the time of a backup. Then it has to be delivered after the backup is
-/// restored.
-///
-/// # Errors
-/// If that will not be possible, because the secrets cannot be written.
-pub fn was_rotated(cx: &Cx<'_>, cluster: &Arc<Cluster>, was: &Redacted) -> Result<bool, CliError> {
-    let vault = vault::open_vault(cx, cluster)?;
-    let held = vault.read()?;
-    let is_present = |token: &Redacted| k3s::password(token) == k3s::password(was);
-    if held.all().values.get(&Secret::Token).is_none_or(|token| is_present(&token.text)) {
-        return Ok(false);
-    }
-    if vault.is_read_only() { Err(vault.explain_read_only()) } else { Ok(true) }
-}
-
-/// Delivers the current server token to a k3s that was restored from a backup, with the token of that time. Machines that do not
-/// answer are reported: they get it later.
-pub fn token_was(cx: &Cx<'_>, cluster: &Arc<Cluster>, was: &Redacted) -> Result<(), CliError> {
-    if !was_rotated(cx, cluster, was)? {
-        return Ok(());
-    }
-    let vault = vault::open_vault(cx, cluster)?;
-    let was = k3s::password(was);
-    let mut held = vault.read()?;
-    let lock = vault.lock()?;
-    if let Some(token) = held.kept.values.get_mut(&Secret::Token) {
-        token.before = Some(Redacted::new(was));
-    }
-    vault.write(&held.kept, &lock)?;
-    drop(lock);
-    for (machine, why) in deliver::deliver_to(cx, cluster, &vault, Approver::Policy)? {
-        let advice = "`nix8s secrets deliver` delivers the token later";
-        cx.out.say(&format!("{} {machine}: {why}; {advice}", cx.out.paint_err.yellow("warning:")));
-    }
-    Ok(())
 }
 
 /// The purpose of a former server token.

@@ -1,5 +1,9 @@
 //! `nix8s secrets rotate`: generates new values for secrets.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nix8s_core::model::Cluster;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan;
 use nix8s_core::secret::store::Unchanged;
@@ -12,6 +16,8 @@ use super::chosen;
 use super::forgotten;
 use super::names;
 use crate::context::Cx;
+use crate::context::environment;
+use crate::context::project;
 use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -47,8 +53,46 @@ pub struct RotateArgs {
 
 /// Gives secrets new values.
 pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
-    let RotateArgs { of, only, all: _, delivered } = args;
-    let (cluster, vault) = of.open(cx)?;
+    let RotateArgs { of, delivered, .. } = args;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
+    let chosen = if cx.global.simulate {
+        rotate_simulated(cx, &cluster, args)?
+    } else {
+        rotate_in_file(cx, &cluster, args)?
+    };
+    match (cx.out.format, delivered) {
+        (Format::Json, _) => {
+            let follows = if *delivered { Vec::new() } else { rotation_plan::follows(&cluster, &chosen) };
+            cx.out.json(&json!({
+                "version": 1, "file": cluster.secrets.file, "delivered": delivered, "secrets": names(&chosen),
+                "follows": as_json(&follows),
+            }));
+        }
+        (Format::Text, true) => {
+            cx.out.data(&forgotten(&chosen));
+        }
+        (Format::Text, false) => {
+            let has = match chosen.len() {
+                1 => "has a new value; the previous one is kept until it is delivered",
+                _ => "have new values; the previous ones are kept until they are delivered",
+            };
+            cx.out.data(&format!(
+                "{} {has}. What `nix8s secrets deliver` does:\n{}",
+                sentence_list(&names(&chosen)),
+                as_text(&rotation_plan::follows(&cluster, &chosen)),
+            ));
+        }
+    }
+    Ok(Exit::Done)
+}
+
+fn rotate_in_file(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    args: &RotateArgs,
+) -> Result<BTreeSet<Secret>, CliError> {
+    let RotateArgs { only, delivered, .. } = args;
+    let vault = vault::open_vault(cx, cluster)?;
     if vault.is_read_only() {
         return Err(vault.explain_read_only());
     }
@@ -72,31 +116,32 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     }
     kept.keep_tokens_of(&held.kept, vault::read_clock());
     vault.write(&kept, &lock)?;
-    drop(lock);
-    match (cx.out.format, delivered) {
-        (Format::Json, _) => {
-            let follows = if *delivered { Vec::new() } else { rotation_plan::follows(&cluster, &chosen) };
-            cx.out.json(&json!({
-                "version": 1, "file": vault.shown, "delivered": delivered, "secrets": names(&chosen),
-                "follows": as_json(&follows),
-            }));
-        }
-        (Format::Text, true) => {
-            cx.out.data(&forgotten(&chosen));
-        }
-        (Format::Text, false) => {
-            let has = match chosen.len() {
-                1 => "has a new value; the previous one is kept until it is delivered",
-                _ => "have new values; the previous ones are kept until they are delivered",
+    Ok(chosen)
+}
+
+fn rotate_simulated(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    args: &RotateArgs,
+) -> Result<BTreeSet<Secret>, CliError> {
+    let rotate = |world: &mut nix8s_sim::world::World| {
+        // A refusal for one secret must leave the other secrets unchanged.
+        let mut changed = world.clone();
+        let chosen = chosen(&args.only, &nix8s_sim::supplies::read_secrets(world))?;
+        for secret in &chosen {
+            let result = if args.delivered {
+                changed.forget_previous_value(secret)
+            } else {
+                changed.rotate_secret(secret)
             };
-            cx.out.data(&format!(
-                "{} {has}. What `nix8s secrets deliver` does:\n{}",
-                sentence_list(&names(&chosen)),
-                as_text(&rotation_plan::follows(&cluster, &chosen)),
-            ));
+            result.map_err(|why| refused(secret, why))?;
         }
-    }
-    Ok(Exit::Done)
+        *world = changed;
+        Ok(chosen)
+    };
+    environment::change_environment(cx, cluster, "secrets rotate", async |environment| {
+        environment.alter_simulation(rotate).expect("--simulate opens a simulation")
+    })
 }
 
 fn refused(secret: &Secret, why: Unchanged) -> CliError {

@@ -5,7 +5,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::plan::Wait;
 use nix8s_engine::execute::Answer;
 use nix8s_engine::execute::ask_gates;
-use nix8s_engine::observe::control_planes::find_unfinished_procedure;
+use nix8s_engine::observe::survey::find_unfinished_procedure;
 use serde_json::json;
 
 use super::shown;

@@ -5,6 +5,7 @@ mod env;
 pub mod key;
 mod recipients;
 mod sops;
+pub mod supply;
 
 use std::collections::BTreeMap;
 use std::fs::File;

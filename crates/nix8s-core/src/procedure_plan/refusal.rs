@@ -1,0 +1,136 @@
+//! Why a procedure is not begun, and what the user can do. Nothing has been changed when a procedure is refused.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use crate::authority::StillNeeded;
+use crate::model::ClusterName;
+use crate::model::MachineName;
+use crate::procedure::ProcedureRecord;
+use crate::value::List;
+
+/// Why a procedure is not begun. `causes` says for each machine why it is unavailable.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "each message documents its variant")]
+pub enum Refusal {
+    #[error("no control plane answers")]
+    NoControlPlane { causes: BTreeMap<MachineName, String> },
+    #[error("{} did not answer and may still be running", List::of(.causes.keys()))]
+    MayStillRun { causes: BTreeMap<MachineName, String>, command: String },
+    #[error("the procedure cannot run without {}", List::of(.causes.keys()))]
+    Unavailable { causes: BTreeMap<MachineName, String> },
+    #[error("{machine} failed: {cause}")]
+    QuestionFailed { machine: MachineName, cause: String },
+    #[error("{0} is named as lost, but it answers and has etcd data")]
+    LostButAnswers(MachineName),
+    #[error("{} left the configuration and may still be running", List::of(.0))]
+    LeftOut(Vec<MachineName>),
+    #[error("a {} of {} is unfinished", .0.noun(), .0.cluster)]
+    Unfinished(Box<ProcedureRecord>),
+    #[error("the machines have changed since the plan was shown")]
+    PlanChanged,
+    #[error("the cluster cannot start on {on}: its API is at {ip}, the address of {first}")]
+    EndpointIsElsewhere { on: MachineName, first: MachineName, ip: IpAddr },
+
+    #[error("etcd has a quorum according to {0}: there is nothing to recover")]
+    HasQuorum(MachineName),
+    #[error("most etcd members have their data, but the certificates of {0} have expired")]
+    CertificatesExpired(MachineName),
+    #[error("{0} has no etcd data, or had not finished joining etcd")]
+    NoData(MachineName),
+    #[error("the cluster was being restarted on {first}, but {other} has newer data or a quorum of its own")]
+    Diverged { first: MachineName, other: MachineName },
+
+    #[error("{machine} is not installed")]
+    NotInstalled { machine: MachineName, is_apply_blocked: bool },
+    #[error("{backup} cannot be restored: {why}")]
+    UnfitBackup { backup: String, why: String },
+    #[error("{0} cannot be restored: it is a backup of another cluster with this name")]
+    OtherCluster(String),
+    #[error("the control planes would have different keys for encrypted objects")]
+    KeysDiffer,
+    #[error(
+        "the cluster cannot return to the earlier release: {0} does not answer, and would stay newer than the other machines"
+    )]
+    WouldStayNewer(MachineName),
+    #[error("the cluster cannot return to the earlier release: there is no system for {name}: {why}")]
+    NoEarlierSystem { name: MachineName, why: String },
+
+    #[error("no control plane has joined the cluster yet")]
+    NoCluster,
+    #[error("{0} reports an unhealthy etcd member")]
+    Unhealthy(MachineName),
+    #[error("the former certificate authorities are still needed: {0}")]
+    StillNeeded(StillNeeded),
+    #[error(
+        "the rotation cannot be cancelled, because k0s control planes with different certificate authorities cannot work together"
+    )]
+    HalfSwitched,
+    #[error("a token delivery is unfinished, but this secrets file has no new token")]
+    SecretsAreOutdated,
+}
+
+impl Refusal {
+    /// The next step for the user.
+    pub fn advise(&self, cluster: &ClusterName) -> String {
+        match self {
+            Self::NoControlPlane { .. } | Self::QuestionFailed { .. } => "Nothing was changed. Fix the cause, and run the same command again.".to_owned(),
+            Self::MayStillRun { command, .. } => format!("Start them again; or, if they are switched off for good: `{command}`."),
+            Self::Unavailable { .. } | Self::Unhealthy(_) => "Nothing was changed. Repair or remove the machine first: see `nix8s doctor`. If an unfinished rotation \
+                blocks the repair, run the same command with `--cancel`.".to_owned(),
+            Self::LostButAnswers(_) => "Leave out its `--lost`, and the machine joins again; or switch the machine off.".to_owned(),
+            Self::LeftOut(machines) => {
+                let commands = List::of(machines.iter().map(|name| format!("`nix8s node delete --lost {name}`")));
+                format!("Remove them with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
+            }
+            Self::Unfinished(record) => format!("Finish it first, with `{}`.", record.finishing_command()),
+            Self::PlanChanged => "Nothing was changed. Run the same command again to see the new plan.".to_owned(),
+            Self::EndpointIsElsewhere { on, first, .. } => format!(
+                "Add `--on {first}`. If that machine is gone for good, give {on} this address too (`ip address add`) until you have replaced it."
+            ),
+            Self::HasQuorum(_) | Self::CertificatesExpired(_) => format!("`nix8s apply` repairs everything else; `nix8s restore {cluster}` restores a backup."),
+            Self::NoData(_) => format!("`nix8s restore {cluster} --from newest` restores a backup."),
+            Self::Diverged { first, other } => format!("Choose the data to keep: add `--on {first}` or `--on {other}`."),
+            Self::NotInstalled { machine, is_apply_blocked: true } => format!("Add `--lost {machine}`, and install the machine with `nix8s apply` afterwards."),
+            Self::NotInstalled { is_apply_blocked: false, .. } => "Install it with `nix8s apply`. If that creates an empty cluster, this command replaces it.".to_owned(),
+            Self::UnfitBackup { .. } => "`nix8s backup list` shows the other backups.".to_owned(),
+            Self::OtherCluster(_) => format!(
+                "`nix8s backup list` shows others. If {cluster} was created again to take that cluster's place, add `--other-cluster`."
+            ),
+            Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
+            Self::WouldStayNewer(name) => format!("Start it again; or, if it is gone for good, run `nix8s node delete --lost {name}`."),
+            Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
+            Self::NoCluster => "`nix8s apply` installs the cluster.".to_owned(),
+            Self::StillNeeded(_) => format!(
+                "`nix8s certs rotate {cluster}` updates the machines that answer. `nix8s node delete --lost NODE` removes a machine that is gone for good."
+            ),
+            Self::HalfSwitched => format!("Finish the rotation with `nix8s certs rotate {cluster}`, or restore a backup."),
+            Self::SecretsAreOutdated => "Get the secrets file from the computer that began the delivery, for example with `git pull`.".to_owned(),
+        }
+    }
+
+    /// One line for each unavailable machine, with the cause.
+    pub fn list_causes(&self) -> Vec<String> {
+        let (Self::NoControlPlane { causes }
+        | Self::MayStillRun { causes, .. }
+        | Self::Unavailable { causes }) = self
+        else {
+            return Vec::new();
+        };
+        causes.iter().map(|(machine, cause)| format!("{machine}: {cause}")).collect()
+    }
+
+    /// Whether a machine has failed, as opposed to a request that would be unsafe.
+    pub fn is_machine_failure(&self) -> bool {
+        matches!(
+            self,
+            Self::NoControlPlane { .. }
+                | Self::MayStillRun { .. }
+                | Self::Unavailable { .. }
+                | Self::QuestionFailed { .. }
+                | Self::NotInstalled { .. }
+                | Self::Unhealthy(_)
+                | Self::NoCluster
+        )
+    }
+}

@@ -1,0 +1,218 @@
+//! The facts from which a procedure is planned.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::refusal::Refusal;
+use crate::authority::Trust;
+use crate::history::History;
+use crate::model::Cluster;
+use crate::model::Machine;
+use crate::model::MachineName;
+use crate::model::Role;
+use crate::observed::Probe;
+use crate::observed::votes;
+use crate::plan::rule::Rule;
+use crate::procedure;
+use crate::procedure::BackupSource;
+use crate::procedure::Credentials;
+use crate::procedure::ProcedureRecord;
+use crate::procedure::ProcedureStage;
+use crate::tool::etcd_wal::LogEnd;
+
+/// A machine that answers. A fact that the procedure does not need is `None`.
+#[derive(Debug, Clone)]
+pub struct Present {
+    /// The machine, as configured.
+    pub machine: Arc<Machine>,
+    /// What the machine reports about itself.
+    pub probe: Probe,
+    /// The end of its etcd log; `None` if the machine has no data that a cluster could continue with.
+    pub log_end: Option<LogEnd>,
+    /// The CAs that the machine trusts.
+    pub trust: Option<Trust>,
+    /// The CAs that wait in the machine's staging file.
+    pub staged: Option<Trust>,
+    /// Whether k3s on this machine has put the undelivered server token into the datastore.
+    pub has_replaced_token: bool,
+}
+
+impl Present {
+    /// A machine of which only the probe is known.
+    pub fn new(machine: Arc<Machine>, probe: Probe) -> Self {
+        Self { machine, probe, log_end: None, trust: None, staged: None, has_replaced_token: false }
+    }
+
+    /// The machine's name.
+    pub fn name(&self) -> &MachineName {
+        &self.machine.name
+    }
+
+    /// Whether the machine's own datastore works.
+    pub(super) fn is_serving(&self) -> bool {
+        let has_vote = self.probe.etcd.as_deref().is_some_and(|members| votes(members, self.name()));
+        has_vote || (self.probe.sqlite && self.probe.kubelet)
+    }
+}
+
+/// The answers of a cluster's machines.
+#[derive(Debug, Clone, Default)]
+pub struct Survey {
+    /// When the machines were asked.
+    pub at: Timestamp,
+    /// The control planes that answer, by name.
+    pub control_planes: Vec<Present>,
+    /// The other machines that were asked and answer, by name.
+    pub workers: Vec<Present>,
+    /// The machines that do not answer or must not be changed, each with the cause.
+    pub unavailable: BTreeMap<MachineName, String>,
+    /// The control planes that the user has named with `--lost`.
+    pub lost: BTreeSet<MachineName>,
+}
+
+impl Survey {
+    /// The control plane with this name, if it answers.
+    pub fn find(&self, name: &MachineName) -> Option<&Present> {
+        self.control_planes.iter().find(|present| present.name() == name)
+    }
+
+    /// The control planes that answer, except for this machine.
+    pub fn others<'s>(&'s self, first: &'s MachineName) -> impl Iterator<Item = &'s Present> {
+        self.control_planes.iter().filter(move |present| present.name() != first)
+    }
+
+    /// The control planes that have a datastore.
+    pub fn members(&self) -> impl Iterator<Item = &Present> {
+        self.control_planes.iter().filter(|present| present.probe.datastore)
+    }
+
+    /// The procedure that was begun and not finished.
+    pub fn find_unfinished(&self, cluster: &Cluster) -> Option<&ProcedureRecord> {
+        procedure::find_unfinished(&cluster.name, self.records())
+    }
+
+    /// The unfinished restore or recovery. These two procedures supersede a rotation, which cannot finish in a broken cluster.
+    pub(super) fn find_unfinished_restart(&self, cluster: &Cluster) -> Option<&ProcedureRecord> {
+        self.find_unfinished(cluster).filter(|record| record.rotates.is_none())
+    }
+
+    fn records(&self) -> impl Iterator<Item = &ProcedureRecord> {
+        self.control_planes.iter().filter_map(|present| present.probe.procedure.as_deref())
+    }
+
+    fn list_unavailable_control_planes(&self, cluster: &Cluster) -> BTreeMap<MachineName, String> {
+        let entries =
+            cluster.control_planes().filter_map(|machine| self.unavailable.get_key_value(&machine.name));
+        entries.map(|(name, cause)| (name.clone(), cause.clone())).collect()
+    }
+
+    /// A control plane that does not answer may still run, and would continue the old cluster next to the restarted cluster.
+    pub(super) fn ensure_silent_are_lost(
+        &self,
+        cluster: &Cluster,
+        backup: Option<&BackupSource>,
+    ) -> Result<(), Refusal> {
+        let causes = self.list_unavailable_control_planes(cluster);
+        let Some(first) = self.control_planes.first() else { return Err(Refusal::NoControlPlane { causes }) };
+        if Rule::OneCluster.allows(causes.is_empty()) {
+            return Ok(());
+        }
+        let mut record = self.make_restart_record(cluster, first.name(), backup.cloned());
+        record.lost.extend(causes.keys().cloned());
+        Err(Refusal::MayStillRun { causes, command: record.finishing_command() })
+    }
+
+    /// A rotation restarts every control plane, so every control plane has to answer.
+    pub(super) fn ensure_control_planes_answer(&self, cluster: &Cluster) -> Result<(), Refusal> {
+        let causes = self.list_unavailable_control_planes(cluster);
+        if causes.is_empty() { Ok(()) } else { Err(Refusal::Unavailable { causes }) }
+    }
+
+    pub(super) fn ensure_etcd_is_healthy(&self) -> Result<(), Refusal> {
+        let sees_all_healthy =
+            |probe: &Probe| probe.etcd.as_ref().is_some_and(|all| all.iter().all(|member| member.healthy));
+        let unhealthy =
+            self.members().find(|present| !present.probe.sqlite && !sees_all_healthy(&present.probe));
+        unhealthy.map_or(Ok(()), |present| Err(Refusal::Unhealthy(present.name().clone())))
+    }
+
+    /// The record of an interrupted rotation of these credentials. Fails if another procedure is unfinished.
+    pub(super) fn find_rotation(
+        &self,
+        cluster: &Cluster,
+        credentials: Credentials,
+    ) -> Result<Option<&ProcedureRecord>, Refusal> {
+        match self.find_unfinished(cluster) {
+            Some(record) if record.rotates != Some(credentials) => {
+                Err(Refusal::Unfinished(Box::new(record.clone())))
+            }
+            record => Ok(record),
+        }
+    }
+
+    /// A record that supersedes all other records.
+    pub(super) fn make_record(
+        &self,
+        cluster: &Cluster,
+        on: &MachineName,
+        rotates: Option<Credentials>,
+    ) -> ProcedureRecord {
+        // The time also outranks the records of lost machines, which cannot be read.
+        let sequence = self
+            .records()
+            .map(|record| record.sequence.saturating_add(1))
+            .fold(self.at.as_second(), i64::max);
+        ProcedureRecord {
+            cluster: cluster.name.clone(),
+            sequence,
+            stage: ProcedureStage::Begun,
+            backup: None,
+            rotates,
+            on: on.clone(),
+            lost: self.lost.clone(),
+        }
+    }
+
+    /// The record of a restore or a recovery. The record keeps the progress of an interrupted run of the same procedure.
+    pub(super) fn make_restart_record(
+        &self,
+        cluster: &Cluster,
+        on: &MachineName,
+        backup: Option<BackupSource>,
+    ) -> ProcedureRecord {
+        let made_at = |backup: &Option<BackupSource>| backup.as_ref().map(|backup| backup.at);
+        let has_data = self.find(on).is_some_and(|first| first.probe.datastore);
+        let continued = self.find_unfinished_restart(cluster).filter(|record| {
+            let has_lost_progress = record.stage == ProcedureStage::Committed && !has_data;
+            record.on == *on && made_at(&record.backup) == made_at(&backup) && !has_lost_progress
+        });
+        let new = ProcedureRecord { backup, ..self.make_record(cluster, on, None) };
+        match continued {
+            Some(record) => ProcedureRecord { sequence: record.sequence, stage: record.stage, ..new },
+            None => new,
+        }
+    }
+}
+
+/// Checks that every member with one of these roles is still configured, because a procedure reaches only configured machines.
+/// `gone` has the machines that the user has declared lost or has removed.
+///
+/// # Errors
+/// If a member has left the configuration but not the cluster.
+pub fn ensure_no_member_is_left_out(
+    cluster: &Cluster,
+    history: &History,
+    gone: &BTreeSet<MachineName>,
+    roles: &[Role],
+) -> Result<(), Refusal> {
+    let members = history
+        .machines
+        .iter()
+        .filter(|(_, history)| history.joined.as_ref().is_some_and(|joined| roles.contains(&joined.role)));
+    let is_left_out = |name: &&MachineName| !cluster.machines.contains_key(*name) && !gone.contains(*name);
+    let left_out: Vec<MachineName> = members.map(|(name, _)| name).filter(is_left_out).cloned().collect();
+    if left_out.is_empty() { Ok(()) } else { Err(Refusal::LeftOut(left_out)) }
+}

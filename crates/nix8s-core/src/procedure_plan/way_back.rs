@@ -1,0 +1,86 @@
+//! The way back to the minor release before an upgrade, when a cluster is restored from a backup of that time.
+//!
+//! Running clusters are never downgraded: etcd and the API server may have written what earlier releases cannot read.
+//! A restored cluster has none of that. So its machines get the systems of the earlier release while Kubernetes is
+//! stopped, and the backup is restored by the programs that made it.
+
+use super::refusal::Refusal;
+use crate::approval::Risk;
+use crate::build_location::is_built_on_machine;
+use crate::effect::Effect;
+use crate::model::Action;
+use crate::model::Cluster;
+use crate::model::MachineName;
+use crate::model::Role;
+use crate::observed::Observed;
+use crate::plan::Purpose;
+use crate::plan::Step;
+
+/// The steps before the backup is restored.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WayBack {
+    /// Builds and copies the systems, while the cluster still runs.
+    pub prepare: Vec<Step>,
+    /// Activates them, once Kubernetes is removed from the control planes.
+    pub switch: Vec<Step>,
+}
+
+/// The steps that bring machines back to the configured release. Control planes are switched after the workers, and
+/// `last` at the end: as long as it runs the later release, an interrupted restore can be repeated.
+///
+/// # Errors
+/// If a member cannot get its system.
+pub fn plan_way_back(cluster: &Cluster, seen: &Observed, last: &MachineName) -> Result<WayBack, Refusal> {
+    let mut members: Vec<_> =
+        cluster.machines.values().filter(|machine| machine.role != Role::None && !machine.skip).collect();
+    members.sort_by_key(|machine| (machine.name == *last, machine.role == Role::ControlPlane));
+    let mut back = WayBack::default();
+    for machine in members {
+        let name = &machine.name;
+        // A machine that was never a member gets its system before it joins.
+        let is_member = seen.history.machines.get(name).is_some_and(|history| history.joined.is_some());
+        let probe = seen.machines.get(name).and_then(|machine| machine.probe.as_ref());
+        let Some(probe) = probe else {
+            if is_member {
+                return Err(Refusal::WouldStayNewer(name.clone()));
+            }
+            continue;
+        };
+        let Some(system) = seen.wanted.known().and_then(|systems| systems.get(name)) else {
+            let why = seen.no_systems.clone().unwrap_or_else(|| "it could not be evaluated".to_owned());
+            return Err(Refusal::NoEarlierSystem { name: name.clone(), why });
+        };
+        let runs = probe.running.as_ref().and_then(|running| running.version.as_ref());
+        let (Some(runs), Some(version)) = (runs, &system.version) else { continue };
+        if runs.minor <= version.minor {
+            continue;
+        }
+        let remote = is_built_on_machine(cluster.build, machine, &seen.build_platforms);
+        let (machine, path) = (name.clone(), system.path.clone());
+        if !probe.copied.contains(&path) {
+            let build = Effect::Build {
+                machine: machine.clone(),
+                system: path.clone(),
+                version: seen.wanted_version.clone(),
+                remote,
+            };
+            let copy = Effect::Copy { machine: machine.clone(), system: path.clone() };
+            let after = vec![build.id()];
+            back.prepare.push(make_step(build, Risk::None, &version.minor_only(), Vec::new()));
+            if !remote {
+                back.prepare.push(make_step(copy, Risk::None, &version.minor_only(), after));
+            }
+        }
+        let (reboot, action) = (cluster.upgrade.reboot, Action::Switch);
+        let switch = Effect::Switch { machine, system: path, reboot, action, restarts: false };
+        let is_last = name == last;
+        let after = back.switch.iter().filter(|_| is_last).map(|step| step.id.clone()).collect();
+        back.switch.push(make_step(switch, Risk::Interrupts, &version.minor_only(), after));
+    }
+    Ok(back)
+}
+
+fn make_step(effect: Effect, risk: Risk, version: &crate::model::Version, after: Vec<String>) -> Step {
+    let purpose = Purpose::GoesBack { version: version.clone() };
+    Step { id: effect.id(), effect, purpose, by: "restore", risk, after }
+}

@@ -1,0 +1,76 @@
+//! Watches the running steps: reports how long they have been running, and decides how long a stopped run waits for them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use nix8s_core::effect::EffectKind;
+use nix8s_core::plan::Step;
+
+use crate::progress::Observer;
+use crate::progress::Progress;
+use crate::stop::Level;
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a stopped run waits for a step that can be abandoned. Kubernetes kills a pod 30 seconds after SIGTERM by default.
+const STOP_GRACE: Duration = Duration::from_secs(20);
+
+/// Steps that may wait for something that never happens, and that the next run simply repeats. Abandoning any other step would waste
+/// an installation, roll back a good system, or leave a node cordoned.
+const ABANDONABLE: [EffectKind; 7] = [
+    EffectKind::Restart,
+    EffectKind::Procedure,
+    EffectKind::Join,
+    EffectKind::Build,
+    EffectKind::Copy,
+    EffectKind::BackUp,
+    EffectKind::CheckBackup,
+];
+
+#[derive(Default)]
+pub struct RunningSteps {
+    /// The steps by their index in the plan, each with its start.
+    steps: BTreeMap<usize, (Arc<Step>, Timestamp)>,
+    next_report: Timestamp,
+    grace_end: Option<Timestamp>,
+}
+
+impl RunningSteps {
+    pub fn add(&mut self, begun: &[(usize, Arc<Step>)], now: Timestamp) {
+        if self.steps.is_empty() {
+            self.next_report = now + REPORT_INTERVAL;
+        }
+        self.steps.extend(begun.iter().map(|(index, step)| (*index, (Arc::clone(step), now))));
+    }
+
+    pub fn remove(&mut self, index: usize) {
+        self.steps.remove(&index);
+    }
+
+    /// Reports the long steps if that is due. Returns the time until the next call, or `None` if the run abandons its steps now.
+    pub fn report_and_schedule(
+        &mut self,
+        now: Timestamp,
+        level: Level,
+        observer: &mut dyn Observer,
+    ) -> Option<Duration> {
+        if now >= self.next_report {
+            self.next_report = now + REPORT_INTERVAL;
+            for (step, since) in self.steps.values().filter(|(_, since)| *since + REPORT_INTERVAL <= now) {
+                observer.hear(&Progress::StepRunning { at: now, step: Arc::clone(step), since: *since });
+            }
+        }
+        let mut wake = self.next_report;
+        if level != Level::Go {
+            let grace_end = *self.grace_end.get_or_insert(now + STOP_GRACE);
+            if now < grace_end {
+                wake = wake.min(grace_end);
+            } else if self.steps.values().all(|(step, _)| ABANDONABLE.contains(&step.effect.kind())) {
+                return None;
+            }
+        }
+        Some(wake.duration_since(now).unsigned_abs())
+    }
+}

@@ -1,0 +1,104 @@
+//! What a user can order, and how an order can fail.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::authority::Goal;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::MachineName;
+use nix8s_core::plan::Violation;
+use nix8s_core::procedure::Credentials;
+use nix8s_core::procedure_plan::Refusal;
+
+/// A procedure that the user has ordered.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Request {
+    /// Restores the backup in the world's supplies. With k3s, the supplies must also have the secrets.
+    Restore {
+        /// The control planes.
+        restart: Restart,
+        /// Whether the user accepts a backup of another cluster with the same name.
+        other_cluster: bool,
+    },
+    /// Restarts etcd from the data of one member.
+    Recover(Restart),
+    /// Replaces the certificate authorities.
+    RotateAuthorities(Goal),
+    /// Delivers the secrets in the world's supplies.
+    DeliverSecrets,
+    /// Ends the record of an unfinished rotation.
+    Cancel(Credentials),
+}
+
+/// The user's choices for a cluster that restarts on one control plane.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Restart {
+    /// The control planes that are switched off for good.
+    pub lost: BTreeSet<MachineName>,
+    /// The control plane on which the cluster restarts.
+    pub on: Option<MachineName>,
+}
+
+impl Request {
+    /// The name of the command, for the event log and the lock.
+    pub fn command(&self) -> &'static str {
+        match self {
+            Self::Restore { .. } => "restore",
+            Self::Recover(_) => "recover",
+            Self::RotateAuthorities(_) | Self::Cancel(Credentials::Authorities(_)) => "certs rotate",
+            Self::DeliverSecrets | Self::Cancel(Credentials::Tokens) => "secrets deliver",
+        }
+    }
+
+    /// The user's choices, if the procedure is a restore or a recovery.
+    pub fn restart(&self) -> Option<&Restart> {
+        match self {
+            Self::Restore { restart, .. } | Self::Recover(restart) => Some(restart),
+            Self::RotateAuthorities(_) | Self::DeliverSecrets | Self::Cancel(_) => None,
+        }
+    }
+}
+
+/// Why a procedure has not finished.
+#[derive(Debug, thiserror::Error)]
+pub enum ProcedureError {
+    /// The procedure was not begun.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The plan would break a safety rule, which is a bug in nix8s. No step was started.
+    #[error("the plan would break rule {} ({}) in {}: {}", .0.rule.row().number, .0.rule.row().name, .0.step, .0.text)]
+    Bug(Violation),
+    /// A step has failed. The same request continues the procedure.
+    #[error("{machine} failed: {cause}")]
+    Failed {
+        /// The machine of the step.
+        machine: MachineName,
+        /// The step's error.
+        cause: String,
+    },
+    /// The run was asked to stop. The same request continues the procedure.
+    #[error("the procedure was interrupted")]
+    Interrupted,
+    /// The state directory could not be read or written.
+    #[error("the state directory failed: {0}")]
+    State(#[from] io::Error),
+}
+
+/// The cluster in which lost machines are neither changed nor waited for.
+pub fn skip_lost_machines(cluster: &Arc<Cluster>, lost: &BTreeSet<MachineName>) -> Arc<Cluster> {
+    let mut cluster = Arc::clone(cluster);
+    for machine in
+        Arc::make_mut(&mut cluster).machines.values_mut().filter(|machine| lost.contains(&machine.name))
+    {
+        Arc::make_mut(machine).skip = true;
+    }
+    cluster
+}
+
+/// The approval of the run that follows a procedure: interruptions, but no pending removals or erasures.
+pub fn approve_rejoining() -> Approval {
+    Approval { denied: BTreeSet::from([Risk::Removes, Risk::Erases]), ..Approval::default() }
+}

@@ -1,0 +1,176 @@
+//! Carries out an approved procedure: takes the Lease, checks the preconditions again, and executes the plan.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix8s_core::approval::Risk;
+use nix8s_core::event::What;
+use nix8s_core::model::MachineName;
+use nix8s_core::model::Role;
+use nix8s_core::plan::Plan;
+use nix8s_core::procedure::ProcedureRecord;
+use nix8s_core::procedure::ProcedureStage;
+use nix8s_core::procedure_plan;
+use nix8s_core::procedure_plan::ProcedurePlan;
+use nix8s_core::procedure_plan::Refusal;
+use nix8s_core::procedure_plan::WayBack;
+
+use super::prepare::Prepared;
+use super::prepare::prepare_with_history;
+use super::request::ProcedureError;
+use super::request::Request;
+use super::request::skip_lost_machines;
+use crate::converge::Exclusive;
+use crate::ending::Ending;
+use crate::execute::Limits;
+use crate::execute::execute;
+use crate::observe::inspect;
+use crate::observe::survey;
+use crate::progress::Observer;
+use crate::progress::Progress;
+use crate::state::journal::Journal;
+use crate::stop::Level;
+use crate::stop::Stop;
+use crate::world::World;
+
+/// Each step has a timeout of its own. A limit for the whole plan would only leave the cluster stopped halfway.
+const TIME_LIMIT: Duration = Duration::from_secs(30 * 24 * 3600);
+
+/// Carries out a procedure, and returns the plan that was executed. The caller holds the lock of the state directory.
+///
+/// # Errors
+/// If the procedure is refused after all, or does not finish.
+pub async fn carry_out_procedure(
+    world: &World,
+    request: &Request,
+    approved: &Prepared,
+    stop: &mut Stop,
+    observer: &mut dyn Observer,
+) -> Result<ProcedurePlan, ProcedureError> {
+    let lease = match &approved.procedure.record {
+        Some(_) => Some(unless_stopped(stop, Exclusive::wait(world.clone(), observer)).await??),
+        None => None,
+    };
+    let journal = Journal::open(world.ports.store.clone(), world.ports.clock.clone(), world.run.clone())?;
+    let result = Run { world, journal, stop, observer, cycle: 0 }.replan_and_execute(request, approved).await;
+    if let Some(lease) = lease {
+        lease.end().await;
+    }
+    result
+}
+
+/// Awaits work that changes no machine, and can therefore be dropped.
+async fn unless_stopped<T>(stop: &mut Stop, work: impl Future<Output = T>) -> Result<T, ProcedureError> {
+    tokio::select! {
+        biased;
+        () = stop.reaches(Level::AfterRunning) => Err(ProcedureError::Interrupted),
+        result = work => Ok(result),
+    }
+}
+
+struct Run<'r> {
+    world: &'r World,
+    journal: Journal,
+    stop: &'r mut Stop,
+    observer: &'r mut dyn Observer,
+    cycle: u32,
+}
+
+impl Run<'_> {
+    async fn replan_and_execute(
+        &mut self,
+        request: &Request,
+        approved: &Prepared,
+    ) -> Result<ProcedurePlan, ProcedureError> {
+        let is_restore = matches!(request, Request::Restore { .. });
+        let way_back = if is_restore { self.plan_way_back(approved).await? } else { WayBack::default() };
+        // The machines may have changed while nix8s waited for the user or for the lock. For example, a quorum may have returned.
+        let preparing = prepare_with_history(self.world, request, self.journal.history(), way_back);
+        let Prepared { procedure, .. } = unless_stopped(self.stop, preparing).await??;
+        if !procedure_plan::is_covered_by(&procedure.plan, &approved.procedure.plan) {
+            return Err(Refusal::PlanChanged.into());
+        }
+
+        self.journal.record([What::RunStarted { command: request.command().to_owned() }])?;
+        let mut result = self.execute_plan(&procedure.plan).await;
+        if let Some(record) = procedure.record.as_ref().filter(|_| is_restore && result.is_ok()) {
+            result = self.end_restore(record).await;
+        }
+        let ending = match result {
+            // A procedure says nothing about the rest of the configuration.
+            Ok(()) => Ending::InPart { waits: Vec::new() },
+            Err(ProcedureError::State(error)) => return Err(error.into()),
+            Err(ProcedureError::Interrupted) => Ending::Interrupted,
+            Err(_) => Ending::WaitsOutside { waits: Vec::new() },
+        };
+        self.journal.record([What::RunEnded { outcome: ending.as_str().to_owned() }])?;
+        self.observer.hear(&Progress::Ended { ending });
+        result.map(|()| procedure)
+    }
+
+    async fn plan_way_back(&mut self, approved: &Prepared) -> Result<WayBack, ProcedureError> {
+        let is_needed = procedure_plan::returns_to_earlier_release(&self.world.cluster, &approved.survey);
+        let record = approved.procedure.record.as_ref();
+        let Some(record) = record.filter(|record| is_needed && record.stage == ProcedureStage::Begun) else {
+            return Ok(WayBack::default());
+        };
+        let mut world = self.world.clone();
+        world.cluster = skip_lost_machines(&world.cluster, &record.lost);
+        let (seen, _) = unless_stopped(self.stop, inspect(&world, self.journal.history())).await?;
+        Ok(procedure_plan::plan_way_back(&world.cluster, &seen, &record.on)?)
+    }
+
+    async fn end_restore(&mut self, record: &ProcedureRecord) -> Result<(), ProcedureError> {
+        let world = self.world;
+        let fail = |cause: String| ProcedureError::Failed { machine: record.on.clone(), cause };
+        let mut survey =
+            survey::survey_machines(world, |machine| !machine.skip && !record.lost.contains(&machine.name))
+                .await;
+        if let Some(cause) = survey.unavailable.get(&record.on) {
+            return Err(fail(cause.clone()));
+        }
+        survey::add_trust(world, &mut survey).await.map_err(|refusal| fail(refusal.to_string()))?;
+        let [renewal, end] = procedure_plan::plan_restore_end(&world.cluster, &survey, record);
+
+        // A later `apply` renews the workers that do not answer now, or whose renewal fails.
+        let is_worker = |name: &&MachineName| world.cluster.machines[*name].role == Role::Worker;
+        let workers =
+            renewal.actions().map(|(name, _)| name).chain(renewal.postponed.keys()).filter(is_worker);
+        self.journal.record(workers.map(|name| What::Renew { machine: name.clone() }))?;
+        match self.execute_plan(&renewal.plan).await {
+            Ok(()) | Err(ProcedureError::Failed { .. }) => self.execute_plan(&end.plan).await,
+            stopped => stopped,
+        }
+    }
+
+    async fn execute_plan(&mut self, plan: &Plan) -> Result<(), ProcedureError> {
+        if plan.steps.is_empty() {
+            return Ok(());
+        }
+        self.cycle += 1;
+        self.observer.hear(&Progress::CycleBegan { cycle: self.cycle, plan: Arc::new(plan.clone()) });
+        let mut first_failure = None;
+        let mut observer = |progress: &Progress| {
+            if let Progress::StepFailed { step, failure, .. } = progress
+                && let Some(machine) = step.effect.machine()
+            {
+                first_failure.get_or_insert_with(|| ProcedureError::Failed {
+                    machine: machine.clone(),
+                    cause: failure.message.clone(),
+                });
+            }
+            self.observer.hear(progress);
+        };
+        let limits = Limits {
+            covered: Risk::Removes,
+            deadline: self.world.ports.clock.now() + TIME_LIMIT,
+            window: TIME_LIMIT,
+        };
+        let outcome = execute(self.world, &mut self.journal, plan, limits, self.stop, &mut observer).await?;
+        if outcome.done == plan.steps.len() {
+            Ok(())
+        } else {
+            Err(first_failure.unwrap_or(ProcedureError::Interrupted))
+        }
+    }
+}

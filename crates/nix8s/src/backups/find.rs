@@ -1,0 +1,270 @@
+//! Finds the existing backups in all places, and opens one.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::io::Read;
+use std::path::Path;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use nix8s_core::backup;
+use nix8s_core::backup::LastBackup;
+use nix8s_core::model::Cluster;
+use nix8s_engine::supplies::DecryptedBackup;
+use nix8s_node::archive;
+use nix8s_node::archive::BackupContent;
+
+use super::place;
+use crate::computer::identity;
+use crate::context::Cx;
+use crate::context::changed;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::context::vault::age;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// A backup, with its places.
+pub struct Found {
+    /// The name of its file.
+    pub name: String,
+    /// When it was made.
+    pub at: Timestamp,
+    /// Its size, in bytes.
+    pub size: u64,
+    /// The places that contain it.
+    pub places: Vec<String>,
+}
+
+/// The backups of a cluster, newest first, and the errors of places that could not be listed.
+pub fn list_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Vec<Found>, Vec<CliError>), CliError> {
+    if cx.global.simulate {
+        let world = environment::read_simulated_world(cx, cluster)?;
+        let records = world.common.backups.iter().rev().map(|backup| backup.to_record());
+        return Ok((
+            records
+                .map(|LastBackup { name, at, size, places, .. }| Found { name, at, size, places })
+                .collect(),
+            Vec::new(),
+        ));
+    }
+    let (mut found, mut silent) = (BTreeMap::<(Timestamp, String), Found>::new(), Vec::new());
+    for (place, kept) in place::list_places(cx, cluster)? {
+        let stored = match kept.list() {
+            Ok(stored) => stored,
+            Err(error) => {
+                silent.push(error);
+                continue;
+            }
+        };
+        for place::Stored { name, size } in stored {
+            let Some(at) = backup::named(&cluster.name, &name).map(|named| named.at) else { continue };
+            let one = found.entry((at, name.clone())).or_insert(Found { name, at, size, places: Vec::new() });
+            one.places.push(place.clone());
+        }
+    }
+    Ok((found.into_values().rev().collect(), silent))
+}
+
+/// A backup that has been read completely.
+pub struct Opened {
+    /// The name of its file.
+    pub name: String,
+    /// Its content.
+    pub held: BackupContent,
+    source: Source,
+}
+
+/// Where the archive of an opened backup is.
+enum Source {
+    /// A file that the user has named.
+    Named(PathBuf),
+    /// A file in a destination on this computer.
+    Stored(PathBuf),
+    /// A download from another destination.
+    Fetched(Fetched),
+    /// The archive of a simulated backup.
+    Simulated(Arc<Vec<u8>>),
+}
+
+/// A local copy of a file from another place; dropping it removes the copy.
+struct Fetched(PathBuf);
+
+impl Drop for Fetched {
+    fn drop(&mut self) {
+        // The file is encrypted, and only takes up space.
+        let _ = std::fs::remove_file(&self.0);
+    }
+}
+
+/// The name for the newest backup on the command line.
+const NEWEST: &str = "newest";
+
+/// Opens a backup: a file, a name from `list`, or the newest. `last` is one that belongs to the cluster, in case others
+/// of its name have backups in the same places.
+pub fn open_backup(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    from: &str,
+    last: Option<&LastBackup>,
+) -> Result<Opened, CliError> {
+    let path = Path::new(from);
+    if path.is_file() {
+        if cx.global.simulate {
+            let message = format!("{from} is a real backup, which simulated machines cannot use");
+            return Err(CliError::new(ErrorKind::Usage, message)
+                .hint("`nix8s backup list` shows the simulated backups."));
+        }
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        return Ok(Opened { held: read_archive(cx, path)?, name, source: Source::Named(path.to_owned()) });
+    }
+    let (found, silent) = list_backups(cx, cluster)?;
+    let names = found.iter().map(|one| one.name.as_str());
+    let wanted = if from == NEWEST {
+        backup::newest(&cluster.name, last.map(|last| last.name.as_str()), names)
+            .map_err(|newest| explain_several_clusters(cluster, &newest))?
+    } else {
+        Some(from)
+    };
+    let Some(one) = wanted.and_then(|wanted| found.iter().find(|one| one.name == wanted)) else {
+        if let Some(error) = silent.into_iter().next() {
+            return Err(error);
+        }
+        let names: Vec<String> = found.into_iter().map(|one| one.name).collect();
+        if names.is_empty() && from == NEWEST {
+            let message = format!("there is no backup of {}", cluster.name);
+            return Err(CliError::new(ErrorKind::NotKnownYet, message)
+                .hint(format!("`nix8s backup now {}` makes one.", cluster.name)));
+        }
+        if names.is_empty() {
+            return Err(CliError::new(
+                ErrorKind::File,
+                format!("there is no file {from}, and no stored backup"),
+            ));
+        }
+        return Err(suggest::explain_unknown_name("backup", from, names));
+    };
+    if cx.global.simulate {
+        return open_simulated(cx, cluster, one);
+    }
+    for error in silent.iter().filter(|_| from == NEWEST) {
+        cx.out.say(&format!("warning: there may be a newer backup than {}: {error}", one.name));
+    }
+    let mut places: Vec<_> = place::list_places(cx, cluster)?
+        .into_iter()
+        .filter(|(place, _)| one.places.contains(place))
+        .collect();
+    // Prefer a local directory, which needs no download.
+    places.sort_by_key(|(_, kept)| !matches!(kept, place::BackupPlace::Directory(_)));
+    let mut copies = places.iter().map(|(place, kept)| open_copy(cx, cluster, &one.name, place, kept));
+    let gone = || Err(CliError::new(ErrorKind::File, format!("{} no longer exists", one.name)));
+    let first = copies.next().unwrap_or_else(gone);
+    // A copy in another place may be whole.
+    first.or_else(|error| copies.find(Result::is_ok).unwrap_or(Err(error)))
+}
+
+fn open_simulated(cx: &Cx<'_>, cluster: &Arc<Cluster>, found: &Found) -> Result<Opened, CliError> {
+    let backup = environment::read_simulated_world(cx, cluster)?
+        .find_backup(&found.name)
+        .map(nix8s_sim::supplies::open_backup);
+    let Some(DecryptedBackup { name, manifest, archive, token, keys }) = backup else {
+        return Err(CliError::new(ErrorKind::File, format!("{} no longer exists", found.name)));
+    };
+    let configuration = changed::resolve_cluster_config(cx, &cluster.name)?;
+    let held = BackupContent { manifest, configuration, etcd: found.size, token, keys };
+    Ok(Opened { name, held, source: Source::Simulated(archive) })
+}
+
+fn open_copy(
+    cx: &Cx<'_>,
+    cluster: &Cluster,
+    name: &str,
+    place: &str,
+    kept: &place::BackupPlace<'_>,
+) -> Result<Opened, CliError> {
+    let name = name.to_owned();
+    if let place::BackupPlace::Directory(directory) = kept {
+        let file = directory.join(&name);
+        return Ok(Opened { held: read_archive(cx, &file)?, name, source: Source::Stored(file) });
+    }
+    cx.out.say(&format!("fetching {name} from {place}"));
+    let work = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
+    nix8s_engine::state::file::make_directory(&work).map_err(|error| explain_unreadable(&work, error))?;
+    let file = work.join(format!(".{name}.fetched"));
+    let fetched = Fetched(file.clone());
+    kept.get(&name, &file)?;
+    Ok(Opened { held: read_archive(cx, &file)?, name, source: Source::Fetched(fetched) })
+}
+
+/// Backups of several clusters are in the same places, and their names do not say which one is meant.
+fn explain_several_clusters(cluster: &Cluster, newest: &[&str]) -> CliError {
+    let message = format!("there are backups of several clusters named {}", cluster.name);
+    CliError::new(ErrorKind::Usage, message)
+        .hint(format!("Name one instead of `{NEWEST}`. The newest of each: {}", newest.join(", ")))
+}
+
+fn explain_unreadable(path: &Path, error: io::Error) -> CliError {
+    CliError::new(ErrorKind::File, format!("the backup {} cannot be used", path.display())).because(error)
+}
+
+/// Decrypts a file with the local identity.
+fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliError> {
+    let Some(identity) = cx.global.identity.clone().or_else(identity::find_identity_file) else {
+        let message = format!("{} is encrypted, and this computer has no age identity", path.display());
+        return Err(CliError::new(ErrorKind::Secrets, message).hint(identity::suggest_copying_identity()));
+    };
+    let mut keys = age::read_identities(&identity)?;
+    // In `operator exec`, that one is the operator's. Earlier backups are only for the user's.
+    keys.extend(
+        identity::find_default_identity_file()
+            .and_then(|usual| age::read_identities(&usual).ok())
+            .unwrap_or_default(),
+    );
+    let file = File::open(path).map_err(|error| explain_unreadable(path, error))?;
+    archive::decrypted(file, &keys).map_err(|error| {
+        explain_unreadable(path, error)
+            .hint("It is no backup, is damaged, or was encrypted for others.")
+            .hint(identity::suggest_copying_identity())
+    })
+}
+
+/// Reads a file completely.
+pub fn read_archive(cx: &Cx<'_>, path: &Path) -> Result<BackupContent, CliError> {
+    archive::read(decrypt_file(cx, path)?).map_err(|error| {
+        explain_unreadable(path, error).hint("It is damaged or incomplete. `nix8s backup list` shows others.")
+    })
+}
+
+impl Opened {
+    /// Decrypts the archive into memory. The archive is never written to this computer's disk unencrypted.
+    pub fn decrypt_archive(self, cx: &Cx<'_>) -> Result<DecryptedBackup, CliError> {
+        let archive = match &self.source {
+            Source::Simulated(archive) => Arc::clone(archive),
+            Source::Named(file) | Source::Stored(file) | Source::Fetched(Fetched(file)) => {
+                let mut plain = Vec::new();
+                decrypt_file(cx, file)?
+                    .read_to_end(&mut plain)
+                    .map_err(|error| explain_unreadable(file, error))?;
+                Arc::new(plain)
+            }
+        };
+        // The user must be able to finish a restore from another directory.
+        let name = match &self.source {
+            Source::Named(file) => {
+                std::path::absolute(file).unwrap_or_else(|_| file.clone()).display().to_string()
+            }
+            Source::Stored(_) | Source::Fetched(_) | Source::Simulated(_) => self.name,
+        };
+        let BackupContent { manifest, token, keys, .. } = self.held;
+        Ok(DecryptedBackup { name, manifest, archive, token, keys })
+    }
+}
+
+/// A size for people.
+pub fn format_size(bytes: u64) -> String {
+    let megabytes = bytes / 1_000_000;
+    if megabytes == 0 { format!("{} kB", bytes.div_ceil(1000)) } else { format!("{megabytes} MB") }
+}

@@ -1,0 +1,16 @@
+//! Creates, finds, opens and tests the backups of a real or simulated cluster.
+
+mod check;
+mod create;
+mod find;
+mod place;
+mod record;
+
+pub use check::check_backup;
+pub use create::create_backup;
+pub use find::Found;
+pub use find::format_size;
+pub use find::list_backups;
+pub use find::open_backup;
+pub use record::read_clock;
+pub use record::read_last_backup;

@@ -1,0 +1,142 @@
+//! Backups in a bucket. nix8s signs URLs, which are valid for a quarter of an hour, and curl sends the requests: it
+//! never gets the secret key.
+
+mod parts;
+
+use std::path::Path;
+use std::time::Duration;
+
+use nix8s_core::tool::curl::quoted;
+use rusty_s3::Bucket;
+use rusty_s3::Credentials;
+use rusty_s3::S3Action;
+use rusty_s3::UrlStyle;
+use rusty_s3::actions::ListObjectsV2;
+
+use super::Stored;
+use super::run_with_input;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// The largest upload in one request (Amazon S3, "Uploading objects"): 5 GiB.
+const WHOLE: u64 = 5 << 30;
+
+/// The size of the parts of a larger file, which may have 10,000 of them. Each is copied before it is sent.
+const PART: u64 = 1 << 30;
+
+/// How long a signed URL is valid: only the start of a request has to be within this time.
+const SIGNED: Duration = Duration::from_secs(900);
+
+/// A bucket, and the prefix of the names in it.
+pub struct S3<'c> {
+    bucket: Bucket,
+    credentials: Option<Credentials>,
+    prefix: &'c str,
+}
+
+/// The credentials in the usual environment variables.
+pub fn credentials() -> Option<Credentials> {
+    let from = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let (key, secret) = (from("AWS_ACCESS_KEY_ID")?, from("AWS_SECRET_ACCESS_KEY")?);
+    Some(match from("AWS_SESSION_TOKEN") {
+        Some(token) => Credentials::new_with_token(key, secret, token),
+        None => Credentials::new(key, secret),
+    })
+}
+
+impl<'c> S3<'c> {
+    /// A bucket. Without credentials each request fails, so that other places can still be used.
+    pub fn new(
+        bucket: &str,
+        prefix: &'c str,
+        (endpoint, region): (Option<&str>, &str),
+        credentials: Option<Credentials>,
+    ) -> Result<Self, CliError> {
+        let amazon = format!("https://s3.{region}.amazonaws.com");
+        let wrong = |why: String| {
+            CliError::new(
+                ErrorKind::Configuration,
+                format!("the bucket {bucket} has no usable address: {why}"),
+            )
+        };
+        let endpoint = endpoint
+            .unwrap_or(&amazon)
+            .parse()
+            .map_err(|_| wrong("`backup.endpoint` is not a URL".to_owned()))?;
+        let bucket = Bucket::new(endpoint, UrlStyle::Path, bucket.to_owned(), region.to_owned())
+            .map_err(|error| wrong(error.to_string()))?;
+        Ok(Self { bucket, credentials, prefix })
+    }
+
+    /// The credentials, in the form in which requests take them.
+    fn signer(&self) -> Result<Option<&Credentials>, CliError> {
+        let message = format!("there are no credentials for the bucket {}", self.bucket.name());
+        let hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of nix8s.";
+        self.credentials
+            .as_ref()
+            .map(Some)
+            .ok_or_else(|| CliError::new(ErrorKind::Secrets, message).hint(hint))
+    }
+
+    fn key(&self, name: &str) -> String {
+        if self.prefix.is_empty() { name.to_owned() } else { format!("{}/{name}", self.prefix) }
+    }
+
+    /// Uploads a file.
+    pub fn put(&self, file: &Path, name: &str) -> Result<(), CliError> {
+        if std::fs::metadata(file).is_ok_and(|file| file.len() > WHOLE) {
+            return self.put_in_parts(file, name, PART);
+        }
+        let url = self.bucket.put_object(self.signer()?, &self.key(name)).sign(SIGNED);
+        let more = format!("upload-file = {}\n", quoted(&file.display().to_string()));
+        self.ask("upload the backup to", url.as_str(), &more).map(drop)
+    }
+
+    /// Lists the files.
+    pub fn list(&self) -> Result<Vec<Stored>, CliError> {
+        let (mut all, mut more) = (Vec::new(), None);
+        let prefix = self.key("");
+        loop {
+            let mut list = ListObjectsV2::new(&self.bucket, self.signer()?);
+            list.with_prefix(prefix.as_str());
+            if let Some(token) = more.take() {
+                list.with_continuation_token(token);
+            }
+            let reported = self.ask("list the backups in", list.sign(SIGNED).as_str(), "")?;
+            let listed = ListObjectsV2::parse_response(&reported).map_err(|error| {
+                let message =
+                    format!("the S3 service of the bucket {} did not return a list", self.bucket.name());
+                CliError::new(ErrorKind::ProgramFailed, message)
+                    .because(std::io::Error::other(error.to_string()))
+            })?;
+            all.extend(listed.contents.into_iter().filter_map(|object| {
+                let name = object.key.strip_prefix(&prefix)?.to_owned();
+                Some(Stored { name, size: object.size.unwrap_or(0) })
+            }));
+            match listed.next_continuation_token {
+                Some(token) => more = Some(token),
+                None => return Ok(all),
+            }
+        }
+    }
+
+    /// Downloads a file.
+    pub fn get(&self, name: &str, into: &Path) -> Result<(), CliError> {
+        let url = self.bucket.get_object(self.signer()?, &self.key(name)).sign(SIGNED);
+        let more = format!("output = {}\n", quoted(&into.display().to_string()));
+        self.ask("fetch the backup from", url.as_str(), &more).map(drop)
+    }
+
+    /// Removes a file.
+    pub fn remove(&self, name: &str) -> Result<(), CliError> {
+        let url = self.bucket.delete_object(self.signer()?, &self.key(name)).sign(SIGNED);
+        self.ask("remove an old backup from", url.as_str(), "request = \"DELETE\"\n").map(drop)
+    }
+
+    /// curl reads the URL from standard input, because any user who sees it in the process list could use it.
+    fn ask(&self, doing: &str, url: &str, more: &str) -> Result<String, CliError> {
+        let argv = ["curl", "--config", "-"].map(str::to_owned);
+        let settings = format!("url = {}\nsilent\nshow-error\nfail-with-body\n{more}", quoted(url));
+        run_with_input(&format!("{doing} the bucket {}", self.bucket.name()), &argv, settings)
+    }
+}

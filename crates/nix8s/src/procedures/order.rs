@@ -1,0 +1,239 @@
+//! Takes a procedure from the user's order through the confirmation to the `apply` that follows.
+
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::authority::Goal;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
+use nix8s_core::procedure::ProcedureRecord;
+use nix8s_core::procedure_plan::ProcedurePlan;
+use nix8s_core::procedure_plan::Refusal;
+use nix8s_core::procedure_plan::returns_to_earlier_release;
+use nix8s_core::value::List;
+use nix8s_engine::observe::survey::find_unfinished_procedure;
+use nix8s_engine::procedure;
+use nix8s_engine::procedure::Prepared;
+use nix8s_engine::procedure::ProcedureError;
+use nix8s_engine::procedure::Request;
+use nix8s_engine::progress::Observer;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::supplies::Supplies;
+
+use super::preview;
+use crate::computer::signal;
+use crate::context::Cx;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
+use crate::context::confirmation::Asker;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::context::systems;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::operations::apply;
+use crate::operations::kubeconfig;
+use crate::output::Format;
+use crate::report::screen::Screen;
+use crate::report::screen::ScreenObserver;
+
+/// A procedure that the user has ordered.
+pub struct Order<'o> {
+    pub cx: &'o Cx<'o>,
+    pub cluster: Arc<Cluster>,
+    pub request: Request,
+    pub supplies: Supplies,
+}
+
+impl<'o> Order<'o> {
+    /// An order that needs neither a backup nor secrets.
+    pub fn new(cx: &'o Cx<'o>, cluster: Arc<Cluster>, request: Request) -> Self {
+        Self { cx, cluster, request, supplies: Supplies::default() }
+    }
+
+    /// Shows the procedure, asks for the cluster's name unless `confirm` has it, and carries the procedure out.
+    pub fn confirm_and_run(&self, confirm: Option<&str>) -> Result<Exit, CliError> {
+        let Self { cx, cluster, request, .. } = self;
+        let (approved, preview) = self.prepare_plan()?;
+        let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
+        if cx.out.format == Format::Json || cx.global.verbose {
+            Asker { screen: &screen, out: cx.out, cluster, changed: &[], asked: Approver::Policy }
+                .show(&approved.procedure.plan, &[]);
+        }
+        if approved.procedure.record.is_some() {
+            confirmation::confirm_by_name(
+                cx.out,
+                cluster.name.as_str(),
+                confirm,
+                preview,
+                preview::name_change(request),
+            )?;
+        }
+        let state = self.lock_state(&approved)?;
+        if let Some(state) = &state {
+            self.prepare_this_computer(state, &approved)?;
+        }
+        let done = self.execute_plan(state.as_ref(), &approved, &screen, &mut ScreenObserver(&screen))?;
+        drop(screen);
+
+        let state = state.filter(|_| done.record.is_some() && !matches!(request, Request::Cancel(_)));
+        if let Some(state) = state.as_ref().filter(|_| !matches!(request, Request::Recover(_))) {
+            self.renew_kubeconfigs(state);
+        }
+        ensure_nothing_is_postponed(&done)?;
+        cx.out.say(&preview::describe_result(cluster, request, &done));
+        let Some(state) = state else { return Ok(Exit::Done) };
+        cx.out.say("nix8s now applies the configuration, which also lets missing machines join.");
+        let cluster = procedure::skip_lost_machines(cluster, &approved.survey.lost);
+        systems::prepare_systems(cx, &cluster, &state_dir::read_history(&state)?)?;
+        let report = apply::converge_cluster(
+            cx,
+            &cluster,
+            &state,
+            procedure::approve_rejoining(),
+            Approver::Policy,
+            Some(Risk::Interrupts),
+        )?;
+        apply::choose_exit_code(&report, Approver::Policy, &cluster)
+    }
+
+    /// Plans the procedure without changing anything, and describes the plan for the user.
+    pub(super) fn prepare_plan(&self) -> Result<(Prepared, Vec<String>), CliError> {
+        let state = state_dir::open_to_read(self.cx, &self.cluster.name)?;
+        let history = state_dir::read_history(&state)?;
+        environment::build_runtime(self.cx.global)?.block_on(async {
+            let mut environment =
+                environment::open_for_reading(self.cx, &self.cluster, &state, Approval::default())?;
+            environment.add_supplies(&self.supplies);
+            let prepared = procedure::prepare_procedure(&environment.world, &self.request).await;
+            let prepared = prepared.map_err(|error| self.explain_error(&state, None, error))?;
+            let preview =
+                preview::describe_plan(&environment.world, &history, &self.request, &prepared).await;
+            Ok((prepared, preview))
+        })
+    }
+
+    /// Takes the lock of the state directory. A plan that restarts nothing, such as the delivery of SSH keys, also runs while
+    /// `nix8s run` has the lock; the result is then `None`, and the steps are not in the event log.
+    pub(super) fn lock_state(&self, approved: &Prepared) -> Result<Option<Arc<StateDir>>, CliError> {
+        let (name, command) = (&self.cluster.name, self.request.command());
+        if approved.procedure.record.is_none() && !self.cx.global.simulate {
+            return state_dir::try_to_plan(self.cx, name, command);
+        }
+        state_dir::open_to_plan(self.cx, name, command).map(Some)
+    }
+
+    pub(super) fn execute_plan(
+        &self,
+        locked: Option<&Arc<StateDir>>,
+        approved: &Prepared,
+        screen: &Screen<'_>,
+        observer: &mut dyn Observer,
+    ) -> Result<ProcedurePlan, CliError> {
+        let Self { cx, cluster, request, supplies } = self;
+        let state = locked.cloned().map_or_else(|| state_dir::open_to_read(cx, &cluster.name), Ok)?;
+        let open =
+            if locked.is_some() { environment::open_for_changes } else { environment::open_for_reading };
+        let mut stop = signal::stop_on_signal(screen.teller())?;
+        environment::build_runtime(cx.global)?.block_on(async {
+            let mut environment = open(cx, cluster, &state, Approval::default())?;
+            environment.add_supplies(supplies);
+            let result =
+                procedure::carry_out_procedure(&environment.world, request, approved, &mut stop, observer)
+                    .await;
+            environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
+            environment.check_safety_rules()?;
+            result.map_err(|error| self.explain_error(&state, approved.procedure.record.as_ref(), error))
+        })
+    }
+
+    fn prepare_this_computer(&self, state: &Arc<StateDir>, approved: &Prepared) -> Result<(), CliError> {
+        if self.supplies.backup.is_some() && returns_to_earlier_release(&self.cluster, &approved.survey) {
+            systems::prepare_systems(self.cx, &self.cluster, &state_dir::read_history(state)?)?;
+        }
+        // The CA that has signed the user's kubeconfig is removed next.
+        if self.request == Request::RotateAuthorities(Goal::NewAlone) && approved.procedure.record.is_some() {
+            self.renew_kubeconfigs(state);
+        }
+        Ok(())
+    }
+
+    /// The user's own kubeconfig must never get the credentials of a simulation, and is no reason to stop halfway.
+    fn renew_kubeconfigs(&self, state: &Arc<StateDir>) {
+        if !self.cx.global.simulate
+            && let Err(error) = kubeconfig::renew_kubeconfig(self.cx, &self.cluster, state)
+        {
+            self.cx.out.say(&format!("warning: {error}. `nix8s kubeconfig --merge` renews your kubeconfig."));
+        }
+    }
+
+    fn explain_error(
+        &self,
+        state: &StateDir,
+        record: Option<&ProcedureRecord>,
+        error: ProcedureError,
+    ) -> CliError {
+        let command = record.map_or_else(
+            || "the same command".to_owned(),
+            |record| format!("`{}`", record.finishing_command()),
+        );
+        let (message, resume) = (error.to_string(), format!("Fix the cause, and continue with {command}."));
+        match error {
+            ProcedureError::Refused(refusal) => explain_refusal(&self.cluster.name, &refusal),
+            ProcedureError::Bug(_) => CliError::new(ErrorKind::Rule, message)
+                .hint("Nothing was changed. This is a bug in nix8s: please report it."),
+            ProcedureError::State(error) => state_dir::explain_io_error(state, error).hint(resume),
+            ProcedureError::Interrupted => {
+                CliError::new(ErrorKind::Interrupted, message).hint(format!("Finish it with {command}."))
+            }
+            ProcedureError::Failed { machine, .. } => {
+                let error = CliError::new(ErrorKind::MachineFailed, message).hint(resume);
+                let has_other_choice = |record: &ProcedureRecord| {
+                    self.cluster.managed_control_planes().count() > record.lost.len() + 1
+                };
+                match record {
+                    Some(record) if record.rotates.is_some() => error.hint("If the fix needs another nix8s command, run that command line with `--cancel` first."),
+                    Some(record) if record.on == machine && has_other_choice(record) => {
+                        error.hint(format!("If the cluster cannot start on {machine}, choose another control plane with `--on`."))
+                    }
+                    Some(_) | None => error,
+                }
+            }
+        }
+    }
+}
+
+/// Fails while a procedure is unfinished, for commands that change machines without a plan.
+pub fn ensure_none_is_unfinished(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+) -> Result<(), CliError> {
+    environment::build_runtime(cx.global)?.block_on(async {
+        let record =
+            find_unfinished_procedure(&environment::open_read_only(cx, cluster, state, Approval::default())?)
+                .await;
+        record.map_or(Ok(()), |record| {
+            Err(explain_refusal(&cluster.name, &Refusal::Unfinished(Box::new(record))))
+        })
+    })
+}
+
+pub(super) fn ensure_nothing_is_postponed(done: &ProcedurePlan) -> Result<(), CliError> {
+    if done.postponed.is_empty() {
+        return Ok(());
+    }
+    let message = format!("{} did not get the new credentials", List::of(done.postponed.keys()));
+    let causes = done.postponed.iter().map(|(machine, cause)| format!("{machine}: {cause}")).collect();
+    Err(CliError::new(ErrorKind::MachineFailed, message)
+        .with_output(causes)
+        .hint("When the machines work, run the same command again to continue."))
+}
+
+fn explain_refusal(cluster: &ClusterName, refusal: &Refusal) -> CliError {
+    let kind =
+        if refusal.is_machine_failure() { ErrorKind::MachineFailed } else { ErrorKind::MachineRefused };
+    CliError::new(kind, refusal.to_string()).with_output(refusal.list_causes()).hint(refusal.advise(cluster))
+}

@@ -1,0 +1,225 @@
+//! Describes what a procedure will do and what it will lose, before the user confirms it.
+
+use nix8s_core::authority::Goal;
+use nix8s_core::history::History;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::Distribution;
+use nix8s_core::procedure::ProcedureAction;
+use nix8s_core::procedure::ProcedureRecord;
+use nix8s_core::procedure::ProcedureStage;
+use nix8s_core::procedure_plan::Present;
+use nix8s_core::procedure_plan::ProcedurePlan;
+use nix8s_core::procedure_plan::Survey;
+use nix8s_core::procedure_plan::returns_to_earlier_release;
+use nix8s_core::tool::backup::REPLACED;
+use nix8s_core::value::List;
+use nix8s_core::value::age;
+use nix8s_engine::observe::survey::list_creation_times;
+use nix8s_engine::procedure::Prepared;
+use nix8s_engine::procedure::Request;
+use nix8s_engine::world::World;
+
+use crate::report::status::date;
+
+/// How many objects are listed before the rest is only counted.
+const SHOWN: usize = 20;
+
+/// The kinds of objects whose loss users notice.
+const KINDS: &str =
+    "namespaces,deployments,statefulsets,daemonsets,cronjobs,services,ingresses,persistentvolumeclaims";
+
+/// Completes the sentence "prod will be …".
+pub fn name_change(request: &Request) -> &'static str {
+    match request {
+        Request::Restore { .. } => "restored",
+        Request::Recover(_) => "recovered",
+        Request::RotateAuthorities(_) => "given new authorities",
+        Request::DeliverSecrets => "given new secrets",
+        Request::Cancel(_) => "unblocked",
+    }
+}
+
+pub async fn describe_plan(
+    world: &World,
+    history: &History,
+    request: &Request,
+    Prepared { survey, procedure }: &Prepared,
+) -> Vec<String> {
+    let Some(record) = &procedure.record else { return Vec::new() };
+    let (cluster, noun) = (&record.cluster, record.noun());
+    let mut lines = match request {
+        Request::Cancel(_) => {
+            vec![format!("The unfinished {noun} will no longer block {cluster}. Nothing is undone.")]
+        }
+        Request::Recover(_) if procedure.is_cancellation() => {
+            vec![format!(
+                "etcd of {cluster} has a quorum. The unfinished {noun} is cancelled, and the cluster keeps its data."
+            )]
+        }
+        Request::Recover(_) => describe_recovery(survey, record),
+        Request::Restore { .. } => describe_restore(world, survey, record).await,
+        Request::RotateAuthorities(goal) => describe_rotation(world, history, survey, *goal).await,
+        Request::DeliverSecrets => Vec::new(),
+    };
+    let creates_cas =
+        procedure.actions().any(|(_, action)| matches!(action, ProcedureAction::StageAuthorities(_)));
+    if matches!(request, Request::RotateAuthorities(_)) && !creates_cas {
+        lines.insert(0, "This continues an earlier rotation, and creates no further authorities.".to_owned());
+    }
+    lines.extend(
+        procedure.postponed.iter().map(|(machine, cause)| format!("{machine} is left out for now: {cause}")),
+    );
+    if !survey.lost.is_empty() {
+        lines.push(format!(
+            "{} must stay off. If you ever switch them on again, do so one at a time, with `nix8s apply` \
+             after each: two old members together would form a second cluster.",
+            List::of(&survey.lost)
+        ));
+    }
+    lines
+}
+
+pub fn describe_result(cluster: &Cluster, request: &Request, done: &ProcedurePlan) -> String {
+    let (name, is_k0s) = (&cluster.name, cluster.distribution == Distribution::K0s);
+    match (request, &done.record) {
+        (Request::RotateAuthorities(_), None) if is_k0s => {
+            format!("{name} trusts no former authorities: with k0s there is nothing to finish.")
+        }
+        (Request::RotateAuthorities(_), _) if is_k0s => format!(
+            "Every machine of {name} uses the new authorities. Restart your own pods that use the API."
+        ),
+        (Request::RotateAuthorities(Goal::New), _) => format!(
+            "Every machine of {name} uses the new authorities. The former ones are trusted until `nix8s certs rotate {name} --finish`."
+        ),
+        (Request::RotateAuthorities(Goal::NewAlone), _) => {
+            format!("{name} no longer trusts any former authorities.")
+        }
+        (Request::Cancel(_), Some(record)) => {
+            format!("After the repair, complete the {} with `{}`.", record.noun(), record.finishing_command())
+        }
+        (_, Some(record)) => format!("The {} of {name} has ended.", record.noun()),
+        (_, None) => format!("No procedure of {name} is unfinished."),
+    }
+}
+
+fn describe_recovery(survey: &Survey, record: &ProcedureRecord) -> Vec<String> {
+    let (cluster, first) = (&record.cluster, &record.on);
+    let mut lines = Vec::new();
+    if record.stage == ProcedureStage::Committed {
+        lines.push(format!(
+            "This finishes the recovery of {cluster}, whose etcd has already restarted on {first}."
+        ));
+    } else {
+        lines.push(format!("etcd of {cluster} continues with the data of {first} alone:"));
+        let newest = survey.control_planes.iter().filter_map(|present| present.log_end).max();
+        lines.extend(survey.control_planes.iter().filter_map(|present| {
+            let end = present.log_end?;
+            let remark = if Some(end) == newest { ", the newest" } else { "" };
+            Some(format!(
+                "  {}: entries up to {} in term {}{remark}",
+                present.machine.name, end.index, end.term
+            ))
+        }));
+    }
+    let others = List::of(survey.others(first).map(Present::name));
+    if !others.is_empty() {
+        lines.push(format!(
+            "{others}: Kubernetes is removed, with the data kept in {REPLACED}, then they join again."
+        ));
+    }
+    lines
+}
+
+async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureRecord) -> Vec<String> {
+    let (name, first) = (&record.cluster, &record.on);
+    let Some(backup) = world.supplies.backup.as_ref().filter(|_| record.stage == ProcedureStage::Begun)
+    else {
+        return vec![format!(
+            "This finishes the restore of {name}. The backup is already restored on {first}, and changes since then are kept."
+        )];
+    };
+    let manifest = &backup.manifest;
+    let (made, age) = (date(manifest.at), age(survey.at, manifest.at));
+    let mut lines = vec![format!(
+        "{name} is restored as of {made}, {age} ago (Kubernetes {}, from {}):",
+        manifest.kubernetes, manifest.machine
+    )];
+    if returns_to_earlier_release(&world.cluster, survey) {
+        lines.push(format!(
+            "  all machines: return to Kubernetes {}, as configured, and restart it",
+            world.cluster.version.minor_only()
+        ));
+    }
+    lines.push(format!("  {first}: restores the cluster from the backup"));
+    let others = List::of(survey.others(first).map(Present::name));
+    if !others.is_empty() {
+        lines.push(format!("  {others}: Kubernetes is removed, then they join again"));
+    }
+    lines.push("  workers keep their pods; the API is unavailable for some minutes".to_owned());
+    match list_creation_times(world, survey, &[KINDS]).await {
+        Some(objects) if objects.iter().all(|(created, _)| *created <= manifest.at) => {
+            lines.push("No namespace, workload, service or volume claim was created since. Changes made since are lost.".to_owned());
+        }
+        Some(objects) => {
+            let lost =
+                objects.into_iter().filter(|(created, _)| *created > manifest.at).map(|(_, object)| object);
+            lines.extend(list_objects(
+                "These were created since and are lost, as are all changes:",
+                lost.collect(),
+            ));
+        }
+        None => lines.push(
+            "Everything created or changed since is lost. It cannot be listed: the API does not answer."
+                .to_owned(),
+        ),
+    }
+    lines.push(format!(
+        "The current etcd data is kept on each control plane, in {REPLACED} or next to the new data."
+    ));
+    lines
+}
+
+async fn describe_rotation(world: &World, history: &History, survey: &Survey, goal: Goal) -> Vec<String> {
+    let (cluster, name) = (&world.cluster, &world.cluster.name);
+    if cluster.distribution == Distribution::K0s {
+        return vec![
+            format!(
+                "{} gets new certificate authorities. k0s cannot trust the former ones for a while:",
+                cluster.name
+            ),
+            "  all control planes restart together, and the API is unavailable for some minutes".to_owned(),
+            "  workers log in again, and the pods in kube-system are restarted".to_owned(),
+            "  other pods keep running; you have to restart those that use the API".to_owned(),
+            "Earlier kubeconfigs stop working. `nix8s kubeconfig` fetches new ones.".to_owned(),
+        ];
+    }
+    let restarts =
+        "Every machine restarts Kubernetes, one control plane after the other. Pods keep running.".to_owned();
+    if goal == Goal::New {
+        return vec![
+            format!("{name} gets new certificate authorities, which reissue all certificates."),
+            restarts,
+            format!("The former ones stay trusted until `nix8s certs rotate {name} --finish`."),
+        ];
+    }
+    let mut lines = vec![
+        format!("{name} will stop trusting its former certificate authorities."),
+        restarts,
+        "Kubeconfigs from before the rotation stop working. `nix8s kubeconfig` fetches new ones.".to_owned(),
+    ];
+    let rotated =
+        cluster.control_planes().filter_map(|machine| history.machines.get(&machine.name)?.renewed).max();
+    let pods = list_creation_times(world, survey, &["pods", "--field-selector=status.phase=Running"])
+        .await
+        .unwrap_or_default();
+    let older = pods.into_iter().filter(|(created, _)| Some(*created) < rotated).map(|(_, pod)| pod);
+    let heading = "These pods are older than the new authorities. Those that use the API server may need a restart first:";
+    lines.extend(list_objects(heading, older.collect()));
+    lines
+}
+
+fn list_objects(heading: &str, objects: Vec<String>) -> impl Iterator<Item = String> {
+    let heading = (!objects.is_empty()).then(|| heading.to_owned());
+    let more = (objects.len() > SHOWN).then(|| format!("  and {} more", objects.len() - SHOWN));
+    heading.into_iter().chain(objects.into_iter().take(SHOWN).map(|object| format!("  {object}"))).chain(more)
+}
