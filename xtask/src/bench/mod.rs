@@ -7,6 +7,7 @@ mod fleet;
 mod hosts;
 mod machine;
 pub mod measure;
+mod restore;
 mod scratch;
 mod table;
 
@@ -55,6 +56,7 @@ const GROUPS: &[Group] = &[
     Group { name: "converging", run: converging },
     Group { name: "hosts", run: hosts::hosts },
     Group { name: "again", run: again::again },
+    Group { name: "restore", run: restore::compare_restores },
     Group { name: "boot", run: boot::boot },
 ];
 

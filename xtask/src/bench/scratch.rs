@@ -134,12 +134,14 @@ pub fn build(name: &str) -> Result<PathBuf, Failure> {
     }
 }
 
-fn cargo(arguments: &[&str]) -> Result<Output, Failure> {
+/// Runs a Cargo command in this workspace.
+pub fn cargo(arguments: &[&str]) -> Result<Output, Failure> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml");
     Command::new(cargo)
-        .args(arguments)
+        .args(&arguments[..1])
         .args(["--quiet", "--manifest-path", manifest])
+        .args(&arguments[1..])
         .stdin(Stdio::null())
         .output()
         .map_err(|e| format!("could not run cargo {}: {e}", arguments.join(" ")))

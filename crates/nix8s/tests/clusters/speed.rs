@@ -44,7 +44,7 @@ ready w2
 
 #[test]
 #[ignore = "a figure for docs/lab.md, which wants a computer that does nothing else: make test-features"]
-fn installing_takes_not_much_longer_than_by_hand() {
+fn an_installation_is_timed_next_to_the_same_steps_by_hand() {
     // A manual installation uses the newest version in the flake.
     let newest = VERSIONS[VERSIONS.len() - 1];
     let seconds = |work: &dyn Fn(&Lab)| {
@@ -144,7 +144,7 @@ fn seconds_to_restore(lab: &Lab, name: &str, restore: &dyn Fn()) -> f64 {
 
 #[test]
 #[ignore = "a figure for docs/lab.md, which wants a computer that does nothing else: make test-features"]
-fn restoring_takes_not_much_longer_than_by_hand_and_loses_only_what_came_after_the_backup() {
+fn a_restore_is_timed_and_loses_only_what_came_after_the_backup() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1", "cp2", "cp3", "w1"]) else { return };
     lab.cluster(&[]);
     install(&lab, Distribution::K3s);
@@ -170,7 +170,7 @@ fn restoring_takes_not_much_longer_than_by_hand_and_loses_only_what_came_after_t
 
     let by_hand = seconds_to_restore(&lab, "by-hand", &|| drop(done(&lab, RESTORE_BY_HAND)));
     let by_nix8s = seconds_to_restore(&lab, "by-nix8s", &|| {
-        nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
+        println!("{}", nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0));
     });
     let kept = number(&lab);
     assert!((before..=after + 1).contains(&kept), "{kept} of {before} to {after}");
