@@ -11,6 +11,7 @@ pub mod context;
 pub mod distribution;
 pub mod exposure;
 pub mod file;
+pub mod host_address;
 pub mod identity;
 pub mod k0s;
 pub mod layout;

@@ -4,7 +4,7 @@ use serde_json::Map;
 use serde_json::Value as Json;
 use serde_json::json;
 
-use super::fleet::network::joined;
+use super::fleet::distribution_setting::join_texts;
 use super::resolve::Templates;
 use crate::model::Cluster;
 use crate::model::Fleet;
@@ -150,7 +150,7 @@ fn machine_defaults(machine: &Machine, member: &Tree) -> Json {
     json!({
         "name": machine.name,
         "role": role(machine.role),
-        "ip": member.get("ip").and_then(joined).unwrap_or_else(|| "auto".to_owned()),
+        "ip": member.get("ip").and_then(join_texts).unwrap_or_else(|| "auto".to_owned()),
         "provisioner": machine.provisioner.as_str(),
         "skip": machine.skip,
         "scripts": member.get("scripts").map(json::value),

@@ -1,14 +1,14 @@
-//! Builds the fleet from a checked document.
+//! Reads the parts of the fleet from a document, with one module for each feature. `build` puts the parts together.
 
 pub mod anywhere;
 pub mod chart;
-pub mod cluster;
 pub mod cni;
 pub mod cozystack;
+pub mod distribution_setting;
 pub mod gpu;
 pub mod linstor;
 pub mod local_storage;
-pub mod machine;
+pub mod member;
 pub mod metallb;
 pub mod monitoring;
 pub mod network;
@@ -19,113 +19,3 @@ mod requirements;
 pub mod script;
 pub mod settings;
 pub mod terraform;
-
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use super::check::identity::Macs;
-use super::get;
-use super::resolve::Templates;
-use super::schema;
-use super::table;
-use crate::model::ClusterName;
-use crate::model::Fleet;
-use crate::model::Policy;
-use crate::model::ReconcilerSettings;
-use crate::syntax::code;
-use crate::syntax::report::Path;
-use crate::syntax::report::Problem;
-use crate::syntax::report::Report;
-use crate::syntax::tree::Entry;
-use crate::syntax::tree::Tree;
-use settings::Settings;
-
-/// The context for building clusters.
-#[derive(Debug)]
-pub struct FleetContext<'d> {
-    /// The document.
-    pub document: &'d Tree,
-    /// The resolved templates.
-    pub templates: &'d Templates,
-    /// The templates' settings, read once.
-    pub settings: BTreeMap<&'d str, Arc<Settings>>,
-    /// How often each MAC address is used.
-    pub macs: Macs,
-    /// The loop's settings.
-    pub reconciler: ReconcilerSettings,
-    /// The fleet's policy.
-    pub policy: Policy,
-}
-
-/// Builds the fleet. The result is only valid if no error was reported.
-pub fn build(document: &Tree, templates: &Templates, report: &mut Report) -> Fleet {
-    let settings = templates.iter().map(|(name, tree)| (name, Arc::new(Settings::read(tree)))).collect();
-    let macs = super::check::identity::count(document, templates);
-    let cx = FleetContext {
-        document,
-        templates,
-        settings,
-        macs,
-        reconciler: table::read(document.get("reconciler"), &schema::document::RECONCILER),
-        policy: table::read(document.get("policy"), &schema::document::POLICY),
-    };
-    let mut clusters = BTreeMap::new();
-    let mut names = BTreeMap::new();
-    let empty = Tree::empty(document.span);
-    for entry in document.get("clusters").unwrap_or(&empty).entries() {
-        if schema::validate::is_extension(&entry.key) || entry.tree.value == crate::syntax::tree::Value::Null
-        {
-            continue;
-        }
-        let above = Path::Root.key("clusters");
-        let built = cluster::build(&cx, entry, &above.key(&entry.key), &mut names, report);
-        if let Ok(name) = entry.key.parse::<ClusterName>()
-            && let Some(cluster) = built
-        {
-            clusters.insert(name, Arc::new(cluster));
-        }
-    }
-    super::check::neighbour::check(document, &clusters, report);
-    super::check::terraform::check(document, &clusters, report);
-    super::check::snapshot::check(document, clusters.values().map(|cluster| &**cluster), report);
-    without_effect(document, report);
-    say_what_is_empty(document, report);
-    let nixpkgs = get::text(document, &["nixpkgs"]);
-    let pxe = pxe::read(document);
-    Fleet { clusters, reconciler: cx.reconciler, policy: cx.policy, nixpkgs, pxe }
-}
-
-/// Warns about empty clusters and members: they count as not configured, so what runs under their name is removed.
-fn say_what_is_empty(document: &Tree, report: &mut Report) {
-    let mut none = |entry: &Entry, path: &Path<'_>| {
-        let message =
-            "is empty, and counts as not configured: a machine with this name is removed".to_owned();
-        let help = Some("configure it, or remove its line".to_owned());
-        report.warning(Problem { code: code::NO_EFFECT, span: entry.key_span, path, message, help });
-    };
-    let above = Path::Root.key("clusters");
-    for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
-        let path = above.key(&cluster.key);
-        if cluster.tree.value == crate::syntax::tree::Value::Null {
-            none(cluster, &path);
-        }
-        let members = path.key("members");
-        for member in cluster.tree.get("members").map(Tree::entries).unwrap_or_default() {
-            if member.tree.value == crate::syntax::tree::Value::Null {
-                none(member, &members.key(&member.key));
-            }
-        }
-    }
-}
-
-/// Warns about `policy.erase: true`: a machine is only erased if the user names it, whatever the policy is.
-fn without_effect(document: &Tree, report: &mut Report) {
-    let Some(erase) = document.at(&["policy", "erase"]).filter(|tree| tree.truth() == Some(true)) else {
-        return;
-    };
-    let above = Path::Root.key("policy");
-    let message = "has no effect: a machine is erased only if you name it".to_owned();
-    let help = Some("name it with --erase NODE, or with nix8s node reinstall NODE".to_owned());
-    let path = &above.key("erase");
-    report.warning(Problem { code: code::NO_EFFECT, span: erase.span, path, message, help });
-}

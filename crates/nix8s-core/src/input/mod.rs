@@ -1,6 +1,7 @@
 //! Reads the document into a tree with places, then builds the fleet from it and collects all problems.
 
 mod bare;
+mod build;
 pub mod check;
 pub mod deprecated_keys;
 pub mod document;
@@ -78,7 +79,7 @@ pub fn load_in_project(sources: &[Source], is_there: impl Fn(&str) -> bool) -> L
 fn load_and(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Report)) -> Loaded {
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
-    let fleet = fleet::build(&document, &templates, &mut report);
+    let fleet = build::build_fleet(&document, &templates, &mut report);
     check(&document, &templates, &mut report);
     let fleet = if report.is_clean() { Some(fleet) } else { None };
     Loaded { fleet, diagnostics: report.into_diagnostics() }
@@ -124,7 +125,7 @@ fn file(source: &Source) -> Option<String> {
 pub fn resolved_document(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Diagnostic>) {
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
-    let fleet = fleet::build(&document, &templates, &mut report);
+    let fleet = build::build_fleet(&document, &templates, &mut report);
     let shown = report.is_clean().then(|| document::resolved(&document, &templates, &fleet));
     (shown, report.into_diagnostics())
 }
@@ -140,7 +141,7 @@ pub fn systems_document(sources: &[Source], cluster: &str) -> Option<serde_json:
 pub fn written_document(sources: &[Source]) -> (Option<source_document::Written>, Vec<Diagnostic>) {
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
-    drop(fleet::build(&document, &templates, &mut report));
+    drop(build::build_fleet(&document, &templates, &mut report));
     let written = report.is_clean().then(|| source_document::written(&document));
     (written, report.into_diagnostics())
 }
@@ -150,7 +151,7 @@ pub fn written_document(sources: &[Source]) -> (Option<source_document::Written>
 pub fn resolved_members(sources: &[Source]) -> (serde_json::Value, Vec<Diagnostic>) {
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
-    let fleet = fleet::build(&document, &templates, &mut report);
+    let fleet = build::build_fleet(&document, &templates, &mut report);
     drop(fleet);
     let mut clusters = serde_json::Map::new();
     for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {

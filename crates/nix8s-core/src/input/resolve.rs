@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::schema::validate::nearest;
+use super::schema::matching::find_nearest;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -132,7 +132,7 @@ impl Templates {
 
 /// Suggests the nearest known name, or lists the known names.
 pub fn suggest<'n>(name: &str, known: impl Iterator<Item = &'n str> + Clone) -> Option<String> {
-    if let Some(near) = nearest(name, known.clone()) {
+    if let Some(near) = find_nearest(name, known.clone()) {
         return Some(format!("did you mean {near}?"));
     }
     let some: Vec<&str> = known.take(10).collect();

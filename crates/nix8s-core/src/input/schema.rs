@@ -4,6 +4,7 @@ mod advice;
 pub mod coerce;
 pub mod json_schema;
 pub mod keys;
+pub(super) mod matching;
 pub(super) mod misplaced;
 pub mod validate;
 

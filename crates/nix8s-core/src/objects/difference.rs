@@ -7,20 +7,10 @@ use serde_json::Map;
 use serde_json::Value;
 
 use super::FieldChange;
+use super::Part;
 use super::former;
 use super::owner;
 use crate::redacted::word;
-
-/// A part of the path to a field.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
-    /// A key of a map.
-    Key(String),
-    /// The item with this name in a list.
-    Named(String),
-    /// The item at this index, in a list whose items have no unique names.
-    Item(usize),
-}
 
 /// A field that differs. A map or list that was added or removed as a whole is one difference.
 #[derive(Debug, Clone, PartialEq, Eq)]

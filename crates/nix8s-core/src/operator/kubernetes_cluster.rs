@@ -9,9 +9,9 @@ use serde_json::Map;
 use serde_json::Value;
 
 use super::condition::Condition;
+use super::field_schema;
 use super::machine::Selector;
 use super::nixos_configuration::LocalRef;
-use super::schema;
 
 /// What a cluster is made of.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -41,7 +41,7 @@ pub struct KubernetesClusterSpec {
     pub paused: bool,
     /// Settings of nix8s: the keys of nix8s.yaml (`nodes`, `provisioning`, `policy`, …), and under `cluster` those of
     /// this cluster (`version`, `ha`, `network`, …).
-    #[schemars(schema_with = "schema::anything")]
+    #[schemars(schema_with = "field_schema::describe_any_map")]
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub configuration: Map<String, Value>,
 }
@@ -118,7 +118,7 @@ pub struct KubernetesClusterStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,
     /// The state.
-    #[schemars(schema_with = "schema::conditions")]
+    #[schemars(schema_with = "field_schema::describe_conditions")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

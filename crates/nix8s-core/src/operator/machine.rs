@@ -10,7 +10,7 @@ use serde_json::Map;
 use serde_json::Value;
 
 use super::condition::Condition;
-use super::schema;
+use super::field_schema;
 
 /// How a machine is reached.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -43,7 +43,7 @@ pub struct MachineSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host_key: Option<String>,
     /// Settings of this machine, as under `clusters.NAME.members.NAME` in nix8s.yaml: disks, network, labels.
-    #[schemars(schema_with = "schema::anything")]
+    #[schemars(schema_with = "field_schema::describe_any_map")]
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub configuration: Map<String, Value>,
 }
@@ -81,7 +81,7 @@ pub struct MachineStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_applied_time: Option<Timestamp>,
     /// Its hardware and its system, as it reports them.
-    #[schemars(schema_with = "schema::anything")]
+    #[schemars(schema_with = "field_schema::describe_any_map")]
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub hardware_facts: Map<String, Value>,
     /// The cluster that the mark on its disk names.
@@ -97,7 +97,7 @@ pub struct MachineStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claimed_by: Option<String>,
     /// Its state.
-    #[schemars(schema_with = "schema::conditions")]
+    #[schemars(schema_with = "field_schema::describe_conditions")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

@@ -8,6 +8,7 @@ pub mod claim;
 pub mod condition;
 pub mod convert;
 pub mod describe;
+mod field_schema;
 pub mod kubernetes_cluster;
 pub mod machine;
 pub mod manifests;

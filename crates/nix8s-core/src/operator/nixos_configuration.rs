@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::condition::Condition;
 use super::condition::whole;
-use super::schema;
+use super::field_schema;
 
 /// Which system a machine is to have.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -120,7 +120,7 @@ pub struct NixosConfigurationStatus {
     /// Whether the machine was installed. For people: the mark on its disk decides.
     pub full_disk_install_completed: bool,
     /// The state.
-    #[schemars(schema_with = "schema::conditions")]
+    #[schemars(schema_with = "field_schema::describe_conditions")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }

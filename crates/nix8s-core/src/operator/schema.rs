@@ -1,36 +1,17 @@
 //! The CustomResourceDefinitions, made from the types: structural schemas, rules in CEL, and columns for `kubectl get`.
 
 use schemars::JsonSchema;
-use schemars::Schema;
-use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
-use schemars::json_schema;
 use serde_json::Value;
 use serde_json::json;
 
 use super::Kind;
-use super::condition::Condition;
 use super::kubernetes_cluster::KubernetesClusterSpec;
 use super::kubernetes_cluster::KubernetesClusterStatus;
 use super::machine::MachineSpec;
 use super::machine::MachineStatus;
 use super::nixos_configuration::NixosConfigurationSpec;
 use super::nixos_configuration::NixosConfigurationStatus;
-
-/// Any map.
-pub(super) fn anything(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
-}
-
-/// Conditions, of which there is one for each type.
-pub(super) fn conditions(generator: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "array",
-        "items": generator.subschema_for::<Condition>(),
-        "x-kubernetes-list-type": "map",
-        "x-kubernetes-list-map-keys": ["type"],
-    })
-}
 
 /// A column of `kubectl get`.
 struct Column(&'static str, &'static str, &'static str);

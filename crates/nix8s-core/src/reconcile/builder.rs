@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::assessment::bootstrap::hook;
-use super::assessment::bootstrap::phase;
-use super::assessment::bootstrap::phase::Belongs;
 use super::assessment::context::PlanContext;
 use super::assessment::failure::Refusal;
 use super::assessment::failure::blocked;
+use super::assessment::phase;
+use super::assessment::phase::Belongs;
 use crate::approval::Risk;
 use crate::created::ResourceAction;
 use crate::effect::Cause;

@@ -13,7 +13,7 @@ use super::SHORT;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::json;
-use super::on_node::report::PublicKey;
+use super::ssh::PublicKey;
 use crate::model::ClusterName;
 use crate::model::Machine;
 use crate::model::MachineName;

@@ -2,12 +2,12 @@
 
 use super::super::fleet::gpu;
 use super::super::fleet::local_storage;
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::fleet::monitoring;
 use super::super::get;
 use super::super::get::is_asked_for;
 use super::context::CheckContext;
-use super::distribution::say;
+use super::context::refuse_setting;
 use crate::model::Distribution;
 use crate::syntax::code;
 use crate::syntax::report::Report;
@@ -18,8 +18,9 @@ const OF_THE_SYSTEM: &[&str] =
 
 /// Checks the add-ons of a cluster.
 pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
-    let mut unfit =
-        |at: &[&str], message: &str, help: &str| say(cx, at, code::UNFIT, message.to_owned(), help, report);
+    let mut unfit = |at: &[&str], message: &str, help: &str| {
+        refuse_setting(cx, at, code::UNFIT, message.to_owned(), help, report);
+    };
     let has_path =
         cx.tree.get("localStorage").is_some_and(|tree| is_asked_for(tree) && tree.get("path").is_some());
     if has_path && local_storage::is_built_in(cx.tree, cx.distribution) {

@@ -6,13 +6,14 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::super::fleet::cozystack::join_network;
-use super::super::fleet::machine::Member;
-use super::super::fleet::machine::addresses;
-use super::super::fleet::network;
-use super::super::fleet::network::DistributionSetting;
+use super::super::fleet::distribution_setting;
+use super::super::fleet::distribution_setting::DistributionSetting;
+use super::super::fleet::member::Member;
+use super::super::fleet::member::read_addresses;
 use super::super::get;
 use super::super::get::is_asked_for;
 use super::context::CheckContext;
+use super::host_address::check_host_address;
 use super::route;
 use crate::model::Ha;
 use crate::model::Networks;
@@ -34,7 +35,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &
     let (above, high) = (cx.path.key("members"), cx.path.key("ha"));
     if let Some(vip) = ha.vip {
         let (span, path) = (cx.span(&["ha", "vip"]), &high.key("vip"));
-        let is_one = one_machine(vip, None, span, path, report);
+        let is_one = check_host_address(vip, None, span, path, report);
         inside(vip, span, path, &networks, report);
         if is_one && !networks.iter().any(|net| net.net.contains(&vip)) {
             super::vip::check(cx, ha.mode, vip, members, report);
@@ -49,7 +50,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &
         let path = above.key(&member.entry.key);
         let length = member.settings.tree.at(&["network", "prefixLength"]).and_then(Tree::integer);
         let length = length.and_then(|length| u8::try_from(length).ok());
-        let is_one = one_machine(ip, length, span, &path.key("ip"), report);
+        let is_one = check_host_address(ip, length, span, &path.key("ip"), report);
         inside(ip, span, &path.key("ip"), &networks, report);
         if ha.vip == Some(ip) {
             let message = format!("the vip {ip} is the address of {}", member.entry.key);
@@ -86,7 +87,7 @@ fn aside<'m>(
         let owner = owner.as_path();
         let links = route::links(&member.settings.tree).flat_map(route::addresses);
         let links = links.map(|(ip, written)| (ip, written.span, owner.key("network")));
-        let second = addresses(&member.entry.tree).skip(1);
+        let second = read_addresses(&member.entry.tree).skip(1);
         let second = second.filter_map(|ip| Some((ip, member.entry.tree.get("ip")?.span, path.key("ip"))));
         for (ip, span, path) in links.chain(second) {
             let first = seen.insert(ip, &member.entry.key);
@@ -95,43 +96,6 @@ fn aside<'m>(
             let help = Some("set a different one on each member".to_owned());
             report.warning(Problem { code: code::DUPLICATE_IP, span, path: &path, message, help });
         }
-    }
-}
-
-/// Reports an address that cannot belong to a machine, in a network with this prefix length if it is known. Returns
-/// whether it can.
-pub fn one_machine(ip: IpAddr, length: Option<u8>, span: Span, path: &Path<'_>, report: &mut Report) -> bool {
-    let length = length.filter(|length| *length < 31 && ip.is_ipv4());
-    let net = length.and_then(|length| IpNet::new(ip, length).ok());
-    if ip.is_loopback() {
-        let message = format!("{ip} is a loopback address");
-        let help = Some("give it an address in the machines' network".to_owned());
-        report.warning(Problem { code: code::LOOPBACK, span, path, message, help });
-        return false;
-    }
-    let what = match ip {
-        ip if ip.is_unspecified() => "no machine".to_owned(),
-        ip if ip.is_multicast() => "a group of machines".to_owned(),
-        IpAddr::V4(ip) if ip.is_broadcast() => "all machines at once".to_owned(),
-        IpAddr::V4(ip) if ip.octets()[0] == 0 || ip.octets()[0] >= 240 => "no machine".to_owned(),
-        ip if is_link_local(ip) => "a machine on one link only, and Kubernetes refuses it".to_owned(),
-        ip if net.is_some_and(|net| net.broadcast() == ip) => {
-            format!("all machines of {} at once", net.unwrap_or_default().trunc())
-        }
-        ip if net.is_some_and(|net| net.network() == ip) => "the network itself".to_owned(),
-        _ => return true,
-    };
-    let message = format!("{ip} means {what}");
-    let help = Some("give it an address of its own in the machines' network".to_owned());
-    report.error(Problem { code: code::NO_MACHINE, span, path, message, help });
-    false
-}
-
-/// Whether an address is link-local: valid on one link only, and not unique on a machine with several interfaces.
-pub fn is_link_local(ip: IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
     }
 }
 
@@ -160,9 +124,9 @@ fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let (pods, services) = (cx.network.pod_cidr, cx.network.service_cidr);
     if pods.is_dual() != services.is_dual() {
         let (kept, one, two) = if pods.is_dual() {
-            (network::SERVICES, services, pods)
+            (distribution_setting::SERVICES, services, pods)
         } else {
-            (network::PODS, pods, services)
+            (distribution_setting::PODS, pods, services)
         };
         let message = format!("{one} has one IP version, and {two} have both");
         let help = Some("give pods and services networks of the same IP versions".to_owned());
@@ -173,7 +137,10 @@ fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     for member in turned {
         turned_round(cx, member, services, report);
     }
-    let networks = [(network::PODS, pods), (network::SERVICES, Networks::from(services.first()))];
+    let networks = [
+        (distribution_setting::PODS, pods),
+        (distribution_setting::SERVICES, Networks::from(services.first())),
+    ];
     let other = networks.into_iter().find_map(|(kept, net)| {
         let mut ips = members.iter().filter_map(|member| member.machine.ip);
         ips.find(|ip| !net.is_spoken_by(*ip)).map(|ip| (kept, net, ip))
@@ -190,12 +157,12 @@ fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
 fn is_turned(member: &Member<'_>, services: Networks) -> bool {
     let first = Networks::from(services.first());
     member.machine.ip.is_some_and(|ip| !first.is_spoken_by(ip))
-        && addresses(&member.entry.tree).skip(1).any(|ip| first.is_spoken_by(ip))
+        && read_addresses(&member.entry.tree).skip(1).any(|ip| first.is_spoken_by(ip))
 }
 
 fn turned_round(cx: &CheckContext<'_>, member: &Member<'_>, services: Networks, report: &mut Report) {
     let Some(written) = member.entry.tree.get("ip") else { return };
-    let mut all: Vec<String> = addresses(&member.entry.tree).map(|ip| ip.to_string()).collect();
+    let mut all: Vec<String> = read_addresses(&member.entry.tree).map(|ip| ip.to_string()).collect();
     let message = format!(
         "its first address, {}, does not have the first IP version of the services ({})",
         all.first().map_or("", String::as_str),
@@ -234,7 +201,7 @@ fn both_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Re
         |member: &Member<'_>| member.settings.tree.at(&["nixos", "nix8s", "node", "ip"]).is_some();
     let members = members.iter().filter(|member| member.machine.role != Role::None && !is_configured(member));
     for member in members.filter(|_| cx.network.pod_cidr.is_dual()) {
-        let (Some(ip), 1) = (member.machine.ip, addresses(&member.entry.tree).count()) else { continue };
+        let (Some(ip), 1) = (member.machine.ip, read_addresses(&member.entry.tree).count()) else { continue };
         let message = format!("{ip} is its only address, and pods have IPv4 and IPv6 addresses");
         let other = if ip.is_ipv4() { "2001:db8::11" } else { "10.0.0.11" };
         let help = Some(format!(
@@ -255,9 +222,10 @@ struct Net {
 
 fn networks(cx: &CheckContext<'_>) -> Vec<Net> {
     let mut all = Vec::new();
-    for (kept, networks) in
-        [(network::PODS, cx.network.pod_cidr), (network::SERVICES, cx.network.service_cidr)]
-    {
+    for (kept, networks) in [
+        (distribution_setting::PODS, cx.network.pod_cidr),
+        (distribution_setting::SERVICES, cx.network.service_cidr),
+    ] {
         let place = kept.place(cx.tree, cx.distribution);
         all.extend(networks.iter().map(|net| Net { name: place.join("."), net, span: cx.span(&place) }));
     }

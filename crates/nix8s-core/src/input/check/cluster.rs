@@ -1,6 +1,6 @@
 //! Checks a cluster as a whole: control planes, high availability, secrets, settings without effect.
 
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get;
 use super::super::get::is_asked_for;
 use super::super::resolve::suggest;

@@ -2,11 +2,11 @@
 
 use super::super::fleet::cni::Facts;
 use super::super::fleet::cni::row;
-use super::super::fleet::network::FLANNEL;
+use super::super::fleet::distribution_setting::FLANNEL;
 use super::super::get;
 use super::super::get::is_asked_for;
 use super::context::CheckContext;
-use super::distribution::say;
+use super::context::refuse_setting;
 use crate::model::Distribution;
 use crate::syntax::code;
 use crate::syntax::report::Report;
@@ -17,7 +17,7 @@ const AT: &[&str] = &["network", "cni"];
 /// Checks the pod network of a cluster.
 pub fn check(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
     let Some(cni) = get::text(cx.tree, AT) else { return };
-    let mut unfit = |message: String, help: &str| say(cx, AT, code::UNFIT, message, help, report);
+    let mut unfit = |message: String, help: &str| refuse_setting(cx, AT, code::UNFIT, message, help, report);
     if cx.tree.get("cozystack").is_some_and(is_asked_for) {
         return unfit("Cozystack installs its own pod network".to_owned(), "remove it");
     }

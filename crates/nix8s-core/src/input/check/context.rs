@@ -3,6 +3,8 @@
 use crate::model::ClusterNetwork;
 use crate::model::Distribution;
 use crate::syntax::report::Path;
+use crate::syntax::report::Problem;
+use crate::syntax::report::Report;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
@@ -27,4 +29,18 @@ impl CheckContext<'_> {
     pub fn span(&self, path: &[&str]) -> Span {
         self.tree.at(path).map_or(self.entry.key_span, |tree| tree.span)
     }
+}
+
+/// Reports a setting that is not supported.
+pub fn refuse_setting(
+    cx: &CheckContext<'_>,
+    at: &[&str],
+    code: &'static str,
+    message: String,
+    help: &str,
+    report: &mut Report,
+) {
+    let path = format!("{}.{}", cx.path, at.join("."));
+    let (span, help) = (cx.span(at), Some(help.to_owned()));
+    report.error(Problem { code, span, path: &Path::Printed(&path), message, help });
 }

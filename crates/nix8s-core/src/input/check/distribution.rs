@@ -1,8 +1,9 @@
 //! Refuses settings of a distribution that its systems do not support. `nix/distributions` and `nix/ha` refuse the same.
 
-use super::super::fleet::network::FLANNEL;
+use super::super::fleet::distribution_setting::FLANNEL;
 use super::super::get;
 use super::context::CheckContext;
+use super::context::refuse_setting;
 use crate::distribution::k3s::flags;
 use crate::model::API_PORT;
 use crate::model::Distribution;
@@ -81,7 +82,7 @@ fn port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
         return;
     };
     let help = if is_own { "remove it, or set mode: haproxy or external" } else { "remove it to use 8443" };
-    say(cx, &["ha", "port"], code::PORT_TAKEN, message, help, report);
+    refuse_setting(cx, &["ha", "port"], code::PORT_TAKEN, message, help, report);
 }
 
 /// Refuses `pki`: a cluster creates its own certificate authority, and keeps it for its lifetime.
@@ -95,7 +96,7 @@ fn authority(cx: &CheckContext<'_>, report: &mut Report) {
     };
     let message = "this version of nix8s does not support your own certificate authority".to_owned();
     let help = "remove pki: the cluster makes its own authority and keeps it";
-    say(cx, &["pki", file], code::UNFIT, message, help, report);
+    refuse_setting(cx, &["pki", file], code::UNFIT, message, help, report);
 }
 
 /// Checks `network.mesh`: flannel encrypts traffic between machines, and it comes with k3s.
@@ -116,7 +117,7 @@ fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
         )),
     };
     if let Some((message, help)) = unfit {
-        return say(cx, &at, code::UNFIT, message.to_owned(), help, report);
+        return refuse_setting(cx, &at, code::UNFIT, message.to_owned(), help, report);
     }
     let backend =
         FLANNEL.reported(cx.tree, cx.distribution).filter(|(backend, _)| backend != "wireguard-native");
@@ -136,20 +137,6 @@ fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
     let (span, above) = (cx.span(&at), cx.path.key("network"));
     let help = Some("remove one of the two".to_owned());
     report.warning(Problem { code: code::NO_EFFECT, span, path: &above.key("mesh"), message, help });
-}
-
-/// Reports a setting that is not supported.
-pub fn say(
-    cx: &CheckContext<'_>,
-    at: &[&str],
-    code: &'static str,
-    message: String,
-    help: &str,
-    report: &mut Report,
-) {
-    let path = format!("{}.{}", cx.path, at.join("."));
-    let (span, help) = (cx.span(at), Some(help.to_owned()));
-    report.error(Problem { code, span, path: &Path::Printed(&path), message, help });
 }
 
 /// Refuses flags that nix8s sets itself.
@@ -209,7 +196,7 @@ fn interval(cx: &CheckContext<'_>, report: &mut Report) {
     if !is_even {
         let message =
             "k3s makes snapshots at fixed times of the day, so this must divide a day evenly".to_owned();
-        say(cx, &at, code::RANGE, message, "use, for example, 30m, 6h or 12h", report);
+        refuse_setting(cx, &at, code::RANGE, message, "use, for example, 30m, 6h or 12h", report);
     }
 }
 
@@ -230,14 +217,14 @@ fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
             let at: Vec<&str> = above.iter().copied().chain(key.split('.')).collect();
             if cx.tree.at(&at).is_some() {
                 let message = format!("nix8s finds {what} only in kubeadm's default place");
-                say(cx, &at, code::UNFIT, message, "remove it", report);
+                refuse_setting(cx, &at, code::UNFIT, message, "remove it", report);
             }
         }
     }
     for word in get::texts(cx.tree, &["kubeadm", "disable"]) {
         if !["coredns", "kube-proxy"].contains(&&*word) {
             let message = format!("{word} is not a component of kubeadm");
-            say(
+            refuse_setting(
                 cx,
                 &["kubeadm", "disable"],
                 code::WORD,
@@ -255,17 +242,17 @@ fn of_k3s_alone(cx: &CheckContext<'_>, report: &mut Report) {
     let tenth = super::super::fleet::network::tenth(cx.network.service_cidr.first());
     if cx.network.cluster_dns != tenth && tenth.is_ipv4() {
         let message = format!("{distribution} always gives DNS the tenth address of serviceCidr, {tenth}");
-        say(cx, &["network", "clusterDns"], code::UNFIT, message, "remove it", report);
+        refuse_setting(cx, &["network", "clusterDns"], code::UNFIT, message, "remove it", report);
     }
     let at = ["secrets", "encryptionAtRest"];
     if get::flag(cx.tree, &at) == Some(true) {
         let message =
             format!("nix8s sets it up with k3s only; {distribution} needs a key file on every control plane");
-        say(cx, &at, code::UNFIT, message, "remove it", report);
+        refuse_setting(cx, &at, code::UNFIT, message, "remove it", report);
     }
     if cx.tree.at(&["etcd", "snapshot", "s3"]).is_some() {
         let message = "nix8s copies snapshots to a bucket with k3s only".to_owned();
-        say(
+        refuse_setting(
             cx,
             &["etcd", "snapshot", "s3"],
             code::UNFIT,

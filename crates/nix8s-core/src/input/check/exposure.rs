@@ -3,8 +3,8 @@
 
 use std::net::IpAddr;
 
-use super::super::fleet::machine::Member;
-use super::super::fleet::network::FLANNEL;
+use super::super::fleet::distribution_setting::FLANNEL;
+use super::super::fleet::member::Member;
 use super::super::get;
 use super::context::CheckContext;
 use crate::model::Distribution;

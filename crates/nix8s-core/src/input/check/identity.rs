@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use super::super::fleet::cluster::Names;
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get;
 use super::super::resolve::Templates;
 use super::context::CheckContext;
 use crate::model::MacAddr;
+use crate::model::MachineName;
 use crate::model::Role;
 use crate::syntax::code;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
+use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 
 /// The number of members with a MAC address, in the whole document.
@@ -22,6 +23,9 @@ pub struct Uses {
     /// Members that set it themselves.
     pub own: u32,
 }
+
+/// The names of all machines in the fleet, with their places.
+pub type Names = BTreeMap<MachineName, Span>;
 
 /// MAC addresses and their uses.
 pub type Macs = BTreeMap<MacAddr, Uses>;

@@ -3,7 +3,7 @@
 use super::super::get::is_asked_for;
 use super::super::resolve::suggest;
 use super::context::CheckContext;
-use super::distribution::say;
+use super::context::refuse_setting;
 use crate::distribution::k0s::refused;
 use crate::model::Ha;
 use crate::model::HaMode;
@@ -19,7 +19,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     settings(cx, report);
     components(cx, report);
     let mut unfit = |at: &[&str], message: &str, help: &str| {
-        say(cx, at, code::UNFIT, message.to_owned(), help, report);
+        refuse_setting(cx, at, code::UNFIT, message.to_owned(), help, report);
     };
     if ha.mode == HaMode::KubeVip {
         let message = "nix8s supports kube-vip with k3s and kubeadm only";
@@ -69,7 +69,7 @@ fn settings(cx: &CheckContext<'_>, report: &mut Report) {
     for (key, why) in refused::settings() {
         let at: Vec<&str> = ["k0s", "config", "spec"].into_iter().chain(key.split('.')).collect();
         if cx.tree.at(&at).is_some() {
-            say(cx, &at, code::UNFIT, format!("it cannot be set: {why}"), "remove it", report);
+            refuse_setting(cx, &at, code::UNFIT, format!("it cannot be set: {why}"), "remove it", report);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Refuses impossible disk layouts. `nix/disko/checks.nix` refuses the same.
 
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get;
 use crate::syntax::code;
 use crate::syntax::report::Path;

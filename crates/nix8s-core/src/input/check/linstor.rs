@@ -2,7 +2,7 @@
 
 use super::super::fleet::linstor;
 use super::super::fleet::linstor::Source;
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get::is_asked_for;
 use super::context::CheckContext;
 use crate::syntax::code;

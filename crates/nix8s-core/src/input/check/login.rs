@@ -1,6 +1,6 @@
 //! Checks that nix8s can log in to an installed machine and become root. `nix/nixos/users.nix` refuses the same.
 
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get;
 use crate::model::Sudo;
 use crate::setting::form;

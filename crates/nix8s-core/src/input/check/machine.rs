@@ -1,9 +1,9 @@
 //! Checks a machine: its disks, hardware and NixOS options, and swap that kubeadm refuses.
 
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get;
 use super::super::get::is_asked_for;
-use super::super::schema::validate::is_extension;
+use super::super::schema::matching::is_extension;
 use super::context::CheckContext;
 use crate::input::schema::misplaced::advise_nesting;
 use crate::model::Role;

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::super::fleet::machine::Member;
-use super::super::fleet::machine::addresses;
+use super::super::fleet::member::Member;
+use super::super::fleet::member::read_addresses;
 use super::super::get;
 use super::super::get::is_asked_for;
 use super::context::CheckContext;
@@ -51,7 +51,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
     for member in members {
         let (name, network) = (&member.entry.key, member.settings.tree.get("network"));
         let links = route::links(&member.settings.tree).flat_map(route::addresses).map(|(ip, _)| ip);
-        for ip in member.machine.ip.into_iter().chain(addresses(&member.entry.tree)).chain(links) {
+        for ip in member.machine.ip.into_iter().chain(read_addresses(&member.entry.tree)).chain(links) {
             taken.entry(ip).or_insert_with(|| format!("the address of {name}"));
         }
         if let Some(gateway) = network.and_then(|network| get::parsed(network, &["gateway"])) {

@@ -4,9 +4,9 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get;
-use super::address::is_link_local;
+use super::host_address::is_link_local;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;

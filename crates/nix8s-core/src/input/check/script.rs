@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::fleet::script::built_in;
 use super::super::get;
 use super::super::resolve::suggest;

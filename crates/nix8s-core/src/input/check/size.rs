@@ -2,9 +2,9 @@
 
 use ipnet::IpNet;
 
-use super::super::fleet::machine::Member;
-use super::super::fleet::network;
-use super::super::fleet::network::DistributionSetting;
+use super::super::fleet::distribution_setting;
+use super::super::fleet::distribution_setting::DistributionSetting;
+use super::super::fleet::member::Member;
 use super::super::get;
 use super::super::get::is_asked_for;
 use super::context::CheckContext;
@@ -63,7 +63,7 @@ fn services(cx: &CheckContext<'_>, version: &Version, net: IpNet, report: &mut R
             "{net} is too large for services: {} {version} takes a /{least} at most",
             cx.distribution
         );
-        say(cx, network::SERVICES, message, format!("use {example}"), Report::error, report);
+        say(cx, distribution_setting::SERVICES, message, format!("use {example}"), Report::error, report);
     }
 }
 
@@ -78,7 +78,7 @@ fn pods(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mu
             1_u32 << PARTS
         );
         let help = format!("use a /{} or smaller, for example {example}", length - PARTS);
-        return say(cx, network::PODS, message, help, Report::error, report);
+        return say(cx, distribution_setting::PODS, message, help, Report::error, report);
     }
     let room = bits.map_or(0, |bits| 1_usize << bits.min(PARTS));
     if room >= nodes {
@@ -104,7 +104,14 @@ fn pods(cx: &CheckContext<'_>, net: IpNet, length: u8, nodes: usize, report: &mu
     let is_enough = example.parse::<IpNet>().is_ok_and(|example| example.prefix_len() <= needed);
     let example = if is_enough { format!(", for example {example}") } else { String::new() };
     let severity = if is_certain { Report::error } else { Report::warning };
-    say(cx, network::PODS, message, format!("use a /{needed} or larger{example}"), severity, report);
+    say(
+        cx,
+        distribution_setting::PODS,
+        message,
+        format!("use a /{needed} or larger{example}"),
+        severity,
+        report,
+    );
 }
 
 fn say(

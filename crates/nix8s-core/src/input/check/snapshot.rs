@@ -1,6 +1,6 @@
 //! Checks snapshots in buckets: k3s also deletes the old snapshots of other clusters if they are in the same place.
 
-use super::super::fleet::network::DistributionSetting;
+use super::super::fleet::distribution_setting::DistributionSetting;
 use crate::model::Cluster;
 use crate::model::Distribution;
 use crate::syntax::code;

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use super::super::fleet::machine::Member;
+use super::super::fleet::member::Member;
 use super::super::get;
-use super::address::one_machine;
 use super::context::CheckContext;
+use super::host_address::check_host_address;
 use super::route::around;
 use crate::model::Distribution;
 use crate::model::Ha;
@@ -39,7 +39,7 @@ pub fn check(cx: &CheckContext<'_>, mode: HaMode, vip: IpAddr, members: &[Member
     });
     let (near, far): (Vec<_>, Vec<_>) = networks.partition(|(net, ..)| net.contains(&vip));
     if let Some((net, ..)) = near.iter().find(|(_, is_configured, _)| *is_configured) {
-        one_machine(vip, Some(net.prefix_len()), span, path, report);
+        check_host_address(vip, Some(net.prefix_len()), span, path, report);
     }
     if far.is_empty() {
         return;

@@ -11,7 +11,8 @@ use super::super::get;
 use super::super::get::is_asked_for;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
-use super::network::DistributionSetting;
+use super::distribution_setting::DistributionSetting;
+use super::distribution_setting::read_domain;
 use crate::distribution::k3s::flags;
 use crate::model::API_PORT;
 use crate::model::ClusterNetwork;
@@ -122,7 +123,7 @@ impl<'c> Facts<'c> {
             has_kube_proxy: has_kube_proxy(cluster, distribution),
             control_planes: control_planes.iter().map(|machine| machine.ip).collect(),
             nodes: machines.iter().filter(|machine| machine.role != Role::None).count(),
-            domain: super::network::domain(cluster, distribution),
+            domain: read_domain(cluster, distribution),
         }
     }
 }

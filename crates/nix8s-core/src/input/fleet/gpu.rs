@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::super::get;
 use super::super::get::is_asked_for;
-use super::machine::Member;
+use super::member::Member;
 use crate::model::ObjectSet;
 use crate::model::Role;
 

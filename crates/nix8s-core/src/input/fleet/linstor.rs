@@ -12,7 +12,7 @@ use super::super::schema::platform::LINSTOR;
 use super::super::schema::platform::STORAGE_POOL;
 use super::chart::ChartRow;
 use super::chart::FeatureChart;
-use super::machine::Member;
+use super::member::Member;
 use crate::model::MachineName;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;

@@ -7,95 +7,22 @@ use super::super::get::is_asked_for;
 use super::super::schema::cluster::NETWORK;
 use super::cni;
 use super::cozystack;
-use crate::distribution::k3s::flags;
+use super::distribution_setting::DOMAIN;
+use super::distribution_setting::DistributionSetting;
+use super::distribution_setting::FLANNEL;
+use super::distribution_setting::PODS;
+use super::distribution_setting::SERVICES;
+use super::distribution_setting::join_texts;
 use crate::model::ClusterNetwork;
 use crate::model::Distribution;
 use crate::model::Mesh;
 use crate::model::Networks;
 use crate::syntax::tree::Tree;
 
-/// A setting that the distribution's own settings may have as well, such as networks that a cluster keeps for its
-/// lifetime. The first of these fields takes precedence.
-#[derive(Debug, Clone, Copy)]
-pub struct DistributionSetting {
-    /// The flag of k3s.
-    flag: &'static str,
-    /// The key of kubeadm's `networking`.
-    networking: &'static str,
-    /// The key of the document.
-    pub own: &'static [&'static str],
-}
-
-/// The pod network.
-pub const PODS: DistributionSetting =
-    DistributionSetting { flag: "cluster-cidr", networking: "podSubnet", own: &["network", "podCidr"] };
-/// The service network.
-pub const SERVICES: DistributionSetting = DistributionSetting {
-    flag: "service-cidr",
-    networking: "serviceSubnet",
-    own: &["network", "serviceCidr"],
-};
-/// The backend of flannel in k3s.
-pub const FLANNEL: DistributionSetting = DistributionSetting::of_k3s("flannel-backend", &[]);
-/// The cluster domain.
-pub const DOMAIN: DistributionSetting =
-    DistributionSetting { flag: "cluster-domain", networking: "dnsDomain", own: &["clusterDomain"] };
-
-impl DistributionSetting {
-    /// A setting that only k3s has, and the key for it in the document.
-    pub const fn of_k3s(flag: &'static str, own: &'static [&'static str]) -> Self {
-        Self { flag, networking: "", own }
-    }
-
-    /// The effective value.
-    pub fn value(&self, cluster: &Tree, distribution: Distribution) -> Option<String> {
-        let reported = self.reported(cluster, distribution).map(|(text, _)| text);
-        reported.or_else(|| cluster.at(self.own).and_then(joined))
-    }
-
-    /// The value in the distribution's own settings, and its path.
-    pub fn reported(
-        &self,
-        cluster: &Tree,
-        distribution: Distribution,
-    ) -> Option<(String, Vec<&'static str>)> {
-        let at = |path: Vec<&'static str>| Some((joined(cluster.at(&path)?)?, path));
-        match distribution {
-            Distribution::K3s => {
-                let arguments = ["k3s", "extraArgs", "control-plane"];
-                let written = get::texts(cluster, &arguments);
-                let (configured, _) = flags::read(written.iter().map(String::as_str));
-                let last =
-                    configured.into_iter().rfind(|flag| flag.name == self.flag).and_then(|flag| flag.value);
-                last.map(|value| (value, arguments.to_vec())).or_else(|| at(vec!["k3s", "config", self.flag]))
-            }
-            Distribution::Kubeadm => {
-                at(vec!["kubeadm", "config", "networking", self.networking]).or_else(|| {
-                    at(vec!["kubeadm", "config", "ClusterConfiguration", "networking", self.networking])
-                })
-            }
-            Distribution::K0s => None,
-        }
-    }
-
-    /// The path of the effective value, or of the key in the document if it is not set.
-    pub fn place(&self, cluster: &Tree, distribution: Distribution) -> Vec<&'static str> {
-        self.reported(cluster, distribution).map_or_else(|| self.own.to_vec(), |(_, path)| path)
-    }
-}
-
-/// A string, or the strings of a list joined by commas.
-pub fn joined(tree: &Tree) -> Option<String> {
-    match tree.items() {
-        [] => tree.text().map(std::borrow::Cow::into_owned),
-        items => items.iter().map(Tree::text).collect::<Option<Vec<_>>>().map(|texts| texts.join(",")),
-    }
-}
-
 /// The networks of a cluster.
 pub fn read(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
     let kept = |kept: DistributionSetting, key: &str| -> (Networks, bool) {
-        let written = tree.at(kept.own).and_then(joined).and_then(|text| text.parse().ok());
+        let written = tree.at(kept.own).and_then(join_texts).and_then(|text| text.parse().ok());
         let written =
             written.unwrap_or_else(|| NETWORK.default_of(key).parse().expect("the defaults are networks"));
         let reported =
@@ -154,13 +81,6 @@ fn brought(tree: &Tree, distribution: Distribution) -> Option<String> {
         }
         (Distribution::K3s | Distribution::K0s | Distribution::Kubeadm, _) => None,
     }
-}
-
-/// The cluster domain.
-pub fn domain(tree: &Tree, distribution: Distribution) -> String {
-    let reported = DOMAIN.value(tree, distribution);
-    let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
-    reported.unwrap_or_else(|| if has_cozystack { "cozy.local" } else { "cluster.local" }.to_owned())
 }
 
 /// The tenth address, the usual one of DNS. For smaller networks the first, which is reported.

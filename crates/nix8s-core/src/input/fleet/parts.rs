@@ -173,7 +173,7 @@ fn raw_nixos(out: &mut String, tree: &Tree) {
 /// Keys of third-party modules: all of them may affect the system.
 fn extensions(out: &mut String, tree: &Tree) {
     let keys = tree.entries().iter().map(|entry| &*entry.key);
-    let mut own: Vec<&str> = keys.filter(|key| super::super::schema::validate::is_extension(key)).collect();
+    let mut own: Vec<&str> = keys.filter(|key| super::super::schema::matching::is_extension(key)).collect();
     own.sort_unstable();
     own.iter().for_each(|key| add(out, tree, &[&[key]]));
 }

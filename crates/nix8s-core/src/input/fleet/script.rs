@@ -7,7 +7,7 @@ use super::super::get;
 use super::super::get::Table;
 use super::super::schema::bootstrap::RECONCILER;
 use super::super::schema::script::SCRIPT_TABLE;
-use super::machine::Member;
+use super::member::Member;
 use crate::digest;
 use crate::model::BUILT_IN;
 use crate::model::Body;

@@ -4,9 +4,9 @@ use super::DOCUMENT;
 use super::advice;
 use super::advice::NAME;
 use super::advice::names;
-use super::validate::fits;
-use super::validate::is_extension;
-use super::validate::nearest;
+use super::matching::find_nearest;
+use super::matching::is_extension;
+use super::matching::is_meant_for;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Note;
@@ -63,7 +63,7 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
     }
     let singular = || {
         let plural = |known: &&Key| letters(known.name).eq(letters(key).chain(['s']));
-        keys().find(plural).filter(|known| fits(&known.kind, &entry.tree))
+        keys().find(plural).filter(|known| is_meant_for(&known.kind, &entry.tree))
     };
     if let Some(same) = keys().find(|known| letters(known.name).eq(letters(key))).or_else(singular) {
         return format!("did you mean {}?", same.name);
@@ -84,11 +84,11 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
             return format!("did you mean {place}{value}?");
         }
     }
-    let near = nearest(key, keys().map(|known| known.name));
+    let near = find_nearest(key, keys().map(|known| known.name));
     let near = near.and_then(|name| keys().find(|known| known.name == name));
     let above = above(key, path);
     // A map more likely belongs to another level than to a key here with a similar name and another kind of value.
-    let is_near = near.is_some_and(|near| above.is_none() || fits(&near.kind, &entry.tree));
+    let is_near = near.is_some_and(|near| above.is_none() || is_meant_for(&near.kind, &entry.tree));
     if let Some(near) = near.filter(|_| is_near) {
         return format!("did you mean {}?", near.name);
     }
@@ -118,7 +118,7 @@ pub fn among_names(entry: &Entry, below: &Kind, path: &Path<'_>) -> Option<Strin
     if is_one {
         return None;
     }
-    if below.key(&entry.key).is_some_and(|known| fits(&known.kind, &entry.tree)) {
+    if below.key(&entry.key).is_some_and(|known| is_meant_for(&known.kind, &entry.tree)) {
         return Some(belongs(&entry.key, &format!("{path}.{NAME}.{}", entry.key)));
     }
     above(&entry.key, path).map(|place| belongs(&entry.key, &place))

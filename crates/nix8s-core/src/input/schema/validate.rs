@@ -1,6 +1,11 @@
 //! Checks a document against the schema and reports everything that does not match.
 
 use super::advice;
+use super::matching::Shape;
+use super::matching::expected_shape;
+use super::matching::find_nearest;
+use super::matching::is_extension;
+use super::matching::shape_of;
 use super::misplaced;
 use crate::setting::Key;
 use crate::setting::Kind;
@@ -80,11 +85,6 @@ fn not_a_name(entry: &Entry, help: String, path: &Path<'_>, report: &mut Report)
     report.unknown_below(table);
 }
 
-/// Whether a key belongs to a third-party module. Such keys are not checked.
-pub fn is_extension(key: &str) -> bool {
-    key.starts_with("x-")
-}
-
 fn table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
     for entry in entries {
         let known = tables.iter().flat_map(|table| table.iter()).find(|key| *key.name == *entry.key);
@@ -101,17 +101,6 @@ fn unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>, report
     let message = format!("unknown key {}", quoted(&entry.key));
     let (table, path) = (path, &path.key(&entry.key));
     report.unknown_key(table, Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help });
-}
-
-/// The known word with the smallest edit distance, if it is similar enough.
-pub fn nearest<'w>(word: &str, known: impl Iterator<Item = &'w str>) -> Option<&'w str> {
-    let word: String = word.chars().take(64).flat_map(char::to_lowercase).collect();
-    let far = (word.chars().count() / 3).max(1) + 1;
-    known
-        .map(|name| (strsim::damerau_levenshtein(&word, &name.to_lowercase()), name))
-        .filter(|(distance, _)| *distance < far.max(2))
-        .min_by_key(|(distance, _)| *distance)
-        .map(|(_, name)| name)
 }
 
 fn flag(tree: &Tree, path: &Path<'_>, report: &mut Report) {
@@ -180,7 +169,7 @@ fn words_(tree: &Tree, words: &[&'static str], older: &[&str], path: &Path<'_>, 
     if words.contains(&&*word) || older.contains(&&*word) {
         return;
     }
-    let near = || nearest(&word, words.iter().copied());
+    let near = || find_nearest(&word, words.iter().copied());
     let help = advice::word_for(&word, words).or_else(near).map(|near| format!("did you mean {near}?"));
     let message = format!("{} is not {}", quoted(&word), one_of(words));
     report.error(Problem { code: code::WORD, span: tree.span, path, message, help });
@@ -192,48 +181,6 @@ pub fn one_of(words: &[&str]) -> String {
         [] => "anything known".to_owned(),
         [only] => (*only).to_owned(),
         [first @ .., last] => format!("{} or {last}", first.join(", ")),
-    }
-}
-
-/// Whether a value is probably meant for this kind: the type is right, and a map has at least one known key.
-pub fn fits(kind: &Kind, tree: &Tree) -> bool {
-    match kind {
-        Kind::Either(kinds) => kinds.iter().any(|kind| fits(kind, tree)),
-        Kind::Any => true,
-        Kind::Table(_) => {
-            let is_known = |entry: &Entry| kind.key(&entry.key).is_some();
-            matches!(tree.value, Value::Map(_))
-                && (tree.entries().is_empty() || tree.entries().iter().any(is_known))
-        }
-        _ => shape(kind) == shape_of(tree),
-    }
-}
-
-#[derive(PartialEq)]
-enum Shape {
-    Map,
-    List,
-    Flag,
-    Scalar,
-}
-
-fn shape(kind: &Kind) -> Shape {
-    match kind {
-        Kind::AnyMap | Kind::Table(_) | Kind::Named(..) => Shape::Map,
-        Kind::List(_) => Shape::List,
-        Kind::Flag => Shape::Flag,
-        Kind::Any | Kind::Int(..) | Kind::Number(..) | Kind::Text(_) | Kind::Words(..) | Kind::Either(_) => {
-            Shape::Scalar
-        }
-    }
-}
-
-fn shape_of(tree: &Tree) -> Shape {
-    match tree.value {
-        Value::Map(_) => Shape::Map,
-        Value::List(_) => Shape::List,
-        Value::Bool(_) => Shape::Flag,
-        Value::Null | Value::Integer(_) | Value::Float(..) | Value::Text(_) => Shape::Scalar,
     }
 }
 
@@ -253,7 +200,7 @@ pub fn describe(kind: &Kind) -> String {
 
 /// The alternative that a value is meant for: the only one of its type, or the first of these that accepts it.
 pub fn meant<'k>(kinds: &'k [Kind], tree: &Tree) -> Option<&'k Kind> {
-    let mut alike = kinds.iter().filter(|kind| shape(kind) == shape_of(tree));
+    let mut alike = kinds.iter().filter(|kind| expected_shape(kind) == shape_of(tree));
     let takes = |kind: &&Kind| match kind {
         Kind::Int(..) => tree.integer().is_some(),
         Kind::Text(form) => tree.text().is_some_and(|text| (form.check)(&text).is_ok()),

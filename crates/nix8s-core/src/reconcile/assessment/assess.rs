@@ -3,8 +3,8 @@
 use super::change::Class;
 use super::change::class_of;
 use super::facts::Facts;
+use super::machine_facts::MachineFacts;
 use super::situation::situation;
-use super::view::MachineFacts;
 use super::view::MachineView;
 use crate::history::MachineHistory;
 use crate::model::Action;

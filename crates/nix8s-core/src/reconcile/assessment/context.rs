@@ -3,11 +3,11 @@
 
 use std::ops::Deref;
 
-use super::bootstrap::phase;
-use super::bootstrap::phase::Barrier;
 use super::disruption::Disruptions;
 use super::facts::Facts;
 use super::machines::Machines;
+use super::phase;
+use super::phase::Barrier;
 
 /// Everything that planning one cluster needs, computed once and in this order: facts, machines, disruptions, phases.
 pub struct PlanContext<'a> {

@@ -2,7 +2,7 @@
 
 use super::change::Class;
 use super::facts::Facts;
-use super::view::MachineFacts;
+use super::machine_facts::MachineFacts;
 use crate::hardware::Disk;
 use crate::hardware::DiskContent;
 use crate::model::EraseScope;

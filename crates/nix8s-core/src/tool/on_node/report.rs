@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::discover::Discovered;
+pub use crate::tool::ssh::PublicKey;
 
 /// The kernel argument with the URL for reports.
 const ADDRESS: &str = "nix8s.report=https://";
@@ -15,8 +16,6 @@ const PIN: &str = "nix8s.pin=";
 /// The kernel argument for each key that may log in; a unit of the image reads it
 /// (`nix/provisioners/netboot.nix`).
 const KEY: &str = "nix8s.key=";
-/// The only type of key that nix8s generates and that a report may contain.
-const KIND: &str = "ssh-ed25519";
 
 /// The report of an installer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,42 +28,6 @@ pub struct Report {
     /// Whether a disk has the identity mark of a system that nix8s installed.
     #[serde(default)]
     pub is_installed: bool,
-}
-
-/// A public SSH key: `ssh-ed25519 AAAA…`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct PublicKey(String);
-
-impl PublicKey {
-    /// The key in the format of known_hosts.
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
-impl From<PublicKey> for String {
-    fn from(key: PublicKey) -> Self {
-        key.0
-    }
-}
-
-impl TryFrom<String> for PublicKey {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let mut words = text.split_whitespace();
-        match (words.next(), words.next().filter(|key| is_base64(key))) {
-            // The rest of the line is a comment.
-            (Some(KIND), Some(key)) => Ok(Self(format!("{KIND} {key}"))),
-            _ => Err(format!("it is no key of the kind {KIND}")),
-        }
-    }
-}
-
-fn is_base64(text: &str) -> bool {
-    let is_it = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
-    !text.is_empty() && text.len() <= 100 && text.bytes().all(is_it)
 }
 
 /// Where a machine reports.
@@ -81,7 +44,7 @@ pub struct Receiver<'a> {
 /// The kernel arguments of an image: where it reports, and which keys (`ssh-ed25519 AAAA…`) may log in.
 pub fn arguments(to: &Receiver<'_>, logins: &[PublicKey]) -> String {
     let Receiver { address, path, pin } = to;
-    let keys = logins.iter().filter_map(|key| key.0.split(' ').nth(1));
+    let keys = logins.iter().filter_map(|key| key.as_str().split(' ').nth(1));
     let keys: String = keys.map(|key| format!(" {KEY}{key}")).collect();
     format!("{ADDRESS}{address}{path} {PIN}{pin}{keys}")
 }

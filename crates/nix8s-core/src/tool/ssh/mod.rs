@@ -6,6 +6,7 @@
 pub mod known_hosts;
 pub mod passphrase;
 pub mod password;
+mod public_key;
 pub mod remote;
 mod unreached;
 
@@ -18,6 +19,7 @@ use crate::model::Sudo;
 use super::Connection;
 use super::FILES;
 use super::KNOWN_HOSTS;
+pub use public_key::PublicKey;
 pub use unreached::SUDO_ASKS;
 pub use unreached::SUDO_REFUSES;
 pub use unreached::Unreached;

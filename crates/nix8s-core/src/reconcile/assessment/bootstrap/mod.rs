@@ -1,10 +1,9 @@
-//! The user's scripts and phases (`bootstrap`): which are due, which failed, and what they block.
+//! The user's scripts (`bootstrap`): which are due, which failed, and what they block.
 //!
 //! Hooks run around transitions of machines. Scripts of phases run once everything else in their phase is done, and
 //! no later phase is started before that.
 
 pub mod hook;
-pub mod phase;
 
 use super::machines::Machines;
 use super::situation::Situation;

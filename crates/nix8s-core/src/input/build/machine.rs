@@ -1,24 +1,25 @@
 //! Reads `clusters.<name>.members.<member>` into the model.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::super::check;
-use super::super::get;
-use super::super::get::Table;
-use super::super::schema::cluster::MEMBER;
-use super::super::schema::validate::is_extension;
-use super::super::schema::validate::one_of;
 use super::FleetContext;
-use super::network::joined;
-use super::parts;
-use super::parts::ClusterParts;
-use super::settings;
-use super::settings::Settings;
-use super::settings::SshSettings;
-use super::terraform;
+use crate::input::check;
+use crate::input::fleet::distribution_setting::join_texts;
+use crate::input::fleet::member::Member;
+use crate::input::fleet::member::read_addresses;
+use crate::input::fleet::parts;
+use crate::input::fleet::parts::ClusterParts;
+use crate::input::fleet::settings;
+use crate::input::fleet::settings::Settings;
+use crate::input::fleet::settings::SshSettings;
+use crate::input::fleet::terraform;
+use crate::input::get;
+use crate::input::get::Table;
+use crate::input::schema::cluster::MEMBER;
+use crate::input::schema::matching::is_extension;
+use crate::input::schema::validate::one_of;
 use crate::model::Action;
 use crate::model::Architecture;
 use crate::model::ByHand;
@@ -50,53 +51,6 @@ const ACTIONS: &[(&str, Action)] =
 /// The values of `system`.
 const ARCHITECTURES: &[(&str, Architecture)] =
     &[("x86_64-linux", Architecture::X86_64), ("aarch64-linux", Architecture::Aarch64)];
-
-/// A member and the machine built from it.
-#[derive(Debug)]
-pub struct Member<'d> {
-    /// Its entry in the document.
-    pub entry: &'d Entry,
-    /// The machine.
-    pub machine: Machine,
-    /// Its settings; most members share their template's.
-    pub settings: Arc<Settings>,
-}
-
-/// The path of the templates.
-const TEMPLATES: Path<'static> = Path::Key(&Path::Root, "nodes");
-
-/// The place that a setting of a machine comes from.
-#[derive(Debug)]
-pub enum Owner<'p> {
-    /// The member.
-    Member(&'p Path<'p>),
-    /// Its template with this name, or one that this extends.
-    Template(Cow<'p, str>),
-}
-
-impl Owner<'_> {
-    /// The path of the member or template.
-    pub fn as_path(&self) -> Path<'_> {
-        match self {
-            Self::Member(path) => **path,
-            Self::Template(name) => Path::Key(&TEMPLATES, name),
-        }
-    }
-}
-
-impl<'d> Member<'d> {
-    /// The source of the settings under these keys: the member if it sets one of them, otherwise its template.
-    pub fn owner<'p>(&self, path: &'p Path<'p>, keys: &[&str]) -> Owner<'p>
-    where
-        'd: 'p,
-    {
-        let own: &'d Tree = &self.entry.tree;
-        match own.get("node").and_then(Tree::text) {
-            Some(template) if keys.iter().all(|key| own.get(key).is_none()) => Owner::Template(template),
-            _ => Owner::Member(path),
-        }
-    }
-}
 
 /// The members of a cluster.
 #[derive(Debug)]
@@ -180,13 +134,13 @@ impl<'d> Members<'d> {
 }
 
 /// The provisioner of a cluster or member.
-fn named(tree: &Tree) -> Option<Provisioner> {
+fn read_provisioner(tree: &Tree) -> Option<Provisioner> {
     Provisioner::named(&get::text(tree, &["provisioner"])?)
 }
 
 /// The cluster's provisioner, else the only one that is configured, else nixos-anywhere if that is configured.
 fn default_provisioner(document: &Tree, cluster: &Tree) -> Option<Provisioner> {
-    if let Some(kind) = named(cluster) {
+    if let Some(kind) = read_provisioner(cluster) {
         return Some(kind);
     }
     let configured = document.get("provisioning").map(Tree::entries).unwrap_or_default();
@@ -212,15 +166,15 @@ fn with_usual_disk(settings: Arc<Settings>, provisioner: Provisioner) -> Arc<Set
 impl<'d> Common<'_, 'd> {
     fn member(&mut self, entry: &'d Entry, path: &Path<'_>, report: &mut Report) -> Option<Member<'d>> {
         let settings = self.settings(&entry.tree, path, report);
-        let role = role(entry, settings.as_deref(), path, report);
+        let role = read_role(entry, settings.as_deref(), path, report);
         let provisioner = self.provisioner(entry, path, report);
         let name = self.name(entry, path, report);
-        let ip = ip(entry, provisioner, path, report);
+        let ip = read_ip(entry, provisioner, path, report);
         // Without a provisioner the fleet is invalid, and the other checks need one. This one asks for the least.
         let provisioner = provisioner.unwrap_or(Provisioner::Manual);
         let (settings, role, name) = (settings?, role?, name?);
         let settings = with_usual_disk(settings, provisioner);
-        let static_ip = entry.tree.get("ip").filter(|_| settings.has_static_address).and_then(joined);
+        let static_ip = entry.tree.get("ip").filter(|_| settings.has_static_address).and_then(join_texts);
         let parts = self.parts(&settings, role, static_ip.as_deref());
         let none = SshSettings::default();
         let vm = terraform::vm(self.cx.document, provisioner, &settings.tree);
@@ -284,7 +238,7 @@ impl<'d> Common<'_, 'd> {
 
     fn provisioner(&self, entry: &Entry, path: &Path<'_>, report: &mut Report) -> Option<Provisioner> {
         if entry.tree.get("provisioner").is_some() {
-            return named(&entry.tree);
+            return read_provisioner(&entry.tree);
         }
         if self.provisioner.is_none() && self.cluster.tree.get("provisioner").is_none() {
             let configured = self.cx.document.get("provisioning").map(Tree::entries).unwrap_or_default();
@@ -325,7 +279,12 @@ impl<'d> Common<'_, 'd> {
     }
 }
 
-fn role(entry: &Entry, settings: Option<&Settings>, path: &Path<'_>, report: &mut Report) -> Option<Role> {
+fn read_role(
+    entry: &Entry,
+    settings: Option<&Settings>,
+    path: &Path<'_>,
+    report: &mut Report,
+) -> Option<Role> {
     let own = entry.tree.get("role");
     if own.is_some() {
         return settings::role(&entry.tree);
@@ -343,14 +302,7 @@ fn role(entry: &Entry, settings: Option<&Settings>, path: &Path<'_>, report: &mu
     role
 }
 
-/// The addresses of a member: one, or one IPv4 and one IPv6 address.
-pub fn addresses(member: &Tree) -> impl Iterator<Item = IpAddr> + use<> {
-    let written = member.get("ip").and_then(joined).unwrap_or_default();
-    let parsed: Vec<IpAddr> = written.split(',').filter_map(|ip| ip.trim().parse().ok()).collect();
-    parsed.into_iter()
-}
-
-fn ip(
+fn read_ip(
     entry: &Entry,
     provisioner: Option<Provisioner>,
     path: &Path<'_>,
@@ -378,7 +330,7 @@ fn ip(
             help: None,
         });
     }
-    let all: Vec<IpAddr> = addresses(&entry.tree).collect();
+    let all: Vec<IpAddr> = read_addresses(&entry.tree).collect();
     // As one string it is invalid, which has been reported.
     if let [first, second] = all.as_slice()
         && first.is_ipv4() == second.is_ipv4()

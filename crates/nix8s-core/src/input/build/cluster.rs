@@ -5,27 +5,31 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::super::check;
-use super::super::get;
-use super::super::get::Table;
-use super::super::get::is_asked_for;
-use super::super::schema::cluster as schema;
-use super::super::schema::platform::COZYSTACK;
-use super::super::table;
 use super::FleetContext;
-use super::cni;
-use super::cozystack;
-use super::gpu;
-use super::linstor;
-use super::local_storage;
-use super::machine::Member;
 use super::machine::Members;
-use super::metallb;
-use super::monitoring;
-use super::network;
-use super::objects;
-use super::script;
 use crate::digest;
+use crate::input::check;
+use crate::input::check::identity::Names;
+use crate::input::fleet::anywhere;
+use crate::input::fleet::cni;
+use crate::input::fleet::cozystack;
+use crate::input::fleet::distribution_setting::read_domain;
+use crate::input::fleet::gpu;
+use crate::input::fleet::linstor;
+use crate::input::fleet::local_storage;
+use crate::input::fleet::member::Member;
+use crate::input::fleet::metallb;
+use crate::input::fleet::monitoring;
+use crate::input::fleet::network;
+use crate::input::fleet::objects;
+use crate::input::fleet::script;
+use crate::input::fleet::terraform;
+use crate::input::get;
+use crate::input::get::Table;
+use crate::input::get::is_asked_for;
+use crate::input::schema::cluster as schema;
+use crate::input::schema::platform::COZYSTACK;
+use crate::input::table;
 use crate::model::API_PORT;
 use crate::model::Backup;
 use crate::model::Cluster;
@@ -51,14 +55,10 @@ use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Entry;
-use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 
-/// The names of all machines in the fleet, with their places.
-pub type Names = BTreeMap<MachineName, Span>;
-
 /// Builds a cluster. `None` when its name is invalid, which has been reported.
-pub fn build(
+pub fn build_cluster(
     cx: &FleetContext<'_>,
     entry: &Entry,
     path: &Path<'_>,
@@ -67,12 +67,12 @@ pub fn build(
 ) -> Option<Cluster> {
     let tree = &entry.tree;
     let name: ClusterName = entry.key.parse().ok()?;
-    let distribution = distribution(tree);
-    let version = version(tree, distribution, entry, path, report);
+    let distribution = read_distribution(tree);
+    let version = read_version(tree, distribution, entry, path, report);
     let addresses = network::read(tree, distribution);
     let cluster = check::context::CheckContext { tree, entry, path, distribution, network: &addresses };
     let mut members = Members::build(cx, &cluster, &name, &version, report);
-    let ha = ha(tree, distribution, &name, &members.all);
+    let ha = read_ha(tree, distribution, &name, &members.all);
     check::cluster::check(&cluster, &ha, &members.all, report);
     check::address::check(&cluster, &ha, &members.all, cx.document, report);
     check::exposure::check(&cluster, cx.document, &members.all, report);
@@ -91,38 +91,38 @@ pub fn build(
     objects.extend(cozystack::package(tree, &facts));
     objects.extend(gpu::plugin(&mut members.all));
     let gates = table::read(tree.get("gates"), &schema::GATES);
-    let platform = wanted_platform(tree, &facts, &version, path, report);
+    let platform = read_platform(tree, &facts, &version, path, report);
     let bootstrap = script::read(cx.document, tree, path, &members.all, &ha.first_server, report);
     let kinds: BTreeSet<Provisioner> = members.all.iter().map(|member| member.machine.provisioner).collect();
-    let flake = kinds.contains(&Provisioner::NixosRebuild).then(|| flake(cx.document)).flatten();
+    let flake = kinds.contains(&Provisioner::NixosRebuild).then(|| read_flake_ref(cx.document)).flatten();
     let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
     Some(Cluster {
-        secrets: secrets(tree, &name),
-        backup: backup(tree),
+        secrets: read_secret_settings(tree, &name),
+        backup: read_backup(tree),
         name,
         distribution,
         version,
         nixpkgs: get::text(cx.document, &["nixpkgs"]).unwrap_or_else(|| DEFAULT_NIXPKGS.to_owned()),
         domain: get::text(tree, &["domain"]),
-        cluster_domain: network::domain(tree, distribution),
+        cluster_domain: read_domain(tree, distribution),
         network: addresses.clone(),
         ha,
-        upgrade: upgrade(tree, &members.all),
+        upgrade: read_upgrade(tree, &members.all),
         gates,
         platform,
         objects,
-        build: super::anywhere::read_build(tree),
-        anywhere: super::anywhere::read(cx.document, tree),
+        build: anywhere::read_build(tree),
+        anywhere: anywhere::read(cx.document, tree),
         flake,
-        terraform: super::terraform::read(cx.document),
+        terraform: terraform::read(cx.document),
         bootstrap,
-        machines: machines_of(members.all, has_cozystack),
+        machines: collect_machines(members.all, has_cozystack),
         reconciler: cx.reconciler.clone(),
         policy: cx.policy,
     })
 }
 
-fn machines_of(members: Vec<Member<'_>>, has_cozystack: bool) -> BTreeMap<MachineName, Arc<Machine>> {
+fn collect_machines(members: Vec<Member<'_>>, has_cozystack: bool) -> BTreeMap<MachineName, Arc<Machine>> {
     let machines = members.into_iter().map(|member| member.machine).map(|mut machine| {
         if has_cozystack && machine.role == Role::ControlPlane {
             cozystack::label(&mut machine);
@@ -133,18 +133,18 @@ fn machines_of(members: Vec<Member<'_>>, has_cozystack: bool) -> BTreeMap<Machin
 }
 
 /// `provisioning.nixos-rebuild.flakeRef`. The names of systems in it are those of the machines.
-fn flake(document: &Tree) -> Option<String> {
+fn read_flake_ref(document: &Tree) -> Option<String> {
     let reference = get::text(document, &["provisioning", "nixos-rebuild", "flakeRef"])?;
     let flake = reference.split('#').next().unwrap_or_default();
     (!["", ".", "./"].contains(&flake)).then(|| flake.to_owned())
 }
 
-fn distribution(tree: &Tree) -> Distribution {
+fn read_distribution(tree: &Tree) -> Distribution {
     let name: String = Table::new(Some(tree), &schema::CLUSTER).parsed("distribution");
     Distribution::named(&name).unwrap_or(Distribution::K3s)
 }
 
-fn version(
+fn read_version(
     tree: &Tree,
     distribution: Distribution,
     entry: &Entry,
@@ -183,7 +183,7 @@ fn version(
     }
 }
 
-fn ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, members: &[Member<'_>]) -> Ha {
+fn read_ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, members: &[Member<'_>]) -> Ha {
     let modes = [
         ("keepalived", HaMode::Keepalived),
         ("kube-vip", HaMode::KubeVip),
@@ -210,20 +210,20 @@ fn ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, members: &
         vip: vip.filter(|_| mode != HaMode::None),
         interface: get::text(tree, &["ha", "interface"]),
         port: get::number(tree, &["ha", "port"]).unwrap_or(port_by_default),
-        vrrp_id: get::number(tree, &["ha", "vrrpId"]).unwrap_or_else(|| vrrp_id(cluster)),
-        first_server: first_server(tree, cluster, members),
+        vrrp_id: get::number(tree, &["ha", "vrrpId"]).unwrap_or_else(|| derive_vrrp_id(cluster)),
+        first_server: choose_first_server(tree, cluster, members),
     }
 }
 
 /// A number from 1 to 255, derived from the name, so that clusters in the same network rarely share one.
-fn vrrp_id(cluster: &ClusterName) -> u8 {
+fn derive_vrrp_id(cluster: &ClusterName) -> u8 {
     let hash = digest::of(cluster.as_str().as_bytes());
     u8::from_str_radix(&hash[..2], 16).expect("digests are hexadecimal").max(1)
 }
 
 /// The configured first server, else the first control plane by name. A cluster without control planes gets its own
 /// name, which nothing uses.
-fn first_server(tree: &Tree, cluster: &ClusterName, members: &[Member<'_>]) -> MachineName {
+fn choose_first_server(tree: &Tree, cluster: &ClusterName, members: &[Member<'_>]) -> MachineName {
     let named = get::text(tree, &["ha", "firstServer"]);
     let is_named = |m: &&Member<'_>| {
         named.as_deref().is_some_and(|n| m.machine.member.as_str() == n || m.machine.name.as_str() == n)
@@ -236,7 +236,7 @@ fn first_server(tree: &Tree, cluster: &ClusterName, members: &[Member<'_>]) -> M
     }
 }
 
-fn upgrade(tree: &Tree, members: &[Member]) -> Upgrade {
+fn read_upgrade(tree: &Tree, members: &[Member]) -> Upgrade {
     let mut configured = table::filled(tree.get("upgrade"), &schema::UPGRADE);
     // A percentage of the workers, rounded down as in Kubernetes, but at least one: with zero, nothing would ever be updated.
     if let Some(percent) = configured["maxUnavailable"].as_str().and_then(percentage) {
@@ -246,12 +246,12 @@ fn upgrade(tree: &Tree, members: &[Member]) -> Upgrade {
     table::model(configured)
 }
 
-fn backup(tree: &Tree) -> Backup {
+fn read_backup(tree: &Tree) -> Backup {
     let configured = tree.get("backup");
     Backup { is_on: configured.is_some(), ..table::read(configured, &schema::BACKUP) }
 }
 
-fn secrets(tree: &Tree, cluster: &ClusterName) -> SecretSettings {
+fn read_secret_settings(tree: &Tree, cluster: &ClusterName) -> SecretSettings {
     let at = |key: &'static str| ["secrets", key];
     let providers = [
         ("age", SecretProvider::Age),
@@ -275,7 +275,7 @@ fn secrets(tree: &Tree, cluster: &ClusterName) -> SecretSettings {
 }
 
 /// The release of Cozystack to install.
-fn wanted_platform(
+fn read_platform(
     tree: &Tree,
     facts: &cni::Facts<'_>,
     kubernetes: &Version,

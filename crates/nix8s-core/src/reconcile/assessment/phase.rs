@@ -1,13 +1,13 @@
 //! Bootstrap phases: which steps belong to which phase, their scripts, and each phase as a barrier for the
 //! next ones.
 
-use super::super::failure::blocked;
-use super::super::machines::Machines;
-use super::super::situation::Situation;
-use super::super::view::MachineView;
-use super::can_run;
-use super::is_done;
-use super::skipped_place;
+use super::bootstrap::can_run;
+use super::bootstrap::is_done;
+use super::bootstrap::skipped_place;
+use super::failure::blocked;
+use super::machines::Machines;
+use super::situation::Situation;
+use super::view::MachineView;
 use crate::effect::EffectKind;
 use crate::effect::ResolvedBy;
 use crate::model::Cluster;
@@ -195,7 +195,7 @@ pub fn is_coming(cx: &Machines<'_>, at: u32, view: &MachineView<'_>) -> bool {
     let installs = match view.situation {
         Situation::Provision(_) => machine.install && goes(EffectKind::Install),
         Situation::Adopt => goes(EffectKind::Adopt),
-        Situation::Silent => super::super::waiting::starts(view, cx),
+        Situation::Silent => super::waiting::starts(view, cx),
         _ => false,
     };
     let joins = matches!(

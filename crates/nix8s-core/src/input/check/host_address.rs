@@ -1,0 +1,54 @@
+//! Checks that an address can belong to a single machine.
+
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use crate::syntax::code;
+use crate::syntax::report::Path;
+use crate::syntax::report::Problem;
+use crate::syntax::report::Report;
+use crate::syntax::tree::Span;
+
+/// Reports an address that cannot belong to a machine, in a network with this prefix length if it is known. Returns
+/// whether it can.
+pub fn check_host_address(
+    ip: IpAddr,
+    length: Option<u8>,
+    span: Span,
+    path: &Path<'_>,
+    report: &mut Report,
+) -> bool {
+    let length = length.filter(|length| *length < 31 && ip.is_ipv4());
+    let net = length.and_then(|length| IpNet::new(ip, length).ok());
+    if ip.is_loopback() {
+        let message = format!("{ip} is a loopback address");
+        let help = Some("give it an address in the machines' network".to_owned());
+        report.warning(Problem { code: code::LOOPBACK, span, path, message, help });
+        return false;
+    }
+    let what = match ip {
+        ip if ip.is_unspecified() => "no machine".to_owned(),
+        ip if ip.is_multicast() => "a group of machines".to_owned(),
+        IpAddr::V4(ip) if ip.is_broadcast() => "all machines at once".to_owned(),
+        IpAddr::V4(ip) if ip.octets()[0] == 0 || ip.octets()[0] >= 240 => "no machine".to_owned(),
+        ip if is_link_local(ip) => "a machine on one link only, and Kubernetes refuses it".to_owned(),
+        ip if net.is_some_and(|net| net.broadcast() == ip) => {
+            format!("all machines of {} at once", net.unwrap_or_default().trunc())
+        }
+        ip if net.is_some_and(|net| net.network() == ip) => "the network itself".to_owned(),
+        _ => return true,
+    };
+    let message = format!("{ip} means {what}");
+    let help = Some("give it an address of its own in the machines' network".to_owned());
+    report.error(Problem { code: code::NO_MACHINE, span, path, message, help });
+    false
+}
+
+/// Whether an address is link-local: valid on one link only, and not unique on a machine with several interfaces.
+pub fn is_link_local(ip: IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    }
+}

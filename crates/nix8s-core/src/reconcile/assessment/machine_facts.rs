@@ -1,0 +1,182 @@
+//! The facts about one machine: its configuration, its history and its observed state.
+
+use std::net::IpAddr;
+
+use crate::history::MachineHistory;
+use crate::model::Action;
+use crate::model::Cluster;
+use crate::model::Machine;
+use crate::model::MachineName;
+use crate::model::Role;
+use crate::model::Version;
+use crate::observed::Cordon;
+use crate::observed::Known;
+use crate::observed::NodeSeen;
+use crate::observed::Os;
+use crate::observed::OtherLayout;
+use crate::observed::Probe;
+use crate::observed::Reach;
+use crate::observed::System;
+
+/// What is known of one machine: its configuration, its observed state and its history.
+pub struct MachineFacts<'a> {
+    /// The machine's name.
+    pub name: &'a MachineName,
+    /// Its configuration; `None` if it is no longer configured.
+    pub machine: Option<&'a Machine>,
+    /// How it answered over SSH.
+    pub reach: &'a Reach,
+    /// What it reported.
+    pub probe: Option<&'a Probe>,
+    /// Its Node object.
+    pub node: Known<Option<&'a NodeSeen>>,
+    /// Its history, read from events.
+    pub history: &'a MachineHistory,
+    /// The system that it should run.
+    pub wanted: Option<&'a System>,
+    /// How its wanted system is activated.
+    pub action: Action,
+}
+
+impl<'a> MachineFacts<'a> {
+    /// Its Node object, if the API server returned one.
+    pub fn node_seen(&self) -> Option<&'a NodeSeen> {
+        self.node.known().copied().flatten()
+    }
+
+    /// Whether the API server reports that it has no Node.
+    pub fn node_absent(&self) -> bool {
+        matches!(self.node, Known::Known(None))
+    }
+
+    /// Whether nix8s ever installed or adopted it, according to its history or its disk.
+    pub fn was_provisioned(&self) -> bool {
+        self.history.provisioned.is_some() || self.history.joined.is_some()
+    }
+
+    /// Whether the machine that answers is known to be other hardware than the provisioned one.
+    pub fn is_other_hardware(&self) -> bool {
+        let known = self.history.provisioned.as_ref().and_then(|p| p.uuid.as_ref());
+        known.is_some_and(|uuid| self.probe.is_some_and(|p| p.hardware.uuid != *uuid))
+    }
+
+    /// Whether its disk has the identity mark of this machine.
+    pub fn has_our_mark(&self, cluster: &Cluster) -> bool {
+        let mark = self.probe.and_then(|p| p.mark.as_ref());
+        mark.is_some_and(|m| m.cluster == cluster.name.as_str() && m.machine == self.name.as_str())
+    }
+
+    /// Whether an installation of this machine was started and interrupted before its first boot: its system
+    /// has never run, so it is installed again without approval. The disk has the mark of that installation,
+    /// or none yet.
+    pub fn is_half_installed(&self, cluster: &Cluster) -> bool {
+        let Some(begun) = &self.history.installing else { return false };
+        let Some(probe) = self.probe.filter(|p| p.os == Os::Installer) else { return false };
+        match &probe.mark {
+            Some(mark) => self.has_our_mark(cluster) && !mark.booted && mark.installation == *begun,
+            None => true,
+        }
+    }
+
+    /// Whether it runs NixOS, installed as this machine.
+    pub fn is_provisioned(&self, cluster: &Cluster) -> bool {
+        self.probe.is_some_and(|p| matches!(p.os, Os::NixOs { .. })) && self.has_our_mark(cluster)
+    }
+
+    /// The running system.
+    pub fn running(&self) -> Option<&'a System> {
+        self.probe?.running.as_ref()
+    }
+
+    /// What only an installation could give it: it keeps its system.
+    pub fn other_layout(&self) -> Option<OtherLayout<'a>> {
+        self.probe?.other_layout(self.wanted?, &self.machine?.disks)
+    }
+
+    /// The version of its kubelet. Its Node may not report yet that it was upgraded.
+    pub fn kubelet(&self) -> Option<&'a Version> {
+        let runs = self.running().and_then(|system| system.version.as_ref());
+        self.node_seen().map(|node| &node.version).into_iter().chain(runs).max()
+    }
+
+    /// Whether the machine is about to roll back an unconfirmed switch.
+    pub fn has_unconfirmed_switch(&self) -> bool {
+        self.probe.is_some_and(|p| p.pending)
+    }
+
+    /// Whether its wanted system failed its health checks on it.
+    pub fn wanted_is_bad(&self) -> bool {
+        self.why_bad().is_some()
+    }
+
+    /// The message of that failure.
+    pub fn why_bad(&self) -> Option<&'a str> {
+        self.history.bad.get(&self.wanted?.path).map(String::as_str)
+    }
+
+    /// Whether the configuration makes it a control plane.
+    pub fn is_configured_as_control_plane(&self) -> bool {
+        self.machine.is_some_and(|machine| machine.role == Role::ControlPlane)
+    }
+
+    /// Whether it joined as a control plane, according to its history.
+    pub fn joined_as_control_plane(&self) -> bool {
+        self.history.joined.as_ref().is_some_and(|joined| joined.role == Role::ControlPlane)
+    }
+
+    /// Whether its Node is one of a control plane.
+    pub fn is_control_plane_node(&self) -> bool {
+        self.node_seen().is_some_and(|node| node.control_plane)
+    }
+
+    /// Its current role in the cluster, which may differ from the configured one.
+    pub fn role_now(&self) -> Option<Role> {
+        let by_node =
+            self.node_seen().map(|n| if n.control_plane { Role::ControlPlane } else { Role::Worker });
+        by_node.or_else(|| self.history.joined.as_ref().map(|j| j.role))
+    }
+
+    /// Whether it is a member with another role than the configured one.
+    pub fn changes_role(&self) -> bool {
+        match (self.machine, self.node_seen()) {
+            (Some(machine), Some(node)) => match machine.role {
+                Role::ControlPlane => !node.control_plane,
+                Role::Worker => node.control_plane,
+                Role::None => true,
+            },
+            _ => false,
+        }
+    }
+
+    /// The address that its Node uses and the configured one, if they differ.
+    pub fn moves(&self) -> Option<(IpAddr, IpAddr)> {
+        let node = self.node_seen().filter(|node| node.ready)?;
+        let (is, wanted) = (node.ip?, self.machine?.ip?);
+        (is != wanted).then_some((is, wanted))
+    }
+
+    /// Whether nix8s cordoned it.
+    pub fn is_our_cordon(&self) -> bool {
+        self.node_seen().is_some_and(|n| n.cordon == Cordon::Managed)
+    }
+
+    /// Whether the user paused it.
+    pub fn is_paused(&self) -> bool {
+        self.node_seen().is_some_and(NodeSeen::is_paused)
+    }
+
+    /// Whether it cannot run pods now: it is not Ready, or it is cordoned.
+    pub fn is_down(&self) -> bool {
+        self.node_seen().is_some_and(|n| !n.ready || n.cordon != Cordon::None)
+    }
+
+    /// Its operating system, for display.
+    pub fn os(&self) -> String {
+        match self.probe.map(|p| &p.os) {
+            Some(Os::Foreign(name)) => name.clone(),
+            Some(Os::Installer) => "an installer".to_owned(),
+            Some(Os::NixOs { release }) => format!("NixOS {release}"),
+            None => "something unknown".to_owned(),
+        }
+    }
+}
