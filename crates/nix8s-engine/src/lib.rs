@@ -16,7 +16,6 @@ pub mod real;
 pub mod source;
 pub mod state;
 pub mod stop;
-mod summary;
 pub mod supplies;
 pub mod user_reconcilers;
 pub mod wake;

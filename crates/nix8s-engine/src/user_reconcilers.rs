@@ -11,7 +11,6 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use jiff::Timestamp;
 use nix8s_core::model::EXTENSION;
 use nix8s_core::model::UserReconciler;
 use nix8s_core::reconcile::RECONCILERS;
@@ -19,16 +18,16 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::script;
 use nix8s_core::tool::script::ScriptContext;
-use serde::Deserialize;
-use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::sync::watch;
 
 use crate::port::ExecError;
-use crate::port::Store;
 use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::state::layout;
+pub use crate::state::reconciler_status::ReconcilerStatus;
+pub use crate::state::reconciler_status::State;
+use crate::state::reconciler_status::read_statuses;
 use crate::wake::Touches;
 use crate::world::World;
 use nix8s_core::tool::last_lines;
@@ -47,63 +46,6 @@ const BACKOFF_MAX: Duration = Duration::from_secs(300);
 
 /// A reconciler that ran this long before it ended was healthy, and restarts with the shortest pause.
 const WELL_AFTER: Duration = Duration::from_secs(600);
-
-/// The status of a user's reconciler.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReconcilerStatus {
-    /// The version of this format.
-    pub schema: u32,
-    /// Its name.
-    pub name: String,
-    /// Its state.
-    pub state: State,
-    /// How often it was started since the loop started.
-    pub starts: u64,
-    /// How many times in a row it failed.
-    pub failures: u32,
-    /// When it was last started.
-    pub began: Option<Timestamp>,
-    /// When it last ended.
-    pub ended: Option<Timestamp>,
-    /// Its last exit status.
-    pub status: Option<i32>,
-    /// Its last error message.
-    pub message: Option<String>,
-    /// When it is started again, if that is known.
-    pub next: Option<Timestamp>,
-}
-
-/// The state of a user's reconciler.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum State {
-    /// It waits for the reconcilers that it depends on.
-    Waiting,
-    /// It runs.
-    Running,
-    /// It succeeded, and is started again after its interval.
-    Done,
-    /// It failed, and is retried later.
-    Failed,
-    /// It was stopped with the loop.
-    Stopped,
-}
-
-/// The status of every user's reconciler that was ever started.
-///
-/// # Errors
-/// When the state directory cannot be read. Files that cannot be parsed are ignored: the next start writes them again.
-pub fn read(store: &dyn Store) -> io::Result<Vec<ReconcilerStatus>> {
-    let mut all = Vec::new();
-    for file in store.list(layout::RECONCILERS)? {
-        let Some(bytes) = store.read(&format!("{}/{file}", layout::RECONCILERS))? else { continue };
-        all.extend(
-            serde_json::from_slice::<ReconcilerStatus>(&bytes).ok().filter(|outcome| outcome.schema == 1),
-        );
-    }
-    Ok(all)
-}
 
 /// Names of nix8s's own reconcilers that have no step in a plan.
 pub fn settled(plan: &nix8s_core::plan::Plan) -> BTreeSet<String> {
@@ -160,7 +102,7 @@ pub async fn once(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerS
 fn forget_former(world: &World, tell: &mpsc::Sender<String>) {
     let store = &world.ports.store;
     let forget = || {
-        for outcome in read(&**store)? {
+        for outcome in read_statuses(&**store)? {
             if world
                 .cluster
                 .bootstrap

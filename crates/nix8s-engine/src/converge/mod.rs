@@ -4,6 +4,7 @@ mod claim;
 mod keep;
 mod patience;
 mod records;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod waiting;
@@ -40,7 +41,6 @@ use crate::state::layout;
 use crate::state::marker;
 use crate::stop::Level;
 use crate::stop::Stop;
-use crate::summary;
 use crate::user_reconcilers;
 use crate::user_reconcilers::ReconcilerStatus;
 use crate::wake::Wake;
@@ -252,7 +252,7 @@ impl<'a> Run<'a> {
         journal.record([What::RunEnded { outcome: ending.as_str().to_owned() }])?;
         self.waiting = Waiting::default();
         self.report.ending = ending.clone();
-        summary::keep(&self.world, self.command, began, &self.report, self.plan.as_deref(), hear);
+        summary::write_summary(&self.world, self.command, began, &self.report, self.plan.as_deref(), hear);
         if let Err(error) = journal.keep_snapshot() {
             hear.hear(&Progress::Warning { text: format!("writing {}: {error}", layout::SNAPSHOT) });
         }

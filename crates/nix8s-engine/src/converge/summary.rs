@@ -5,7 +5,7 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::plan::Plan;
 use serde::Serialize;
 
-use crate::converge::Report;
+use super::Report;
 use crate::ending::Ending;
 use crate::progress::Observer;
 use crate::progress::Progress;
@@ -28,7 +28,7 @@ struct Summary<'a> {
 }
 
 /// Writes the summary of a run. A failure to write it is reported, and does not affect the run.
-pub fn keep(
+pub fn write_summary(
     world: &World,
     command: &str,
     began: Timestamp,

@@ -6,8 +6,6 @@ use nix8s_core::backup::LastBackup;
 use nix8s_core::backup::with_checked;
 use nix8s_core::backup::with_made;
 use nix8s_core::effect::MetadataPatch;
-use nix8s_core::event::Failure;
-use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::backup;
@@ -17,15 +15,11 @@ use nix8s_core::tool::secrets;
 use super::StepResult;
 use super::access::machine;
 use super::failure::from_kube;
-use super::failure::hint;
-use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
 use super::join::rejoins;
-use crate::kubeconfig;
 use crate::observe;
 use crate::state::layout::BACKUP;
-use crate::state::layout::KUBECONFIG;
 use crate::world::REQUEST;
 use crate::world::World;
 
@@ -84,36 +78,4 @@ pub async fn check_backup(world: &World) -> StepResult {
 
 fn note(world: &World, last: &LastBackup) -> std::io::Result<()> {
     world.ports.store.write(BACKUP, &serde_json::to_vec(last).expect("plain data"))
-}
-
-/// Fetches the admin kubeconfig, changes its address to one that is reachable from here, and saves it.
-pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
-    let text = fetched_kubeconfig(world, via).await?;
-    if matches!(world.ports.store.read(KUBECONFIG), Ok(Some(kept)) if kept == text.as_bytes()) {
-        let same = transient(format!("the kubeconfig on {via} is the one that does not work"));
-        let renews = match world.cluster.distribution {
-            Distribution::Kubeadm => {
-                "`kubeadm certs renew all` there renews it, as `nix8s apply` does 30 days before it expires"
-            }
-            Distribution::K3s | Distribution::K0s => "restarting it there renews it",
-        };
-        return Err(hint(same, format!("its certificate may have expired: {renews}")));
-    }
-    let written = world.ports.store.write(KUBECONFIG, text.as_bytes());
-    written.map_err(|e| transient(format!("writing {KUBECONFIG} into the state directory: {e}")))?;
-    Ok(None)
-}
-
-/// This control plane's admin kubeconfig, changed so that it works from here.
-///
-/// # Errors
-/// When it could not be fetched.
-pub async fn fetched_kubeconfig(world: &World, via: &MachineName) -> Result<String, Failure> {
-    let via = machine(world, via)?;
-    let path = world.cluster.distribution.row().kubeconfig;
-    let output = run(world, "reading the admin kubeconfig", &on_node::read(via, path)).await?;
-    let server = kubeconfig::server(&world.cluster, via);
-    let server = server.ok_or_else(|| transient("the API server has no address yet"))?;
-    let prepared = kubeconfig::prepared(&output.stdout, &server, world.cluster.name.as_str());
-    prepared.map_err(|why| permanent(format!("{path} on {}: {why}", via.name)))
 }

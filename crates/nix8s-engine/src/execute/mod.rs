@@ -8,6 +8,7 @@ mod failure;
 mod gates;
 mod install;
 mod join;
+mod kubeconfig;
 mod kubelet;
 mod leave;
 mod lima;
@@ -27,7 +28,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use blocked::ObstacleReporter;
-pub use cluster::fetched_kubeconfig;
 use futures_util::FutureExt;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -35,6 +35,7 @@ pub use gates::Answer;
 pub use gates::HealthCheck;
 pub use gates::ask as ask_gates;
 use jiff::Timestamp;
+pub use kubeconfig::fetched_kubeconfig;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Effect;
 use nix8s_core::event::Failure;
@@ -324,7 +325,7 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::Clean { machine, orphan: _ } => leave::clean(world, machine).await,
         Effect::DeleteNode { machine, uid } => leave::delete_node(world, machine, uid).await,
         Effect::SetMetadata { machine, patch } => cluster::set_metadata(world, machine, patch).await,
-        Effect::FetchKubeconfig { via } => cluster::fetch_kubeconfig(world, via).await,
+        Effect::FetchKubeconfig { via } => kubeconfig::fetch_kubeconfig(world, via).await,
         Effect::InstallPlatform { platform, version } => platform::install(world, platform, version).await,
         Effect::ApplyObjects { set, digest, changes, wait } => {
             let planned = objects::Changes { digest, changes, wait: *wait };

@@ -3,6 +3,7 @@
 pub mod clock;
 pub mod exec;
 pub mod kube;
+mod kube_error;
 pub mod objects;
 pub mod rng;
 pub mod store;
@@ -15,8 +16,8 @@ pub use exec::ExecError;
 pub use kube::Claimed;
 pub use kube::Evicted;
 pub use kube::Kube;
-pub use kube::KubeError;
 pub use kube::Pod;
+pub use kube_error::KubeError;
 pub use objects::ApplyOptions;
 pub use objects::Objects;
 pub use rng::Rng;

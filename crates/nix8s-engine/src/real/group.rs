@@ -4,12 +4,16 @@ use std::io;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
+use std::time::Duration;
 
 use rustix::process::Pid;
 use rustix::process::Signal;
 use rustix::process::kill_process;
 use rustix::process::kill_process_group;
 use tokio::process::Child;
+
+/// How long a program that was asked to end may take before it is killed.
+pub const GRACE: Duration = Duration::from_secs(10);
 
 /// How a program is asked to end.
 #[derive(Debug, Clone, Copy)]

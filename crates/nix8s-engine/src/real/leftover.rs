@@ -11,8 +11,8 @@ use rustix::process::Signal;
 use rustix::process::kill_process;
 use rustix::process::kill_process_group;
 
+use super::group::GRACE;
 use super::private;
-use super::process::GRACE;
 use crate::port::Store;
 use crate::state::layout;
 

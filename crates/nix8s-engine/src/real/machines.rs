@@ -1,5 +1,8 @@
 //! Runs commands on machines with the user's OpenSSH: one connection to each machine, shared by its commands.
 
+mod connect;
+mod host_key;
+
 use std::borrow::Cow;
 use std::fs::File;
 use std::io;
@@ -27,9 +30,6 @@ use nix8s_core::tool::ssh::passphrase;
 use nix8s_core::tool::ssh::remote;
 use nix8s_core::tool::ssh::remote::Remote;
 
-use super::connect::Connections;
-use super::connect::Errand;
-use super::connect::Watched;
 use super::evaluate;
 use super::input::Input;
 use super::login::Login;
@@ -38,9 +38,14 @@ use super::password::Passwords;
 use super::process::Processes;
 use super::process::to_its_end;
 use super::programs::Programs;
+use super::programs::find_own_binary;
 use super::ssh_options::Ways;
 use crate::port::Exec;
 use crate::port::ExecError;
+use connect::Connections;
+use connect::Errand;
+use connect::Watched;
+pub use host_key::NotAccepted;
 
 /// Enough for several gigabytes over a slow line.
 const SEND: Duration = Duration::from_secs(3600);
@@ -50,19 +55,11 @@ pub struct Machines {
     state: PathBuf,
     pub(super) here: Processes,
     pub(super) ways: Ways,
-    pub(super) connections: Connections,
+    connections: Connections,
     pub(super) passwords: Passwords,
     own: OnceLock<Programs>,
     reported: Vec<(&'static str, String)>,
     login: Login,
-}
-
-/// The binary of this process, even if another version has replaced the file since it started.
-pub(super) fn program() -> io::Result<PathBuf> {
-    // By process id: a program that opens `/proc/self` would find itself.
-    let running = PathBuf::from(format!("/proc/{}/exe", std::process::id()));
-    let is_this = std::fs::read_link(&running).ok() == std::fs::read_link("/proc/self/exe").ok();
-    if is_this && running.exists() { Ok(running) } else { std::env::current_exe() }
 }
 
 impl Machines {
@@ -186,7 +183,7 @@ impl Machines {
             command.to_mut().files.insert(KNOWN_HOSTS.to_owned(), delivery::File::private(keys));
         }
         if command.is_own() {
-            let program = program()?.display().to_string();
+            let program = find_own_binary()?.display().to_string();
             // The settings of this process apply to that one too.
             let reported = self.reported.iter().map(|(name, value)| format!("{name}={value}"));
             let own: Vec<String> =
@@ -317,7 +314,7 @@ impl Machines {
 }
 
 /// A machine and how to reach it.
-pub(super) struct Target<'a> {
+struct Target<'a> {
     pub(super) name: &'a MachineName,
     pub(super) ssh: &'a Ssh,
     pub(super) host: &'a str,
@@ -364,6 +361,6 @@ impl Exec for Machines {
 }
 
 /// The output of a command that could not be started on this computer.
-pub(super) fn cannot(what: &str, error: &io::Error) -> Output {
+fn cannot(what: &str, error: &io::Error) -> Output {
     Output { status: 126, stdout: String::new(), stderr: format!("nix8s could not {what}: {error}") }
 }

@@ -1,10 +1,8 @@
 //! The real implementations of the ports: local and remote programs, the API server, the clock, random numbers.
 
 pub mod agent;
-mod connect;
 mod evaluate;
 mod group;
-mod host_key;
 mod input;
 mod kube;
 pub mod leftover;
@@ -25,7 +23,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 pub use group::end_running_programs;
-pub use host_key::NotAccepted;
 use jiff::Timestamp;
 pub use kube::Api;
 pub use kube::check as check_kubeconfig;
@@ -33,6 +30,7 @@ pub(crate) use kube::failure;
 pub use login::AcceptHostKey;
 pub use login::LoginCredentials;
 pub use machines::Machines;
+pub use machines::NotAccepted;
 pub use process::Processes;
 pub use ssh_options::Ways;
 

@@ -31,6 +31,7 @@ use tokio::process::Child;
 use tokio::process::ChildStdin;
 
 use super::group::Ending;
+use super::group::GRACE;
 use super::group::Group;
 use super::input::Input;
 use super::input::Left;
@@ -46,9 +47,6 @@ pub(super) const TAIL_MAX: usize = 64 * 1024;
 
 /// How much is kept of a tool's output, which is parsed: more than any sensible answer.
 const ANSWER_MAX: usize = 256 * 1024 * 1024;
-
-/// How long a program that was asked to end may take before it is killed.
-pub const GRACE: Duration = Duration::from_secs(10);
 
 /// How long output is still read after a program has ended: processes that keep its pipes open have left its process
 /// group.

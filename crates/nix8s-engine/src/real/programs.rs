@@ -45,7 +45,7 @@ impl Programs {
     pub fn find() -> io::Result<Self> {
         // On macOS, the path may be a symbolic link in another directory.
         let installed = std::env::current_exe()?;
-        Self::find_for(super::machines::program()?, &installed.canonicalize().unwrap_or(installed))
+        Self::find_for(find_own_binary()?, &installed.canonicalize().unwrap_or(installed))
     }
 
     /// `running` is the readable path of a nix8s that is installed at `installed`.
@@ -130,6 +130,14 @@ fn list_libexec(directory: &Path) -> io::Result<BTreeMap<String, PathBuf>> {
         }
     }
     Ok(found)
+}
+
+/// The binary of this process, even if another version has replaced the file since it started.
+pub(super) fn find_own_binary() -> io::Result<PathBuf> {
+    // By process id: a program that opens `/proc/self` would find itself.
+    let running = PathBuf::from(format!("/proc/{}/exe", std::process::id()));
+    let is_this = std::fs::read_link(&running).ok() == std::fs::read_link("/proc/self/exe").ok();
+    if is_this && running.exists() { Ok(running) } else { std::env::current_exe() }
 }
 
 #[cfg(test)]

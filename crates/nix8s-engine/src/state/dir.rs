@@ -16,6 +16,7 @@ use nix8s_core::event::Event;
 use nix8s_core::model::ClusterName;
 
 use super::file;
+pub use super::file::Durability;
 use super::layout;
 use super::lock::Holder;
 use super::lock::Lock;
@@ -32,16 +33,6 @@ pub enum StateKind {
     Real,
     /// Simulated ones.
     Simulated,
-}
-
-/// Which failures the written state survives.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Durability {
-    /// Completed steps survive a power failure.
-    Fsync,
-    /// Completed steps survive the death of the process (SIGKILL), but not a power failure: for the simulation, whose
-    /// machines do not survive that either.
-    PageCache,
 }
 
 /// The purpose of opening a directory.

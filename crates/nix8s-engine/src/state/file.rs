@@ -11,7 +11,15 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::path::PathBuf;
 
-use super::dir::Durability;
+/// Which failures the written state survives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Durability {
+    /// Completed steps survive a power failure.
+    Fsync,
+    /// Completed steps survive the death of the process (SIGKILL), but not a power failure: for the simulation, whose
+    /// machines do not survive that either.
+    PageCache,
+}
 
 /// If more files than this are written, one sync of their file system makes them durable, instead of one fsync each.
 const FSYNCS_MAX: usize = 16;

@@ -15,6 +15,7 @@ pub mod marker;
 pub mod memory;
 pub mod older;
 pub mod overview;
+pub mod reconciler_status;
 pub mod snapshot;
 pub mod truncation;
 

@@ -46,11 +46,11 @@ use stage::begun;
 use stage::done;
 
 use super::layout;
+use super::reconciler_status::ReconcilerStatus;
+use super::reconciler_status::read_statuses;
 use super::truncation;
 use crate::port::Store;
 use crate::port::StoreLocation;
-use crate::user_reconcilers;
-use crate::user_reconcilers::ReconcilerStatus;
 
 /// The version of this file's format; other versions are ignored.
 const SCHEMA: u32 = 1;
@@ -200,7 +200,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
     for event in &since(store, overview.place)? {
         overview.take_in(event);
     }
-    overview.reconcilers = user_reconcilers::read(store)?;
+    overview.reconcilers = read_statuses(store)?;
     overview.backup = store.read(layout::BACKUP)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     Ok(Some(overview))
 }

@@ -54,7 +54,7 @@ async fn during(fakes: &Fakes, cluster: Cluster, caller: &Caller, secs: u64, set
 }
 
 fn status_of(fakes: &Fakes, name: &str) -> ReconcilerStatus {
-    read(&*fakes.store).unwrap().into_iter().find(|outcome| outcome.name == name).unwrap()
+    read_statuses(&*fakes.store).unwrap().into_iter().find(|outcome| outcome.name == name).unwrap()
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,7 +114,7 @@ async fn a_reconciler_starts_after_those_that_it_depends_on() {
     assert_eq!(began("second"), 60, "the first success of the first");
     assert_eq!(began("third"), 200, "when workers are as they should be");
     assert!(fakes.exec.ran("./off").is_empty());
-    assert_eq!(read(&*fakes.store).unwrap().len(), 3);
+    assert_eq!(read_statuses(&*fakes.store).unwrap().len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
@@ -139,7 +139,8 @@ async fn a_reconciler_that_is_no_longer_configured_is_forgotten() {
         .await;
     assert_eq!(status_of(&fakes, "old").state, State::Stopped);
     during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 10, 0).await;
-    let names: Vec<String> = read(&*fakes.store).unwrap().into_iter().map(|outcome| outcome.name).collect();
+    let names: Vec<String> =
+        read_statuses(&*fakes.store).unwrap().into_iter().map(|outcome| outcome.name).collect();
     assert_eq!(names, ["sync"]);
 }
 

@@ -10,9 +10,9 @@ use nix8s_core::tool::on_node;
 
 use super::run_step;
 use crate::execute::StepResult;
-use crate::execute::cluster::fetched_kubeconfig;
 use crate::execute::failure::permanent;
 use crate::execute::failure::run;
+use crate::execute::kubeconfig::fetched_kubeconfig;
 use crate::state::layout::KUBECONFIG;
 use crate::world::World;
 

@@ -29,12 +29,12 @@ use tokio::sync::Semaphore;
 use tokio::sync::SemaphorePermit;
 use tokio::time::Instant;
 
-use super::input::Input;
-use super::machines::Machines;
-use super::machines::Target;
-use super::machines::cannot;
-use super::process::Ended;
+use super::Machines;
+use super::Target;
+use super::cannot;
 use crate::port::ExecError;
+use crate::real::input::Input;
+use crate::real::process::Ended;
 
 /// How many connections to one SSH server are opened at the same time: by default, sshd starts to refuse connections at
 /// random when ten have not logged in yet (`MaxStartups 10:30:100`, `sshd_config`(5)).

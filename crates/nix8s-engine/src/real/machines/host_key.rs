@@ -11,13 +11,13 @@ use nix8s_core::model::Ssh;
 use nix8s_core::tool::Connection;
 use nix8s_core::tool::ssh::known_hosts;
 
+use super::Machines;
+use super::Target;
 use super::connect::Errand;
-use super::input::Input;
-use super::machines::Machines;
-use super::machines::Target;
-use super::private::Private;
 use crate::port::Exec;
 use crate::port::ExecError;
+use crate::real::input::Input;
+use crate::real::private::Private;
 use crate::state::file;
 
 impl Machines {

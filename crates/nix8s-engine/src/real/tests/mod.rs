@@ -45,7 +45,7 @@ fn the_program_that_runs_is_found_when_its_file_is_gone() {
     let own = std::env::current_exe().unwrap();
     if std::env::var_os(ITSELF).is_some() {
         std::fs::remove_file(&own).unwrap();
-        assert!(std::fs::read(super::machines::program().unwrap()).unwrap().starts_with(b"\x7fELF"));
+        assert!(std::fs::read(super::programs::find_own_binary().unwrap()).unwrap().starts_with(b"\x7fELF"));
         return;
     }
     let directory = tempfile::tempdir().unwrap();
