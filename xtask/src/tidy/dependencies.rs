@@ -52,6 +52,7 @@ const ALLOWED: &[Allowed] = &[
             "jiff",
             "k8s-openapi",
             "kube",
+            "kube-runtime",
             "rustix",
             "serde",
             "serde-saphyr",

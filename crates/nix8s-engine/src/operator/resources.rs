@@ -38,7 +38,9 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::requests::Requests;
-use super::watch;
+pub use super::watch::Change;
+use super::watch::strip_managed_fields;
+use super::watch::watch_changes;
 use crate::port::KubeError;
 use crate::real::failure;
 
@@ -93,21 +95,6 @@ pub(super) async fn in_time<T>(
 ) -> Result<T, kube::Error> {
     let silent = || kube::Error::Service("the API server does not answer".into());
     tokio::time::timeout(REQUEST, request).await.unwrap_or_else(|_| Err(silent()))
-}
-
-/// What a watch tells.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Change {
-    /// All objects are sent again: those that do not come before [`Self::Complete`] is gone.
-    Begins,
-    /// An object as it is now.
-    Is(Value),
-    /// An object is gone: its namespace and name.
-    Gone(String, String),
-    /// Every object has been sent.
-    Complete,
-    /// The API server did not answer as it should; it is asked again, later and later.
-    Failed(String),
 }
 
 /// An object that something is reported about.
@@ -171,7 +158,7 @@ impl Resources {
 
     /// Tells every object of a kind in a namespace, and every change, for ever. Must be polled.
     pub fn watch(&self, kind: Kind, namespace: &str) -> impl Stream<Item = Change> + Send + use<> {
-        watch::changes(self.api(kind, namespace))
+        watch_changes(self.api(kind, namespace))
     }
 
     /// Writes what differs between two states of an object's status; nothing if they are the same.
@@ -188,8 +175,10 @@ impl Resources {
         let patch = Patch::Merge(json!({ "metadata": { "uid": about.metadata.uid }, "status": changes }));
         let api = self.api(about.kind, &about.metadata.namespace);
         let patched = in_time(api.patch_status(&about.metadata.name, &PatchParams::default(), &patch)).await;
-        self.written
-            .add(about.kind, plain(patched.map_err(|error| failure::of(&about.to_string(), &error))?));
+        self.written.add(
+            about.kind,
+            strip_managed_fields(patched.map_err(|error| failure::of(&about.to_string(), &error))?),
+        );
         Ok(true)
     }
 
@@ -233,11 +222,13 @@ impl Resources {
         let patch = Patch::<()>::Json(operations);
         let api = self.api(about.kind, &about.metadata.namespace);
         let patched = in_time(api.patch(&about.metadata.name, &PatchParams::default(), &patch)).await;
-        patched.map(|object| self.written.add(about.kind, plain(object))).map_err(|error| match error {
-            kube::Error::Api(status) if status.code == CHANGED => {
-                KubeError::Refused { message: format!("the {field} of {about} were changed meanwhile") }
+        patched.map(|object| self.written.add(about.kind, strip_managed_fields(object))).map_err(|error| {
+            match error {
+                kube::Error::Api(status) if status.code == CHANGED => {
+                    KubeError::Refused { message: format!("the {field} of {about} were changed meanwhile") }
+                }
+                error => failure::of(&about.to_string(), &error),
             }
-            error => failure::of(&about.to_string(), &error),
         })
     }
 
@@ -256,7 +247,7 @@ impl Resources {
         let api = self.api(kind, namespace);
         let applied = in_time(api.patch(name, &params, &Patch::Apply(object))).await;
         applied
-            .map(plain)
+            .map(strip_managed_fields)
             .inspect(|object| self.written.add(kind, object.clone()))
             .map_err(|error| failure::of(&format!("{} {namespace}/{name}", kind.row().kind), &error))
     }
@@ -366,7 +357,7 @@ impl Resources {
     pub async fn list(&self, kind: Kind, namespace: &str) -> Result<Vec<Value>, KubeError> {
         let listed = self.api(kind, namespace).list(&ListParams::default()).await;
         let listed = listed.map_err(|error| failure::of(kind.row().plural, &error))?;
-        Ok(listed.items.into_iter().map(plain).collect())
+        Ok(listed.items.into_iter().map(strip_managed_fields).collect())
     }
 
     /// Removes the finalizers of a Secret. Returns whether it exists.
@@ -416,12 +407,6 @@ pub(super) fn owned_by(owner: About<'_>) -> OwnerReference {
 fn resource(kind: Kind) -> ApiResource {
     let row = kind.row();
     ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(row.group, VERSION, row.kind), row.plural)
-}
-
-/// An object without what only the API server needs: of large fleets, that is most of the memory.
-pub(super) fn plain(mut object: DynamicObject) -> Value {
-    object.metadata.managed_fields = None;
-    serde_json::to_value(object).unwrap_or_default()
 }
 
 pub(super) fn gone(result: Result<(), kube::Error>, what: &str) -> Result<(), KubeError> {

@@ -1,158 +1,77 @@
-//! Lists the objects of a kind and watches them, for ever: over ended watches, expired versions and failures.
-//!
-//! kube-runtime has the same and more, and brings two dozen crates; this is all that is needed of it.
+//! Watches the objects of one kind with kube-runtime, and reports them as JSON.
 
-use std::collections::VecDeque;
-use std::time::Duration;
-use std::time::Instant;
+use std::future::ready;
 
 use futures_util::Stream;
 use futures_util::StreamExt;
-use futures_util::stream;
-use futures_util::stream::BoxStream;
 use kube::Api;
 use kube::api::DynamicObject;
-use kube::api::ListParams;
-use kube::api::WatchEvent;
-use kube::api::WatchParams;
+use kube_runtime::WatchStreamExt;
+use kube_runtime::watcher;
+use kube_runtime::watcher::Error;
+use kube_runtime::watcher::Event;
+use serde_json::Value;
 
-use super::resources::Change;
-use super::resources::in_time;
-use super::resources::plain;
-use crate::port::Rng;
-use crate::real::SystemRng;
 use crate::real::failure;
 
-/// Objects in one answer.
-const PAGE: u32 = 500;
+/// The status with which the API server reports that it no longer has the changes since a version.
+const EXPIRED: u16 = 410;
 
-/// How long to wait after a failure: twice as long each time, up to the second, and never all at once.
-const AGAIN_MIN: Duration = Duration::from_secs(1);
-const AGAIN_MAX: Duration = Duration::from_secs(60);
-
-/// How long the API server keeps a watch open; it takes up to 295 seconds.
-const OPEN_S: u32 = 290;
-
-/// Every object, and then every change.
-pub fn changes(api: Api<DynamicObject>) -> impl Stream<Item = Change> + Send {
-    let watch = Watch { api, state: State::Begin, pause: AGAIN_MIN };
-    stream::unfold(watch, |mut watch| async move { Some((watch.next().await, watch)) })
+/// An event of a watch.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Change {
+    /// All objects are sent again: an object that is not sent before [`Self::Complete`] is gone.
+    Begins,
+    /// An object as it is now.
+    Is(Value),
+    /// An object is gone: its namespace and name.
+    Gone(String, String),
+    /// Every object has been sent.
+    Complete,
+    /// A request failed, and is retried after a pause.
+    Failed(String),
 }
 
-struct Watch {
-    api: Api<DynamicObject>,
-    state: State,
-    pause: Duration,
+/// Reports every object, and then every change. The stream never ends.
+pub fn watch_changes(api: Api<DynamicObject>) -> impl Stream<Item = Change> + Send {
+    watcher(api, watcher::Config::default()).default_backoff().filter_map(|event| ready(convert_event(event)))
 }
 
-enum State {
-    /// Everything is to be listed.
-    Begin,
-    /// Some objects are there, and further ones after this token.
-    Listed { objects: VecDeque<DynamicObject>, next: Option<String>, version: String },
-    /// Everything until this version was reported.
-    Until(String),
-    /// Changes arrive.
-    Open {
-        events: BoxStream<'static, Result<WatchEvent<DynamicObject>, kube::Error>>,
-        version: String,
-        since: Instant,
-    },
+/// An object without what only the API server needs: of large fleets, that is most of the memory.
+pub(super) fn strip_managed_fields(mut object: DynamicObject) -> Value {
+    object.metadata.managed_fields = None;
+    serde_json::to_value(object).unwrap_or_default()
 }
 
-impl Watch {
-    async fn next(&mut self) -> Change {
-        loop {
-            match std::mem::replace(&mut self.state, State::Begin) {
-                State::Begin => {
-                    let (objects, next) = (VecDeque::new(), Some(String::new()));
-                    self.state = State::Listed { objects, next, version: String::new() };
-                    return Change::Begins;
-                }
-                State::Listed { mut objects, next, version } => {
-                    if let Some(object) = objects.pop_front() {
-                        self.state = State::Listed { objects, next, version };
-                        return Change::Is(plain(object));
-                    }
-                    let Some(token) = next else {
-                        self.state = State::Until(version);
-                        return Change::Complete;
-                    };
-                    let mut params = ListParams::default().limit(PAGE);
-                    params.continue_token = Some(token).filter(|token| !token.is_empty());
-                    match in_time(self.api.list(&params)).await {
-                        Ok(list) => {
-                            let next = list.metadata.continue_.filter(|token| !token.is_empty());
-                            let version = list.metadata.resource_version.unwrap_or_default();
-                            self.state = State::Listed { objects: list.items.into(), next, version };
-                        }
-                        Err(error) => return self.failed(&error, State::Begin).await,
-                    }
-                }
-                State::Until(version) => {
-                    match self.api.watch(&WatchParams::default().timeout(OPEN_S), &version).await {
-                        Ok(events) => {
-                            let (events, since) = (events.boxed(), Instant::now());
-                            self.state = State::Open { events, version, since };
-                        }
-                        Err(error) if is_expired(&error) => self.rest().await,
-                        Err(error) => return self.failed(&error, State::Until(version)).await,
-                    }
-                }
-                State::Open { mut events, version, since } => match events.next().await {
-                    None => {
-                        // Something in between may end every watch at once.
-                        if since.elapsed() > AGAIN_MAX {
-                            self.pause = AGAIN_MIN;
-                        }
-                        self.rest().await;
-                        self.state = State::Until(version);
-                    }
-                    Some(Ok(WatchEvent::Bookmark(mark))) => {
-                        self.state = State::Open { events, version: mark.metadata.resource_version, since };
-                    }
-                    Some(Ok(WatchEvent::Added(object) | WatchEvent::Modified(object))) => {
-                        self.pause = AGAIN_MIN;
-                        let version = object.metadata.resource_version.clone().unwrap_or(version);
-                        self.state = State::Open { events, version, since };
-                        return Change::Is(plain(object));
-                    }
-                    Some(Ok(WatchEvent::Deleted(object))) => {
-                        let metadata = object.metadata;
-                        let version = metadata.resource_version.unwrap_or(version);
-                        self.state = State::Open { events, version, since };
-                        return Change::Gone(
-                            metadata.namespace.unwrap_or_default(),
-                            metadata.name.unwrap_or_default(),
-                        );
-                    }
-                    Some(Ok(WatchEvent::Error(status))) if status.code == 410 => self.rest().await,
-                    Some(Ok(WatchEvent::Error(status))) => {
-                        let error = kube::Error::Api(status);
-                        return self.failed(&error, State::Until(version)).await;
-                    }
-                    Some(Err(error)) => return self.failed(&error, State::Until(version)).await,
-                },
-            }
+fn convert_event(event: Result<Event<DynamicObject>, Error>) -> Option<Change> {
+    Some(match event {
+        Ok(Event::Init) => Change::Begins,
+        Ok(Event::InitApply(object) | Event::Apply(object)) => Change::Is(strip_managed_fields(object)),
+        Ok(Event::InitDone) => Change::Complete,
+        Ok(Event::Delete(DynamicObject { metadata, .. })) => {
+            Change::Gone(metadata.namespace.unwrap_or_default(), metadata.name.unwrap_or_default())
         }
-    }
-
-    /// Waits before the next attempt, each time longer until something arrives.
-    async fn rest(&mut self) {
-        let part = SystemRng.next() % 1000;
-        let pause = self.pause / 2 + self.pause.mul_f64(part as f64 / 2000.0);
-        self.pause = (self.pause * 2).min(AGAIN_MAX);
-        tokio::time::sleep(pause).await;
-    }
-
-    async fn failed(&mut self, error: &kube::Error, then: State) -> Change {
-        self.rest().await;
-        self.state = then;
-        Change::Failed(failure::chain(error))
-    }
+        // Versions expire routinely, and the watcher lists the objects again.
+        Err(Error::WatchError(status)) if status.code == EXPIRED => return None,
+        Err(Error::InitialListFailed(cause) | Error::WatchStartFailed(cause) | Error::WatchFailed(cause)) => {
+            Change::Failed(failure::chain(&cause))
+        }
+        Err(error) => Change::Failed(error.to_string()),
+    })
 }
 
-/// Whether the API server no longer has the changes since a version.
-fn is_expired(error: &kube::Error) -> bool {
-    matches!(error, kube::Error::Api(status) if status.code == 410)
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_expired_version_is_not_reported_as_a_failure() {
+        let convert_status = |code: u16| {
+            convert_event(Err(Error::WatchError(serde_json::from_value(json!({ "code": code })).unwrap())))
+        };
+        assert_eq!(convert_status(410), None);
+        assert!(matches!(convert_status(403), Some(Change::Failed(_))));
+    }
 }
