@@ -1,81 +1,153 @@
-//! The modules of a crate import one way, so that each can be read without those above it.
+//! Sibling modules import each other in one direction only, so that each can be read without the modules that use it.
+//!
+//! The rule holds at every depth, and a module counts together with its submodules. A module and its own submodules may
+//! import each other.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use crate::repository::File;
 use crate::repository::Repository;
 
-/// The crates whose modules are checked. Those for tests are left out: their modules are the parts of one simulated world, or of one lab.
-const CRATES: [&str; 4] =
-    ["crates/nix8s-core/", "crates/nix8s-boot/", "crates/nix8s-engine/", "crates/nix8s/"];
+/// The crates that are checked, and to which depth. The simulator and the lab are left out, because their modules are
+/// the parts of one world.
+const CRATES: [(&str, usize); 4] = [
+    ("crates/nix8s-core/src/", usize::MAX),
+    ("crates/nix8s-boot/src/", usize::MAX),
+    ("crates/nix8s-engine/src/", usize::MAX),
+    ("crates/nix8s/src/", 1),
+];
 
-/// The modules that each module imports, and one file that does.
-type Imports<'a> = BTreeMap<&'a str, BTreeMap<&'a str, &'a str>>;
+/// The segments of a path, starting below the crate root.
+type ModulePath<'a> = Vec<&'a str>;
 
-/// Complains about each module that imports itself through others.
+/// The file of each module in a crate.
+type Modules<'a> = BTreeMap<ModulePath<'a>, &'a File>;
+
+/// The siblings that each module imports, each with one file that contains such an import.
+type Imports<'a> = BTreeMap<String, BTreeMap<String, &'a str>>;
+
+/// Complains about each module that imports itself through its siblings.
 pub fn check(repository: &Repository) -> Vec<String> {
-    CRATES.into_iter().flat_map(|root| check_crate(repository, root)).collect()
+    let check_crate =
+        |(root, depth)| describe_cycles(&collect_imports(&find_modules(repository, root), depth));
+    CRATES.into_iter().flat_map(check_crate).collect()
 }
 
-fn check_crate(repository: &Repository, root: &str) -> Vec<String> {
-    let imports = imports(repository, root);
-    let mut complaints = Vec::new();
-    let mut done = BTreeSet::new();
-    for module in imports.keys() {
-        if let Some(circle) = circle(&imports, module, &done) {
-            let steps: Vec<String> = circle
-                .iter()
-                .zip(circle.iter().cycle().skip(1))
-                .map(|(from, to)| format!("{from} imports {to} ({})", imports[from][to]))
-                .collect();
-            complaints.push(format!("modules import each other: {}", steps.join(", ")));
-            done.extend(circle);
-        }
-        done.insert(module);
-    }
-    complaints
-}
-
-fn imports<'a>(repository: &'a Repository, root: &str) -> Imports<'a> {
-    let mut imports = Imports::new();
+fn find_modules<'a>(repository: &'a Repository, root: &str) -> Modules<'a> {
+    let mut modules = Modules::new();
     for file in &repository.files {
-        let path = file.path.strip_prefix(root).and_then(|path| path.strip_prefix("src/"));
-        let Some(path) = path.filter(|path| !path.contains("tests")) else { continue };
-        let Some(module) = path.split('/').next().map(|name| name.trim_end_matches(".rs")) else { continue };
-        if module == "lib" || module == "main" {
-            continue;
-        }
-        let imported = imports.entry(module).or_default();
-        let code = file.text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
-        for line in code.lines().filter(|line| !line.trim_start().starts_with("//")) {
-            for path in line.split("crate::").skip(1) {
-                let end = path.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(path.len());
-                if &path[..end] != module {
-                    imported.entry(&path[..end]).or_insert(&file.path);
-                }
+        let path = file.path.strip_prefix(root).and_then(|path| path.strip_suffix(".rs"));
+        match path.filter(|path| !path.contains("tests")) {
+            Some("lib" | "main") => modules.insert(Vec::new(), file),
+            Some(path) => modules.insert(path.trim_end_matches("/mod").split('/').collect(), file),
+            None => continue,
+        };
+    }
+    modules
+}
+
+fn collect_imports<'a>(modules: &Modules<'a>, depth: usize) -> Imports<'a> {
+    let mut imports = Imports::new();
+    for (module, file) in modules {
+        let words =
+            code_lines(file).flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c)));
+        for path in words.filter(|word| word.starts_with("crate::") || word.starts_with("super::")) {
+            let target = follow_reexports(modules, module, resolve_path(module, path));
+            let shared = count_shared_segments(module, &target);
+            if let (Some(from), Some(to)) = (module.get(..=shared), target.get(..=shared))
+                && shared < depth
+            {
+                imports.entry(from.join("::")).or_default().entry(to.join("::")).or_insert(&file.path);
             }
         }
     }
     imports
 }
 
-/// The shortest way from a module through its imports back to it, without those that were checked before.
-fn circle<'a>(imports: &Imports<'a>, start: &'a str, done: &BTreeSet<&str>) -> Option<Vec<&'a str>> {
-    let mut ways = vec![vec![start]];
+/// The lines of a file, without comments and unit tests.
+fn code_lines(file: &File) -> impl Iterator<Item = &str> {
+    let code = file.text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    code.lines().filter(|line| !line.trim_start().starts_with("//"))
+}
+
+/// Turns a path that is written in `module` into a path from the crate root.
+fn resolve_path<'a>(module: &[&'a str], path: &'a str) -> ModulePath<'a> {
+    let mut resolved = module.to_vec();
+    for segment in path.split("::") {
+        match segment {
+            "crate" => resolved.clear(),
+            "super" => drop(resolved.pop()),
+            "self" => {}
+            name => resolved.push(name),
+        }
+    }
+    resolved
+}
+
+/// Finds the origin of an item that `module` takes from an ancestor. Otherwise `pub use` in a parent would hide cycles.
+fn follow_reexports<'a>(modules: &Modules<'a>, module: &[&str], target: ModulePath<'a>) -> ModulePath<'a> {
+    let shared = count_shared_segments(module, &target);
+    let (ancestor, rest) = target.split_at(shared);
+    let (Some(file), Some(name)) = (modules.get(ancestor), rest.first()) else { return target };
+    if modules.contains_key(&target[..=shared]) {
+        return target;
+    }
+    let origin = code_lines(file)
+        .filter_map(|line| line.split_once("use ")?.1.strip_suffix(';'))
+        .find(|import| import.rsplit([':', ' ']).next() == Some(name))
+        .and_then(|import| import.split(' ').next())
+        .map(|path| resolve_path(ancestor, path));
+    match origin {
+        // Only descending repeats the search, so it ends even on code that does not compile.
+        Some(origin) if count_shared_segments(module, &origin) > shared => {
+            follow_reexports(modules, module, origin)
+        }
+        Some(origin) => origin,
+        None => target,
+    }
+}
+
+fn count_shared_segments(left: &[&str], right: &[&str]) -> usize {
+    left.iter().zip(right).take_while(|(left, right)| left == right).count()
+}
+
+fn describe_cycles(imports: &Imports) -> Vec<String> {
+    let mut complaints = Vec::new();
+    let mut checked = BTreeSet::new();
+    for module in imports.keys() {
+        if let Some(cycle) = find_cycle(imports, module, &checked) {
+            let steps: Vec<String> = cycle
+                .iter()
+                .zip(cycle.iter().cycle().skip(1))
+                .map(|(from, to)| format!("{from} imports {to} ({})", imports[*from][*to]))
+                .collect();
+            complaints.push(format!("modules import each other: {}", steps.join(", ")));
+            checked.extend(cycle);
+        }
+        checked.insert(module);
+    }
+    complaints
+}
+
+/// Finds the shortest chain of imports from a module back to itself that avoids the modules checked before.
+fn find_cycle<'a>(imports: &'a Imports, start: &'a str, checked: &BTreeSet<&str>) -> Option<Vec<&'a str>> {
+    let mut chains = vec![vec![start]];
     let mut seen = BTreeSet::new();
-    while !ways.is_empty() {
+    while !chains.is_empty() {
         let mut longer = Vec::new();
-        for way in ways {
-            for next in way.last().and_then(|last| imports.get(last)).into_iter().flat_map(BTreeMap::keys) {
-                if *next == start {
-                    return Some(way);
+        for chain in chains {
+            for next in chain.last().and_then(|last| imports.get(*last)).into_iter().flat_map(BTreeMap::keys)
+            {
+                if next == start {
+                    return Some(chain);
                 }
-                if !done.contains(next) && seen.insert(*next) {
-                    longer.push([way.as_slice(), &[*next]].concat());
+                if !checked.contains(next.as_str()) && seen.insert(next) {
+                    longer.push([chain.as_slice(), &[next.as_str()]].concat());
                 }
             }
         }
-        ways = longer;
+        chains = longer;
     }
     None
 }
@@ -85,19 +157,68 @@ mod tests {
     use super::super::tests::with;
     use super::*;
 
+    /// Checks a crate with these files, and returns the complaints without their common parts.
+    fn check_files(files: &[(&str, &str)]) -> Vec<String> {
+        let root = CRATES[0].0;
+        let mut repository = with(files);
+        repository.files.iter_mut().for_each(|file| file.path.insert_str(0, root));
+        let shorten =
+            |complaint: &String| complaint.replace(root, "").replace("modules import each other: ", "");
+        check(&repository).iter().map(shorten).collect()
+    }
+
     #[test]
     fn modules_that_import_each_other_are_found_once() {
-        let path = |name: &str| format!("{}src/{name}", CRATES[0]);
-        let (plan, model, value) = (path("plan/mod.rs"), path("model.rs"), path("value.rs"));
-        let one_way =
-            [(plan.as_str(), "use crate::model::A;\n"), (&model, "use crate::value::B;\n"), (&value, "")];
-        assert!(check(&with(&one_way)).is_empty());
-        let back = [one_way[0], one_way[1], (&value, "fn f() { crate::plan::g() }\n")];
-        let complaints = check(&with(&back));
-        assert_eq!(complaints.len(), 1, "{complaints:?}");
-        assert!(complaints[0].contains(&format!("value imports plan ({value})")), "{complaints:?}");
-        let tests =
-            [one_way[0], one_way[1], (&value, "#[cfg(test)]\nmod tests {\n    use crate::plan::g;\n}\n")];
-        assert!(check(&with(&tests)).is_empty());
+        let files = [
+            ("a/mod.rs", "use crate::b::B;"),
+            ("b.rs", "use crate::c::C;"),
+            ("c.rs", "fn f() { crate::a::g() }"),
+        ];
+        assert!(check_files(&files[..2]).is_empty());
+        assert_eq!(check_files(&files), ["a imports b (a/mod.rs), b imports c (b.rs), c imports a (c.rs)"]);
+    }
+
+    #[test]
+    fn cycles_inside_a_module_are_found_however_the_path_is_written() {
+        for (file, import) in [
+            ("m/b.rs", "use super::a::A;"),
+            ("m/b.rs", "use crate::m::a;"),
+            ("m/b/mod.rs", "use super::a::{A, Other};"),
+            ("m/b/deep.rs", "fn f(a: &super::super::a::A) {}"),
+            ("m/b.rs", "#[cfg(test)]\nmod tests;\nuse super::a::A;"),
+        ] {
+            let complaints = check_files(&[("m/a.rs", "use super::b::B;"), (file, import)]);
+            assert_eq!(complaints, [format!("m::a imports m::b (m/a.rs), m::b imports m::a ({file})")]);
+        }
+    }
+
+    #[test]
+    fn a_reexport_does_not_hide_a_cycle() {
+        let parent = ("m.rs", "pub use a::A;\npub use self::b::Inner as B;");
+        let files =
+            [("lib.rs", "pub use m::A;"), parent, ("m/a.rs", "use super::B;"), ("m/b.rs", "use crate::A;")];
+        assert_eq!(check_files(&files), ["m::a imports m::b (m/a.rs), m::b imports m::a (m/b.rs)"]);
+    }
+
+    #[test]
+    fn a_module_and_its_submodules_may_import_each_other() {
+        let files = [("m.rs", "use crate::m::a::A;\npub struct Shared;"), ("m/a.rs", "use super::Shared;")];
+        assert!(check_files(&files).is_empty());
+    }
+
+    #[test]
+    fn modules_with_the_same_name_and_different_parents_are_not_confused() {
+        assert!(check_files(&[("m/a.rs", "use super::b::B;"), ("n/b.rs", "use super::a::A;")]).is_empty());
+    }
+
+    #[test]
+    fn tests_and_comments_may_name_any_module() {
+        for file in [
+            ("b.rs", "#[cfg(test)]\nmod tests {\n    use crate::a::A;\n}"),
+            ("b/tests.rs", "use crate::a::A;"),
+            ("b.rs", "/// See [`crate::a::A`]."),
+        ] {
+            assert!(check_files(&[("a.rs", "use crate::b::B;"), file]).is_empty(), "{file:?}");
+        }
     }
 }
