@@ -27,8 +27,8 @@ use crate::operator::inventory::Inventory;
 use crate::operator::keeper::Keeper;
 use crate::operator::order::Report;
 use crate::operator::reconcile::Operator;
+use crate::operator::reconcile::standalone;
 use crate::operator::reconcile::to_json;
-use crate::operator::standalone;
 use crate::operator::workspace::Workspace;
 
 /// Requests at the same time.

@@ -22,7 +22,6 @@ mod order;
 pub mod push;
 mod reconcile;
 mod secrets;
-mod standalone;
 pub mod supervisor;
 mod worker;
 mod workspace;

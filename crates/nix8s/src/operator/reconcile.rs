@@ -1,5 +1,8 @@
 //! Compares the resources of a namespace with the clusters that are kept, and writes their status.
 
+mod orders;
+pub mod standalone;
+
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -45,7 +48,6 @@ use crate::operator::order::Order;
 use crate::operator::order::Report;
 use crate::operator::secrets;
 use crate::operator::secrets::Secrets;
-use crate::operator::standalone;
 use crate::operator::worker::Beginning;
 use crate::operator::workspace::Workspace;
 
