@@ -55,6 +55,13 @@ const ALERTS: &[Alert] = &[
         "the service has not checked the machines for an hour",
     ),
     alert(
+        "Nix8sProcedureUnfinished",
+        "nix8s_procedure_unfinished > 0",
+        "15m",
+        "critical",
+        "a restore, a recovery or a rotation is unfinished and blocks all other changes: the status shows how to finish it",
+    ),
+    alert(
         "Nix8sBackupOld",
         "nix8s_last_backup_timestamp_seconds > 0 and time() - nix8s_last_backup_timestamp_seconds > 2 * nix8s_backup_interval_seconds",
         "5m",

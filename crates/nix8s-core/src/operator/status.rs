@@ -1,6 +1,7 @@
 //! The status of a cluster, and in `machine` that of a machine: conditions, numbers, and the plan in short.
 
 mod machine;
+mod procedure;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -33,6 +34,7 @@ pub use machine::REACHABLE;
 pub use machine::applied;
 pub use machine::machine;
 pub use machine::unchecked;
+pub use procedure::PROCEDURE_UNFINISHED;
 
 /// What is known of a cluster.
 #[derive(Debug, Clone, Default)]
@@ -156,6 +158,7 @@ fn phase(cluster: &KubernetesCluster, status: &KubernetesClusterStatus, seen: &C
         Phase::Deleting
     } else if !seen.refusals.is_empty()
         || seen.trouble.is_some()
+        || procedure::find_unfinished(seen).is_some()
         || seen.plan.as_ref().is_some_and(has_given_up)
     {
         Phase::Failed
@@ -205,6 +208,7 @@ fn findings(
         up_to_date(seen),
         rolling_out(seen),
         paused(cluster, seen),
+        procedure::assess_procedure(cluster, seen),
         Finding::new("Deleting", cluster.is_leaving(), leaves.0, leaves.1),
     ];
     all.extend(scaling(claim, seen));
@@ -245,6 +249,9 @@ fn ready(
         return of(Truth::False, "Deleting", message);
     }
     if let Some((reason, message)) = obstacle(seen) {
+        return of(Truth::False, reason, message);
+    }
+    if let Finding { status: Truth::True, reason, message, .. } = procedure::assess_procedure(cluster, seen) {
         return of(Truth::False, reason, message);
     }
     if status.phase == Some(Phase::Ready) && seen.plan.is_some() {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use nix8s_core::operator::condition::Truth;
 use nix8s_core::operator::kubernetes_cluster::Phase;
+use nix8s_core::operator::status::PROCEDURE_UNFINISHED;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -32,7 +34,7 @@ pub fn render_metrics(known: &BTreeMap<String, Known>, counts: &Counts) -> Strin
 }
 
 fn register_clusters(all: &mut Registry, known: &BTreeMap<String, Known>) {
-    let [total, phases, control, workers, selected] = [(); 5].map(|()| Gauges::default());
+    let [total, phases, control, workers, selected, unfinished] = [(); 6].map(|()| Gauges::default());
     for (namespace, known) in known {
         let place = ("namespace", namespace.as_str());
         set_gauge(&total, [place], known.clusters.all.len());
@@ -48,6 +50,11 @@ fn register_clusters(all: &mut Registry, known: &BTreeMap<String, Known>) {
                     set_gauge(family, [place, cluster, ("status", word)], count as usize);
                 }
             }
+            let is_unfinished = status
+                .conditions
+                .iter()
+                .any(|condition| condition.kind == PROCEDURE_UNFINISHED && condition.status == Truth::True);
+            set_gauge(&unfinished, [place, cluster], usize::from(is_unfinished));
             let roles = [
                 ("control-plane", &status.selected_control_plane_machines),
                 ("worker", &status.selected_data_plane_machines),
@@ -57,6 +64,11 @@ fn register_clusters(all: &mut Registry, known: &BTreeMap<String, Known>) {
             }
         }
     }
+    all.register(
+        "nix8s_procedure_unfinished",
+        "1 while a procedure, such as a restore, is unfinished",
+        unfinished,
+    );
     all.register("nico_clusters_total", "Clusters", total);
     all.register("nico_clusters_by_phase", "Clusters by phase", phases);
     all.register("nico_cluster_control_plane_nodes", "Control planes of a cluster", control);
@@ -115,6 +127,19 @@ mod tests {
     }
 
     #[test]
+    fn an_unfinished_procedure_is_reported_for_its_cluster() {
+        let mut known = Known::default();
+        for (name, truth) in [("prod", "True"), ("test", "False")] {
+            let cluster =
+                json!({ "status": { "conditions": [{ "type": "ProcedureUnfinished", "status": truth }] } });
+            known.clusters.all.insert(name.to_owned(), serde_json::from_value(cluster).unwrap());
+        }
+        let text = render_metrics(&[("a".to_owned(), known)].into(), &Counts::new(Requests::default()));
+        assert!(text.contains(r#"nix8s_procedure_unfinished{namespace="a",cluster="prod"} 1"#), "{text}");
+        assert!(text.contains(r#"nix8s_procedure_unfinished{namespace="a",cluster="test"} 0"#), "{text}");
+    }
+
+    #[test]
     fn the_manual_lists_every_number() {
         let mut known = BTreeMap::<String, Known>::new();
         let clusters = &mut known.entry("default".to_owned()).or_default().clusters;
@@ -123,7 +148,7 @@ mod tests {
         let page = include_str!("../../../../docs/operator.md");
         let names: Vec<&str> =
             text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" gauge")).collect();
-        assert_eq!(names.len(), 9, "{text}");
+        assert_eq!(names.len(), 10, "{text}");
         for name in names {
             assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/operator.md");
         }

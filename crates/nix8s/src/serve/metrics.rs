@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicU64;
 use nix8s_boot::news::Problem;
 use nix8s_boot::server::Counts;
 use nix8s_core::backup::LastBackup;
+use nix8s_core::effect::Cause;
 use nix8s_core::effect::EffectKind;
 use nix8s_engine::state::overview::Overview;
 use prometheus_client::encoding::EncodeLabelSet;
@@ -57,6 +58,13 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     counter(&mut all, "nix8s_reloads", "Configuration reloads", board.reloads);
     let text = "Plans that would have broken a safety rule and were not carried out: bugs in nix8s";
     counter(&mut all, "nix8s_rule_violations", text, board.violations);
+    let unfinished = i64::from(board.waits.contains_key(&Cause::Unfinished));
+    gauge(
+        &mut all,
+        "nix8s_procedure_unfinished",
+        "1 while a procedure, such as a restore, is unfinished",
+        unfinished,
+    );
     gauge(&mut all, "nix8s_converged", "1 if everything is as configured", i64::from(board.is_converged()));
     let valid = "1 if the current configuration is in use, 0 if it has errors and the previous one is kept";
     gauge(&mut all, "nix8s_configuration_valid", valid, i64::from(board.wrong.is_none()));

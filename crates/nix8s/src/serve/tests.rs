@@ -145,3 +145,13 @@ fn metrics_are_reported_as_documented() {
         assert!(page.contains(&format!("`{name}")), "{name} is not in docs/run.md");
     }
 }
+
+#[test]
+fn an_unfinished_procedure_is_a_metric_until_it_is_finished() {
+    let mut board = board();
+    for (cause, value) in [(Cause::Unfinished, 1), (Cause::Silent, 0)] {
+        board.hear(&planned_with(&[cause]), at(5));
+        let text = metrics::render(&board, None);
+        assert!(text.contains(&format!("nix8s_procedure_unfinished{{cluster=\"prod\"}} {value}")), "{text}");
+    }
+}

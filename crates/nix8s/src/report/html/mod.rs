@@ -15,6 +15,7 @@ use maud::DOCTYPE;
 use maud::Markup;
 use maud::PreEscaped;
 use maud::html;
+use nix8s_core::effect::Cause;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::plan::Step;
@@ -101,6 +102,9 @@ pub fn heading(page: &Page<'_>) -> Markup {
         p.soft {
             (overview.distribution) " " (overview.version) ", as of " (status::date(overview.at))
             @if *is_simulated { ". These machines are simulated." }
+        }
+        @if let Some(wait) = overview.waits.iter().find(|wait| wait.cause == Cause::Unfinished) {
+            p.notice.bad-edge role="alert" { b { "All changes are blocked: " } (prose(&wait.text)) "." }
         }
         (cards(overview, runs))
     }

@@ -101,3 +101,14 @@ fn the_page_forbids_scripts_and_everything_from_outside() {
         assert!(!text.contains(outside), "{outside}");
     }
 }
+
+#[test]
+fn an_unfinished_procedure_is_announced_in_the_heading_with_its_command() {
+    let record = serde_json::json!({ "cluster": "prod", "sequence": 1, "stage": "begun", "on": "cp1", "lost": ["cp2"] });
+    let mut overview = overview();
+    overview.waits.push(Wait::for_unfinished(&serde_json::from_value(record).unwrap()));
+    let text =
+        heading(&Page { overview: &overview, runs: &[], plan: None, is_simulated: false }).into_string();
+    assert!(text.contains("a recovery of prod is unfinished"), "{text}");
+    assert!(text.contains("<code>nix8s recover prod --lost cp2</code>"), "{text}");
+}

@@ -1,0 +1,66 @@
+//! Reports procedures, such as a restore, in the status of a cluster.
+
+use super::ClusterSeen;
+use crate::effect::Cause;
+use crate::operator::Kind;
+use crate::operator::KubernetesCluster;
+use crate::operator::advice;
+use crate::operator::condition::Finding;
+use crate::operator::condition::Truth;
+use crate::plan::Wait;
+
+/// The condition that is true while a procedure blocks all other changes.
+pub const PROCEDURE_UNFINISHED: &str = "ProcedureUnfinished";
+
+/// The wait with which the last plan reports an unfinished procedure.
+pub fn find_unfinished(seen: &ClusterSeen) -> Option<&Wait> {
+    seen.plan.as_ref()?.waits.iter().find(|wait| wait.cause == Cause::Unfinished)
+}
+
+/// Computes the condition [`PROCEDURE_UNFINISHED`].
+pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
+    if let Some(wait) = find_unfinished(seen) {
+        let message = advice::for_object(&wait.text, Kind::KubernetesCluster, &cluster.metadata);
+        return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureInterrupted", message);
+    }
+    let before = cluster.status.conditions.iter().find(|condition| condition.kind == PROCEDURE_UNFINISHED);
+    match before {
+        _ if seen.plan.is_some() => Finding::new(PROCEDURE_UNFINISHED, false, "NoProcedure", ""),
+        // Neither a pause nor a restart of the operator finishes a procedure, so neither may silence the alert.
+        Some(before) if before.status == Truth::True => {
+            Finding::new(PROCEDURE_UNFINISHED, true, "NotCheckedYet", &before.message)
+        }
+        Some(_) | None => Finding::new(PROCEDURE_UNFINISHED, Truth::Unknown, "NotCheckedYet", ""),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::operator::claim::Claim;
+    use crate::operator::kubernetes_cluster::Phase;
+    use crate::operator::status;
+    use crate::plan::Plan;
+
+    const NOW: Timestamp = Timestamp::UNIX_EPOCH;
+
+    fn observe_waits(waits: Vec<Wait>) -> ClusterSeen {
+        let plan = Plan { cluster: "prod".parse().unwrap(), at: NOW, steps: Vec::new(), waits };
+        ClusterSeen { plan: Some(plan), ..ClusterSeen::default() }
+    }
+
+    #[test]
+    fn an_unfinished_procedure_is_reported_until_a_plan_shows_that_it_has_finished() {
+        let record = serde_json::json!({ "cluster": "prod", "sequence": 1, "stage": "begun", "on": "cp1", "lost": ["cp2"] });
+        let seen = observe_waits(vec![Wait::for_unfinished(&serde_json::from_value(record).unwrap())]);
+        let mut prod = KubernetesCluster::default();
+        prod.status = status::cluster(&prod, &Claim::default(), &seen, NOW);
+        let ready = prod.status.conditions.iter().find(|condition| condition.kind == "Ready").unwrap();
+        assert_eq!((prod.status.phase, ready.reason.as_str()), (Some(Phase::Failed), "ProcedureInterrupted"));
+        assert!(ready.message.contains("-- recover prod --lost cp2`"), "{}", ready.message);
+        assert_eq!(assess_procedure(&prod, &ClusterSeen::default()).status, Truth::True);
+        assert_eq!(assess_procedure(&prod, &observe_waits(Vec::new())).status, Truth::False);
+    }
+}
