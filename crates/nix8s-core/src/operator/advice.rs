@@ -45,6 +45,29 @@ pub fn for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &
     parts.next().into_iter().map(str::to_owned).chain(parts.map(replaced)).collect()
 }
 
+/// Advice about `nix8s restore` and `nix8s recover`, and the fields of `spec.procedure` that do the same.
+const REQUEST_FIELDS: [(&str, &str); 8] = [
+    (r"for good: `nix8s (restore|recover) [^`]+`", "for good, list them in `lost`"),
+    (r"`nix8s restore [^ `]+ --from ([^ `]+)[^`]*`", "`action: Restore, backup: $1`"),
+    (r"`nix8s restore [^`]+`", "`action: Restore`"),
+    (r"`nix8s apply` repairs", "The operator repairs"),
+    (r"`--on ([^`]+)`", "`controlPlane: $1`"),
+    (r"`--lost ([^`]+)`", "`lost: [$1]`"),
+    (r"`--lost`", "entry in `lost`"),
+    (r"`--other-cluster`", "`otherCluster: true`"),
+];
+
+/// Rewrites a message about a procedure for a user who has requested the procedure in `spec.procedure`.
+pub fn rewrite_for_request(message: &str, cluster: &Metadata) -> String {
+    static ALL: LazyLock<[(Regex, &str); REQUEST_FIELDS.len()]> = LazyLock::new(|| {
+        REQUEST_FIELDS.map(|(flag, field)| (Regex::new(flag).expect("the tests compile it"), field))
+    });
+    let message = ALL
+        .iter()
+        .fold(message.to_owned(), |text, (flag, field)| flag.replace_all(&text, *field).into_owned());
+    for_object(&message, Kind::KubernetesCluster, cluster)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -77,5 +100,15 @@ mod tests {
         the SSH host key of w1 has changed to SHA256:a: if you changed it, set `spec.hostKey` of its Machine to that key. If not, another machine may be using its address
         the SSH host key of w1 is not known yet: compare SHA256:a with the one on its console, then set `spec.hostKey` of its Machine to that key
         ");
+    }
+
+    #[test]
+    fn a_refused_request_names_fields_instead_of_flags() {
+        let rewrite = |message| rewrite_for_request(message, &Metadata::default());
+        assert_eq!(rewrite("add `--on cp1` or `--on cp2`"), "add `controlPlane: cp1` or `controlPlane: cp2`");
+        assert_eq!(
+            rewrite("off for good: `nix8s recover prod --lost cp2`."),
+            "off for good, list them in `lost`."
+        );
     }
 }

@@ -12,6 +12,8 @@ use super::condition::Condition;
 use super::field_schema;
 use super::machine::Selector;
 use super::nixos_configuration::LocalRef;
+use super::procedure::ProcedureRequest;
+use super::procedure::ProcedureStatus;
 
 /// What a cluster is made of.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -39,6 +41,9 @@ pub struct KubernetesClusterSpec {
     /// Leave the cluster as it is: nothing is changed until this is false again.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
+    /// Requests one restore or recovery. The operator shows the plan in `status.procedure`, and waits for `confirm`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub procedure: Option<ProcedureRequest>,
     /// Settings of nix8s: the keys of nix8s.yaml (`nodes`, `provisioning`, `policy`, …), and under `cluster` those of
     /// this cluster (`version`, `ha`, `network`, …).
     #[schemars(schema_with = "field_schema::describe_any_map")]
@@ -117,6 +122,9 @@ pub struct KubernetesClusterStatus {
     /// What would be done next and what it waits for, as `kubectl nix8s plan` prints it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,
+    /// The plan, the progress or the result of the latest request in `spec.procedure`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub procedure: Option<ProcedureStatus>,
     /// The state.
     #[schemars(schema_with = "field_schema::describe_conditions")]
     #[serde(skip_serializing_if = "Vec::is_empty")]

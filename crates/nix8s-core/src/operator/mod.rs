@@ -14,9 +14,11 @@ pub mod machine;
 pub mod manifests;
 pub mod nixos_configuration;
 mod pod;
+pub mod procedure;
 pub mod schema;
 pub mod standalone;
 pub mod status;
+pub mod ticket;
 
 use std::collections::BTreeMap;
 

@@ -43,6 +43,10 @@ const CLUSTER: &[Rule] = &[
      || self.controlPlane.machines.all(name, !(name in self.dataPlane.machines))",
         "a machine is a control plane or a worker, and not both",
     ),
+    Rule(
+        "!has(self.procedure) || has(self.procedure.backup) == (self.procedure.action == 'Restore')",
+        "procedure.backup is required for Restore, and not allowed for Recover",
+    ),
 ];
 
 /// The definition of a kind.

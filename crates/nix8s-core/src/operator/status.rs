@@ -23,6 +23,7 @@ use super::kubernetes_cluster::KubernetesClusterStatus;
 use super::kubernetes_cluster::Machines;
 use super::kubernetes_cluster::Phase;
 use super::kubernetes_cluster::PlanStatus;
+use super::ticket::Ticket;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::effect::ResolvedBy;
@@ -55,6 +56,8 @@ pub struct ClusterSeen {
     pub outage: Option<String>,
     /// Whether the operator's loop for it runs.
     pub is_running: bool,
+    /// The latest request for a procedure, once the loop has read it.
+    pub ticket: Option<Ticket>,
 }
 
 /// How many lines of a plan a status holds.
@@ -77,6 +80,7 @@ pub fn cluster(
             .machines()
             .map(|it| (it.clone(), configuration_name(&cluster.metadata.name, it)))
             .collect(),
+        procedure: procedure::describe_request(cluster, seen, now),
         ..before.clone()
     };
     if seen.has_kubeconfig {
@@ -162,6 +166,8 @@ fn phase(cluster: &KubernetesCluster, status: &KubernetesClusterStatus, seen: &C
         || seen.plan.as_ref().is_some_and(has_given_up)
     {
         Phase::Failed
+    } else if procedure::find_running(seen).is_some() {
+        Phase::Updating
     } else if seen.plan.is_none() {
         let is_new = cluster.status.observed_generation != cluster.metadata.generation;
         return match before {

@@ -84,6 +84,7 @@ impl Keeper {
             has_kubeconfig: report.kubeconfig.is_some(),
             unknown_approvals: report.unknown_approvals,
             outage: report.outage,
+            ticket: report.ticket,
             is_running: !report.has_ended && !self.is_over(),
         }
     }

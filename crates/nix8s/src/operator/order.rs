@@ -10,6 +10,7 @@ use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::standalone;
+use nix8s_core::operator::ticket::Ticket;
 use nix8s_core::redacted::Redacted;
 
 use crate::operator::git::Repository;
@@ -95,4 +96,6 @@ pub struct Report {
     pub outage: Option<String>,
     /// Whether its keeper has ended.
     pub has_ended: bool,
+    /// The latest request for a restore or a recovery.
+    pub ticket: Option<Ticket>,
 }

@@ -26,6 +26,7 @@ use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
 use nix8s_core::operator::kubernetes_cluster::Phase;
 use nix8s_core::operator::machine::SecretRef;
+use nix8s_core::operator::procedure::RequestPhase;
 use nix8s_core::operator::standalone::is_standalone;
 use nix8s_core::operator::status;
 use nix8s_core::redacted::Redacted;
@@ -269,6 +270,17 @@ impl Operator {
         before: &KubernetesClusterStatus,
         after: &KubernetesClusterStatus,
     ) {
+        if let Some(request) = &after.procedure
+            && before
+                .procedure
+                .as_ref()
+                .is_none_or(|before| before.id != request.id || before.phase != request.phase)
+        {
+            let is_bad = matches!(request.phase, RequestPhase::Refused | RequestPhase::Failed);
+            let tone = if is_bad { Tone::Warning } else { Tone::Normal };
+            let reason = format!("Request{}", request.phase.as_str());
+            self.resources.tell(about, tone, &reason, &format!("{}: {}", request.id, request.message)).await;
+        }
         let ready = |status: &KubernetesClusterStatus| {
             status.conditions.iter().find(|condition| condition.kind == "Ready").cloned()
         };

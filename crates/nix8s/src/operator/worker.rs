@@ -1,5 +1,7 @@
 //! The thread that keeps one cluster: the loop of `nix8s run`, with the state in the API server.
 
+mod procedure;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::path::PathBuf;
@@ -217,7 +219,10 @@ impl Worker {
             };
             let is_over = match order.is_leaving() {
                 true => self.release(&work, &order, approval, stop)?,
-                false => self.keep(&work, approval, stop)?,
+                false => {
+                    procedure::serve_request(self, &work, &approval, stop)?;
+                    stop.level() != Level::Go || self.keep(&work, approval, stop)?
+                }
             };
             if is_over {
                 return Ok(());
@@ -405,8 +410,8 @@ impl Worker {
                     let unknown_approvals = std::mem::take(&mut before.unknown_approvals);
                     let commit = if is_done { commit } else { before.commit.take() };
                     let is_outdated = before.is_outdated && !is_current;
-                    let outage = before.outage.take();
-                    *before = Report { unknown_approvals, commit, is_outdated, outage, ..report };
+                    let (outage, ticket) = (before.outage.take(), before.ticket.take());
+                    *before = Report { unknown_approvals, commit, is_outdated, outage, ticket, ..report };
                 });
             }
         }

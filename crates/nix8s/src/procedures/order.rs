@@ -100,7 +100,7 @@ impl<'o> Order<'o> {
     }
 
     /// Plans the procedure without changing anything, and describes the plan for the user.
-    pub(super) fn prepare_plan(&self) -> Result<(Prepared, Vec<String>), CliError> {
+    pub fn prepare_plan(&self) -> Result<(Prepared, Vec<String>), CliError> {
         let state = state_dir::open_to_read(self.cx, &self.cluster.name)?;
         let history = state_dir::read_history(&state)?;
         environment::build_runtime(self.cx.global)?.block_on(async {

@@ -10,6 +10,7 @@ mod git;
 mod many;
 mod older;
 mod pod;
+mod procedures;
 mod push;
 mod resources;
 

@@ -1,5 +1,7 @@
 //! Reports procedures, such as a restore, in the status of a cluster.
 
+use jiff::Timestamp;
+
 use super::ClusterSeen;
 use crate::effect::Cause;
 use crate::operator::Kind;
@@ -7,18 +9,62 @@ use crate::operator::KubernetesCluster;
 use crate::operator::advice;
 use crate::operator::condition::Finding;
 use crate::operator::condition::Truth;
+use crate::operator::procedure::ProcedureStatus;
+use crate::operator::procedure::RequestPhase;
+use crate::operator::ticket::Ticket;
+use crate::operator::ticket::update_ticket;
 use crate::plan::Wait;
 
 /// The condition that is true while a procedure blocks all other changes.
 pub const PROCEDURE_UNFINISHED: &str = "ProcedureUnfinished";
 
-/// The wait with which the last plan reports an unfinished procedure.
+/// Computes `status.procedure`. The plan of an earlier request is never shown for a changed request.
+pub fn describe_request(
+    cluster: &KubernetesCluster,
+    seen: &ClusterSeen,
+    now: Timestamp,
+) -> Option<ProcedureStatus> {
+    let (request, before) = (cluster.spec.procedure.as_ref(), cluster.status.procedure.as_ref());
+    // Until the loop has read its ticket, the previous status is the best that is known.
+    if seen.ticket.is_none()
+        && before.is_some_and(|before| request.is_none_or(|request| request.id == before.id))
+    {
+        return before.cloned();
+    }
+    let mut status = update_ticket(seen.ticket.clone(), request, now)?.status;
+    if let Some(before) = before.filter(|before| before.id == status.id && before.phase == status.phase) {
+        status.since = before.since;
+    }
+    status.message = advice::rewrite_for_request(&status.message, &cluster.metadata);
+    if status.confirmation.is_some()
+        && request.is_some_and(|request| request.confirm.is_some() && request.confirm != status.confirmation)
+    {
+        status.message.push_str(" The current value does not belong to this plan.");
+    }
+    Some(status)
+}
+
+/// The request that the operator is carrying out.
+pub fn find_running(seen: &ClusterSeen) -> Option<&Ticket> {
+    seen.ticket.as_ref().filter(|ticket| ticket.status.phase == RequestPhase::Running)
+}
+
+/// The wait with which the last plan reports an unfinished procedure, unless the operator is finishing the procedure.
 pub fn find_unfinished(seen: &ClusterSeen) -> Option<&Wait> {
-    seen.plan.as_ref()?.waits.iter().find(|wait| wait.cause == Cause::Unfinished)
+    seen.plan
+        .as_ref()?
+        .waits
+        .iter()
+        .find(|wait| wait.cause == Cause::Unfinished && find_running(seen).is_none())
 }
 
 /// Computes the condition [`PROCEDURE_UNFINISHED`].
 pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
+    if let Some(ticket) = find_running(seen) {
+        let message =
+            format!("The requested {} has begun: see status.procedure.", ticket.request.action.noun());
+        return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureRunning", message);
+    }
     if let Some(wait) = find_unfinished(seen) {
         let message = advice::for_object(&wait.text, Kind::KubernetesCluster, &cluster.metadata);
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureInterrupted", message);
@@ -36,8 +82,6 @@ pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Find
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
     use crate::operator::claim::Claim;
     use crate::operator::kubernetes_cluster::Phase;
