@@ -1,6 +1,5 @@
 //! `nix8s config`: shows, imports and exports the configuration.
 
-mod earlier;
 mod export;
 mod import;
 mod schema;

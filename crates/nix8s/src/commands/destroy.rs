@@ -1,22 +1,13 @@
 //! `nix8s destroy`: removes Kubernetes from all machines of a cluster.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::approval::Approval;
-use nix8s_core::approval::Risk;
-use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
-use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
-use nix8s_core::model::Role;
 use nix8s_core::model::TerraformFiles;
 use nix8s_core::plan::Wait;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::created;
 use nix8s_engine::state::dir::StateDir;
-use nix8s_engine::state::export;
 use nix8s_engine::state::layout;
 use serde_json::json;
 
@@ -24,17 +15,17 @@ use crate::context::Cx;
 use crate::context::complete;
 use crate::context::confirmation;
 use crate::context::confirmation::Approver;
-use crate::context::owner;
 use crate::context::state_dir;
 use crate::context::unconfigured;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::apply;
+use crate::operations::destroy::describe_destruction;
+use crate::operations::destroy::destroy_cluster;
 use crate::operations::reset;
 use crate::output::Format;
 use crate::report::names::count;
-use crate::report::names::natural;
 use crate::report::waits;
 
 const EXAMPLES: &str = "\
@@ -58,24 +49,14 @@ pub struct DestroyArgs {
     confirm: Option<String>,
 }
 
-/// How many machines are listed by name before the rest is only counted.
-const MACHINES_MAX: usize = 40;
-
 /// Takes a cluster down.
 pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let DestroyArgs { cluster, confirm } = args;
     let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
     let name = &cluster.name;
-    let printed = reported(&cluster, &*state_dir::open_to_read(cx, name)?)?;
+    let printed = describe_destruction(&cluster, &*state_dir::open_to_read(cx, name)?)?;
     confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), printed, "destroyed")?;
-    let state = state_dir::open_to_plan(cx, name, "destroy")?;
-    if cluster.machines.is_empty() {
-        // Without a configured machine, the owner cannot be determined; the user has named the cluster.
-        owner::take_ownership(cx, &state)?;
-    }
-    let approval = Approval { destroy: true, ..Approval::default() };
-    let report =
-        apply::converge_cluster(cx, &cluster, &state, approval, Approver::Policy, Some(Risk::Removes))?;
+    let (state, report) = destroy_cluster(cx, &cluster)?;
     match &report.ending {
         Ending::Converged => {}
         Ending::WaitsOutside { waits }
@@ -139,51 +120,6 @@ fn virtual_machines(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) {
             cluster.name
         ));
     }
-}
-
-/// The planned steps, a line each.
-fn reported(cluster: &Cluster, state: &StateDir) -> Result<Vec<String>, CliError> {
-    let history = state_dir::read_history(state)?;
-    let mut machines: Vec<MachineName> = known(cluster, &history).into_iter().cloned().collect();
-    machines.sort_by(|a, b| natural(a.as_str(), b.as_str()));
-    let number = count(machines.len(), "machine");
-    let mut lines =
-        vec![format!("This removes Kubernetes and all data of the cluster, etcd included, from {number}:")];
-    for machine in machines.iter().take(MACHINES_MAX) {
-        let former = export::recorded(state, machine)
-            .map_err(|error| state_dir::explain_io_error(state, error))?
-            .machine;
-        let known = cluster.machines.get(machine).cloned().or_else(|| former.map(Arc::new));
-        lines.push(line(machine, known.as_deref()));
-    }
-    if machines.len() > MACHINES_MAX {
-        lines.push(format!("  and {} more", machines.len() - MACHINES_MAX));
-    }
-    lines.push(
-        "NixOS and data disks are not touched. The cluster's recorded state is moved aside.".to_owned(),
-    );
-    Ok(lines)
-}
-
-/// Machines that are configured or have state.
-fn known<'a>(cluster: &'a Cluster, history: &'a History) -> BTreeSet<&'a MachineName> {
-    let remembered = history
-        .machines
-        .iter()
-        .filter(|(_, history)| history.joined.is_some() || history.provisioned.is_some());
-    cluster.machines.keys().chain(remembered.map(|(name, _)| name)).collect()
-}
-
-fn line(name: &MachineName, machine: Option<&Machine>) -> String {
-    let Some(machine) = machine else { return format!("  {name}") };
-    let role = match machine.role {
-        Role::ControlPlane => "control plane",
-        Role::Worker => "worker",
-        Role::None => "no Kubernetes",
-    };
-    let host = machine.ssh.host.as_deref().unwrap_or("address not known");
-    let skipped = if machine.skip { ", skipped: `skip` is set" } else { "" };
-    format!("  {name}: {role}, {host}{skipped}")
 }
 
 /// The error for what could not be taken down.

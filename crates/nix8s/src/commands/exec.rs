@@ -1,6 +1,5 @@
 //! `nix8s exec`: runs a command on several machines.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::ValueEnum;
@@ -9,26 +8,18 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_engine::port::Exec;
-use nix8s_engine::port::ExecError;
-use nix8s_engine::real::Machines;
-use nix8s_engine::stop::Level;
-use nix8s_engine::stop::Stop;
 use serde_json::Value;
 use serde_json::json;
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 
-use crate::computer::real_time;
-use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::access;
 use crate::context::complete;
-use crate::context::environment;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::exec::Outcome;
+use crate::operations::exec::run_on_machines;
 use crate::output::Format;
 use crate::output::clean;
 use crate::report::json as document;
@@ -85,15 +76,6 @@ impl Which {
     }
 }
 
-/// The result on one machine.
-enum Outcome {
-    Ran(Output),
-    /// It did not run, or the result is unknown.
-    NotReached(String),
-    /// The user stopped it on the machine.
-    Stopped,
-}
-
 /// Runs the command everywhere.
 pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     let ExecArgs { cluster, role, timeout, command } = args;
@@ -111,14 +93,11 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
     if commands.is_empty() {
         return Err(CliError::new(ErrorKind::Usage, format!("{} has no such machines", cluster.name)));
     }
-    let stop = signal::stop_on_signal(|_| {})?;
-    let machines = environment::connect_machines(cx, &cluster)?;
-    let at_once = cluster.reconciler.concurrency.observe;
-    let outcome = real_time::block_on(everywhere(machines, commands, at_once, stop, |name, outcome| {
+    let outcome = run_on_machines(cx, &cluster, commands, |name, outcome| {
         if cx.out.format == Format::Text {
             show(cx, name, outcome);
         }
-    }))?;
+    })?;
     if cx.out.format == Format::Json {
         let machines: Vec<Value> = outcome.iter().map(|(name, outcome)| reported(name, outcome)).collect();
         cx.out.json(&json!({ "version": document::VERSION, "cluster": cluster.name, "machines": machines }));
@@ -137,45 +116,6 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
             Err(CliError::new(ErrorKind::MachineFailed, message))
         }
     }
-}
-
-/// Prints each answer as it arrives, and returns all of them in the order of the machines.
-async fn everywhere(
-    machines: Machines,
-    commands: Vec<(MachineName, Command)>,
-    at_once: usize,
-    stop: Stop,
-    mut show: impl FnMut(&MachineName, &Outcome),
-) -> Vec<(MachineName, Outcome)> {
-    let (machines, turns) = (Arc::new(machines), Arc::new(Semaphore::new(at_once.max(1))));
-    let mut running = JoinSet::new();
-    for (at, (name, command)) in commands.into_iter().enumerate() {
-        let (machines, turns, mut stop) = (Arc::clone(&machines), Arc::clone(&turns), stop.clone());
-        running.spawn(async move {
-            let _turn = turns.acquire().await;
-            let stopped = Box::pin(async move { stop.reaches(Level::AfterRunning).await });
-            let outcome =
-                match tokio::time::timeout(command.timeout, machines.run_until(&command, stopped)).await {
-                    Ok(None) => Outcome::Stopped,
-                    Ok(Some(Ok(output))) => Outcome::Ran(output),
-                    Ok(Some(Err(error))) => Outcome::NotReached(error.describe_with_advice()),
-                    Err(_) => Outcome::NotReached(format!(
-                        "{} after {} s",
-                        ExecError::TimedOut,
-                        command.timeout.as_secs()
-                    )),
-                };
-            (at, name, outcome)
-        });
-    }
-    let mut all = Vec::new();
-    while let Some(ended) = running.join_next().await {
-        let (at, name, outcome) = ended.expect("it neither panics nor is cancelled");
-        show(&name, &outcome);
-        all.push((at, name, outcome));
-    }
-    all.sort_by_key(|(at, ..)| *at);
-    all.into_iter().map(|(_, name, outcome)| (name, outcome)).collect()
 }
 
 fn show(cx: &Cx<'_>, name: &MachineName, outcome: &Outcome) {

@@ -1,24 +1,13 @@
 //! `nix8s hive`: machines in the hands of colmena.
 
-use std::collections::BTreeMap;
 use std::process::Command;
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
-use futures_util::future::join_all;
-use nix8s_core::digest;
 use nix8s_core::model::Cluster;
-use nix8s_core::model::Machine;
-use nix8s_core::model::Provisioner;
-use nix8s_core::secret::delivery::File;
-use nix8s_core::tool::KNOWN_HOSTS;
-use nix8s_core::tool::SHORT;
 use nix8s_core::tool::colmena;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
-use nix8s_engine::real::Machines;
-use nix8s_engine::real::private;
-use nix8s_engine::real::private::Private;
 
 use crate::computer::real_time;
 use crate::context::Cx;
@@ -27,12 +16,16 @@ use crate::context::complete;
 use crate::context::environment;
 use crate::context::exclusive;
 use crate::context::project;
-use crate::context::sources;
 use crate::context::state_dir;
 use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::hive::CONFIG;
+use crate::operations::hive::is_hidden;
+use crate::operations::hive::list_managed_machines;
+use crate::operations::hive::select_deployed_machines;
+use crate::operations::hive::write_login_files;
 use crate::procedures;
 
 const EXAMPLES: &str = "\
@@ -76,16 +69,21 @@ struct ProgramArgs {
 
 /// Runs colmena on the systems of a cluster.
 pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
-    let (verb, announced) = match &args.verb {
-        Verb::Build(announced) => ("build", announced),
-        Verb::Deploy(announced) => ("apply", announced),
+    let (verb, program) = match &args.verb {
+        Verb::Build(program) => ("build", program),
+        Verb::Deploy(program) => ("apply", program),
     };
     access::refuse_simulated(cx, "hive")?;
-    let cluster = project::select_cluster(&project::load_fleet(cx)?, announced.cluster.as_deref())?;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, program.cluster.as_deref())?;
+    run_colmena(cx, &cluster, verb, &program.args)
+}
+
+/// Runs `colmena build` or `colmena apply` on the systems of a cluster.
+fn run_colmena(cx: &Cx<'_>, cluster: &Arc<Cluster>, verb: &str, args: &[String]) -> Result<Exit, CliError> {
     // While it has the lock, no other nix8s works on these machines.
     let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
-    systems::prepare_systems(cx, &cluster, &state_dir::read_history(&state)?)?;
-    let flake = systems::find_flake_directory(cx, &cluster)?;
+    systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?)?;
+    let flake = systems::find_flake_directory(cx, cluster)?;
     if let ("apply", Some(machine)) = (verb, cluster.machines.values().find(|it| !it.skip && is_hidden(it))) {
         let message =
             format!("colmena cannot reach {}, whose address is not in the configuration", machine.name);
@@ -98,21 +96,21 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
         error => CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error),
     }
     };
-    let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, &cluster, &state)).transpose()?;
+    let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, cluster, &state)).transpose()?;
     if verb == "apply" {
-        procedures::ensure_none_is_unfinished(cx, &cluster, &state)?;
+        procedures::ensure_none_is_unfinished(cx, cluster, &state)?;
     }
     let version =
         real_time::block_on(real_time::open_local_exec().run(&colmena::version()))?.map_err(missing)?.stdout;
     let flake = flake.display().to_string();
-    let command = colmena::run(&version, &flake, verb, &machines(&cluster)?, &announced.args);
+    let command = colmena::run(&version, &flake, verb, &list_managed_machines(cluster)?, args);
     let (program, words) = command.argv.split_first().expect("it has a program");
     let mut colmena = Command::new(program);
     // The agent with the deploy key and the files exist until these are dropped.
     let _login = match verb {
         "apply" => {
-            let machines = environment::connect_machines(cx, &cluster)?;
-            let files = login_files(cx, &deployed(&cluster, &announced.args), &machines)?;
+            let machines = environment::connect_machines(cx, cluster)?;
+            let files = write_login_files(cx, &select_deployed_machines(cluster, args), &machines)?;
             colmena.env(colmena::SSH_CONFIG, files.path().join(CONFIG));
             Some((machines, files))
         }
@@ -122,68 +120,5 @@ pub fn run(cx: &Cx<'_>, args: &HiveArgs) -> Result<Exit, CliError> {
         Ok(status) if status.success() => Ok(Exit::Done),
         Ok(status) => Err(CliError::new(ErrorKind::ProgramFailed, format!("colmena failed ({status})"))),
         Err(error) => Err(CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error)),
-    }
-}
-
-/// The machines that colmena may connect to: those that `--on` names, or all if it has patterns or tags.
-fn deployed<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'c Machine> {
-    let all = || cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip);
-    let named = |name: &&str| all().find(|machine| machine.name.as_str() == *name);
-    let selected = colmena::selected(args).and_then(|names| names.iter().map(named).collect());
-    selected.unwrap_or_else(|| all().collect())
-}
-
-/// The name of the configuration of OpenSSH in [`login_files`].
-const CONFIG: &str = "ssh_config";
-
-/// Writes what colmena needs to log in with the deploy key and the accepted host keys. It would accept any key that it does not know.
-fn login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
-    let cannot = |error| {
-        CliError::new(ErrorKind::File, "could not write the settings of SSH for colmena").because(error)
-    };
-    let try_login = async |machine: &Machine| {
-        let outcome = machines.run(&access::build_user_command(machine, &["true".to_owned()], SHORT)).await;
-        (outcome.err(), machines.agent_for(&machine.name).await)
-    };
-    let tried = real_time::block_on(join_all(all.iter().map(|machine| try_login(machine))))?;
-    // Machines behind one address have one entry in the configuration, so they share a file.
-    let directory =
-        |machine: &Machine| digest::sha256(machine.ssh.host.as_deref().unwrap_or_default().as_bytes());
-    let mut keys = BTreeMap::<String, String>::new();
-    for (machine, (error, _)) in all.iter().zip(&tried) {
-        if let Some(error @ (ExecError::UnknownKey { .. } | ExecError::WrongKey { .. })) = error {
-            let message = format!("could not reach {}: {}", machine.name, error.describe_with_advice());
-            return Err(CliError::new(ErrorKind::HostKey, message));
-        }
-        let accepted = machines.host_keys(&machine.ssh).map_err(cannot)?;
-        keys.entry(format!("{}/{KNOWN_HOSTS}", directory(machine)))
-            .or_default()
-            .push_str(&format!("{accepted}\n"));
-    }
-    let keys = keys.into_iter().map(|(path, keys)| (path, File::private(keys))).collect();
-    let files = Private::holding(&keys).map_err(cannot)?;
-    let logins = all.iter().zip(tried).map(|(machine, (_, agent))| colmena::Login {
-        ssh: &machine.ssh,
-        files: files.root().join(directory(machine)).display().to_string(),
-        agent,
-    });
-    let project = sources::find_project_directory(cx).map_err(cannot)?.display().to_string();
-    let config = File::private(colmena::ssh_config(&logins.collect::<Vec<_>>(), &project));
-    private::write(&files.path().join(CONFIG), &config).map_err(cannot)?;
-    Ok(files)
-}
-
-/// Whether only nix8s knows where a machine is: it got its address when it was created, or is behind a port of this computer.
-fn is_hidden(machine: &Machine) -> bool {
-    machine.ssh.host.is_none() || machine.provisioner == Provisioner::Lima
-}
-
-/// The machines that are not left alone.
-fn machines(cluster: &Arc<Cluster>) -> Result<Vec<String>, CliError> {
-    let machines = cluster.machines.values().filter(|machine| !machine.skip);
-    let names: Vec<String> = machines.map(|machine| machine.name.to_string()).collect();
-    match names.is_empty() {
-        true => Err(CliError::new(ErrorKind::Usage, format!("{} has no machines to deploy", cluster.name))),
-        false => Ok(names),
     }
 }

@@ -1,34 +1,24 @@
 //! `nix8s kubeconfig`: fetches the kubeconfig of a cluster.
 
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::KubeconfigSeen;
-use nix8s_engine::kubeconfig;
-use nix8s_engine::port::Store;
-use nix8s_engine::real;
-use nix8s_engine::state::layout::KUBECONFIG;
 use serde_json::json;
 
-use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::access;
 use crate::context::complete;
-use crate::context::environment;
 use crate::context::project;
-use crate::context::state_dir;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::operations::kubeconfig::choose_backup_path;
-use crate::operations::kubeconfig::explain_write_error;
-use crate::operations::kubeconfig::fetch_kubeconfig;
+use crate::operations::kubeconfig::Fetched;
+use crate::operations::kubeconfig::check_saved_kubeconfig;
+use crate::operations::kubeconfig::fetch_and_save;
 use crate::operations::kubeconfig::find_merge_target;
+use crate::operations::kubeconfig::merge_kubeconfig;
 use crate::operations::kubeconfig::write_kubeconfig;
 use crate::output::Format;
 
@@ -73,25 +63,11 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     }
     // The target is checked before anything is fetched.
     let merged = if *merge { Some(find_merge_target()?) } else { None };
-    let keeper = state_dir::try_to_plan(cx, &cluster.name, "kubeconfig")?;
-    let reader = state_dir::open_to_read(cx, &cluster.name)?;
-    let text =
-        fetch_kubeconfig(cx, &environment::open_read_only(cx, &cluster, &reader, Approval::default())?)?;
-    let kept = reader.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&reader, error))?;
-    let keeper = match keeper {
-        // If another run holds the lock, its kubeconfig is kept, which is fine if it is the same.
-        None if !*merge && out.is_none() && kept.as_deref() != Some(text.as_bytes()) => {
-            Some(state_dir::open_to_plan(cx, &cluster.name, "kubeconfig")?)
-        }
-        keeper => keeper,
-    };
-    if let Some(state) = &keeper {
-        let kept = state.write(KUBECONFIG, text.as_bytes());
-        kept.map_err(|error| explain_write_error(&state.root().join(KUBECONFIG), error))?;
-    }
+    let Fetched { text, previous, path } =
+        fetch_and_save(cx, &cluster, merged.as_deref().or(out.as_deref()))?;
     if let Some(path) = merged {
-        let kept = String::from_utf8_lossy(&kept.unwrap_or_default()).into_owned();
-        return merge_into(cx, &cluster, &path, &kept, &text);
+        tell(cx, &cluster, &path, &merge_kubeconfig(&cluster, &path, &previous, &text)?);
+        return Ok(Exit::Done);
     }
     match out {
         Some(path) if path.as_os_str() == "-" => cx.out.data(&text),
@@ -100,7 +76,6 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
             tell(cx, &cluster, path, &[format!("Written to {}.", path.display())]);
         }
         None => {
-            let path = reader.root().join(KUBECONFIG);
             tell(cx, &cluster, &path, &[format!("export KUBECONFIG={}", path.display())]);
         }
     }
@@ -109,12 +84,7 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
 
 /// Prints whether the saved kubeconfig works, in the format that planning reads.
 fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
-    let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let kept = state.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&state, error))?;
-    let seen = real_time::block_on(real::check_kubeconfig(kept.as_deref(), cluster))?.map_err(|error| {
-        let message = format!("could not check the kubeconfig of {}", cluster.name);
-        CliError::new(ErrorKind::MachineFailed, message).because(error)
-    })?;
+    let seen = check_saved_kubeconfig(cx, cluster)?;
     let text = match &seen {
         KubeconfigSeen::Missing => "missing: `nix8s kubeconfig` fetches one".to_owned(),
         KubeconfigSeen::Stale => {
@@ -130,53 +100,6 @@ fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
         Format::Json => cx.out.json(&seen),
         Format::Text => cx.out.data(&format!("{text}\n")),
     }
-    Ok(Exit::Done)
-}
-
-/// Merges `managed` into the user's file; `kept` is the kubeconfig that was fetched before.
-fn merge_into(
-    cx: &Cx<'_>,
-    cluster: &Cluster,
-    path: &Path,
-    kept: &str,
-    managed: &str,
-) -> Result<Exit, CliError> {
-    let theirs = match fs::read_to_string(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        Err(error) => {
-            let message = format!("could not read {}", path.display());
-            return Err(CliError::new(ErrorKind::File, message).because(error));
-        }
-    };
-    if kubeconfig::would_replace_another(&theirs, cluster, kept) {
-        let name = &cluster.name;
-        let message = format!("{} already has another cluster, context or user named {name}", path.display());
-        let hint = format!(
-            "Rename it (`kubectl config rename-context`), remove it, or write a separate file: `nix8s \
-             kubeconfig {name} --out FILE`."
-        );
-        return Err(CliError::new(ErrorKind::Exists, message).hint(hint));
-    }
-    let merged = kubeconfig::merged(&theirs, managed).map_err(|error| {
-        let message = format!("could not merge into {}, which was not changed", path.display());
-        let hint = "`--out FILE` writes a separate file; kubectl can read several: KUBECONFIG=A:B.";
-        CliError::new(ErrorKind::File, message).because(error).hint(hint)
-    })?;
-    let mut lines = Vec::new();
-    if merged == theirs {
-        lines.push(format!("{} is already up to date.", path.display()));
-    } else {
-        if !theirs.is_empty() {
-            let backup = choose_backup_path(path);
-            write_kubeconfig(&backup, &theirs)?;
-            lines.push(format!("The previous file was saved as {}.", backup.display()));
-        }
-        write_kubeconfig(path, &merged)?;
-        lines.push(format!("Merged into {}.", path.display()));
-    }
-    lines.push(format!("kubectl --context {} get nodes", cluster.name));
-    tell(cx, cluster, path, &lines);
     Ok(Exit::Done)
 }
 

@@ -1,62 +1,19 @@
 //! `nix8s run`: keeps a cluster as configured until it is stopped.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::Mutex;
-use std::sync::PoisonError;
-use std::time::Duration;
-use std::time::Instant;
 
 use clap_complete::engine::ArgValueCandidates;
-use jiff::Timestamp;
-use nix8s_core::event::EVENT_VERSION;
-use nix8s_core::event::Event;
-use nix8s_core::model::Cluster;
-use nix8s_core::model::MachineName;
-use nix8s_core::model::Policy;
-use nix8s_engine::converge::LoopEnd;
-use nix8s_engine::converge::keep;
-use nix8s_engine::port::Store as _;
-use nix8s_engine::state::dir::StateDir;
-use nix8s_engine::state::layout;
-use nix8s_engine::state::marker;
-use nix8s_engine::stop::Stop;
-use nix8s_engine::wake::Caller;
-use nix8s_engine::wake::Wake;
-use notify::RecommendedWatcher;
-use serde_json::Value;
-use serde_json::json;
 
-use crate::computer::signal;
 use crate::context::Cx;
-use crate::context::approval;
-use crate::context::approval::ApprovalArgs;
-use crate::context::changed;
 use crate::context::complete;
-use crate::context::environment;
 use crate::context::project;
-use crate::context::sources;
-use crate::context::state_dir;
-use crate::context::suggest;
-use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::netboot::reports::Current;
-use crate::report::failure;
-use crate::report::screen::Screen;
-use crate::report::screen::ScreenObserver;
-use crate::serve::board::Board;
-use crate::serve::board::BoardObserver;
-use crate::serve::board::Shared;
-use crate::serve::http;
-use crate::serve::site;
+use crate::serve::keeper::keep_cluster;
 use crate::serve::systemd;
 use crate::serve::unit;
-use crate::serve::watcher;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -83,30 +40,6 @@ pub struct RunArgs {
     unit: bool,
 }
 
-/// How long a loop may be silent, in addition to `reconciler.timeout`.
-const PATIENCE: Duration = Duration::from_secs(600);
-
-/// A running loop.
-struct Keeper<'a> {
-    cx: &'a Cx<'a>,
-    state: &'a Arc<StateDir>,
-    board: Shared,
-    caller: Caller,
-    /// All configured clusters, for the page.
-    fleet: Current,
-    /// How often the configuration had been reloaded when the cluster last converged.
-    settled: Mutex<Option<u64>>,
-    /// The current configuration.
-    configured: Mutex<Value>,
-    missing: Mutex<Missing>,
-}
-
-/// Machines that are missing from the new configuration, and since when.
-type Missing = Option<(BTreeSet<MachineName>, Instant)>;
-
-/// How long machines must be missing from the configuration before they count as removed: a program may still be writing it.
-const MISSING: Duration = Duration::from_secs(10);
-
 /// Keeps the cluster as configured until it is asked to stop.
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     let RunArgs { cluster, listen, unit } = args;
@@ -117,77 +50,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
         cx.out.data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::unit)?);
         return Ok(Exit::Done);
     }
-    let state = state_dir::open_to_plan(cx, &wanted.name, "run")?;
-    systems::prepare_systems(cx, &wanted, &state_dir::read_history(&state)?)?;
-    let patience = wanted.reconciler.timeout + PATIENCE;
-    let board = Shared::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
-    let keeper = Keeper {
-        cx,
-        state: &state,
-        board,
-        caller: Caller::new(),
-        fleet: site::share_fleet(&fleet),
-        settled: Mutex::default(),
-        configured: Mutex::default(),
-        missing: Mutex::default(),
-    };
-    if let Some(at) = listen {
-        let served = http::Served { board: keeper.board.clone(), state: Arc::clone(&state) };
-        let (board, more) = (Some(keeper.board.clone()), http::router(served));
-        let site = site::serve_site(cx, site::bind_address(*at)?, &keeper.fleet, board, more)?;
-        cx.out.say(&format!("Listening on http://{}: /metrics, /healthz, /readyz.", site.at));
-        cx.out.say(&site.describe_access());
-    }
-    // The watch starts before the configuration is read again, so that no change is missed.
-    let mut _watcher = keeper.watch(sources::list_files(cx)?)?;
-    let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
-    let mut stop = signal::stop_on_signal(screen.teller())?;
-    systemd::ready(&keeper.board);
-    let runtime = environment::build_runtime(cx.global)?;
-    let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, keeper.caller.listen());
-    loop {
-        if let Ok(configured) = changed::resolve_cluster_config(cx, &cluster.name) {
-            *keeper.configured.lock().unwrap_or_else(PoisonError::into_inner) = configured;
-        }
-        // The receiver is created before the configuration is read: a change in between causes another read.
-        let kept = runtime.block_on(keeper.keep(&cluster, policy, &wake, &screen, &mut stop))?;
-        wake = keeper.caller.listen();
-        match kept {
-            LoopEnd::Stopped => return Ok(Exit::Done),
-            // Configuration files may have been added in new directories.
-            LoopEnd::Reconfigured => {
-                match sources::list_files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {
-                    _watcher = now;
-                    keeper.again(&cluster)
-                }) {
-                    Ok(None) => keeper.read_again_after(MISSING),
-                    Ok(Some((next, allowed))) => {
-                        (cluster, policy) = (next, allowed);
-                        keeper.board.change(|board| (board.reloads, board.wrong) = (board.reloads + 1, None));
-                        screen.aside(|| cx.out.say("The new configuration is now in use."));
-                    }
-                    Err(error) => {
-                        // Mistakes in the configuration end with its next change; the network or a full disk do not.
-                        if error.kind != ErrorKind::Configuration {
-                            keeper.read_again_after(cluster.reconciler.interval);
-                        }
-                        // The board changes first, because a client may send a request as soon as the message is
-                        // printed.
-                        let reported = error.to_string();
-                        let before = keeper.board.change(|board| board.wrong.replace(reported.clone()));
-                        // It was only tried again. A changed configuration may have other mistakes with the same summary.
-                        if error.kind != ErrorKind::Configuration && before.as_ref() == Some(&reported) {
-                            continue;
-                        }
-                        screen.aside(|| {
-                            failure::print_error(cx.out, &error);
-                            cx.out.say("The previous configuration stays in use until this is fixed.");
-                        });
-                    }
-                }
-            }
-        }
-    }
+    keep_cluster(cx, &fleet, wanted, *listen)
 }
 
 /// Refuses flags that do not work with a loop.
@@ -204,148 +67,4 @@ fn refuse(cx: &Cx<'_>) -> Result<(), CliError> {
         .hint("Name a file or a directory with --config."));
     }
     Ok(())
-}
-
-impl Keeper<'_> {
-    async fn keep(
-        &self,
-        cluster: &Arc<Cluster>,
-        policy: Policy,
-        wake: &Wake,
-        screen: &Screen<'_>,
-        stop: &mut Stop,
-    ) -> Result<LoopEnd, CliError> {
-        let none = ApprovalArgs::default();
-        let mut history = state_dir::read_history(self.state)?;
-        // A request may be an approval. It is recorded with the first observation.
-        let pending = marker::pending(&**self.state, cluster, &history);
-        for what in pending.map_err(|error| state_dir::explain_io_error(self.state, error))? {
-            history.apply(&Event {
-                v: EVENT_VERSION,
-                at: Timestamp::now(),
-                seq: 0,
-                run: String::new(),
-                what,
-            });
-        }
-        let approval =
-            none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
-        let environment = environment::open_for_changes(self.cx, cluster, self.state, approval)?;
-        let watched = sources::find_project_directory(self.cx)
-            .map(|directory| watcher::watch_paths(&directory, cluster, &self.caller));
-        let _watcher = watched.map_err(|error| {
-            CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
-        })??;
-        let mut probed = |board: &Board| self.heartbeat(board);
-        let mut shown = ScreenObserver(screen);
-        let mut also = systemd::SystemdObserver(&mut shown);
-        let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
-        let kept = keep(&environment.world, wake, stop, &mut listener).await;
-        environment.check_safety_rules()?;
-        kept.map_err(|error| {
-            let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");
-            CliError::new(
-                ErrorKind::File,
-                format!("could not record the completed steps in {}", self.state.root().display()),
-            )
-            .because(error)
-            .hint(format!("{fix} No more steps were started: run `nix8s run` again to resume."))
-        })
-    }
-
-    /// Watches these files of the configuration, and what belongs to them.
-    fn watch(&self, files: Vec<PathBuf>) -> Result<RecommendedWatcher, CliError> {
-        let files: Vec<PathBuf> = files.into_iter().chain(systems::find_lock_file(self.cx)).collect();
-        watcher::watch_config(&files, self.state.root(), &self.caller)
-    }
-
-    /// Writes a heartbeat file after each observation, for users and for monitoring without HTTP. If the cluster has
-    /// converged, this also saves its configuration.
-    fn heartbeat(&self, board: &Board) {
-        let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
-        if board.is_converged() && settled.replace(board.reloads) != Some(board.reloads) {
-            let configured = self.configured.lock().unwrap_or_else(PoisonError::into_inner);
-            changed::save_converged_config(self.cx, &configured, self.state);
-        }
-        let sign = json!({
-            "schema": 1,
-            "at": board.probed,
-            "pid": std::process::id(),
-            "began": board.began,
-            "looks": board.observations,
-        });
-        let bytes = serde_json::to_vec_pretty(&sign).expect("a document has string keys");
-        // The next observation writes it again, and the important files of the state directory are checked where they
-        // are written.
-        let _ = self.state.write(layout::HEARTBEAT, &bytes);
-    }
-
-    /// Reads the configuration again later, even if it does not change.
-    fn read_again_after(&self, wait: Duration) {
-        let caller = self.caller.clone();
-        std::thread::spawn(move || {
-            std::thread::sleep(wait);
-            caller.reload();
-        });
-    }
-
-    /// Reads the configuration again; `None` if machines are missing in it that may still be written.
-    fn again(&self, before: &Cluster) -> Result<Option<(Arc<Cluster>, Policy)>, CliError> {
-        let fleet = project::load_fleet(self.cx)?;
-        let found = fleet.clusters.values().find(|cluster| cluster.name == before.name);
-        let Some(found) = found else {
-            let message = format!("{} is no longer in the configuration", before.name);
-            let error = CliError::new(ErrorKind::Configuration, message)
-                .hint(format!("The cluster keeps running. To remove it: `nix8s destroy {}`.", before.name));
-            return Err(suggest::add_known_names(
-                error,
-                fleet.clusters.keys().map(ToString::to_string).collect(),
-            ));
-        };
-        let missing = before.machines.keys().filter(|name| !found.machines.contains_key(*name)).cloned();
-        let mut known = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
-        if !are_removed(&mut known, missing.collect(), Instant::now()) {
-            return Ok(None);
-        }
-        systems::prepare_systems(self.cx, found, &state_dir::read_history(self.state)?)?;
-        let taken = (Arc::clone(found), fleet.policy);
-        *self.fleet.lock().unwrap_or_else(PoisonError::into_inner) = fleet;
-        Ok(Some(taken))
-    }
-}
-
-/// Whether these machines have been missing for long enough, `known` being what was missing before.
-fn are_removed(known: &mut Missing, missing: BTreeSet<MachineName>, now: Instant) -> bool {
-    if missing.is_empty() {
-        *known = None;
-        return true;
-    }
-    match known {
-        Some((same, since)) if *same == missing => now.duration_since(*since) >= MISSING,
-        _ => {
-            *known = Some((missing, now));
-            false
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_machine_is_removed_when_it_has_been_missing_for_a_while() {
-        let (begun, mut known) = (Instant::now(), None);
-        let mut after = |seconds: u64, names: &[&str]| {
-            let missing = names.iter().map(|name| name.parse().unwrap()).collect();
-            are_removed(&mut known, missing, begun + Duration::from_secs(seconds))
-        };
-        assert!(after(0, &[]), "nothing is missing");
-        assert!(!after(1, &["w2", "w3"]));
-        assert!(!after(9, &["w3"]), "the file is still being written");
-        assert!(!after(12, &["w3"]));
-        assert!(after(19, &["w3"]));
-        assert!(after(20, &[]));
-        assert!(!after(40, &["w3"]), "it was there in between");
-    }
 }

@@ -4,6 +4,7 @@ pub mod askpass;
 pub mod identity;
 pub mod memory;
 pub mod nix_failure;
+pub mod reachability;
 pub mod real_time;
 pub mod signal;
 pub mod user_file;

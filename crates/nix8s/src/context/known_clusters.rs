@@ -207,3 +207,13 @@ pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError
         None => Err(suggest::explain_unknown_name_among("machine", name, known, &members)),
     }
 }
+
+/// The last observation of the named cluster, or of all clusters.
+pub fn read_overviews(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<Overview>, CliError> {
+    let mut overviews = Vec::new();
+    for cluster in open_clusters(cx, cluster)? {
+        overviews.extend(cluster.read_overview()?);
+        state_dir::print_warnings(cx, &cluster.state);
+    }
+    Ok(overviews)
+}

@@ -20,8 +20,10 @@ use nix8s_engine::state::file;
 use nix8s_engine::state::layout::KUBECONFIG;
 use nix8s_engine::world::World;
 
+use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::environment;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -158,4 +160,95 @@ pub fn write_kubeconfig(path: &Path, text: &str) -> Result<(), CliError> {
 pub fn explain_write_error(path: &Path, error: io::Error) -> CliError {
     let message = format!("could not write {}, which was not changed", path.display());
     CliError::new(ErrorKind::File, message).because(error)
+}
+
+/// Tries the saved kubeconfig against the API server.
+pub fn check_saved_kubeconfig(cx: &Cx<'_>, cluster: &Cluster) -> Result<KubeconfigSeen, CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    let kept = state.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&state, error))?;
+    real_time::block_on(real::check_kubeconfig(kept.as_deref(), cluster))?.map_err(|error| {
+        let message = format!("could not check the kubeconfig of {}", cluster.name);
+        CliError::new(ErrorKind::MachineFailed, message).because(error)
+    })
+}
+
+/// A kubeconfig from a control plane.
+pub struct Fetched {
+    /// Its content.
+    pub text: String,
+    /// The kubeconfig that was saved before; empty if there was none.
+    pub previous: String,
+    /// The path of the saved kubeconfig.
+    pub path: PathBuf,
+}
+
+/// Fetches a kubeconfig and saves it in the state directory. With another `target`, a locked state directory is no error.
+pub fn fetch_and_save(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    target: Option<&Path>,
+) -> Result<Fetched, CliError> {
+    let keeper = state_dir::try_to_plan(cx, &cluster.name, "kubeconfig")?;
+    let reader = state_dir::open_to_read(cx, &cluster.name)?;
+    let text =
+        fetch_kubeconfig(cx, &environment::open_read_only(cx, cluster, &reader, Approval::default())?)?;
+    let kept = reader.read(KUBECONFIG).map_err(|error| state_dir::explain_io_error(&reader, error))?;
+    let keeper = match keeper {
+        // If another run holds the lock, its kubeconfig is kept, which is fine if it is the same.
+        None if target.is_none() && kept.as_deref() != Some(text.as_bytes()) => {
+            Some(state_dir::open_to_plan(cx, &cluster.name, "kubeconfig")?)
+        }
+        keeper => keeper,
+    };
+    if let Some(state) = &keeper {
+        let kept = state.write(KUBECONFIG, text.as_bytes());
+        kept.map_err(|error| explain_write_error(&state.root().join(KUBECONFIG), error))?;
+    }
+    let previous = String::from_utf8_lossy(&kept.unwrap_or_default()).into_owned();
+    Ok(Fetched { text, previous, path: reader.root().join(KUBECONFIG) })
+}
+
+/// Merges `managed` into the user's file; `kept` is the kubeconfig that was fetched before. Returns lines for the user.
+pub fn merge_kubeconfig(
+    cluster: &Cluster,
+    path: &Path,
+    kept: &str,
+    managed: &str,
+) -> Result<Vec<String>, CliError> {
+    let theirs = match fs::read_to_string(path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        Err(error) => {
+            let message = format!("could not read {}", path.display());
+            return Err(CliError::new(ErrorKind::File, message).because(error));
+        }
+    };
+    if kubeconfig::would_replace_another(&theirs, cluster, kept) {
+        let name = &cluster.name;
+        let message = format!("{} already has another cluster, context or user named {name}", path.display());
+        let hint = format!(
+            "Rename it (`kubectl config rename-context`), remove it, or write a separate file: `nix8s \
+             kubeconfig {name} --out FILE`."
+        );
+        return Err(CliError::new(ErrorKind::Exists, message).hint(hint));
+    }
+    let merged = kubeconfig::merged(&theirs, managed).map_err(|error| {
+        let message = format!("could not merge into {}, which was not changed", path.display());
+        let hint = "`--out FILE` writes a separate file; kubectl can read several: KUBECONFIG=A:B.";
+        CliError::new(ErrorKind::File, message).because(error).hint(hint)
+    })?;
+    let mut lines = Vec::new();
+    if merged == theirs {
+        lines.push(format!("{} is already up to date.", path.display()));
+    } else {
+        if !theirs.is_empty() {
+            let backup = choose_backup_path(path);
+            write_kubeconfig(&backup, &theirs)?;
+            lines.push(format!("The previous file was saved as {}.", backup.display()));
+        }
+        write_kubeconfig(path, &merged)?;
+        lines.push(format!("Merged into {}.", path.display()));
+    }
+    lines.push(format!("kubectl --context {} get nodes", cluster.name));
+    Ok(lines)
 }

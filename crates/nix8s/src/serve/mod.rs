@@ -1,8 +1,10 @@
 //! The long-running services: the web page, metrics, the boot server, and their systemd units.
 
+pub mod apply;
 pub mod board;
 pub mod boot_server;
 pub mod http;
+pub mod keeper;
 pub mod login;
 pub mod metrics;
 pub mod site;

@@ -8,12 +8,12 @@ use nix8s_core::import::Design;
 use nix8s_core::import::Imported;
 use serde_json::json;
 
-use super::earlier;
 use crate::computer::user_file;
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::import::read_document;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::clean;
@@ -69,7 +69,7 @@ impl From {
 /// Imports a document, writes the result, and lists the settings that were not imported.
 pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
     let ImportArgs { from, path, write } = args;
-    let source = earlier::read(from.design(), path)?;
+    let source = read_document(from.design(), path)?;
     let imported = match import::import(from.design(), &source.name, &source.bytes) {
         Ok(imported) => imported,
         Err(problems) => {

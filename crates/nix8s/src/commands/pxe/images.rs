@@ -1,24 +1,14 @@
 //! `nix8s pxe images`: builds the images that machines boot over the network.
 
-use std::path::Path;
-
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_boot::image::ANY;
-use nix8s_core::tool::boot_image;
-use nix8s_engine::port::Exec;
-use nix8s_engine::port::ExecError;
 
-use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::access;
 use crate::context::complete;
 use crate::context::project;
-use crate::context::state_dir;
-use crate::context::systems;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::netboot::server;
+use crate::netboot::images::build_images;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,51 +35,6 @@ pub fn run(cx: &Cx<'_>, args: &ImagesArgs) -> Result<Exit, CliError> {
     let ImagesArgs { cluster, node } = args;
     access::refuse_simulated(cx, "pxe images")?;
     let fleet = project::load_fleet(cx)?;
-    let mut wanted = Vec::new();
-    for name in node {
-        let found = project::find_machine(&fleet, name)?;
-        wanted.push((
-            found.cluster,
-            format!("{}-installer", found.machine.name),
-            found.machine.name.to_string(),
-        ));
-    }
-    if wanted.is_empty() {
-        let cluster = project::select_cluster(&fleet, cluster.as_deref())?;
-        let configuration = format!("{}-discovery", cluster.name);
-        wanted.push((cluster, configuration, ANY.to_owned()));
-    }
-    let directory = server::locate_boot_directory(cx)?;
-    std::fs::create_dir_all(&directory).map_err(|error| {
-        CliError::new(ErrorKind::File, format!("could not create {}", directory.display())).because(error)
-    })?;
-    for (cluster, configuration, name) in wanted {
-        systems::prepare_flake(
-            cx,
-            &cluster,
-            &state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?,
-        )?;
-        systems::add_node_programs(cx, &cluster)?;
-        cx.out.say(&format!("Building the image {name}, which takes minutes."));
-        build(&systems::find_flake_reference(cx, &cluster)?, &configuration, &directory.join(&name))?;
-        cx.out.say(&format!("{} is ready for `nix8s pxe serve`.", directory.join(name).display()));
-    }
+    build_images(cx, &fleet, cluster.as_deref(), node)?;
     Ok(Exit::Done)
-}
-
-fn build(flake: &str, configuration: &str, link: &Path) -> Result<(), CliError> {
-    let doing = format!("could not build {configuration}");
-    let command = boot_image::build(flake, configuration, &link.display().to_string());
-    match real_time::block_on(real_time::open_local_exec().run(&command))? {
-        Ok(output) if output.status == 0 => Ok(()),
-        Ok(output) => {
-            let reported: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
-            Err(CliError::new(ErrorKind::ProgramFailed, doing)
-                .with_output(reported.into_iter().rev().collect()))
-        }
-        Err(error @ ExecError::Missing { .. }) => Err(CliError::new(ErrorKind::NoProgram, doing)
-            .because(error)
-            .hint("Install Nix, 2.19 or newer: https://nixos.org/download, or your system's package `nix`.")),
-        Err(error) => Err(CliError::new(ErrorKind::ProgramFailed, doing).because(error)),
-    }
 }

@@ -1,25 +1,13 @@
 //! `nix8s secrets files`: the files with secrets that an installation copies to a machine; nix8s calls it itself.
 
-use std::path::Path;
-use std::path::PathBuf;
-
-use nix8s_core::model::Machine;
-use nix8s_core::model::Provisioner;
-use nix8s_core::operator::convert::KEYS;
-use nix8s_core::secret::delivery;
-use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
-use nix8s_engine::port::Exec;
 
-use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::project;
-use crate::context::systems;
-use crate::context::vault;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::secrets::files::prepare_machine_files;
 
 const EXAMPLES: &str = "\
 Example:
@@ -38,36 +26,6 @@ pub struct FilesArgs {
     installer_key: Option<PublicKey>,
 }
 
-/// The public key of Lima, which waits until it can log in whenever it starts a machine.
-fn lima_key() -> Result<String, (PathBuf, std::io::Error)> {
-    let home = || std::env::home_dir().unwrap_or_default().join(".lima");
-    let directory =
-        std::env::var_os("LIMA_HOME").filter(|value| !value.is_empty()).map_or_else(home, PathBuf::from);
-    let path = directory.join("_config/user.pub");
-    std::fs::read_to_string(&path).map_err(|error| (path, error))
-}
-
-/// The public key of a Machine resource, if the operator runs this. The deploy key ends with its cluster, and the machine must stay
-/// reachable (C-03).
-fn resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliError> {
-    let Some(file) =
-        machine.ssh.key_file.as_ref().filter(|file| Path::new(file).starts_with(Path::new(".").join(KEYS)))
-    else {
-        return Ok(String::new());
-    };
-    let file = systems::require_project_directory(cx)?.join(file);
-    let output =
-        real_time::block_on(real_time::open_local_exec().run(&secrets::public_key(&file.to_string_lossy())))?;
-    let public =
-        output.ok().filter(|output| output.status == 0).map(|output| output.stdout).ok_or_else(|| {
-            CliError::new(
-                ErrorKind::Secrets,
-                format!("the SSH key of {} is not a private key without a passphrase", machine.name),
-            )
-        })?;
-    Ok(format!("{}\n", public.trim()))
-}
-
 /// Prints the files.
 pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
     let FilesArgs { cluster, machine, installer_key } = args;
@@ -75,35 +33,7 @@ pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, Some(cluster))?;
     let machine = project::find_machine(&fleet, machine)?.machine;
-    let vault = vault::open_vault(cx, &cluster)?;
-    let all = vault.read()?.all();
-    let publics = vault.derive_public_keys(&all)?;
-    let mut files = delivery::files(&cluster, &machine, &all, &publics).map_err(|missing| {
-        CliError::new(
-            ErrorKind::Secrets,
-            format!("{} needs the secret {missing}, which does not exist", machine.name),
-        )
-        .hint("`nix8s secrets generate` creates it.")
-    })?;
-    let mut more = resource_key(cx, &machine)?;
-    if machine.provisioner == Provisioner::Lima {
-        more += &lima_key().map_err(|(path, error)| {
-            CliError::new(
-                ErrorKind::File,
-                format!("could not read {}, the key that Lima logs in with", path.display()),
-            )
-            .because(error)
-        })?;
-    }
-    let keys = files.entry(delivery::AUTHORIZED_KEYS.to_owned()).or_insert_with(|| File::public(""));
-    keys.text = format!("{}{more}", keys.text.expose()).into();
-    // A line for the new key makes OpenSSH ignore what it knew under the address without a port, and prefer the
-    // new key's type to a known one.
-    if let Some(key) = installer_key.as_ref().filter(|_| !cluster.keeps_host_key(&machine)) {
-        vault.trust_installer_key(&machine, key)?;
-    }
-    // From now on the machine may show its new key.
-    vault.trust_host_keys(&publics, Some(&machine.name))?;
+    let files = prepare_machine_files(cx, &cluster, &machine, installer_key.as_ref())?;
     cx.out.data(&format!("{}\n", secrets::print_files(&files).expose()));
     Ok(Exit::Done)
 }

@@ -1,24 +1,19 @@
 //! `nix8s secrets first-boot`: the cloud-init data of new virtual machines; nix8s calls it itself.
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io::Read;
 
 use nix8s_core::model::MachineName;
-use nix8s_core::model::Provisioner;
-use nix8s_core::redacted::Redacted;
-use nix8s_core::secret::Secret;
-use nix8s_core::secret::first_boot;
-use nix8s_core::tool::lima;
 use nix8s_core::tool::secrets;
 
 use crate::context::Cx;
 use crate::context::project;
 use crate::context::vault;
-use crate::context::vault::key;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::secrets::first_boot::FirstBoot;
+use crate::operations::secrets::first_boot::build_first_boot;
 
 const EXAMPLES: &str = "\
 Example:
@@ -47,44 +42,9 @@ pub fn run(cx: &Cx<'_>, args: &FirstBootArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, Some(&args.cluster))?;
     let vault = vault::open_vault(cx, &cluster)?;
-    let all = vault.read()?.all();
-    let publics = vault.derive_public_keys(&all)?;
-    let missing = |secret: &Secret| {
-        CliError::new(ErrorKind::Secrets, format!("the secret {secret} does not exist"))
-            .hint("`nix8s secrets generate` creates it.")
-    };
-    let deploy = publics.get(&Secret::DeployKey).ok_or_else(|| missing(&Secret::DeployKey))?;
-    let users = cluster.secrets.ssh_pub_key.iter().map(|key| key.trim().to_owned());
-    let keys: Vec<String> = deploy.all().map(ToString::to_string).chain(users).collect();
-    let mut texts: BTreeMap<MachineName, Redacted> = BTreeMap::new();
-    let mut shown = BTreeMap::new();
-    for name in names {
-        let secret = Secret::HostKey(name.clone());
-        // A machine that has left keeps the data that it was created with, whatever is printed here.
-        let Some(own) = all.values.get(&secret) else {
-            texts.insert(name, Redacted::new(""));
-            continue;
-        };
-        let wrong = |error: String| {
-            CliError::new(ErrorKind::Secrets, format!("could not generate a host key for {name}: {error}"))
-        };
-        let is_lima = cluster.machines.get(&name).is_some_and(|m| m.provisioner == Provisioner::Lima);
-        // Lima starts no machine whose host key has changed. Who reads what Lima knows can read the machine's disk, too.
-        let private = match is_lima {
-            true => own.text.clone(),
-            false => key::derive_private_key(&first_boot::seed(&own.text), name.as_str())
-                .map_err(|error| wrong(error.to_string()))?,
-        };
-        let public = key::derive_public_key(&private).map_err(wrong)?;
-        let text = match is_lima {
-            true => lima::first_boot(&keys, &private, &public),
-            false => first_boot::user_data(&keys, &private, &public),
-        };
-        texts.insert(name.clone(), text);
-        shown.insert(name, public);
-    }
+    let FirstBoot { mut texts, host_keys } = build_first_boot(&cluster, &vault, names)?;
     if args.created {
-        vault.trust_created_vms(&shown)?;
+        vault.trust_created_vms(&host_keys)?;
         texts.clear();
     }
     cx.out.data(&format!("{}\n", secrets::print_first_boot(&texts).expose()));

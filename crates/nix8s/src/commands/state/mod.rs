@@ -4,29 +4,22 @@ mod push;
 
 use std::path::Path;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
-use jiff::Timestamp;
 use nix8s_core::event::What;
 use nix8s_core::import::state::Migration;
-use nix8s_core::import::state::migrate;
 use nix8s_core::model::Cluster;
-use nix8s_engine::port::Store;
-use nix8s_engine::state::journal::Journal;
-use nix8s_engine::state::layout;
-use nix8s_engine::state::older;
 use serde_json::json;
 
-use crate::commands::state::push::PushArgs;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
-use crate::context::state_dir;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::operations::requests::FixedClock;
+use crate::operations::migrate::locate_default_directory;
+use crate::operations::migrate::read_migration;
+use crate::operations::migrate::record_migration;
+use crate::operations::migrate::refuse_existing_state;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::clean;
@@ -58,7 +51,7 @@ pub struct StateArgs {
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
     Migrate(MigrateArgs),
-    Push(PushArgs),
+    Push(push::PushArgs),
 }
 
 /// Show the state directory of another tool, and import it with --yes
@@ -84,84 +77,15 @@ pub fn run(cx: &Cx<'_>, args: &StateArgs) -> Result<Exit, CliError> {
     };
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, cluster.as_deref())?;
-    let dir = from.clone().map_or_else(|| usual(&cluster), Ok)?;
-    let migration = read(&cluster, &dir)?;
+    let dir = from.clone().map_or_else(|| locate_default_directory(&cluster), Ok)?;
+    let migration = read_migration(&cluster, &dir)?;
     if *yes {
-        record(cx, &cluster, &migration)?;
+        record_migration(cx, &cluster, &migration)?;
     } else {
-        refuse_state(cx, &cluster)?;
+        refuse_existing_state(cx, &cluster)?;
     }
     show(cx, &cluster, &dir, &migration, *yes);
     Ok(Exit::Done)
-}
-
-/// The default state directory of the other tool.
-fn usual(cluster: &Cluster) -> Result<PathBuf, CliError> {
-    let from = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-    let base = from("XDG_STATE_HOME").or_else(|| from("HOME").map(|home| home.join(".local/state")));
-    base.map(|base| base.join("cozystack-bootstrap").join(cluster.name.as_str())).ok_or_else(|| {
-        CliError::new(
-            ErrorKind::Usage,
-            "could not locate the state to import: neither $XDG_STATE_HOME nor \
-                                         $HOME is set",
-        )
-        .hint("Choose its directory with --from.")
-    })
-}
-
-fn read(cluster: &Cluster, dir: &Path) -> Result<Migration, CliError> {
-    let files = older::read(dir).map_err(|error| {
-        CliError::new(ErrorKind::File, format!("could not read the state to import in {}", dir.display()))
-            .because(error)
-            .hint("Choose another directory with --from.")
-    })?;
-    if files.contains_key(layout::LOG) {
-        let message = format!("{} is already a state directory of nix8s", dir.display());
-        return Err(CliError::new(ErrorKind::State, message).hint(
-            "Use it with --state-dir, without importing \
-                                                                  it.",
-        ));
-    }
-    let from = dir.canonicalize().unwrap_or_else(|_| dir.to_owned()).display().to_string();
-    let migration = migrate(cluster, &from, &files);
-    if migration.what.is_none() {
-        let message = format!("{} has no record of an installed machine of {}", dir.display(), cluster.name);
-        return Err(CliError::new(ErrorKind::State, message).hint(
-            "It must contain nodes/NODE/config.json, nodes/NODE/state, k8s/members/NODE or \
-                   provision-NODE.done.",
-        ));
-    }
-    Ok(migration)
-}
-
-/// Refuses to mix existing state with imported state.
-fn refuse_state(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError> {
-    refuse_events(&*state_dir::open_to_read(cx, &cluster.name)?, cluster)
-}
-
-fn refuse_events(state: &nix8s_engine::state::dir::StateDir, cluster: &Cluster) -> Result<(), CliError> {
-    let events = state.events().map_err(|error| state_dir::explain_io_error(state, error))?;
-    if events.is_empty() {
-        return Ok(());
-    }
-    let message = format!("there is already state of {} in {}", cluster.name, state.root().display());
-    Err(CliError::new(ErrorKind::Exists, message).hint(
-        "State can only be imported once, before the first `apply`. `nix8s events` shows what is recorded.",
-    ))
-}
-
-fn record(cx: &Cx<'_>, cluster: &Cluster, migration: &Migration) -> Result<(), CliError> {
-    let state = state_dir::open_to_plan(cx, &cluster.name, "state migrate")?;
-    refuse_events(&state, cluster)?;
-    // The simulation's time has a fixed start.
-    let now = if cx.global.simulate { beginning() } else { Timestamp::now() };
-    Journal::open(Arc::clone(&state) as Arc<dyn Store>, Arc::new(FixedClock(now)), "state-migrate".to_owned())
-        .and_then(|mut journal| journal.record(migration.what.clone()))
-        .map_err(|error| state_dir::explain_io_error(&state, error))
-}
-
-fn beginning() -> Timestamp {
-    Timestamp::from_millisecond(nix8s_sim::BEGINNING).unwrap_or_default()
 }
 
 fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done: bool) {

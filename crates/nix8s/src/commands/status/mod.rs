@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::known_clusters;
-use crate::context::state_dir;
+use crate::context::known_clusters::read_overviews;
 use crate::context::unconfigured;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -54,7 +54,7 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
     if *probe {
         return probe::run(cx, cluster.as_deref());
     }
-    let overviews = overviews(cx, cluster.as_deref())?;
+    let overviews = read_overviews(cx, cluster.as_deref())?;
     let gone = if cluster.is_none() { unconfigured::find_leftovers_without_nix(cx) } else { Vec::new() };
     match cx.out.format {
         Format::Json => {
@@ -68,16 +68,6 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
         }
     }
     Ok(Exit::Done)
-}
-
-/// The last observation of the named cluster, or of all clusters.
-pub fn overviews(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<Overview>, CliError> {
-    let mut overviews = Vec::new();
-    for cluster in known_clusters::open_clusters(cx, cluster)? {
-        overviews.extend(cluster.read_overview()?);
-        state_dir::print_warnings(cx, &cluster.state);
-    }
-    Ok(overviews)
 }
 
 /// Formats overviews as text.

@@ -7,6 +7,7 @@ use nix8s_engine::state::overview::Overview;
 use serde_json::json;
 
 use crate::context::Cx;
+use crate::context::known_clusters;
 use crate::context::watch::watch_state;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -21,7 +22,7 @@ const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
 pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let mut before = None;
     watch_state(cx, || {
-        let after = super::overviews(cx, cluster)?;
+        let after = known_clusters::read_overviews(cx, cluster)?;
         if before.as_ref() != Some(&after) {
             show(cx, before.as_deref(), &after);
             before = Some(after);

@@ -1,76 +1,23 @@
 //! `nix8s validate --full`: evaluates every system and renders every set of objects, without machines or state.
 
-use std::slice;
-
-use nix8s_core::model::Cluster;
-use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
-use nix8s_core::model::MachineName;
-use nix8s_core::model::ObjectSet;
-use nix8s_core::objects::ObjectId;
-use nix8s_core::objects::find_unquoted_value;
-use nix8s_core::tool::nix;
-use nix8s_core::tool::nix::Evaluates;
-use nix8s_engine::port::Exec;
-use nix8s_engine::port::ExecError;
-use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
-use crate::commands::objects::source;
-use crate::commands::objects::source::Places;
-use crate::commands::objects::source::SetError;
-use crate::commands::objects::source::SetErrorCause;
-use crate::computer::nix_failure;
-use crate::computer::real_time;
 use crate::context::Cx;
-use crate::context::scratch_flake::ScratchFlake;
-use crate::context::systems;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::validate::CheckResult;
+use crate::operations::validate::ValidationCheck;
+use crate::operations::validate::check_fleet;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::clean;
 use crate::report::names::count;
 
-/// Machines share the start of an evaluator, and each of them stays in its memory with a fifth of a gigabyte.
-const MACHINES_PER_EVALUATOR: usize = 6;
-
-/// The result for one system or one set of objects.
-#[derive(Debug, Serialize)]
-struct Check {
-    cluster: ClusterName,
-    /// `system` or `objects`.
-    kind: &'static str,
-    /// The machine, or the set: `helm.web`.
-    name: String,
-    result: Outcome,
-    message: Option<String>,
-    #[serde(skip)]
-    exit: Exit,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Outcome {
-    Passed,
-    Failed,
-    Skipped,
-}
-
 /// Checks all clusters and prints the results. `document` is the JSON of the plain validation.
 pub fn run(cx: &Cx<'_>, fleet: &Fleet, mut document: Value) -> Result<Exit, CliError> {
-    nix_failure::ensure_nix_can_evaluate()?;
-    let charts = tempfile::tempdir()
-        .map_err(|error| systems::explain_file_error("could not create a temporary directory", error))?;
-    let places =
-        Places { project: systems::require_project_directory(cx)?, charts: charts.path().to_owned() };
-    let mut checks = Vec::new();
-    for cluster in fleet.clusters.values() {
-        checks.extend(evaluate_systems(cx, cluster)?);
-        checks.extend(render_objects(cluster, &places));
-    }
+    let checks = check_fleet(cx, fleet)?;
     let exit = checks.iter().fold(Exit::Done, |exit, check| exit.graver(check.exit));
     match cx.out.format {
         Format::Text => cx.out.data(&describe(cx, &checks)),
@@ -83,106 +30,15 @@ pub fn run(cx: &Cx<'_>, fleet: &Fleet, mut document: Value) -> Result<Exit, CliE
     Ok(exit)
 }
 
-/// Evaluates the system of every machine. A failure that is not about one machine, such as a download, is an error.
-fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<Check>, CliError> {
-    let machines = cluster.machines.values().filter(|machine| !machine.skip);
-    let names: Vec<MachineName> = machines.map(|machine| machine.name.clone()).collect();
-    if names.is_empty() {
-        return Ok(Vec::new());
-    }
-    if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say(&format!("Evaluating {} of {}.", count(names.len(), "system"), cluster.name));
-    }
-    let flake = ScratchFlake::create(cx, cluster)?;
-    let systems =
-        nix::evaluate(&flake.reference, cluster, &cluster.version).evaluates.expect("it is an evaluation");
-    let mut checks = Vec::new();
-    for group in names.chunks(MACHINES_PER_EVALUATOR) {
-        let group_error = find_error(&systems, group)?;
-        for name in group {
-            // Nix stops at the first error, and does not say which machine has it.
-            let message = match &group_error {
-                Some(_) if group.len() > 1 => find_error(&systems, slice::from_ref(name))?,
-                error => error.clone(),
-            };
-            let (result, exit) = if message.is_some() {
-                (Outcome::Failed, Exit::Configuration)
-            } else {
-                (Outcome::Passed, Exit::Done)
-            };
-            checks.push(Check {
-                cluster: cluster.name.clone(),
-                kind: "system",
-                name: name.to_string(),
-                result,
-                message,
-                exit,
-            });
-        }
-    }
-    Ok(checks)
-}
-
-/// Returns the error of Nix if it refuses the system of one of these machines.
-fn find_error(systems: &Evaluates, machines: &[MachineName]) -> Result<Option<String>, CliError> {
-    let doing = "could not evaluate the systems";
-    let output = real_time::block_on(real_time::open_local_exec().run(&systems.check(machines)))?.map_err(
-        |error| match error {
-            ExecError::Missing { .. } => {
-                CliError::new(ErrorKind::NoProgram, doing).because(error).hint(nix::INSTALL_ADVICE)
-            }
-            _ => CliError::new(ErrorKind::ProgramFailed, doing).because(error),
-        },
-    )?;
-    if output.status == 0 {
-        return Ok(nix::evaluated(&output.stdout).err().map(|error| error.to_string()));
-    }
-    match nix_failure::diagnose_failure(&output.stderr) {
-        Some(error) => Err(error),
-        None => Ok(Some(nix::evaluation_error(&output.stderr).unwrap_or_else(|| nix::error(&output.stderr)))),
-    }
-}
-
-/// Renders every set, and checks its objects as far as that is possible without an API server.
-fn render_objects(cluster: &Cluster, places: &Places) -> Vec<Check> {
-    let find_problem = |object: &Value| {
-        ObjectId::of(object).map_or_else(|why| Some(why.to_string()), |_| find_unquoted_value(object))
-    };
-    let check = |set: &ObjectSet| {
-        let error = match source::objects(set, cluster, places) {
-            Ok(objects) => objects.iter().find_map(|made| find_problem(&made.object)).map(SetError::from),
-            Err(error) => Some(error),
-        };
-        let (result, exit) = match error.as_ref().map(|error| error.cause) {
-            None => (Outcome::Passed, Exit::Done),
-            // CI usually has no key.
-            Some(SetErrorCause::Encrypted) => (Outcome::Skipped, Exit::Done),
-            Some(SetErrorCause::Invalid) => (Outcome::Failed, Exit::Configuration),
-            Some(SetErrorCause::Download) => (Outcome::Failed, Exit::Failed),
-            Some(SetErrorCause::NoProgram) => (Outcome::Failed, Exit::Program),
-        };
-        let message = error.map(|error| error.message);
-        Check {
-            cluster: cluster.name.clone(),
-            kind: "objects",
-            name: set.name.clone(),
-            result,
-            message,
-            exit,
-        }
-    };
-    cluster.objects.iter().map(check).collect()
-}
-
-fn describe(cx: &Cx<'_>, checks: &[Check]) -> String {
+fn describe(cx: &Cx<'_>, checks: &[ValidationCheck]) -> String {
     let paint = cx.out.paint;
     let mut text = String::new();
     for check in checks {
         let word = match check.result {
-            Outcome::Passed if cx.out.detail == Detail::Quiet => continue,
-            Outcome::Passed => paint.green("passed "),
-            Outcome::Failed => paint.red("failed "),
-            Outcome::Skipped => paint.yellow("skipped"),
+            CheckResult::Passed if cx.out.detail == Detail::Quiet => continue,
+            CheckResult::Passed => paint.green("passed "),
+            CheckResult::Failed => paint.red("failed "),
+            CheckResult::Skipped => paint.yellow("skipped"),
         };
         text.push_str(&format!("{word}  {}: {} {}\n", check.cluster, check.kind, check.name));
         if let Some(message) = &check.message {
@@ -192,7 +48,7 @@ fn describe(cx: &Cx<'_>, checks: &[Check]) -> String {
     if cx.out.detail != Detail::Quiet {
         let number = |result| checks.iter().filter(|check| check.result == result).count();
         let (passed, failed, skipped) =
-            (number(Outcome::Passed), number(Outcome::Failed), number(Outcome::Skipped));
+            (number(CheckResult::Passed), number(CheckResult::Failed), number(CheckResult::Skipped));
         text.push_str(&format!("{} passed, {failed} failed, {skipped} skipped.\n", count(passed, "check")));
     }
     text

@@ -17,25 +17,26 @@ use nix8s_core::tool::helm::Remote;
 use serde_json::Value;
 use serde_json::json;
 
-use super::read;
-use super::source::Made;
-use super::source::Places;
-use super::source::SetError;
-use super::source::content;
-use super::source::download;
-use super::source::has_digest;
-use super::source::printed;
-use super::source::unparsed;
-use super::source::unread;
+use crate::operations::objects::read;
+use crate::operations::objects::source::Made;
+use crate::operations::objects::source::Places;
+use crate::operations::objects::source::SetError;
+use crate::operations::objects::source::explain_parse_error;
+use crate::operations::objects::source::explain_read_error;
+use crate::operations::objects::source::read_and_decrypt;
+use crate::operations::objects::source::run_download;
+use crate::operations::objects::source::run_for_stdout;
+use crate::operations::objects::source::verify_digest;
 
-pub fn objects(
+/// Renders the objects of a chart.
+pub fn render_chart(
     chart: &Chart,
     set: &ObjectSet,
     cluster: &Cluster,
     places: &Places,
 ) -> Result<Vec<Made>, SetError> {
     let path = match Remote::of(chart) {
-        Some(remote) => fetched(chart, &remote, &places.charts)?,
+        Some(remote) => fetch_chart(chart, &remote, &places.charts)?,
         None => places.at(&chart.chart),
     };
     if !path.exists() {
@@ -48,23 +49,23 @@ pub fn objects(
     }
     if let Some(wanted) = &chart.sha256 {
         let archive = fs::read(&path)
-            .map_err(|why| format!("`sha256` needs an archive, and {}", unread(&path, &why)))?;
-        has_digest(&path.display().to_string(), &archive, wanted)?;
+            .map_err(|why| format!("`sha256` needs an archive, and {}", explain_read_error(&path, &why)))?;
+        verify_digest(&path.display().to_string(), &archive, wanted)?;
     }
     let namespace = set.namespace.as_deref().unwrap_or("default");
     let path = path.display().to_string();
-    let (laid, was_encrypted) = laid(chart, places)?;
+    let (laid, was_encrypted) = merge_values(chart, places)?;
     let values = laid.values_file.as_ref().map(|file| places.at(file).display().to_string());
     let command = helm::template(&laid, &path, namespace, &cluster.version, values.as_deref());
     let render = || -> Result<Vec<Value>, SetError> {
         // Helm accepts a key twice, too, and takes the last one.
-        let printed = printed(&command)?;
-        let mut all =
-            read::rendered(&printed).map_err(|why| format!("the output of Helm is not YAML: {why}"))?;
+        let printed = run_for_stdout(&command)?;
+        let mut all = read::parse_rendered_objects(&printed)
+            .map_err(|why| format!("the output of Helm is not YAML: {why}"))?;
         all.retain(|object| !Hook::is_left_out(object));
         Ok(all)
     };
-    let mut all = compared(render()?, &render()?)?;
+    let mut all = mark_generated_values(render()?, &render()?)?;
     all.iter_mut().for_each(|made| made.was_encrypted = was_encrypted);
     if chart.create_namespace {
         let object = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } });
@@ -75,17 +76,18 @@ pub fn objects(
 
 /// Helm gets one document of nix8s's default values, the user's file and the user's values, if there are defaults or the file is
 /// encrypted. Later values take precedence. Also returns whether it was encrypted.
-fn laid(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetError> {
+fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetError> {
     let mut is_secret = false;
     let mut values = chart.usual.clone().unwrap_or_else(|| json!({}));
     if let Some(file) = &chart.values_file {
         let path = places.at(file);
-        let (content, was_encrypted) = content(&path)?;
+        let (content, was_encrypted) = read_and_decrypt(&path)?;
         if chart.usual.is_none() && !was_encrypted {
             return Ok((chart.clone(), false));
         }
         is_secret = was_encrypted;
-        let own = read::objects(content.expose()).map_err(|why| unparsed(&path, &why, was_encrypted))?;
+        let own = read::parse_objects(content.expose())
+            .map_err(|why| explain_parse_error(&path, &why, was_encrypted))?;
         own.into_iter().for_each(|own| lay(&mut values, own));
     }
     if let Some(own) = &chart.values {
@@ -95,7 +97,7 @@ fn laid(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetError> {
 }
 
 /// Objects with the paths of values that differ in another rendering, for example generated passwords.
-fn compared(one: Vec<Value>, other: &[Value]) -> Result<Vec<Made>, String> {
+fn mark_generated_values(one: Vec<Value>, other: &[Value]) -> Result<Vec<Made>, String> {
     let id = |object: &Value| ObjectId::of(object).ok();
     if !one.iter().map(id).eq(other.iter().map(id)) {
         return Err(
@@ -110,7 +112,7 @@ fn compared(one: Vec<Value>, other: &[Value]) -> Result<Vec<Made>, String> {
 }
 
 /// The archive of a chart, downloaded if it does not exist yet. The content of a version never changes.
-fn fetched(chart: &Chart, remote: &Remote<'_>, charts: &Path) -> Result<PathBuf, SetError> {
+fn fetch_chart(chart: &Chart, remote: &Remote<'_>, charts: &Path) -> Result<PathBuf, SetError> {
     let Some(version) = &chart.version else {
         return Err("it has no version, and the newest one can change at any time: set `version`"
             .to_owned()
@@ -119,7 +121,7 @@ fn fetched(chart: &Chart, remote: &Remote<'_>, charts: &Path) -> Result<PathBuf,
     let command = |into: &Path| helm::pull(remote, version, &into.display().to_string());
     let key = digest::of(command(Path::new("")).argv.join("\n").as_bytes());
     let directory = charts.join(format!("{}-{version}-{key}", chart.release));
-    if let Some(archive) = archive(&directory) {
+    if let Some(archive) = find_archive(&directory) {
         return Ok(archive);
     }
     // The archive only appears under its final name when it is complete.
@@ -127,19 +129,19 @@ fn fetched(chart: &Chart, remote: &Remote<'_>, charts: &Path) -> Result<PathBuf,
     let failed =
         |why: std::io::Error| SetError::from(format!("could not write {}: {why}", directory.display()));
     fs::create_dir_all(&new).map_err(failed)?;
-    let pulled = download(&command(&new));
+    let pulled = run_download(&command(&new));
     let moved = pulled.and_then(|_| match fs::rename(&new, &directory) {
-        Err(_) if archive(&directory).is_some() => Ok(()),
+        Err(_) if find_archive(&directory).is_some() => Ok(()),
         moved => moved.map_err(failed),
     });
     if new.exists() {
         fs::remove_dir_all(&new).map_err(failed)?;
     }
     moved?;
-    archive(&directory).ok_or_else(|| "helm pull did not download an archive".to_owned().into())
+    find_archive(&directory).ok_or_else(|| "helm pull did not download an archive".to_owned().into())
 }
 
-fn archive(directory: &Path) -> Option<PathBuf> {
+fn find_archive(directory: &Path) -> Option<PathBuf> {
     let mut files = fs::read_dir(directory).ok()?.filter_map(|entry| Some(entry.ok()?.path()));
     files.find(|file| file.extension().is_some_and(|extension| extension == "tgz"))
 }
@@ -171,7 +173,7 @@ mod tests {
             values_file: Some("own.yaml".to_owned()),
             api_versions: Vec::new(),
         };
-        let (laid, _) = laid(&chart, &places(directory.path())).unwrap();
+        let (laid, _) = merge_values(&chart, &places(directory.path())).unwrap();
         let expected = json!({ "ipam": { "mode": "cluster-pool" }, "hubble": { "enabled": true, "relay": true }, "port": null });
         assert_eq!((laid.values, laid.values_file), (Some(expected), None));
     }

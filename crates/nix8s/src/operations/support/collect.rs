@@ -16,8 +16,6 @@ use nix8s_core::tool::journal;
 use serde_json::Value;
 use serde_json::json;
 
-use super::Piece;
-use crate::commands::doctor;
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
 use crate::context::environment;
@@ -25,7 +23,9 @@ use crate::context::project;
 use crate::context::sources;
 use crate::context::state_dir;
 use crate::error::CliError;
+use crate::operations::doctor;
 use crate::operations::plan;
+use crate::operations::support::Piece;
 use crate::report::findings;
 use crate::report::json as document;
 use crate::report::yaml;
@@ -46,20 +46,20 @@ missing.txt          what could not be collected, and why; absent if nothing is 
 ";
 
 /// Everything, including secrets: nothing may be shown before they are removed.
-pub fn all(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>, CliError> {
+pub fn collect_pieces(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>, CliError> {
     let mut missing = Vec::new();
-    let mut pieces = vec![piece("README.txt", README)];
-    let examined = doctor::examined(cx, cluster)?;
-    pieces.push(piece("versions.json", pretty(&versions(&examined.facts))));
-    match configuration(cx, cluster) {
-        Ok(text) => pieces.push(piece("configuration.yaml", text)),
+    let mut pieces = vec![make_piece("README.txt", README)];
+    let examined = doctor::examine_cluster(cx, cluster)?;
+    pieces.push(make_piece("versions.json", format_json(&collect_versions(&examined.facts))));
+    match render_config(cx, cluster) {
+        Ok(text) => pieces.push(make_piece("configuration.yaml", text)),
         Err(error) => missing.push(format!("configuration.yaml: {error}")),
     }
-    pieces.push(piece("doctor.json", pretty(&findings::document(&examined))));
+    pieces.push(make_piece("doctor.json", format_json(&findings::document(&examined))));
     match plan::plan_with_flags(cx, cluster, &ApprovalArgs::default()) {
         Ok(made) => {
             let view = made.view(cluster);
-            pieces.push(piece("plan.json", pretty(&document::plan(view))));
+            pieces.push(make_piece("plan.json", format_json(&document::plan(view))));
         }
         Err(error) => missing.push(format!("plan.json: {error}")),
     }
@@ -67,22 +67,22 @@ pub fn all(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>, CliError> 
     let mut files = BTreeMap::new();
     read_below(state.root(), "state", &mut files, &mut missing);
     pieces.extend(files.into_iter().map(|(path, text)| Piece { path, text }));
-    pieces.extend(machines(cx, cluster, &examined.facts, &mut missing)?);
+    pieces.extend(collect_machine_pieces(cx, cluster, &examined.facts, &mut missing)?);
     if !missing.is_empty() {
-        pieces.push(piece("missing.txt", missing.join("\n") + "\n"));
+        pieces.push(make_piece("missing.txt", missing.join("\n") + "\n"));
     }
     Ok(pieces)
 }
 
-fn piece(path: impl Into<String>, text: impl Into<String>) -> Piece {
+fn make_piece(path: impl Into<String>, text: impl Into<String>) -> Piece {
     Piece { path: path.into(), text: text.into() }
 }
 
-fn pretty(value: &Value) -> String {
+fn format_json(value: &Value) -> String {
     format!("{value:#}\n")
 }
 
-fn versions(facts: &Facts) -> Value {
+fn collect_versions(facts: &Facts) -> Value {
     let host = rustix::system::uname();
     let reported = |seen: &ProgramSeen| match seen {
         ProgramSeen::Missing => "missing".to_owned(),
@@ -103,7 +103,7 @@ fn versions(facts: &Facts) -> Value {
     })
 }
 
-fn configuration(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
+fn render_config(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
     let sources = sources::read_sources(cx)?;
     let (document, problems) = input::resolved_document(&sources);
     let mut document = project::ensure_valid(cx, document, problems, &sources)?;
@@ -125,7 +125,7 @@ fn read_below(directory: &Path, name: &str, files: &mut BTreeMap<String, String>
         match entry.file_type() {
             Ok(kind) if kind.is_dir() => read_below(&path, &name, files, missing),
             Ok(kind) if kind.is_file() => match fs::read(&path) {
-                Ok(bytes) => drop(files.insert(name, end(&bytes))),
+                Ok(bytes) => drop(files.insert(name, take_tail(&bytes))),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => missing.push(format!("{name}: {error}")),
             },
@@ -136,7 +136,7 @@ fn read_below(directory: &Path, name: &str, files: &mut BTreeMap<String, String>
 }
 
 /// The end of a file, starting with a whole line, because a part of a secret would not be recognised.
-fn end(bytes: &[u8]) -> String {
+fn take_tail(bytes: &[u8]) -> String {
     let cut = bytes.len().saturating_sub(FILE_MAX);
     let from = if cut == 0 {
         0
@@ -147,7 +147,7 @@ fn end(bytes: &[u8]) -> String {
 }
 
 /// The reports of the machines that answer, and their journals.
-fn machines(
+fn collect_machine_pieces(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     facts: &Facts,
@@ -156,7 +156,7 @@ fn machines(
     let mut pieces = Vec::new();
     for (name, probed) in &facts.machines {
         let seen = serde_json::to_value(&probed.seen).expect("plain data");
-        pieces.push(piece(format!("machines/{name}/seen.json"), pretty(&seen)));
+        pieces.push(make_piece(format!("machines/{name}/seen.json"), format_json(&seen)));
     }
     let answered = facts.machines.iter().filter(|(_, probed)| probed.seen.reach == Reach::Answered);
     let machines: Vec<_> = answered.filter_map(|(name, _)| cluster.machines.get(name)).collect();
@@ -169,7 +169,7 @@ fn machines(
     for (machine, outcome) in machines.iter().zip(journals) {
         let path = format!("machines/{}/journal.txt", machine.name);
         match outcome {
-            Ok(text) => pieces.push(piece(path, end(text.as_bytes()))),
+            Ok(text) => pieces.push(make_piece(path, take_tail(text.as_bytes()))),
             Err(why) => missing.push(format!("{path}: {why}")),
         }
     }

@@ -14,7 +14,7 @@ use crate::context::Cx;
 use crate::context::scratch_flake::ScratchFlake;
 
 /// The needs of the machines that are to be installed, or why they are unknown. Nix is not run if there are none.
-pub fn evaluate(
+pub fn evaluate_hardware_needs(
     cx: &Cx<'_>,
     runtime: &Runtime,
     world: World,

@@ -23,7 +23,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Collects the facts.
-pub fn seen(
+pub fn inspect_this_computer(
     cx: &Cx<'_>,
     cluster: &Cluster,
     state: &StateDir,
@@ -34,7 +34,7 @@ pub fn seen(
     })?;
     let in_git = directory.ancestors().any(|directory| directory.join(".git").exists());
     let simulated = cx.global.simulate;
-    let directories = if simulated { vec!["/nix".to_owned()] } else { directories(state.root()) };
+    let directories = if simulated { vec!["/nix".to_owned()] } else { list_work_directories(state.root()) };
     Ok(Here {
         programs: needed(cluster, in_git),
         node_programs: if simulated { None } else { Some(systems::find_node_programs()?.describe()) },
@@ -42,7 +42,7 @@ pub fn seen(
         download_failure: if simulated { None } else { try_download(cx, cluster) },
         state: StateSeen {
             path: state.root().display().to_string(),
-            unwritable: unwritable(state.root()),
+            unwritable: find_write_obstacle(state.root()),
             unreadable,
             held_by: lock::held_by(&state.root().join(layout::LOCK)).ok().flatten(),
         },
@@ -63,13 +63,14 @@ fn try_download(cx: &Cx<'_>, cluster: &Cluster) -> Option<DownloadFailure> {
 }
 
 /// The directory, or its nearest parent that exists.
-fn there(path: &Path) -> PathBuf {
+fn find_existing_ancestor(path: &Path) -> PathBuf {
     path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/")).to_owned()
 }
 
-fn directories(state: &Path) -> Vec<String> {
+fn list_work_directories(state: &Path) -> Vec<String> {
     let nix = Some(PathBuf::from("/nix")).filter(|nix| nix.is_dir());
-    let all = [nix, Some(there(state)), Some(std::env::temp_dir()).filter(|temp| temp.is_dir())];
+    let all =
+        [nix, Some(find_existing_ancestor(state)), Some(std::env::temp_dir()).filter(|temp| temp.is_dir())];
     let mut directories: Vec<String> =
         all.into_iter().flatten().map(|path| path.display().to_string()).collect();
     directories.dedup();
@@ -77,8 +78,8 @@ fn directories(state: &Path) -> Vec<String> {
 }
 
 /// Why the directory is not writable, as far as that can be determined without writing.
-fn unwritable(state: &Path) -> Option<String> {
+fn find_write_obstacle(state: &Path) -> Option<String> {
     let access = rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK;
-    let tried = rustix::fs::access(there(state), access);
+    let tried = rustix::fs::access(find_existing_ancestor(state), access);
     tried.err().map(|error| std::io::Error::from(error).to_string())
 }

@@ -20,11 +20,11 @@ use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use serde_json::Value;
 
-use super::chart;
-use super::read;
 use crate::computer::real_time;
 use crate::computer::user_file;
 use crate::context::vault;
+use crate::operations::objects::chart;
+use crate::operations::objects::read;
 
 /// How long downloading a file may take.
 const FETCH: Duration = Duration::from_secs(60);
@@ -83,27 +83,30 @@ impl From<String> for SetError {
 }
 
 /// The objects of a set.
-pub fn objects(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, SetError> {
+pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, SetError> {
     let plain = |objects: Vec<Value>| objects.into_iter().map(Made::from).collect();
     let all: Vec<Made> = match &set.source {
-        ObjectSource::File(path) => file(&places.at(path))?,
-        ObjectSource::Directory(path) => directory(&places.at(path))?,
+        ObjectSource::File(path) => read_manifest(&places.at(path))?,
+        ObjectSource::Directory(path) => read_directory(&places.at(path))?,
         ObjectSource::Url { url, sha256 } => {
-            let content = fetched(url)?;
-            sha256.iter().try_for_each(|wanted| has_digest(url, content.as_bytes(), wanted))?;
-            plain(text(url, &content)?)
+            let content = fetch_url(url)?;
+            sha256.iter().try_for_each(|wanted| verify_digest(url, content.as_bytes(), wanted))?;
+            plain(parse_text(url, &content)?)
         }
         ObjectSource::Kustomization(path) => {
             let path = places.at(path);
-            plain(text("the kustomization", &printed(&kustomize::build(&path.display().to_string()))?)?)
+            plain(parse_text(
+                "the kustomization",
+                &run_for_stdout(&kustomize::build(&path.display().to_string()))?,
+            )?)
         }
         ObjectSource::Objects(objects) => {
             let mut all = Vec::new();
-            objects.iter().for_each(|object| read::add(object.clone(), &mut all));
+            objects.iter().for_each(|object| read::add_objects(object.clone(), &mut all));
             plain(all)
         }
-        ObjectSource::Text(content) => plain(text("content", content)?),
-        ObjectSource::Chart(chart) => chart::objects(chart, set, cluster, places)?,
+        ObjectSource::Text(content) => plain(parse_text("content", content)?),
+        ObjectSource::Chart(chart) => chart::render_chart(chart, set, cluster, places)?,
     };
     if all.is_empty() { Err("it contains no objects".to_owned().into()) } else { Ok(all) }
 }
@@ -115,15 +118,16 @@ impl Places {
     }
 }
 
-fn file(path: &Path) -> Result<Vec<Made>, SetError> {
-    let (content, was_encrypted) = content(path)?;
-    let objects = read::objects(content.expose()).map_err(|why| unparsed(path, &why, was_encrypted))?;
+fn read_manifest(path: &Path) -> Result<Vec<Made>, SetError> {
+    let (content, was_encrypted) = read_and_decrypt(path)?;
+    let objects = read::parse_objects(content.expose())
+        .map_err(|why| explain_parse_error(path, &why, was_encrypted))?;
     Ok(objects.into_iter().map(|object| Made { was_encrypted, ..object.into() }).collect())
 }
 
 /// The text of a file, and whether it was encrypted with age or sops.
-pub fn content(path: &Path) -> Result<(Redacted, bool), SetError> {
-    let bytes = fs::read(path).map_err(|why| unread(path, &why))?;
+pub fn read_and_decrypt(path: &Path) -> Result<(Redacted, bool), SetError> {
+    let bytes = fs::read(path).map_err(|why| explain_read_error(path, &why))?;
     if bytes.starts_with(b"age-encryption.org/") {
         return Err(format!(
             "{} is encrypted in the binary format of age: encrypt it with `age --armor`",
@@ -134,7 +138,7 @@ pub fn content(path: &Path) -> Result<(Redacted, bool), SetError> {
     let stored = decode(&bytes)
         .map_err(|why| format!("{} is not {} in line {}", path.display(), why.encoding, why.line))?;
     match vault::decrypt_if_encrypted(path, &stored) {
-        Some(Ok(plain)) => Ok((unwrapped(plain), true)),
+        Some(Ok(plain)) => Ok((unwrap_sops_data(plain), true)),
         Some(Err(why)) => {
             let message =
                 format!("{} could not be decrypted: {why}. {}", path.display(), why.hints.join(" "));
@@ -145,8 +149,8 @@ pub fn content(path: &Path) -> Result<(Redacted, bool), SetError> {
 }
 
 /// sops encrypts a file whose extension it does not know as one string, under the key `data`.
-fn unwrapped(plain: Redacted) -> Redacted {
-    let documents = read::objects(plain.expose()).unwrap_or_default();
+fn unwrap_sops_data(plain: Redacted) -> Redacted {
+    let documents = read::parse_objects(plain.expose()).unwrap_or_default();
     match documents.as_slice() {
         [Value::Object(only)] if only.len() == 1 => {
             only.get("data").and_then(Value::as_str).map_or(plain, |text| Redacted::new(text.to_owned()))
@@ -156,7 +160,7 @@ fn unwrapped(plain: Redacted) -> Redacted {
 }
 
 /// The error message for a file that is not YAML. The parser's reason may quote it, so that of an encrypted file is left out.
-pub fn unparsed(path: &Path, why: &impl Display, was_encrypted: bool) -> String {
+pub fn explain_parse_error(path: &Path, why: &impl Display, was_encrypted: bool) -> String {
     match was_encrypted {
         true => format!("{} is not YAML once it is decrypted", path.display()),
         false => format!("{} is not YAML: {why}", path.display()),
@@ -164,7 +168,7 @@ pub fn unparsed(path: &Path, why: &impl Display, was_encrypted: bool) -> String 
 }
 
 /// Checks that something is what the configuration pins.
-pub fn has_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), String> {
+pub fn verify_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), String> {
     let is = digest::sha256(content);
     if is == wanted {
         return Ok(());
@@ -175,9 +179,9 @@ pub fn has_digest(name: &str, content: &[u8], wanted: &str) -> Result<(), String
 }
 
 /// The objects in the files of a directory, as in kubectl: by name, without subdirectories.
-fn directory(path: &Path) -> Result<Vec<Made>, SetError> {
+fn read_directory(path: &Path) -> Result<Vec<Made>, SetError> {
     let list = || fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<PathBuf>>>();
-    let mut files = list().map_err(|why| unread(path, &why))?;
+    let mut files = list().map_err(|why| explain_read_error(path, &why))?;
     let is_manifest = |file: &PathBuf| {
         let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
         let has_objects =
@@ -191,7 +195,7 @@ fn directory(path: &Path) -> Result<Vec<Made>, SetError> {
     }
     let mut all = Vec::new();
     for path in files {
-        let objects = file(&path)?;
+        let objects = read_manifest(&path)?;
         // Its objects would be deleted. A file that only has comments is empty on purpose.
         if objects.is_empty()
             && fs::read(&path).is_ok_and(|bytes| bytes.iter().all(|b| b.is_ascii_whitespace() || *b == 0))
@@ -208,31 +212,31 @@ fn directory(path: &Path) -> Result<Vec<Made>, SetError> {
 }
 
 /// The error message for a file that could not be read.
-pub fn unread(path: &Path, why: &io::Error) -> String {
+pub fn explain_read_error(path: &Path, why: &io::Error) -> String {
     format!("{} could not be read: {why}", path.display())
 }
 
 /// Parses the objects in a string.
-fn text(name: &str, content: &str) -> Result<Vec<Value>, String> {
-    read::objects(content).map_err(|why| format!("{name} is not YAML: {why}"))
+fn parse_text(name: &str, content: &str) -> Result<Vec<Value>, String> {
+    read::parse_objects(content).map_err(|why| format!("{name} is not YAML: {why}"))
 }
 
-fn fetched(url: &str) -> Result<String, SetError> {
+fn fetch_url(url: &str) -> Result<String, SetError> {
     let argv =
         ["curl", "--fail", "--silent", "--show-error", "--location", "--proto", "=http,https", "--", url];
-    download(&Command::here(argv, FETCH))
+    run_download(&Command::here(argv, FETCH))
 }
 
 /// Runs a program that downloads something, and returns its output.
-pub fn download(command: &Command) -> Result<String, SetError> {
-    printed(command).map_err(|error| match error.cause {
+pub fn run_download(command: &Command) -> Result<String, SetError> {
+    run_for_stdout(command).map_err(|error| match error.cause {
         SetErrorCause::Invalid => SetError { cause: SetErrorCause::Download, ..error },
         SetErrorCause::Download | SetErrorCause::NoProgram | SetErrorCause::Encrypted => error,
     })
 }
 
 /// Runs a program that must succeed, and returns its output.
-pub fn printed(command: &Command) -> Result<String, SetError> {
+pub fn run_for_stdout(command: &Command) -> Result<String, SetError> {
     let program = &command.argv[0];
     let ran =
         real_time::block_on(real_time::open_local_exec().run(command)).map_err(|error| error.to_string())?;
@@ -243,14 +247,14 @@ pub fn printed(command: &Command) -> Result<String, SetError> {
             cause: SetErrorCause::NoProgram,
             message: format!(
                 "{program} is needed for these objects and not installed: `nix --extra-experimental-features 'nix-command flakes' profile install nixpkgs#{}`",
-                package(program)
+                find_package_name(program)
             ),
         }),
         Err(error) => Err(format!("{program}: {error}").into()),
     }
 }
 
-fn package(program: &str) -> &str {
+fn find_package_name(program: &str) -> &str {
     if program == "helm" { "kubernetes-helm" } else { program }
 }
 
@@ -266,27 +270,34 @@ mod tests {
         write("a.json", r#"{ "kind": "A" }"#);
         write("README.md", "no object");
         fs::create_dir(place.path().join("c.yaml")).unwrap();
-        let kinds: Vec<Value> =
-            directory(place.path()).unwrap().into_iter().map(|made| made.object["kind"].clone()).collect();
+        let kinds: Vec<Value> = read_directory(place.path())
+            .unwrap()
+            .into_iter()
+            .map(|made| made.object["kind"].clone())
+            .collect();
         assert_eq!(kinds, ["A", "B"]);
         write("d.YAML", "kind: D");
-        assert_eq!(directory(place.path()).unwrap().len(), 3);
+        assert_eq!(read_directory(place.path()).unwrap().len(), 3);
         write("e.yaml", "# nothing yet\n");
-        assert_eq!(directory(place.path()).unwrap().len(), 3);
+        assert_eq!(read_directory(place.path()).unwrap().len(), 3);
         for empty in ["", "\0\0\0"] {
             write("e.yaml", empty);
-            assert!(directory(place.path()).unwrap_err().message.contains("e.yaml"), "{empty:?}");
+            assert!(read_directory(place.path()).unwrap_err().message.contains("e.yaml"), "{empty:?}");
         }
         fs::remove_file(place.path().join("e.yaml")).unwrap();
         std::os::unix::fs::symlink("nowhere", place.path().join("f.yaml")).unwrap();
-        assert!(directory(place.path()).unwrap_err().message.contains("f.yaml could not be read"));
+        assert!(read_directory(place.path()).unwrap_err().message.contains("f.yaml could not be read"));
         fs::remove_file(place.path().join("f.yaml")).unwrap();
         write("g.yaml.age", "-----BEGIN AGE ENCRYPTED FILE-----");
-        assert!(directory(place.path()).unwrap_err().message.contains("g.yaml.age could not be decrypted"));
-        write("kustomization.yaml", "resources: []");
-        assert!(directory(place.path()).unwrap_err().message.ends_with("use the key `kustomize` for it"));
         assert!(
-            file(&place.path().join("none.yaml"))
+            read_directory(place.path()).unwrap_err().message.contains("g.yaml.age could not be decrypted")
+        );
+        write("kustomization.yaml", "resources: []");
+        assert!(
+            read_directory(place.path()).unwrap_err().message.ends_with("use the key `kustomize` for it")
+        );
+        assert!(
+            read_manifest(&place.path().join("none.yaml"))
                 .unwrap_err()
                 .message
                 .contains("none.yaml could not be read")

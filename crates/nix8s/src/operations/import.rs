@@ -19,13 +19,13 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Reads the document as JSON.
-pub fn read(design: Design, path: &Path) -> Result<Source, CliError> {
+pub fn read_document(design: Design, path: &Path) -> Result<Source, CliError> {
     let name = path.display().to_string();
     let source = |bytes| Source { name: name.clone(), at: At::Document, bytes };
     if path == Path::new("-") {
         return Ok(Source {
             name: "<stdin>".to_owned(),
-            ..source(limited(&mut std::io::stdin().lock(), "stdin")?)
+            ..source(read_nonempty(&mut std::io::stdin().lock(), "stdin")?)
         });
     }
     let fail = |error: std::io::Error| {
@@ -33,29 +33,33 @@ pub fn read(design: Design, path: &Path) -> Result<Source, CliError> {
     };
     let full = path.canonicalize().map_err(fail)?;
     if full.is_dir() {
-        return directory(design, &full).map(source);
+        return evaluate_directory(design, &full).map(source);
     }
     if full.extension().is_some_and(|end| end == "nix") {
-        return evaluate(Earlier::File(&full.display().to_string())).map(source);
+        return evaluate_with_nix(Earlier::File(&full.display().to_string())).map(source);
     }
     let mut file = std::fs::File::open(&full).map_err(fail)?;
-    limited(&mut file, &name).map(source)
+    read_nonempty(&mut file, &name).map(source)
 }
 
 /// Reads the document in a directory. The name of its file depends on the tool.
-fn directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
+fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
     let file = |name: &str| dir.join(name).display().to_string();
     match design {
-        Design::ClusterConfig => evaluate(Earlier::Flake(&format!("{}#clusterConfig", dir.display()))),
-        Design::ClusterNix => evaluate(Earlier::File(&file("cluster.nix"))),
-        Design::Hive if dir.join("hive.nix").is_file() => evaluate(Earlier::File(&file("hive.nix"))),
-        Design::Hive if dir.join("nixConfigs").is_dir() => evaluate(Earlier::Directory(&file("nixConfigs"))),
-        Design::Hive => evaluate(Earlier::Directory(&dir.display().to_string())),
+        Design::ClusterConfig => {
+            evaluate_with_nix(Earlier::Flake(&format!("{}#clusterConfig", dir.display())))
+        }
+        Design::ClusterNix => evaluate_with_nix(Earlier::File(&file("cluster.nix"))),
+        Design::Hive if dir.join("hive.nix").is_file() => evaluate_with_nix(Earlier::File(&file("hive.nix"))),
+        Design::Hive if dir.join("nixConfigs").is_dir() => {
+            evaluate_with_nix(Earlier::Directory(&file("nixConfigs")))
+        }
+        Design::Hive => evaluate_with_nix(Earlier::Directory(&dir.display().to_string())),
     }
 }
 
 /// Evaluates a document with Nix. Paths below the current directory are written relative to it, as users do.
-fn evaluate(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
+fn evaluate_with_nix(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
     let command = nix::read_earlier(what);
     let evaluated = real_time::block_on(evaluate::evaluate(&command, &real_time::open_local_exec()))?;
     let text = evaluated.map_err(|error| {
@@ -83,7 +87,7 @@ fn evaluate(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
 }
 
 /// Reads to the end, or to the size limit of a source.
-fn limited(from: &mut dyn Read, name: &str) -> Result<Vec<u8>, CliError> {
+fn read_nonempty(from: &mut dyn Read, name: &str) -> Result<Vec<u8>, CliError> {
     let bytes = source::read_limited(from, name).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "could not read the configuration to import").because(error)
     })?;

@@ -38,7 +38,7 @@ pub enum WriteError {
 }
 
 /// Writes the image from the beginning of the disk on.
-pub fn write(image: &Path, disk: &Path) -> Result<(), WriteError> {
+pub fn write_and_verify(image: &Path, disk: &Path) -> Result<(), WriteError> {
     let mut from = File::open(image).map_err(WriteError::Image)?;
     // With this flag, Linux refuses a disk that is mounted or part of another device (open(2)).
     let flags = rustix::fs::OFlags::EXCL.bits().cast_signed();
@@ -76,7 +76,7 @@ mod tests {
         let bytes: Vec<u8> = (0..PART + 1000).map(|at| (at % 251) as u8).collect();
         std::fs::write(&image, &bytes).unwrap();
         std::fs::write(&disk, vec![7; 2 * PART]).unwrap();
-        write(&image, &disk).unwrap();
+        write_and_verify(&image, &disk).unwrap();
         let there = std::fs::read(&disk).unwrap();
         assert_eq!(there[..bytes.len()], bytes);
         assert!(there[bytes.len()..].iter().all(|byte| *byte == 7), "what comes after it stays");
@@ -87,9 +87,12 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let image = directory.path().join("image");
         std::fs::write(&image, [1; 1000]).unwrap();
-        let full = write(&image, Path::new("/dev/full")).unwrap_err();
+        let full = write_and_verify(&image, Path::new("/dev/full")).unwrap_err();
         assert_eq!(full.to_string(), "it stopped after 0 MB");
-        assert!(matches!(write(&image, &directory.path().join("gone")), Err(WriteError::Open(_))));
-        assert!(matches!(write(&directory.path().join("gone"), &image), Err(WriteError::Image(_))));
+        assert!(matches!(write_and_verify(&image, &directory.path().join("gone")), Err(WriteError::Open(_))));
+        assert!(matches!(
+            write_and_verify(&directory.path().join("gone"), &image),
+            Err(WriteError::Image(_))
+        ));
     }
 }

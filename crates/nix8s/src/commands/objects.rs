@@ -1,0 +1,66 @@
+//! `nix8s objects`: prints the Kubernetes objects of the configuration.
+
+use clap_complete::engine::ArgValueCandidates;
+use nix8s_core::tool::objects::Printed;
+use nix8s_core::tool::objects::PrintedSet;
+
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::project;
+use crate::error::CliError;
+use crate::error::Exit;
+use crate::operations::objects::hide_secrets;
+use crate::operations::objects::render_sets;
+use crate::output::Format;
+use crate::report::json as document;
+use crate::report::yaml;
+
+const EXAMPLES: &str = "\
+Examples:
+  nix8s objects                      all objects, Secrets hidden
+  nix8s objects -o json --reveal     all of it, for programs";
+
+/// Print the Kubernetes objects of the configuration
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct ObjectsArgs {
+    /// The cluster; may be left out when there is only one
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
+    cluster: Option<String>,
+    /// Print the data of Secrets and of encrypted files, too
+    #[arg(long)]
+    reveal: bool,
+}
+
+/// Prints every object. If one set fails, the others are still printed.
+pub fn run(cx: &Cx<'_>, args: &ObjectsArgs) -> Result<Exit, CliError> {
+    let ObjectsArgs { cluster, reveal } = args;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
+    let mut sets = render_sets(cx, &cluster)?;
+    if !reveal {
+        hide_secrets(&mut sets);
+    }
+    let failed = sets.iter().any(|set| set.error.is_some());
+    match cx.out.format {
+        // Planning reads this too, and reports the error of a set.
+        Format::Json => cx.out.json_line(&Printed { version: document::VERSION, sets }),
+        Format::Text => {
+            for set in &sets {
+                print(cx, set);
+            }
+            if failed {
+                return Ok(Exit::Failed);
+            }
+        }
+    }
+    Ok(Exit::Done)
+}
+
+fn print(cx: &Cx<'_>, set: &PrintedSet) {
+    if let Some(error) = &set.error {
+        cx.out.say(&format!("{} {}: {error}", cx.out.paint_err.red("error:"), set.name));
+    }
+    for object in &set.objects {
+        cx.out.data(&format!("---\n# {}\n{}", set.name, yaml::render(object)));
+    }
+}

@@ -1,0 +1,61 @@
+//! `nix8s support`: collects diagnostics of a cluster in one encrypted file.
+
+use std::path::PathBuf;
+
+use clap_complete::engine::ArgValueCandidates;
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::project;
+use crate::error::CliError;
+use crate::error::Exit;
+use crate::operations::support::Bundle;
+use crate::operations::support::write_bundle;
+use crate::output::Format;
+
+const EXAMPLES: &str = "\
+Examples:
+  nix8s support prod                      for everyone who can read the secrets
+  nix8s support prod --recipient age1…    for one other person
+  age -d -i KEYS FILE | tar -tz           list its content
+  age -d -i KEYS FILE | tar -xz           unpack it
+
+It queries the machines and changes nothing. Known secrets, and strings that look like secrets, are removed; the file is also encrypted.";
+
+/// Collect diagnostics of a cluster in one encrypted file, without secrets
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct SupportArgs {
+    /// The cluster; may be left out when there is only one
+    #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
+    cluster: Option<String>,
+    /// The file, which must not exist yet [default: nix8s-support-CLUSTER-TIME.tar.gz.age, here]
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// Who can read it, as `age1…`; may be repeated [default: those who can read the secrets]
+    #[arg(long, value_name = "RECIPIENT")]
+    recipient: Vec<String>,
+}
+
+/// Creates a bundle.
+pub fn run(cx: &Cx<'_>, args: &SupportArgs) -> Result<Exit, CliError> {
+    let SupportArgs { cluster, out, recipient } = args;
+    let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
+    let Bundle { path, recipients, pieces } = write_bundle(cx, &cluster, out.clone(), recipient)?;
+    match cx.out.format {
+        Format::Text => cx.out.data(&format!("{}\n", path.display())),
+        Format::Json => {
+            let files: Vec<_> =
+                pieces.iter().map(|piece| json!({ "path": piece.path, "bytes": piece.text.len() })).collect();
+            cx.out.json(&json!({
+                "version": 1,
+                "cluster": cluster.name,
+                "path": path,
+                "recipients": recipients,
+                "files": files,
+            }));
+        }
+    }
+    Ok(Exit::Done)
+}

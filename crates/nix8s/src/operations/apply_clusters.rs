@@ -1,0 +1,236 @@
+//! Applies one cluster or several: takes their locks, asks for approval, and converges one after the other.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::Fleet;
+use nix8s_engine::ending::Ending;
+use nix8s_engine::state::dir::StateDir;
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::context::approval;
+use crate::context::approval::ApprovalArgs;
+use crate::context::confirmation;
+use crate::context::confirmation::Approver;
+use crate::context::host_key;
+use crate::context::host_key::Accepted;
+use crate::context::project;
+use crate::context::state_dir;
+use crate::context::suggest;
+use crate::context::systems;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::operations::apply::choose_exit_code;
+use crate::operations::apply::converge_cluster;
+use crate::operations::plan;
+use crate::operations::plan::PlannedCluster;
+use crate::output::Format;
+use crate::report::failure;
+use crate::report::json as document;
+use crate::report::plan::View;
+use crate::report::plans::render;
+
+/// The clusters to apply, and the user's approval.
+#[derive(Debug, Default)]
+pub struct Request {
+    /// The clusters, in this order; empty for all clusters.
+    pub clusters: Vec<String>,
+    /// Whether policy approves steps instead of the user.
+    pub yes: bool,
+    /// Replaces `reconciler.timeout`.
+    pub timeout: Option<Duration>,
+    /// The only phase whose steps are started.
+    pub phase: Option<String>,
+    /// The SSH host keys that the user accepts.
+    pub accept_host_key: Vec<Accepted>,
+    /// The flags that approve changes.
+    pub approval: ApprovalArgs,
+}
+
+/// Applies the clusters. After a simulation, it names the checks that the simulation leaves out.
+pub fn apply_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit, CliError> {
+    let exit = select_and_apply(cx, args, fleet)?;
+    if cx.global.simulate && exit == Exit::Done {
+        project::mention_unchecked(cx);
+    }
+    Ok(exit)
+}
+
+/// Carries out the plans, one cluster after the other.
+fn select_and_apply(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit, CliError> {
+    let Request { clusters, yes, accept_host_key, approval, .. } = args;
+    // The names of machines are only unique in their own cluster.
+    let clusters = match clusters.as_slice() {
+        [] if approval.names_machines() || fleet.clusters.is_empty() => {
+            vec![project::select_cluster(fleet, None)?]
+        }
+        [] => project::select_clusters(fleet, None)?,
+        [one] => vec![project::select_cluster(fleet, Some(one))?],
+        several => select_named_clusters(fleet, several, approval)?,
+    };
+    let asked = confirmation::choose_approver(*yes);
+    if let [cluster] = clusters.as_slice() {
+        host_key::accept_host_keys(cx, fleet, cluster, accept_host_key)?;
+        return apply_one(cx, Job::new(cx, args, fleet, cluster, asked)?, asked);
+    }
+    for accepted in accept_host_key {
+        host_key::accept_host_keys(
+            cx,
+            fleet,
+            &*accepted.find_cluster(fleet)?,
+            std::slice::from_ref(accepted),
+        )?;
+    }
+    apply_several(cx, args, fleet, &clusters, asked)
+}
+
+/// The clusters of these names, each once.
+fn select_named_clusters(
+    fleet: &Fleet,
+    names: &[String],
+    approval: &ApprovalArgs,
+) -> Result<Vec<Arc<Cluster>>, CliError> {
+    if approval.names_machines() {
+        let message = "--node and --erase need exactly one cluster: name the one with these machines";
+        return Err(CliError::new(ErrorKind::Usage, message));
+    }
+    let mut chosen: Vec<Arc<Cluster>> = Vec::new();
+    for name in names {
+        let cluster = project::select_cluster(fleet, Some(name))?;
+        if chosen.iter().all(|other| other.name != cluster.name) {
+            chosen.push(cluster);
+        }
+    }
+    Ok(chosen)
+}
+
+/// A cluster with its lock, so that no other process works on it.
+struct Job {
+    cluster: Arc<Cluster>,
+    state: Arc<StateDir>,
+    approval: Approval,
+}
+
+impl Job {
+    fn new(
+        cx: &Cx<'_>,
+        args: &Request,
+        fleet: &Fleet,
+        cluster: &Arc<Cluster>,
+        asked: Approver,
+    ) -> Result<Self, CliError> {
+        let Request { timeout, phase, approval, .. } = args;
+        let mut cluster = Arc::clone(cluster);
+        if let Some(timeout) = timeout {
+            Arc::make_mut(&mut cluster).reconciler.timeout = *timeout;
+        }
+        let state = state_dir::open_to_plan(cx, &cluster.name, "apply")?;
+        let history = state_dir::read_history(&state)?;
+        systems::prepare_systems(cx, &cluster, &history)?;
+        let denied = match asked {
+            Approver::Policy => approval::list_denied_risks(fleet.policy, approval, &history),
+            Approver::Person | Approver::NoTerminal => BTreeSet::new(),
+        };
+        let mut approval = approval.build_approval(&cluster, &history, denied)?;
+        approval.phase = phase.as_deref().map(|name| find_phase(&cluster, name)).transpose()?;
+        Ok(Self { cluster, state, approval })
+    }
+}
+
+/// Applies one cluster. The plan is made once, and what was shown is what the user approves.
+fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
+    let Job { cluster, state, mut approval } = job;
+    let report = converge_cluster(cx, &cluster, &state, approval.clone(), asked, None)?;
+    // What policy does not allow unattended can be approved on a terminal.
+    if let (Ending::NeedsApproval { .. }, Approver::Person) = (&report.ending, asked)
+        && let PlannedCluster { changed, plan, forecast, over_limit: Some(count) } =
+            plan::plan_with_approval(cx, &cluster, &approval)?
+    {
+        let view = View { cluster: &cluster, changed: &changed, plan: &plan, forecast: &forecast };
+        cx.out.data(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
+        let risk = plan.steps.iter().chain(&forecast).map(|step| step.risk).max().unwrap_or(Risk::Interrupts);
+        confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
+        approval.max_affected = Some(count);
+        let report = converge_cluster(cx, &cluster, &state, approval, asked, Some(risk))?;
+        return choose_exit_code(&report, asked, &cluster);
+    }
+    choose_exit_code(&report, asked, &cluster)
+}
+
+/// The phase with the name that the user gave.
+fn find_phase(cluster: &Cluster, name: &str) -> Result<String, CliError> {
+    let known: Vec<String> = cluster.bootstrap.phases.iter().map(|phase| phase.name.clone()).collect();
+    match known.iter().any(|phase| phase == name) {
+        true => Ok(name.to_owned()),
+        false => Err(suggest::explain_unknown_name("phase", name, known)),
+    }
+}
+
+/// Carries out the plans. A cluster that fails does not block the others; the most severe result counts.
+fn apply_several(
+    cx: &Cx<'_>,
+    args: &Request,
+    fleet: &Fleet,
+    clusters: &[Arc<Cluster>],
+    asked: Approver,
+) -> Result<Exit, CliError> {
+    let mut gravest = Exit::Done;
+    let mut note = |outcome: Result<Exit, CliError>| {
+        let exit = outcome.unwrap_or_else(|error| {
+            failure::print_error(cx.out, &error);
+            error.kind.exit()
+        });
+        gravest = gravest.graver(exit);
+        exit
+    };
+    let mut jobs = Vec::new();
+    for cluster in clusters {
+        match Job::new(cx, args, fleet, cluster, asked) {
+            Ok(job) => jobs.push(job),
+            Err(error) => drop(note(Err(error))),
+        }
+    }
+    let covered = match asked {
+        // Each plan is shown before it is carried out, because there is no user to ask.
+        Approver::Policy => None,
+        Approver::Person | Approver::NoTerminal => confirm_all_plans(cx, &mut jobs, asked)?,
+    };
+    for Job { cluster, state, approval } in jobs {
+        let outcome = converge_cluster(cx, &cluster, &state, approval, asked, covered);
+        if note(outcome.and_then(|report| choose_exit_code(&report, asked, &cluster))) == Exit::Interrupted {
+            break;
+        }
+    }
+    Ok(gravest)
+}
+
+/// Shows all plans and asks once. The answer approves their highest risk, and the number of machines that they affect.
+fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<Option<Risk>, CliError> {
+    let plans = plan::plan_in_parallel(cx, jobs, |cx, job| {
+        plan::plan_with_approval(cx, &job.cluster, &job.approval)
+    })?;
+    let views: Vec<View<'_>> =
+        jobs.iter().zip(&plans).map(|(job, planned)| planned.view(&job.cluster)).collect();
+    match cx.out.format {
+        Format::Text => cx.out.data(&format!("{}\n", render(&views, cx.out.detail, cx.out.paint))),
+        Format::Json => {
+            for view in &views {
+                let plan = document::plan(*view);
+                cx.out.json_line(&json!({ "type": "plan", "version": document::VERSION, "plan": plan }));
+            }
+        }
+    }
+    let steps = || plans.iter().flat_map(|planned| planned.plan.steps.iter().chain(&planned.forecast));
+    let Some(risk) = steps().map(|step| step.risk).max() else { return Ok(None) };
+    confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
+    for (job, planned) in jobs.iter_mut().zip(&plans) {
+        job.approval.max_affected = planned.over_limit.or(job.approval.max_affected);
+    }
+    Ok(Some(risk))
+}

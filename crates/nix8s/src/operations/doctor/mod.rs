@@ -1,0 +1,36 @@
+//! Checks this computer and the machines of a cluster for problems.
+
+mod needs;
+mod this_computer;
+
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::doctor;
+use nix8s_core::history::History;
+use nix8s_core::model::Cluster;
+use nix8s_engine::doctor::ask;
+
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::report::findings::Examined;
+
+/// Collects facts about this computer and the machines of a cluster, and derives the findings.
+pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    let (history, unreadable) = match state_dir::read_history(&state) {
+        Ok(history) => (history, None),
+        Err(error) => (History::default(), Some(error.to_string())),
+    };
+    let here = this_computer::inspect_this_computer(cx, cluster, &state, unreadable)?;
+    let runtime = environment::build_runtime(cx.global)?;
+    let (world, mut facts) = runtime.block_on(async {
+        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
+        let facts = ask(&world, history, here).await;
+        Ok::<_, CliError>((world, facts))
+    })?;
+    facts.needs = needs::evaluate_hardware_needs(cx, &runtime, world, &facts);
+    Ok(Examined { cluster: Arc::clone(cluster), findings: doctor::examine(cluster, &facts), facts })
+}

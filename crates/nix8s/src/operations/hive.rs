@@ -1,0 +1,89 @@
+//! Chooses the machines that colmena deploys, and lets colmena log in to them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use nix8s_core::digest;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::Machine;
+use nix8s_core::model::Provisioner;
+use nix8s_core::secret::delivery::File;
+use nix8s_core::tool::KNOWN_HOSTS;
+use nix8s_core::tool::SHORT;
+use nix8s_core::tool::colmena;
+use nix8s_engine::port::Exec;
+use nix8s_engine::port::ExecError;
+use nix8s_engine::real::Machines;
+use nix8s_engine::real::private;
+use nix8s_engine::real::private::Private;
+
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::access;
+use crate::context::sources;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// The machines that colmena may connect to: those that `--on` names, or all if it has patterns or tags.
+pub fn select_deployed_machines<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'c Machine> {
+    let all = || cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip);
+    let named = |name: &&str| all().find(|machine| machine.name.as_str() == *name);
+    let selected = colmena::selected(args).and_then(|names| names.iter().map(named).collect());
+    selected.unwrap_or_else(|| all().collect())
+}
+
+/// The name of the configuration of OpenSSH in [`write_login_files`].
+pub const CONFIG: &str = "ssh_config";
+
+/// Writes what colmena needs to log in with the deploy key and the accepted host keys. It would accept any key that it does not know.
+pub fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
+    let cannot = |error| {
+        CliError::new(ErrorKind::File, "could not write the settings of SSH for colmena").because(error)
+    };
+    let try_login = async |machine: &Machine| {
+        let outcome = machines.run(&access::build_user_command(machine, &["true".to_owned()], SHORT)).await;
+        (outcome.err(), machines.agent_for(&machine.name).await)
+    };
+    let tried = real_time::block_on(join_all(all.iter().map(|machine| try_login(machine))))?;
+    // Machines behind one address have one entry in the configuration, so they share a file.
+    let directory =
+        |machine: &Machine| digest::sha256(machine.ssh.host.as_deref().unwrap_or_default().as_bytes());
+    let mut keys = BTreeMap::<String, String>::new();
+    for (machine, (error, _)) in all.iter().zip(&tried) {
+        if let Some(error @ (ExecError::UnknownKey { .. } | ExecError::WrongKey { .. })) = error {
+            let message = format!("could not reach {}: {}", machine.name, error.describe_with_advice());
+            return Err(CliError::new(ErrorKind::HostKey, message));
+        }
+        let accepted = machines.host_keys(&machine.ssh).map_err(cannot)?;
+        keys.entry(format!("{}/{KNOWN_HOSTS}", directory(machine)))
+            .or_default()
+            .push_str(&format!("{accepted}\n"));
+    }
+    let keys = keys.into_iter().map(|(path, keys)| (path, File::private(keys))).collect();
+    let files = Private::holding(&keys).map_err(cannot)?;
+    let logins = all.iter().zip(tried).map(|(machine, (_, agent))| colmena::Login {
+        ssh: &machine.ssh,
+        files: files.root().join(directory(machine)).display().to_string(),
+        agent,
+    });
+    let project = sources::find_project_directory(cx).map_err(cannot)?.display().to_string();
+    let config = File::private(colmena::ssh_config(&logins.collect::<Vec<_>>(), &project));
+    private::write(&files.path().join(CONFIG), &config).map_err(cannot)?;
+    Ok(files)
+}
+
+/// Whether only nix8s knows where a machine is: it got its address when it was created, or is behind a port of this computer.
+pub fn is_hidden(machine: &Machine) -> bool {
+    machine.ssh.host.is_none() || machine.provisioner == Provisioner::Lima
+}
+
+/// The machines that are not left alone.
+pub fn list_managed_machines(cluster: &Arc<Cluster>) -> Result<Vec<String>, CliError> {
+    let machines = cluster.machines.values().filter(|machine| !machine.skip);
+    let names: Vec<String> = machines.map(|machine| machine.name.to_string()).collect();
+    match names.is_empty() {
+        true => Err(CliError::new(ErrorKind::Usage, format!("{} has no machines to deploy", cluster.name))),
+        false => Ok(names),
+    }
+}

@@ -1,0 +1,78 @@
+//! Renders the Kubernetes objects of a cluster: manifests, kustomizations and charts.
+
+mod chart;
+mod read;
+pub mod source;
+
+use nix8s_core::model::Cluster;
+use nix8s_core::objects::ObjectId;
+use nix8s_core::redacted::MARK;
+use nix8s_core::tool::objects::PrintedSet;
+use serde_json::Value;
+
+use crate::context::Cx;
+use crate::context::sources;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operations::objects::source::Places;
+
+/// Renders every set of objects. A set that fails has an error instead of objects.
+pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<PrintedSet>, CliError> {
+    let unfound = |error| {
+        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+    };
+    let project = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unfound)?;
+    // Next to the clusters' state directories: no cluster can have this name.
+    let charts = state_dir::find_state_base(cx.global)?.join("charts.d");
+    Ok(render_each_set(cluster, &Places { project, charts }))
+}
+
+/// Hides the data of Secrets, and all objects from encrypted files.
+pub fn hide_secrets(sets: &mut [PrintedSet]) {
+    for set in sets {
+        set.objects.iter_mut().for_each(hide_secret_data);
+        set.encrypted.iter().for_each(|index| hide_all_but_identity(&mut set.objects[*index]));
+    }
+}
+
+fn render_each_set(cluster: &Cluster, places: &Places) -> Vec<PrintedSet> {
+    let mut sets = Vec::new();
+    for set in &cluster.objects {
+        let (all, error) = match source::render_set(set, cluster, places) {
+            Ok(all) => (all, None),
+            Err(why) => (Vec::new(), Some(why.message)),
+        };
+        let generated = all.iter().map(|made| made.generated.clone()).enumerate();
+        sets.push(PrintedSet {
+            name: set.name.clone(),
+            generated: generated.filter(|(_, paths)| !paths.is_empty()).collect(),
+            encrypted: (0..all.len()).filter(|index| all[*index].was_encrypted).collect(),
+            objects: all.into_iter().map(|made| made.object).collect(),
+            error,
+        });
+    }
+    sets
+}
+
+/// Hides all but the identity of an object.
+fn hide_all_but_identity(object: &mut Value) {
+    let mut keep_only = |at: &str, keys: &[&str]| {
+        let map = object.pointer_mut(at).and_then(Value::as_object_mut).into_iter().flatten();
+        map.filter(|(key, _)| !keys.contains(&key.as_str())).for_each(|(_, value)| *value = MARK.into());
+    };
+    keep_only("", &["apiVersion", "kind", "metadata"]);
+    keep_only("/metadata", &["name", "namespace"]);
+}
+
+/// Hides the data of a Secret.
+fn hide_secret_data(object: &mut Value) {
+    let is_secret = ObjectId::of(object).is_ok_and(|id| id.kind.is("", "Secret"));
+    if !is_secret {
+        return;
+    }
+    for key in ["data", "stringData"] {
+        let values = object.get_mut(key).and_then(Value::as_object_mut).into_iter().flatten();
+        values.for_each(|(_, value)| *value = MARK.into());
+    }
+}

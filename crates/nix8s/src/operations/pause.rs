@@ -1,0 +1,116 @@
+//! Pauses a machine by draining its node, and ends the pause.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::event::Failure;
+use nix8s_core::model::MachineName;
+use nix8s_core::observed::ApiSeen;
+use nix8s_engine::execute;
+use nix8s_engine::execute::NotPaused;
+use nix8s_engine::port::KubeError;
+use nix8s_engine::state::overview;
+use nix8s_engine::world::REQUEST;
+use nix8s_engine::world::World;
+
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::project::ConfiguredMachine;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+
+/// Cordons and drains a machine. Returns a note about its pods, and the nodes of the cluster afterwards.
+pub fn drain_machine(
+    cx: &Cx<'_>,
+    found: &ConfiguredMachine,
+    timeout: Duration,
+) -> Result<(Option<String>, Option<ApiSeen>), CliError> {
+    let name = &found.machine.name;
+    run_in_world(cx, found, async |world| {
+        let held = |why: &str| cx.out.say(&format!("{name}: {why}"));
+        let note = execute::pause(world, name, timeout, held)
+            .await
+            .map_err(|failure| explain_failed_drain(name, failure))?;
+        Ok((note, world.kube(REQUEST, world.ports.kube.inspect()).await.ok()))
+    })
+}
+
+/// Lets a paused machine accept pods again.
+pub fn uncordon_machine(cx: &Cx<'_>, found: &ConfiguredMachine) -> Result<(), CliError> {
+    let name = &found.machine.name;
+    run_in_world(cx, found, async |world| {
+        let done = world.kube(REQUEST, world.ports.kube.set_paused(name, false)).await;
+        done.map_err(|error| explain_api_error(name, "could not be uncordoned", &error))
+    })
+}
+
+/// Updates `status`. If another process holds the lock, it observes the machines soon anyway.
+pub fn record_paused(cx: &Cx<'_>, found: &ConfiguredMachine, is_paused: bool) -> Result<(), CliError> {
+    let Some(state) = state_dir::try_to_plan(cx, &found.cluster.name, "node")? else { return Ok(()) };
+    overview::set_paused(&*state, &found.machine.name, is_paused)
+        .map_err(|error| state_dir::explain_io_error(&state, error))
+}
+
+/// Works on a cluster without taking its lock: only a Node object changes, as with kubectl.
+fn run_in_world<T>(
+    cx: &Cx<'_>,
+    found: &ConfiguredMachine,
+    work: impl AsyncFnOnce(&World) -> Result<T, CliError>,
+) -> Result<T, CliError> {
+    let cluster = &found.cluster;
+    if !cx.global.simulate {
+        let state = state_dir::open_to_read(cx, &cluster.name)?;
+        return environment::build_runtime(cx.global)?.block_on(async {
+            work(&environment::open_read_only(cx, cluster, &state, Approval::default())?).await
+        });
+    }
+    let state = state_dir::open_to_plan(cx, &cluster.name, "node")?;
+    environment::build_runtime(cx.global)?.block_on(async {
+        let environment =
+            environment::open_for_changes(cx, cluster, &Arc::clone(&state), Approval::default())?;
+        let result = work(&environment.world).await;
+        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
+        result
+    })
+}
+
+/// The error of an incomplete drain, which says whether the machine is cordoned.
+fn explain_failed_drain(name: &MachineName, failure: NotPaused) -> CliError {
+    let (Failure { message, hint, .. }, state) = match failure {
+        NotPaused::Cordon(failure) => {
+            (failure, format!("No pod was evicted. `nix8s node drain {name}` tries again."))
+        }
+        NotPaused::Drain(failure) => (
+            failure,
+            format!(
+                "It accepts no new pods. `nix8s node drain {name}` continues, with --timeout for more time; \
+                 `nix8s node undrain {name}` cancels."
+            ),
+        ),
+    };
+    let error = CliError::new(ErrorKind::MachineFailed, format!("{name} could not be drained: {message}"));
+    let error = hint.into_iter().fold(error, |error, hint| error.hint(format!("{hint}.")));
+    error.hint(state)
+}
+
+fn explain_api_error(name: &MachineName, what: &str, error: &KubeError) -> CliError {
+    CliError::new(ErrorKind::MachineFailed, format!("{name} {what}: {error}"))
+}
+
+/// What is unavailable while a control plane is off, if that includes the API.
+pub fn predict_api_outage(api: &ApiSeen, name: &MachineName) -> Option<String> {
+    if !api.nodes.get(name)?.control_plane {
+        return None;
+    }
+    let all = api.nodes.values().filter(|node| node.control_plane).count();
+    let others = api.nodes.iter().filter(|(other, node)| *other != name && node.control_plane && node.ready);
+    let others = others.count();
+    (others * 2 <= all).then(|| {
+        format!(
+            "While {name} is switched off, the API is unavailable: {others} of {all} control planes are \
+                 not a majority of etcd."
+        )
+    })
+}

@@ -1,0 +1,165 @@
+//! Evaluates every system and renders every set of objects, without machines or state.
+
+use std::slice;
+
+use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::Fleet;
+use nix8s_core::model::MachineName;
+use nix8s_core::model::ObjectSet;
+use nix8s_core::objects::ObjectId;
+use nix8s_core::objects::find_unquoted_value;
+use nix8s_core::tool::nix;
+use nix8s_core::tool::nix::Evaluates;
+use nix8s_engine::port::Exec;
+use nix8s_engine::port::ExecError;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::computer::nix_failure;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::scratch_flake::ScratchFlake;
+use crate::context::systems;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::operations::objects::source;
+use crate::operations::objects::source::Places;
+use crate::operations::objects::source::SetError;
+use crate::operations::objects::source::SetErrorCause;
+use crate::output::Detail;
+use crate::output::Format;
+use crate::report::names::count;
+
+/// Machines share the start of an evaluator, and each of them stays in its memory with a fifth of a gigabyte.
+const MACHINES_PER_EVALUATOR: usize = 6;
+
+/// The result for one system or one set of objects.
+#[derive(Debug, Serialize)]
+pub struct ValidationCheck {
+    pub cluster: ClusterName,
+    /// `system` or `objects`.
+    pub kind: &'static str,
+    /// The machine, or the set: `helm.web`.
+    pub name: String,
+    pub result: CheckResult,
+    pub message: Option<String>,
+    #[serde(skip)]
+    pub exit: Exit,
+}
+
+/// Whether a check has passed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CheckResult {
+    Passed,
+    Failed,
+    Skipped,
+}
+
+/// Evaluates the systems and renders the objects of all clusters.
+pub fn check_fleet(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<ValidationCheck>, CliError> {
+    nix_failure::ensure_nix_can_evaluate()?;
+    let charts = tempfile::tempdir()
+        .map_err(|error| systems::explain_file_error("could not create a temporary directory", error))?;
+    let places =
+        Places { project: systems::require_project_directory(cx)?, charts: charts.path().to_owned() };
+    let mut checks = Vec::new();
+    for cluster in fleet.clusters.values() {
+        checks.extend(evaluate_systems(cx, cluster)?);
+        checks.extend(render_objects(cluster, &places));
+    }
+    Ok(checks)
+}
+
+/// Evaluates the system of every machine. A failure that is not about one machine, such as a download, is an error.
+fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationCheck>, CliError> {
+    let machines = cluster.machines.values().filter(|machine| !machine.skip);
+    let names: Vec<MachineName> = machines.map(|machine| machine.name.clone()).collect();
+    if names.is_empty() {
+        return Ok(Vec::new());
+    }
+    if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
+        cx.out.say(&format!("Evaluating {} of {}.", count(names.len(), "system"), cluster.name));
+    }
+    let flake = ScratchFlake::create(cx, cluster)?;
+    let systems =
+        nix::evaluate(&flake.reference, cluster, &cluster.version).evaluates.expect("it is an evaluation");
+    let mut checks = Vec::new();
+    for group in names.chunks(MACHINES_PER_EVALUATOR) {
+        let group_error = find_error(&systems, group)?;
+        for name in group {
+            // Nix stops at the first error, and does not say which machine has it.
+            let message = match &group_error {
+                Some(_) if group.len() > 1 => find_error(&systems, slice::from_ref(name))?,
+                error => error.clone(),
+            };
+            let (result, exit) = if message.is_some() {
+                (CheckResult::Failed, Exit::Configuration)
+            } else {
+                (CheckResult::Passed, Exit::Done)
+            };
+            checks.push(ValidationCheck {
+                cluster: cluster.name.clone(),
+                kind: "system",
+                name: name.to_string(),
+                result,
+                message,
+                exit,
+            });
+        }
+    }
+    Ok(checks)
+}
+
+/// Returns the error of Nix if it refuses the system of one of these machines.
+fn find_error(systems: &Evaluates, machines: &[MachineName]) -> Result<Option<String>, CliError> {
+    let doing = "could not evaluate the systems";
+    let output = real_time::block_on(real_time::open_local_exec().run(&systems.check(machines)))?.map_err(
+        |error| match error {
+            ExecError::Missing { .. } => {
+                CliError::new(ErrorKind::NoProgram, doing).because(error).hint(nix::INSTALL_ADVICE)
+            }
+            _ => CliError::new(ErrorKind::ProgramFailed, doing).because(error),
+        },
+    )?;
+    if output.status == 0 {
+        return Ok(nix::evaluated(&output.stdout).err().map(|error| error.to_string()));
+    }
+    match nix_failure::diagnose_failure(&output.stderr) {
+        Some(error) => Err(error),
+        None => Ok(Some(nix::evaluation_error(&output.stderr).unwrap_or_else(|| nix::error(&output.stderr)))),
+    }
+}
+
+/// Renders every set, and checks its objects as far as that is possible without an API server.
+fn render_objects(cluster: &Cluster, places: &Places) -> Vec<ValidationCheck> {
+    let find_problem = |object: &Value| {
+        ObjectId::of(object).map_or_else(|why| Some(why.to_string()), |_| find_unquoted_value(object))
+    };
+    let check = |set: &ObjectSet| {
+        let error = match source::render_set(set, cluster, places) {
+            Ok(objects) => objects.iter().find_map(|made| find_problem(&made.object)).map(SetError::from),
+            Err(error) => Some(error),
+        };
+        let (result, exit) = match error.as_ref().map(|error| error.cause) {
+            None => (CheckResult::Passed, Exit::Done),
+            // CI usually has no key.
+            Some(SetErrorCause::Encrypted) => (CheckResult::Skipped, Exit::Done),
+            Some(SetErrorCause::Invalid) => (CheckResult::Failed, Exit::Configuration),
+            Some(SetErrorCause::Download) => (CheckResult::Failed, Exit::Failed),
+            Some(SetErrorCause::NoProgram) => (CheckResult::Failed, Exit::Program),
+        };
+        let message = error.map(|error| error.message);
+        ValidationCheck {
+            cluster: cluster.name.clone(),
+            kind: "objects",
+            name: set.name.clone(),
+            result,
+            message,
+            exit,
+        }
+    };
+    cluster.objects.iter().map(check).collect()
+}

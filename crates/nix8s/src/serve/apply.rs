@@ -1,0 +1,43 @@
+//! `apply --serve`: applies clusters while machines boot over the network.
+
+use std::net::SocketAddr;
+
+use nix8s_core::model::Fleet;
+
+use crate::context::Cx;
+use crate::context::project;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::operations::apply_clusters::Request;
+use crate::operations::apply_clusters::apply_clusters;
+use crate::serve::boot_server;
+
+/// Applies the clusters while a boot server runs, and again if the configuration has changed meanwhile.
+pub fn apply_while_serving(
+    cx: &Cx<'_>,
+    args: &Request,
+    fleet: &Fleet,
+    listen: Option<SocketAddr>,
+) -> Result<Exit, CliError> {
+    if cx.global.simulate {
+        let message = "--serve is for real machines: simulated ones boot without a server";
+        return Err(CliError::new(ErrorKind::Usage, message));
+    }
+    let approved = args.approval.list_machines_to_erase(fleet);
+    boot_server::run_with_boot_server(cx, fleet, approved, listen, || {
+        let mut fleet = fleet.clone();
+        loop {
+            let exit = apply_clusters(cx, args, &fleet)?;
+            let now = project::load_fleet(cx)?;
+            let is_same =
+                serde_json::to_value(&now.clusters).ok() == serde_json::to_value(&fleet.clusters).ok();
+            if exit != Exit::Done || is_same {
+                return Ok(exit);
+            }
+            // Machines that were approved meanwhile, for example.
+            cx.out.say("The configuration has changed: applying it again.");
+            fleet = now;
+        }
+    })
+}
