@@ -4,10 +4,11 @@ use std::net::IpAddr;
 
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// A request of a machine, and the answer.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct News {
     /// Its MAC address, if known.
     pub mac: Option<MacAddr>,
@@ -28,7 +29,7 @@ pub struct News {
 }
 
 /// Something that keeps machines from booting, or that no client should send.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, JsonSchema)]
 #[serde(into = "&str")]
 pub enum Problem {
     /// A packet or request could not be parsed.

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -25,7 +26,7 @@ const ENDING: &str = ".tar.gz.age";
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 
 /// The manifest of a backup: `backup.json`, the first file in the archive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Manifest {
     /// [`FORMAT`] of the nix8s that wrote it.
@@ -49,7 +50,7 @@ pub struct Manifest {
 }
 
 /// What the state directory records about the newest backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LastBackup {
     /// When it was made.
     pub at: Timestamp,
@@ -78,7 +79,7 @@ impl LastBackup {
 }
 
 /// A successful test restore of a backup.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BackupCheck {
     /// When it was checked.
     pub at: Timestamp,

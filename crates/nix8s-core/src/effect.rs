@@ -13,6 +13,7 @@ pub(crate) use about::StepKey;
 pub use cause::Cause;
 pub use cause::ResolvedBy;
 pub use kind::EffectKind;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -54,7 +55,7 @@ pub enum Lane {
 }
 
 /// One change. Names its subject and everything that it needs; takes no data from another step.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Effect {
     /// Generates the missing secrets.
@@ -344,6 +345,7 @@ pub enum Effect {
         /// The machine that the action concerns.
         machine: MachineName,
         /// The action.
+        #[schemars(with = "serde_json::Value")]
         action: ProcedureAction,
     },
     /// Runs one of the user's scripts once.
@@ -366,7 +368,7 @@ pub enum Effect {
 }
 
 /// Changes to the metadata of a Node; `None` removes a key.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MetadataPatch {
     /// Labels to set or remove.
     pub labels: BTreeMap<String, Option<String>>,
@@ -379,7 +381,7 @@ pub struct MetadataPatch {
 }
 
 /// Whether a retry can help.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum FailureClass {
     /// It may succeed next time: retried after a delay.

@@ -3,6 +3,7 @@
 mod equipment;
 mod needs;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -16,7 +17,7 @@ pub use needs::Modules;
 pub use needs::Needs;
 
 /// The identity of the hardware.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Hardware {
     /// DMI product UUID.
     pub uuid: String,
@@ -27,7 +28,7 @@ pub struct Hardware {
 }
 
 /// A disk, as the machine reports it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Disk {
     /// All of its paths: `/dev/sda`, `/dev/disk/by-id/…`.
     pub paths: Vec<String>,
@@ -48,7 +49,7 @@ impl Disk {
 }
 
 /// The content of a disk.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskContent {
     /// No partition table and no signature.

@@ -3,10 +3,11 @@
 use nix8s_core::approval::Risk;
 use nix8s_core::plan::Violation;
 use nix8s_core::plan::Wait;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// How a run ended.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Ending {
     /// Nothing is left to do; only waits that are information may remain.

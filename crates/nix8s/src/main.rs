@@ -8,6 +8,7 @@ mod context;
 mod error;
 mod explain;
 mod global;
+mod json;
 mod netboot;
 mod operations;
 mod operator;

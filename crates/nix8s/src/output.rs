@@ -15,6 +15,8 @@ use clap::builder::styling::Style;
 use indicatif::MultiProgress;
 use nix8s_core::syntax::json::is_control;
 use nix8s_core::syntax::json::printable;
+use serde::Serialize;
+use serde_json::Value;
 
 /// `-o`: the form of what is printed on stdout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -105,6 +107,18 @@ impl Paint {
     }
 }
 
+/// A type that `-o json` prints. Only the list in `json/mod.rs` implements this trait, and the published schema is
+/// generated from the same list.
+pub trait Document: Serialize {
+    /// Whether keys are printed in alphabetical order, instead of the order of the type's fields.
+    const HAS_SORTED_KEYS: bool;
+
+    /// Converts the document to a tree, whose keys are sorted.
+    fn to_value(&self) -> Value {
+        serde_json::to_value(self).expect("documents have text keys and cannot fail to serialise")
+    }
+}
+
 /// Standard output and standard error, with the user's settings for them.
 pub struct Output {
     /// The form of data.
@@ -166,16 +180,30 @@ impl Output {
     }
 
     /// Writes a document on one line, for JSON lines.
-    pub fn json_line(&self, document: &impl serde::Serialize) {
-        let text =
-            serde_json::to_string(document).expect("documents have text keys and cannot fail to serialise");
-        self.data(&format!("{}\n", printable(&text)));
+    pub fn json_line<D: Document>(&self, document: &D) {
+        self.write_json(if D::HAS_SORTED_KEYS {
+            serde_json::to_string(&document.to_value())
+        } else {
+            serde_json::to_string(document)
+        });
     }
 
     /// Writes a document for programs, formatted so that people can read it too.
-    pub fn json(&self, document: &impl serde::Serialize) {
-        let text = serde_json::to_string_pretty(document)
-            .expect("documents have text keys and cannot fail to serialise");
+    pub fn json<D: Document>(&self, document: &D) {
+        self.write_json(if D::HAS_SORTED_KEYS {
+            serde_json::to_string_pretty(&document.to_value())
+        } else {
+            serde_json::to_string_pretty(document)
+        });
+    }
+
+    /// Writes JSON whose format another project defines, such as Kubernetes objects or a Grafana dashboard.
+    pub fn external_json(&self, value: &Value) {
+        self.write_json(serde_json::to_string_pretty(value));
+    }
+
+    fn write_json(&self, text: serde_json::Result<String>) {
+        let text = text.expect("documents have text keys and cannot fail to serialise");
         self.data(&format!("{}\n", printable(&text)));
     }
 

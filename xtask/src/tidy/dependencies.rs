@@ -54,6 +54,7 @@ const ALLOWED: &[Allowed] = &[
             "kube",
             "kube-runtime",
             "rustix",
+            "schemars",
             "serde",
             "serde-saphyr",
             "serde_json",
@@ -66,7 +67,7 @@ const ALLOWED: &[Allowed] = &[
     Allowed {
         package: "nix8s-sim",
         managed: &["nix8s-core", "nix8s-engine"],
-        others: &["async-trait", "ipnet", "jiff", "rustix", "serde", "serde_json", "tokio"],
+        others: &["async-trait", "ipnet", "jiff", "rustix", "schemars", "serde", "serde_json", "tokio"],
         tests: &[],
     },
     // What every machine gets: no runtime, no Kubernetes client, no simulator.
@@ -107,6 +108,7 @@ const ALLOWED: &[Allowed] = &[
             "nix",
             "rustix",
             "rustls",
+            "schemars",
             "serde",
             "serde_json",
             "socket2",
@@ -143,6 +145,7 @@ const ALLOWED: &[Allowed] = &[
             "rustix",
             "rusty-s3",
             "sd-notify",
+            "schemars",
             "serde",
             "serde-saphyr",
             "serde_json",

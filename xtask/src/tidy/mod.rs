@@ -3,6 +3,7 @@
 mod changelog;
 mod dependencies;
 mod examples;
+mod json;
 pub mod links;
 mod lists;
 mod modules;
@@ -28,6 +29,7 @@ const CHECKS: &[Check] = &[
     Check { name: "changelog", run: changelog::check },
     Check { name: "dependencies", run: dependencies::check },
     Check { name: "examples", run: examples::check },
+    Check { name: "json", run: json::check },
     Check { name: "links", run: links::check },
     Check { name: "lists", run: lists::check },
     Check { name: "modules", run: modules::check },

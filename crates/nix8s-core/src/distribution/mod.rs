@@ -1,5 +1,6 @@
 //! Kubernetes distributions. Each has its own file, and a variant and a row in this one.
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -16,7 +17,7 @@ pub mod k3s;
 mod kubeadm;
 
 /// A Kubernetes distribution.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 #[expect(missing_docs, reason = "the row of each says what it is")]
 pub enum Distribution {

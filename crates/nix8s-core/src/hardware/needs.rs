@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -9,7 +10,7 @@ use super::Firmware;
 
 /// The needs of a system, as `nix/lib/needs.nix` reports them. The default value describes a system whose settings
 /// all have their defaults.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Needs {
     /// The processor, as `uname -m` names it.
@@ -47,7 +48,7 @@ impl Default for Needs {
 }
 
 /// The kernel modules of a system, spelled as in its NixOS options.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Modules {
     /// The modules in the initrd, without their dependencies.

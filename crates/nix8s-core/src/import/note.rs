@@ -1,9 +1,10 @@
 //! Notes of an import about keys that were not converted as written.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// A key of the imported document and what became of it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct Note {
     /// The key in the imported document, for example `provisioners.pxe.callback.port`.
     pub path: String,
@@ -16,7 +17,7 @@ pub struct Note {
 }
 
 /// Why a note was made.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Why {
     /// The key was not imported.

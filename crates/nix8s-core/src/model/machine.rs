@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -19,7 +20,7 @@ use super::Vm;
 pub const API_PORT: u16 = 6443;
 
 /// A resolved member.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Machine {
     /// Its hostname, node name and flake attribute.
     pub name: MachineName,
@@ -90,7 +91,7 @@ impl Machine {
 }
 
 /// The processor architecture of a machine.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Architecture {
     /// 64-bit Intel and AMD.
@@ -115,7 +116,7 @@ impl Architecture {
 }
 
 /// `provisioning.manual`: what a machine that is installed by hand must be like.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ByHand {
     /// The NixOS release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -135,7 +136,7 @@ impl ByHand {
 }
 
 /// How a new system is activated: the actions of `nixos-rebuild`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Action {
     /// Activates it now, and makes it the default for reboots.
@@ -164,7 +165,7 @@ impl Action {
 }
 
 /// `role`; the configuration also accepts `server` and `agent`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
     /// Runs the API server and etcd.
@@ -186,7 +187,7 @@ impl std::fmt::Display for Role {
 }
 
 /// `ssh`: how to connect to a machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Ssh {
     /// The address or host name; by default the member's `ip`. `None` if it is not known yet (`ip: auto`).
     pub host: Option<String>,
@@ -221,7 +222,7 @@ impl Ssh {
 }
 
 /// How the SSH user becomes root: `ssh.sudo`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Sudo {
     /// The user is root.
@@ -234,7 +235,7 @@ pub enum Sudo {
 }
 
 /// `kubernetes`: metadata that nix8s maintains on the Node object.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeMeta {
     /// Labels of the Node.
     pub labels: BTreeMap<String, String>,
@@ -245,7 +246,7 @@ pub struct NodeMeta {
 }
 
 /// Disks of a machine by purpose, as device paths.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Disks {
     /// The system disk.
     pub main: Option<String>,
@@ -280,7 +281,7 @@ impl Disks {
 
 /// Digests (16 hex digits) of the parts of a wanted system, so that changes can be classified by the parts
 /// that they touch.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Parts {
     /// Kernel, its parameters and modules.
     pub kernel: String,
@@ -297,7 +298,7 @@ pub struct Parts {
 }
 
 /// How much of a machine may be erased.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum EraseScope {
     /// System and etcd disks, if they hold nothing, an installation of nix8s, or the system that runs there.

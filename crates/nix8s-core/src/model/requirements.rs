@@ -1,5 +1,6 @@
 //! What the configuration alone says about the hardware that a machine must have.
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -8,7 +9,7 @@ use crate::hardware::Modules;
 use crate::hardware::Needs;
 
 /// What the configuration requires of a machine's hardware.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Requirements {
     /// The needs of the system if no NixOS module changes them. They apply if the flake reports none.
@@ -33,7 +34,7 @@ impl Requirements {
 }
 
 /// A network card that the configuration identifies by name.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NamedCard {
     /// The name of the card.
     pub name: String,
@@ -44,7 +45,7 @@ pub struct NamedCard {
 }
 
 /// A comparison of a system with the hardware, as `skipHardwareChecks` names it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum HardwareCheck {
     /// The system is built for the machine's processor.

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 use serde_json::Map;
@@ -11,7 +12,7 @@ use serde_json::Value;
 pub type VmSettings = Map<String, Value>;
 
 /// A machine whose address is learned: by Terraform or Lima, which create it, or from network boot.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Vm {
     /// What describes it: its own settings, over those that all share.
     pub settings: VmSettings,

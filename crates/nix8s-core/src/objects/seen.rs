@@ -1,12 +1,13 @@
 //! The state of an object set: what applying it would change, and which objects would be deleted.
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
 use super::ObjectId;
 
 /// What applying an object does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ObjectAction {
     /// The object does not exist yet.
@@ -20,7 +21,7 @@ pub enum ObjectAction {
 }
 
 /// What applying an object would change.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ObjectChange {
     /// The object that would change.
     pub object: ObjectId,
@@ -41,7 +42,7 @@ impl ObjectChange {
 }
 
 /// A field that changes, with its values as they are displayed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FieldChange {
     /// Its path, for example `spec.template.spec.containers[web].image`.
     pub path: String,

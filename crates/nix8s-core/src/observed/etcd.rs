@@ -1,5 +1,6 @@
 //! Members of etcd: which of them vote and are healthy, and whether they keep a majority.
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -22,7 +23,7 @@ pub struct EtcdMember {
 }
 
 /// The disk space that a member uses.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EtcdData {
     /// The size of its file, in bytes. It never shrinks by itself.
     pub size: u64,

@@ -181,6 +181,11 @@ fn service(settings: &Settings) -> Value {
     object("v1", "Service", NAME, Some(&settings.namespace), json!({ "spec": spec }))
 }
 
+/// Wraps objects in a Kubernetes `List`, which kubectl reads as one document.
+pub fn wrap_in_list(objects: &[Value]) -> Value {
+    json!({ "apiVersion": "v1", "kind": "List", "items": objects })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,6 +12,7 @@ mod whole;
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Plan;
@@ -35,7 +36,7 @@ use crate::observed::Observed;
 use crate::observed::Probe;
 
 /// A rule that a plan would break.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Violation {
     /// The rule that would be broken.
     pub rule: Rule,

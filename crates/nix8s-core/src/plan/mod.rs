@@ -11,6 +11,7 @@ mod sentence;
 pub mod wait;
 
 use jiff::Timestamp;
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde::Serializer;
 
@@ -43,7 +44,7 @@ pub struct Plan {
 }
 
 /// One effect on one subject.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Step {
     /// Unique within a plan, and the same in the next plan for the same work: `<kind>:<subject>`.
     pub id: StepId,
@@ -51,6 +52,7 @@ pub struct Step {
     pub effect: Effect,
     /// Why it is planned. JSON has it as a sentence, `reason`, and with its values, `purpose`.
     #[serde(flatten, serialize_with = "reason_and_purpose")]
+    #[schemars(with = "Justification<'_>")]
     pub purpose: Purpose,
     /// The reconciler that planned it.
     pub by: &'static str,
@@ -60,13 +62,16 @@ pub struct Step {
     pub after: Vec<StepId>,
 }
 
+#[derive(Serialize, JsonSchema)]
+struct Justification<'p> {
+    /// Why the step is planned, as a sentence.
+    reason: String,
+    #[schemars(with = "sentence::SentenceValues")]
+    purpose: &'p Purpose,
+}
+
 fn reason_and_purpose<S: Serializer>(purpose: &Purpose, serializer: S) -> Result<S::Ok, S::Error> {
-    #[derive(Serialize)]
-    struct Both<'p> {
-        reason: String,
-        purpose: &'p Purpose,
-    }
-    Both { reason: purpose.to_string(), purpose }.serialize(serializer)
+    Justification { reason: purpose.to_string(), purpose }.serialize(serializer)
 }
 
 /// An effect with its purpose, before it becomes a step.

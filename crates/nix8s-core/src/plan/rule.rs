@@ -1,7 +1,7 @@
 //! The rules that no plan may break: one list, with the place where each is enforced.
 
 /// A rule. The numbers are those in the documentation and in reports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Rule {
     /// 1. Nothing is drained, erased, removed or initialised while a fact that matters is unknown; only

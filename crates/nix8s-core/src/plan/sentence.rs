@@ -50,3 +50,10 @@ macro_rules! causes {
 
 pub(crate) use causes;
 pub(crate) use sentences;
+
+/// The values in a sentence. `kind` names the sentence, and determines the other fields.
+#[derive(schemars::JsonSchema)]
+#[expect(dead_code, reason = "the schema describes all sentences with this type")]
+pub(crate) struct SentenceValues {
+    kind: String,
+}

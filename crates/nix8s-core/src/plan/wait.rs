@@ -1,6 +1,7 @@
 //! What is blocked, why, and what it waits for. Everything that nix8s does not do is reported.
 
 use jiff::Timestamp;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -10,7 +11,7 @@ use crate::model::MachineName;
 use crate::procedure::ProcedureRecord;
 
 /// Something that is configured and cannot be done now.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Wait {
     /// The machine that it concerns; `None` for the cluster.
     pub machine: Option<MachineName>,
@@ -22,6 +23,7 @@ pub struct Wait {
     pub until: Option<Timestamp>,
     /// The reason for programs, with its names and numbers. A `Wait` that is read from disk has none.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<super::sentence::SentenceValues>")]
     pub reason: Option<Reason>,
 }
 

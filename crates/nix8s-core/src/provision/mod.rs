@@ -1,5 +1,6 @@
 //! Provisioners: how a machine gets its first system. Each has its own file, and a variant and a row in this one.
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -26,7 +27,7 @@ pub mod pxe;
 mod terraform;
 
 /// How a machine gets its first system.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the row of each says what it is")]
 pub enum Provisioner {

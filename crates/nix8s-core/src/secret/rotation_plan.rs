@@ -3,6 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
+use serde::Serialize;
+
 use super::delivery::has;
 use super::is_key;
 use crate::model::Cluster;
@@ -13,7 +16,7 @@ use crate::model::Role;
 use crate::secret::Secret;
 
 /// One consequence of new secrets.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Follow {
     /// The machines; one after another if something is interrupted.
     pub machines: Vec<MachineName>,

@@ -1,9 +1,10 @@
 //! Problems in the input, each with a code and a place. All of them are reported at once.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// A problem in the input.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Diagnostic {
     /// Whether it is an error or a warning.
     pub severity: Severity,
@@ -20,7 +21,7 @@ pub struct Diagnostic {
 }
 
 /// The severity of a problem.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// The configuration cannot work.
@@ -30,7 +31,7 @@ pub enum Severity {
 }
 
 /// A place in a file.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub struct Place {
     /// The file as the user named it; `<stdin>` for standard input.
     pub file: String,

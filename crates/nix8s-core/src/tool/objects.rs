@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 use serde_json::Value;
@@ -21,7 +22,8 @@ pub fn print(cluster: &ClusterName) -> Command {
 }
 
 /// The output of [`print`].
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ObjectsOutput")]
 pub struct Printed {
     /// The version of this format.
     pub version: u32,
@@ -30,7 +32,7 @@ pub struct Printed {
 }
 
 /// A set of objects.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
 pub struct PrintedSet {
     /// Its path in the configuration.
     pub name: String,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -39,7 +40,8 @@ pub fn host_key(machine: &Machine) -> Command {
 }
 
 /// What [`check`] prints.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SecretsCheckOutput")]
 pub struct Checked {
     /// The version of this format.
     pub version: u32,

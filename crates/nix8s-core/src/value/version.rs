@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Deserializer;
 use serde::Serialize;
@@ -11,7 +12,8 @@ use serde::Serializer;
 /// A Kubernetes version: `1.34` (a minor: any patch of it), `v1.34.1`, `v1.34.1+k3s1`.
 ///
 /// Ordered by minor, patch and build; equal only if all of them are equal.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, JsonSchema)]
+#[schemars(with = "String")]
 pub struct Version {
     /// Always 1: Kubernetes has no other major version.
     pub major: u32,

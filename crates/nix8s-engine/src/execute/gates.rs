@@ -18,6 +18,7 @@ use nix8s_core::observed;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
 use nix8s_core::tool::on_node;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::POLL;
@@ -31,7 +32,7 @@ use crate::world::REQUEST;
 use crate::world::World;
 
 /// The result of one health check, or of all of them together.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(tag = "says", content = "why", rename_all = "kebab-case")]
 pub enum Answer {
     /// It passed.
@@ -43,7 +44,7 @@ pub enum Answer {
 }
 
 /// One health check of a machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct HealthCheck {
     /// `installed`, a unit, an address, `Ready`, `etcd`, a command or a query.
     pub gate: String,

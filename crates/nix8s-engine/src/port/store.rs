@@ -5,7 +5,9 @@ use std::io;
 use nix8s_core::event::Event;
 
 /// A position in the event log: between two events.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema,
+)]
 pub struct StoreLocation {
     /// The number of bytes before it.
     pub offset: u64,

@@ -39,6 +39,7 @@ use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
 use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::procedure::ProcedureStage;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -56,7 +57,7 @@ use crate::port::StoreLocation;
 const SCHEMA: u32 = 1;
 
 /// The last observation of a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Overview {
     schema: u32,
     /// The position of the last event that is included.
@@ -96,7 +97,7 @@ pub struct Overview {
 }
 
 /// The results of a script on all machines that it applies to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ScriptOverview {
     /// Its name.
@@ -116,7 +117,7 @@ pub struct ScriptOverview {
 }
 
 /// The last observation of a machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MachineOverview {
     /// Its configured role; `None`: it has left the configuration.
     pub role: Option<Role>,
@@ -159,7 +160,7 @@ pub struct MachineOverview {
 }
 
 /// A running step that is blocked.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HeldOverview {
     /// The step.
     pub step: EffectKind,
@@ -170,7 +171,7 @@ pub struct HeldOverview {
 }
 
 /// The failures of one kind of step.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ErrorOverview {
     /// The step.
     pub step: EffectKind,

@@ -3,6 +3,7 @@
 use std::io;
 
 use jiff::Timestamp;
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -10,7 +11,7 @@ use crate::port::Store;
 use crate::state::layout;
 
 /// The status of a user's reconciler.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReconcilerStatus {
     /// The version of this format.
@@ -36,7 +37,7 @@ pub struct ReconcilerStatus {
 }
 
 /// The state of a user's reconciler.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum State {
     /// It waits for the reconcilers that it depends on.

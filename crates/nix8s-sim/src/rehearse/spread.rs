@@ -1,11 +1,12 @@
 //! The durations of many runs: a few figures, and a histogram with round bar widths.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::world::Ms;
 
 /// A distribution, in milliseconds of simulated time.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 #[expect(missing_docs, reason = "they are what they are called")]
 pub struct Durations {
     pub min_ms: Ms,
@@ -16,7 +17,7 @@ pub struct Durations {
 }
 
 /// A bar of a histogram.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Bucket {
     /// The lower bound.
     pub from_ms: Ms,

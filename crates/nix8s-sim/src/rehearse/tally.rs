@@ -10,6 +10,7 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Wait;
 use nix8s_core::plan::rule::Rule;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::Settings;
@@ -24,7 +25,7 @@ use crate::watch::Outages;
 use crate::world::Ms;
 
 /// The result of a rehearsal.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Rehearsal {
     /// The cluster that was rehearsed.
     pub cluster: ClusterName,
@@ -67,8 +68,9 @@ pub struct Rehearsal {
 }
 
 /// The kinds of starts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[schemars(rename = "RehearsalOrigin")]
 pub enum From {
     /// The world in the state directory.
     KeptWorld,
@@ -79,10 +81,13 @@ pub enum From {
 }
 
 /// A run that deserves attention.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Worst {
     /// The seed that reproduces it.
     pub seed: u64,
+    /// The command that repeats this run.
+    // The command line fills it in, because only it knows the flags.
+    pub replay: String,
     /// How it ended.
     pub ending: &'static str,
     /// How long it took.
@@ -98,7 +103,7 @@ pub struct Worst {
 }
 
 /// The time that steps of one kind took.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct StepRow {
     /// The kind of step.
     pub step: EffectKind,
@@ -109,7 +114,7 @@ pub struct StepRow {
 }
 
 /// Something that was blocked.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct WaitRow {
     /// The cause of the wait.
     pub cause: Cause,
@@ -126,7 +131,7 @@ pub struct WaitRow {
 }
 
 /// A kind of step that failed.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct FailureRow {
     /// The kind of step.
     pub step: EffectKind,
@@ -141,7 +146,7 @@ pub struct FailureRow {
 }
 
 /// A rule that blocked something.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct RuleRow {
     /// The number of the rule.
     pub number: u8,
@@ -158,7 +163,7 @@ pub struct RuleRow {
 }
 
 /// What was interrupted in all runs together.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Interrupted {
     /// Outages of the API server, after it had first answered.
     pub api: Away,
@@ -173,7 +178,7 @@ pub struct Interrupted {
 }
 
 /// The outages of something.
-#[derive(Debug, Clone, Copy, Default, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
 pub struct Away {
     /// The number of runs in which it happened.
     pub runs: usize,
@@ -184,7 +189,7 @@ pub struct Away {
 }
 
 /// A run that did not converge.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct NotConverged {
     /// The seed that reproduces it.
     pub seed: u64,
@@ -197,7 +202,7 @@ pub struct NotConverged {
 }
 
 /// A rule that was broken.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct BugRow {
     /// The seed that reproduces it.
     pub seed: u64,
@@ -241,6 +246,7 @@ pub fn tally(start: &Start, settings: Settings, runs: &[Run]) -> Rehearsal {
         applies_max: runs.iter().map(|run| run.applies).max().unwrap_or(0),
         worst: worst(runs).map(|run| Worst {
             seed: run.seed,
+            replay: String::new(),
             ending: ending(&run.end),
             took_ms: run.took,
             applies: run.applies,

@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use nix8s_core::authority::certificate::RENEWAL;
 use nix8s_core::event::What;
 use nix8s_core::model::Role;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -15,8 +14,12 @@ use crate::context::known_clusters;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::secrets::AuthorityExpiry;
+use crate::json::secrets::CertificateExpiry;
+use crate::json::secrets::CertsCheckOutput;
 use crate::operations::requests;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::names::natural;
 use crate::report::table;
 use crate::report::table::Cell;
@@ -89,10 +92,12 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     match cx.out.format {
         Format::Json => {
             let machines: Vec<_> =
-                all.iter().map(|(name, end, _)| json!({ "machine": name, "ends": end })).collect();
-            let authorities: Vec<_> =
-                authorities.iter().map(|(name, end, _)| json!({ "cluster": name, "ends": end })).collect();
-            cx.out.json(&json!({ "version": 1, "machines": machines, "authorities": authorities }));
+                all.iter().map(|(name, end, _)| CertificateExpiry { machine: name, ends: *end }).collect();
+            let authorities: Vec<_> = authorities
+                .iter()
+                .map(|(name, end, _)| AuthorityExpiry { cluster: name, ends: *end })
+                .collect();
+            cx.out.json(&CertsCheckOutput { version: VERSION, machines, authorities });
         }
         Format::Text => {
             let row = |(name, end, now): &(nix8s_core::model::MachineName, Timestamp, Timestamp)| {

@@ -9,7 +9,6 @@ use nix8s_engine::ending::Ending;
 use nix8s_engine::state::created;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -25,6 +24,8 @@ use crate::operations::destroy::describe_destruction;
 use crate::operations::destroy::destroy_cluster;
 use crate::operations::reset;
 use crate::output::Format;
+use crate::report::json::Message;
+use crate::report::json::VERSION;
 use crate::report::names::count;
 use crate::report::waits;
 
@@ -72,9 +73,12 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let directory = reset::move_state_aside(&state, &reset::inspect_local_state(&state)?, false)?;
     let cleaned = report.done;
     match cx.out.format {
-        Format::Json => cx.out.json_line(&json!({
-            "type": "destroyed", "version": 1, "cluster": name, "cleaned": cleaned, "folder": directory,
-        })),
+        Format::Json => cx.out.json_line(&Message::Destroyed {
+            version: VERSION,
+            cluster: name,
+            cleaned,
+            directory: &directory,
+        }),
         Format::Text => {
             let machines = count(cleaned, "machine");
             cx.out.data(&format!("{name} is destroyed: Kubernetes was removed from {machines}.\n"));

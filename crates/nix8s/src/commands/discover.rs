@@ -1,16 +1,17 @@
 //! `nix8s discover`: lists machines that booted over the network and are not configured.
 
 use nix8s_boot::reports::AcceptedReport;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::machines::DiscoverOutput;
+use crate::json::machines::DiscoveredMachine;
 use crate::netboot::reports::list_discovered;
 use crate::netboot::reports::match_template;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::table;
 use crate::report::table::Cell;
 
@@ -33,10 +34,15 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
     let found = list_discovered(cx, &fleet)?;
     let templates = found.iter().map(|it| match_template(&fleet, it)).collect::<Result<Vec<_>, _>>()?;
     if cx.out.format == Format::Json {
-        let machines = found.iter().zip(&templates).map(|(it, template)| {
-            json!({ "mac": it.mac, "ip": it.ip, "at": it.at, "template": template, "hardware": it.report.hardware, "installed": it.report.is_installed })
+        let machines = found.iter().zip(&templates).map(|(it, template)| DiscoveredMachine {
+            mac: it.mac,
+            ip: it.ip,
+            at: it.at,
+            template: template.as_deref(),
+            hardware: &it.report.hardware,
+            installed: it.report.is_installed,
         });
-        cx.out.json(&json!({ "version": document::VERSION, "machines": machines.collect::<Vec<_>>() }));
+        cx.out.json(&DiscoverOutput { version: VERSION, machines: machines.collect() });
         return Ok(Exit::Done);
     }
     if found.is_empty() {

@@ -7,7 +7,6 @@ use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::event::Event;
 use nix8s_core::model::ClusterName;
 use nix8s_engine::port::Store;
-use serde::Serialize;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -18,6 +17,7 @@ use crate::context::suggest;
 use crate::context::watch;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::EventLine;
 use crate::output::Format;
 use crate::report::event;
 
@@ -44,14 +44,6 @@ pub struct EventsArgs {
     /// Also show new events, until Ctrl-C
     #[arg(short, long)]
     follow: bool,
-}
-
-/// An event with its cluster, for programs.
-#[derive(Serialize)]
-struct Line<'a> {
-    cluster: &'a ClusterName,
-    #[serde(flatten)]
-    event: &'a Event,
 }
 
 /// Prints the events.
@@ -118,7 +110,8 @@ fn text(cx: &Cx<'_>, events: &[(ClusterName, Event)], several: bool) -> String {
     for (cluster, event) in events {
         match cx.out.format {
             Format::Json => {
-                let line = serde_json::to_string(&Line { cluster, event }).expect("events are plain data");
+                let line =
+                    serde_json::to_string(&EventLine { cluster, event }).expect("events are plain data");
                 text.push_str(&line);
             }
             Format::Text => {

@@ -8,8 +8,6 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use serde_json::Value;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::access;
@@ -18,11 +16,13 @@ use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::machines::ExecOutput;
+use crate::json::machines::ExecResult;
 use crate::operations::exec::Outcome;
 use crate::operations::exec::run_on_machines;
 use crate::output::Format;
 use crate::output::clean;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::names::natural;
 
 const EXAMPLES: &str = "\
@@ -99,8 +99,8 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
         }
     })?;
     if cx.out.format == Format::Json {
-        let machines: Vec<Value> = outcome.iter().map(|(name, outcome)| reported(name, outcome)).collect();
-        cx.out.json(&json!({ "version": document::VERSION, "cluster": cluster.name, "machines": machines }));
+        let machines = outcome.iter().map(|(name, outcome)| describe_outcome(name, outcome)).collect();
+        cx.out.json(&ExecOutput { version: VERSION, cluster: &cluster.name, machines });
     }
     if outcome.iter().any(|(_, outcome)| matches!(outcome, Outcome::Stopped)) {
         return Ok(Exit::Interrupted);
@@ -135,12 +135,12 @@ fn show(cx: &Cx<'_>, name: &MachineName, outcome: &Outcome) {
     cx.out.data(&text);
 }
 
-fn reported(name: &MachineName, outcome: &Outcome) -> Value {
+fn describe_outcome<'a>(machine: &'a MachineName, outcome: &'a Outcome) -> ExecResult<'a> {
     match outcome {
         Outcome::Ran(Output { status, stdout, stderr }) => {
-            json!({ "machine": name, "status": status, "stdout": stdout, "stderr": stderr })
+            ExecResult::Ran { machine, status: *status, stdout, stderr }
         }
-        Outcome::NotReached(why) => json!({ "machine": name, "status": null, "error": why }),
-        Outcome::Stopped => json!({ "machine": name, "status": null, "error": "stopped" }),
+        Outcome::NotReached(why) => ExecResult::Unknown { machine, status: (), error: why },
+        Outcome::Stopped => ExecResult::Unknown { machine, status: (), error: "stopped" },
     }
 }

@@ -1,7 +1,6 @@
 //! `nix8s explain`: prints the page of a code, rule, cause, stage, exit code or key.
 
 use clap_complete::engine::ArgValueCandidates;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -12,8 +11,9 @@ use crate::error::Exit;
 use crate::explain;
 use crate::explain::Page;
 use crate::explain::page;
+use crate::json::project::ExplainOutput;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -48,9 +48,9 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
             Format::Json => {
                 let listed: Vec<_> = pages
                     .iter()
-                    .map(|page| json!({ "kind": page.kind, "id": page.id, "title": page.title }))
+                    .map(|page| page::PageJson::Title { kind: page.kind, id: &page.id, title: &page.title })
                     .collect();
-                cx.out.json(&json!({ "version": document::VERSION, "pages": listed }));
+                cx.out.json(&ExplainOutput { version: VERSION, pages: listed });
             }
         }
         return Ok(Exit::Done);
@@ -63,7 +63,7 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
         }
         Format::Json => {
             let shown: Vec<_> = pages.iter().map(page::json).collect();
-            cx.out.json(&json!({ "version": document::VERSION, "pages": shown }));
+            cx.out.json(&ExplainOutput { version: VERSION, pages: shown });
         }
     }
     Ok(Exit::Done)

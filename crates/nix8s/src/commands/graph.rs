@@ -6,7 +6,6 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 use clap_complete::engine::ArgValueCandidates;
-use serde_json::json;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -16,11 +15,13 @@ use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::clusters::GraphOutput;
 use crate::operations::plan;
+use crate::output::Document;
 use crate::output::Format;
 use crate::report::graph;
 use crate::report::graph::Graph;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -97,7 +98,7 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
     };
     let text = match (cx.out.format, format) {
         (Format::Json, _) => {
-            let document = json!({ "version": document::VERSION, "graph": graph });
+            let document = GraphOutput { version: VERSION, graph: &graph }.to_value();
             format!("{document:#}\n")
         }
         (Format::Text, Drawing::Svg) => graph::svg(&graph),

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::KubeconfigSeen;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::access;
@@ -14,6 +13,7 @@ use crate::context::complete;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::KubeconfigOutput;
 use crate::operations::kubeconfig::Fetched;
 use crate::operations::kubeconfig::check_saved_kubeconfig;
 use crate::operations::kubeconfig::fetch_and_save;
@@ -105,7 +105,7 @@ fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
 
 fn tell(cx: &Cx<'_>, cluster: &Cluster, path: &Path, lines: &[String]) {
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({ "cluster": cluster.name, "path": path })),
+        Format::Json => cx.out.json(&KubeconfigOutput { cluster: &cluster.name, path }),
         Format::Text => lines.iter().for_each(|line| cx.out.data(&format!("{line}\n"))),
     }
 }

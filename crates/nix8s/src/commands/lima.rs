@@ -6,7 +6,6 @@ use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::created::VmState;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -14,12 +13,16 @@ use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::machines::LimaDownOutput;
+use crate::json::machines::LimaMachine;
+use crate::json::machines::LimaStatusOutput;
 use crate::operations::apply_clusters;
 use crate::operations::apply_clusters::Request;
 use crate::operations::lima::list_lima_machines;
 use crate::operations::lima::read_vm_states;
 use crate::operations::lima::stop_vms;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::names::count;
 
 const EXAMPLES: &str = "\
@@ -96,7 +99,7 @@ pub fn run(cx: &Cx<'_>, args: &LimaArgs) -> Result<Exit, CliError> {
 fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     let stopped = stop_vms(cx, cluster)?;
     if cx.out.format == Format::Json {
-        cx.out.json(&json!({ "schema": 1, "stopped": stopped }));
+        cx.out.json(&LimaDownOutput { version: VERSION, stopped });
         return Ok(Exit::Done);
     }
     cx.out.data(&match stopped {
@@ -115,9 +118,10 @@ fn status(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
         Some(VmState::Broken) => "broken",
     };
     if cx.out.format == Format::Json {
-        let row = |machine: &Arc<Machine>| json!({ "name": machine.name, "state": word(machine), "ip": machine.ip });
-        let rows: Vec<_> = list_lima_machines(cluster).map(row).collect();
-        cx.out.json(&json!({ "schema": 1, "machines": rows }));
+        let rows = list_lima_machines(cluster)
+            .map(|machine| LimaMachine { name: &machine.name, state: word(machine), ip: machine.ip })
+            .collect();
+        cx.out.json(&LimaStatusOutput { version: VERSION, machines: rows });
         return Ok(Exit::Done);
     }
     let width =

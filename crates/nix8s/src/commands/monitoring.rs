@@ -43,7 +43,7 @@ pub fn run(cx: &Cx<'_>, args: &MonitoringArgs) -> Result<Exit, CliError> {
     };
     // Grafana imports JSON only.
     if cx.out.format == Format::Json || (args.what == What::Dashboard && !args.resource) {
-        cx.out.json(&value);
+        cx.out.external_json(&value);
     } else {
         cx.out.data(&yaml::render(&value));
     }

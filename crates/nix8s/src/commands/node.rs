@@ -9,16 +9,16 @@ mod show;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_engine::state::overview::MachineOverview;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::known_clusters;
-use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::machines::ListedMachine;
+use crate::json::machines::NodeListOutput;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::names::natural;
 use crate::report::status;
 use crate::report::table;
@@ -89,11 +89,7 @@ pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
 
 fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     let ListArgs { cluster } = args;
-    let mut overviews = Vec::new();
-    for cluster in known_clusters::open_clusters(cx, cluster.as_deref())? {
-        overviews.extend(cluster.read_overview()?);
-        state_dir::print_warnings(cx, &cluster.state);
-    }
+    let overviews = known_clusters::read_overviews(cx, cluster.as_deref())?;
     if cx.out.format == Format::Json {
         let machines: Vec<_> = overviews
             .iter()
@@ -118,14 +114,28 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                     errors,
                     held,
                 } = machine;
-                json!({
-                    "cluster": cluster, "machine": name, "role": role, "joined_as": joined_as, "leaves": leaves, "stage": stage,
-                    "since": since, "version": version, "system": system, "boots": boots, "generation": generation,
-                    "needs_restart": needs_reboot, "certificates_end": certificates_end, "etcd_data": etcd_data, "wanted": wanted, "errors": errors, "held": held,
-                })
+                ListedMachine {
+                    cluster,
+                    machine: name,
+                    role,
+                    joined_as,
+                    leaves,
+                    stage,
+                    since,
+                    version,
+                    system,
+                    boots,
+                    generation,
+                    needs_reboot,
+                    certificates_end,
+                    etcd_data,
+                    wanted,
+                    errors,
+                    held,
+                }
             })
             .collect();
-        cx.out.json(&json!({ "version": document::VERSION, "machines": machines }));
+        cx.out.json(&NodeListOutput { version: VERSION, machines });
         return Ok(Exit::Done);
     }
     if overviews.is_empty() {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
@@ -14,11 +13,13 @@ use crate::context::project;
 use crate::context::unconfigured;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::PlanOutput;
 use crate::operations::plan::plan_in_parallel;
 use crate::operations::plan::plan_offline;
 use crate::operations::plan::plan_with_flags;
 use crate::output::Format;
 use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::plans;
 use crate::report::plans::PlanText;
 
@@ -82,7 +83,9 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
         let view = planned.view(cluster);
         let shown = match cx.out.format {
             Format::Text => Shown::Text(described.text(view, cx.out.detail, cx.out.paint)),
-            Format::Json => Shown::Json(document::plan(view)),
+            Format::Json => {
+                Shown::Json(serde_json::to_value(document::plan(view)).expect("a plan has text keys"))
+            }
         };
         let something = match detailed_exitcode {
             Some(When::Differs) => planned.differs(),
@@ -106,22 +109,20 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     }
     let configured = fleet.clusters.keys().map(ToString::to_string).collect();
     let gone = if cluster.is_none() { unconfigured::find_leftovers(cx, &configured) } else { Vec::new() };
+    let something = something || (!gone.is_empty() && *detailed_exitcode == Some(When::Differs));
     match cx.out.format {
         Format::Text => {
             cx.out.data(&plans::join(texts, cx.out.detail, cx.out.paint));
             gone.iter().for_each(|gone| cx.out.data(&gone.format_line()));
         }
         Format::Json => {
-            cx.out.json(&unconfigured::add_leftovers(
-                &gone,
-                json!({ "version": document::VERSION, "plans": documents }),
-            ));
+            cx.out.json(&PlanOutput { version: VERSION, plans: documents, gone });
         }
     }
     if cx.global.simulate {
         project::mention_unchecked(cx);
     }
-    let something = something || (!gone.is_empty() && *detailed_exitcode == Some(When::Differs));
+
     Ok(if something { Exit::Changes } else { Exit::Done })
 }
 

@@ -19,7 +19,6 @@ use nix8s_sim::rehearse::recorded::Like;
 use nix8s_sim::rehearse::run::Run;
 use nix8s_sim::rehearse::tally;
 use nix8s_sim::rehearse::tally::Rehearsal;
-use serde_json::json;
 
 use crate::computer::signal;
 use crate::computer::user_file;
@@ -33,12 +32,13 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::global::Faults;
+use crate::json::clusters::RehearseOutput;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
 use crate::procedures;
 use crate::report::drill::DrillReport;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::rehearsal;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
@@ -101,7 +101,7 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
     for cluster in &clusters {
         let start = start(cx, cluster, approval)?;
         let Some(ended) = rehearsed(cx, &start, settings, &stop) else { return Ok(Exit::Interrupted) };
-        let rehearsal = tally::tally(&start, settings, &ended);
+        let mut rehearsal = tally::tally(&start, settings, &ended);
         let replay = |seed: u64| replay(cx, cluster, approval, faults, seed);
         if cx.out.format == Format::Text {
             if !rehearsals.is_empty() {
@@ -112,17 +112,15 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
             }
             cx.out.data(&rehearsal::render(&rehearsal, &replay, cx.out.detail, cx.out.paint));
         }
-        let mut document = serde_json::to_value(&rehearsal).expect("a rehearsal has text keys");
-        if let Some(worst) = &rehearsal.worst {
-            document["worst"]["replay"] = json!(replay(worst.seed));
+        if let Some(worst) = &mut rehearsal.worst {
+            worst.replay = replay(worst.seed);
         }
-        rehearsals.push((rehearsal, document));
+        rehearsals.push(rehearsal);
     }
     if cx.out.format == Format::Json {
-        let documents: Vec<_> = rehearsals.iter().map(|(_, document)| document).collect();
-        cx.out.json(&json!({ "version": document::VERSION, "rehearsals": documents }));
+        cx.out.json(&RehearseOutput { version: VERSION, rehearsals: &rehearsals });
     }
-    rehearsals.iter().try_for_each(|(rehearsal, _)| ended(rehearsal))?;
+    rehearsals.iter().try_for_each(ended)?;
     Ok(Exit::Done)
 }
 

@@ -8,7 +8,6 @@ use nix8s_core::input;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_engine::port::Store;
-use serde_json::json;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -22,15 +21,18 @@ use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::clusters::ReportOutput;
 use crate::operations::plan;
 use crate::operations::plan::PlannedCluster;
 use crate::output::Detail;
+use crate::output::Document;
 use crate::output::Format;
 use crate::report::history;
 use crate::report::history::Run;
 use crate::report::html;
 use crate::report::html::Page;
 use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::words;
 
 const EXAMPLES: &str = "\
@@ -92,12 +94,13 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
             is_simulated: cx.global.simulate,
         }),
         Format::Json => {
-            let document = json!({
-                "version": document::VERSION,
-                "cluster": overview,
-                "plan": view.map(document::plan),
-                "runs": runs,
-            });
+            let document = ReportOutput {
+                version: VERSION,
+                cluster: &overview,
+                plan: view.map(document::plan),
+                runs: &runs,
+            }
+            .to_value();
             format!("{document:#}\n")
         }
     };

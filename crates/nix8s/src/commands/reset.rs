@@ -3,7 +3,6 @@
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::ClusterName;
 use nix8s_engine::state::dir::StateDir;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -12,10 +11,12 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::clusters::ResetOutput;
 use crate::operations::reset::LocalState;
 use crate::operations::reset::inspect_local_state;
 use crate::operations::reset::move_state_aside;
 use crate::output::Format;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -94,14 +95,14 @@ fn reported(
     directory: &std::path::Path,
 ) {
     if cx.out.format == Format::Json {
-        let contexts: Vec<_> = memory.merged.iter().map(|merged| &merged.path).collect();
-        cx.out.json(&json!({
-            "version": 1,
-            "cluster": name,
-            "folder": directory,
-            "files": memory.files,
-            "contexts": contexts,
-        }));
+        let contexts: Vec<_> = memory.merged.iter().map(|merged| merged.path.as_path()).collect();
+        cx.out.json(&ResetOutput {
+            version: VERSION,
+            cluster: name,
+            directory,
+            files: &memory.files,
+            contexts,
+        });
         return;
     }
     cx.out.data(&format!("{name} is forgotten. Its former state is in {}\n", directory.display()));

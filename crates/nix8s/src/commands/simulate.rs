@@ -15,7 +15,6 @@ use nix8s_sim::world::FOR_EVER;
 use nix8s_sim::world::SECOND;
 use nix8s_sim::world::World;
 use nix8s_sim::world::equipment::Quirk;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -27,8 +26,9 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::global::Global;
+use crate::json::machines::SimulateOutput;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -177,7 +177,12 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
     })?;
     match cx.out.format {
         Format::Json => {
-            cx.out.json(&json!({ "version": document::VERSION, "cluster": cluster.name, "machine": name, "is": text }));
+            cx.out.json(&SimulateOutput {
+                version: VERSION,
+                cluster: &cluster.name,
+                machine: &name,
+                description: text,
+            });
         }
         Format::Text => {
             cx.out.data(&format!("{name} {text}.\n"));

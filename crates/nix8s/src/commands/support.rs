@@ -3,16 +3,18 @@
 use std::path::PathBuf;
 
 use clap_complete::engine::ArgValueCandidates;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::BundledFile;
+use crate::json::clusters::SupportOutput;
 use crate::operations::support::Bundle;
 use crate::operations::support::write_bundle;
 use crate::output::Format;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -46,15 +48,17 @@ pub fn run(cx: &Cx<'_>, args: &SupportArgs) -> Result<Exit, CliError> {
     match cx.out.format {
         Format::Text => cx.out.data(&format!("{}\n", path.display())),
         Format::Json => {
-            let files: Vec<_> =
-                pieces.iter().map(|piece| json!({ "path": piece.path, "bytes": piece.text.len() })).collect();
-            cx.out.json(&json!({
-                "version": 1,
-                "cluster": cluster.name,
-                "path": path,
-                "recipients": recipients,
-                "files": files,
-            }));
+            let files: Vec<_> = pieces
+                .iter()
+                .map(|piece| BundledFile { path: &piece.path, bytes: piece.text.len() })
+                .collect();
+            cx.out.json(&SupportOutput {
+                version: VERSION,
+                cluster: &cluster.name,
+                path: &path,
+                recipients: &recipients,
+                files,
+            });
         }
     }
     Ok(Exit::Done)

@@ -6,7 +6,6 @@ use nix8s_core::input;
 use nix8s_core::model::Fleet;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Severity;
-use serde_json::json;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -16,9 +15,11 @@ use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::project::ValidateOutput;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::report::diagnostic;
+use crate::report::json::VERSION;
 use crate::report::names::count;
 
 const EXAMPLES: &str = "\
@@ -62,7 +63,7 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
         if cx.out.format == Format::Text {
             cx.out.data(&diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint));
         }
-        return full::run(cx, fleet, document(Some(fleet), problems));
+        return full::run(cx, fleet, &document(Some(fleet), problems));
     }
     match cx.out.format {
         Format::Json => cx.out.json(&document(loaded.fleet.as_ref(), problems)),
@@ -87,17 +88,18 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
     Ok(if loaded.fleet.is_some() { Exit::Done } else { Exit::Configuration })
 }
 
-fn document(fleet: Option<&Fleet>, problems: &[Diagnostic]) -> serde_json::Value {
+fn document<'a>(fleet: Option<&Fleet>, problems: &'a [Diagnostic]) -> ValidateOutput<'a> {
     let of = |severity| problems.iter().filter(|problem| problem.severity == severity).count();
-    json!({
-        "version": 1,
-        "valid": fleet.is_some(),
-        "errors": of(Severity::Error),
-        "warnings": of(Severity::Warning),
-        "clusters": fleet.map(|fleet| fleet.clusters.len()),
-        "machines": fleet.map(machines),
-        "problems": problems,
-    })
+    ValidateOutput {
+        version: VERSION,
+        valid: fleet.is_some(),
+        errors: of(Severity::Error),
+        warnings: of(Severity::Warning),
+        clusters: fleet.map(|fleet| fleet.clusters.len()),
+        machines: fleet.map(machines),
+        problems,
+        checks: None,
+    }
 }
 
 fn summary(fleet: Option<&Fleet>, problems: &[Diagnostic]) -> String {

@@ -1,11 +1,11 @@
 //! `nix8s version`: prints the version of nix8s.
 
-use serde_json::json;
-
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::project::VersionOutput;
 use crate::output::Format;
+use crate::report::json::VERSION;
 
 /// Print the version of nix8s
 #[derive(Debug, clap::Args)]
@@ -18,7 +18,7 @@ pub fn run(cx: &Cx<'_>, args: &VersionArgs) -> Result<Exit, CliError> {
     let version = env!("CARGO_PKG_VERSION");
     match cx.out.format {
         Format::Text => cx.out.data(&format!("nix8s {version}\n")),
-        Format::Json => cx.out.json(&json!({ "version": 1, "nix8s": version })),
+        Format::Json => cx.out.json(&VersionOutput { version: VERSION, nix8s: version }),
     }
     Ok(Exit::Done)
 }

@@ -15,7 +15,6 @@ use rustix::event::PollFlags;
 use rustix::event::Timespec;
 use rustix::event::poll;
 use rustix::io::Errno;
-use serde_json::json;
 
 use crate::computer::signal;
 use crate::error::CliError;
@@ -24,6 +23,8 @@ use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
 use crate::report::json as document;
+use crate::report::json::Message;
+use crate::report::json::VERSION;
 use crate::report::plan::View;
 use crate::report::plans;
 use crate::report::screen::Screen;
@@ -88,11 +89,7 @@ impl Asker<'_> {
                 self.screen.data(&format!("{plan}{gap}"));
             }
             Format::Json => {
-                self.screen.json(&json!({
-                    "type": "plan",
-                    "version": document::VERSION,
-                    "plan": document::plan(view),
-                }));
+                self.screen.json(&Message::Plan { version: VERSION, plan: Box::new(document::plan(view)) });
             }
         }
     }

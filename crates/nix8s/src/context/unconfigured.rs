@@ -10,8 +10,8 @@ use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::Value;
 use serde_json::json;
 
 use crate::context::Cx;
@@ -27,7 +27,7 @@ use crate::error::ErrorKind;
 use crate::report::names::count;
 
 /// A cluster that has left the configuration.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct LeftoverCluster {
     pub cluster: ClusterName,
     /// How many machines it still has.
@@ -43,14 +43,6 @@ impl LeftoverCluster {
             "{cluster} is no longer in the configuration and still has {machines}: `nix8s destroy {cluster}`\n"
         )
     }
-}
-
-/// Adds these clusters to a document for programs, if there are any.
-pub fn add_leftovers(gone: &[LeftoverCluster], mut document: Value) -> Value {
-    if !gone.is_empty() {
-        document["gone"] = json!(gone);
-    }
-    document
 }
 
 /// Clusters of this project that are not among the configured ones. Unreadable state is ignored here: commands for that

@@ -12,6 +12,7 @@ use nix8s_core::plan::rule::EnforcedBy;
 use nix8s_core::plan::rule::RULES;
 use nix8s_core::syntax::code;
 use nix8s_core::value::size::show_duration;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::error::ErrorKind;
@@ -27,7 +28,7 @@ use section::Section;
 pub const OLDER: &str = "an older spelling.";
 
 /// The subject of a page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum PageKind {
     /// A problem in the configuration.

@@ -1,10 +1,11 @@
 //! Pages of `explain` as text and for programs.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use nix8s_core::input::load;
-use serde_json::Value;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::Example;
 use super::Line;
@@ -97,28 +98,55 @@ pub fn list(pages: &[Page], paint: Paint) -> String {
 }
 
 /// A page for programs.
-pub fn json(page: &Page) -> Value {
-    let texts = |example: &Example, side| -> Value {
+pub fn json(page: &Page) -> PageJson<'_> {
+    let texts = |example: &Example, side| {
         let sources = example.sources(side).into_iter();
-        let texts = sources.map(|s| (s.name, String::from_utf8_lossy(&s.bytes).into_owned().into()));
-        Value::Object(texts.collect())
+        sources.map(|s| (s.name, String::from_utf8_lossy(&s.bytes).into_owned())).collect()
     };
     let example = page.example.as_ref().map(|example| match example {
-        Example::Documents(_) => json!({
-            "wrong": texts(example, Side::Wrong),
-            "right": texts(example, Side::Right),
-        }),
-        Example::Scene { shows, mends } => json!({ "shows": shows, "mends": mends }),
-        Example::Excerpt(lines) => json!({ "excerpt": lines }),
+        Example::Documents(_) => {
+            ExampleJson::Documents { wrong: texts(example, Side::Wrong), right: texts(example, Side::Right) }
+        }
+        Example::Scene { shows, mends } => ExampleJson::Scene { shows, mends },
+        Example::Excerpt(lines) => ExampleJson::Excerpt { excerpt: lines },
     });
-    json!({
-        "kind": page.kind,
-        "id": page.id,
-        "title": page.title,
-        "text": page.text,
-        "example": example,
-        "see": page.see,
-    })
+    PageJson::Full {
+        kind: page.kind,
+        id: &page.id,
+        title: &page.title,
+        text: &page.text,
+        example,
+        see: &page.see,
+    }
+}
+
+/// A topic of `nix8s explain`.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum PageJson<'a> {
+    /// The explanation of a topic.
+    Full {
+        kind: PageKind,
+        id: &'a str,
+        title: &'a str,
+        text: &'a [String],
+        example: Option<ExampleJson<'a>>,
+        see: &'a [String],
+    },
+    /// An entry in the list of all topics.
+    Title { kind: PageKind, id: &'a str, title: &'a str },
+}
+
+/// The example in an explanation.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum ExampleJson<'a> {
+    /// Configuration files with and without the problem, by name.
+    Documents { wrong: BTreeMap<String, String>, right: BTreeMap<String, String> },
+    /// The symptom and its fix.
+    Scene { shows: &'a [String], mends: &'a [String] },
+    /// Lines of a configuration.
+    Excerpt { excerpt: &'a [String] },
 }
 
 /// Breaks a paragraph into lines.

@@ -10,7 +10,6 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::approval;
@@ -33,6 +32,8 @@ use crate::operations::plan::PlannedCluster;
 use crate::output::Format;
 use crate::report::failure;
 use crate::report::json as document;
+use crate::report::json::Message;
+use crate::report::json::VERSION;
 use crate::report::plan::View;
 use crate::report::plans::render;
 
@@ -222,7 +223,7 @@ fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<O
         Format::Json => {
             for view in &views {
                 let plan = document::plan(*view);
-                cx.out.json_line(&json!({ "type": "plan", "version": document::VERSION, "plan": plan }));
+                cx.out.json_line(&Message::Plan { version: VERSION, plan: Box::new(plan) });
             }
         }
     }

@@ -14,7 +14,6 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::journal::Journal;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::marker;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::known_clusters;
@@ -25,7 +24,8 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Detail;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::RequestOutput;
+use crate::report::json::VERSION;
 
 /// Tells the user that the only control plane can only be reinstalled after another one has joined, because it has the
 /// only copy of the cluster's data.
@@ -158,12 +158,12 @@ impl Clock for FixedClock {
 /// Prints what was recorded.
 pub fn print_request(cx: &Cx<'_>, found: &RecordedMachine, kind: &str, text: &str) {
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({
-            "version": document::VERSION,
-            "cluster": found.cluster.name,
-            "machine": found.machine,
-            "done": kind,
-        })),
+        Format::Json => cx.out.json(&RequestOutput {
+            version: VERSION,
+            cluster: &found.cluster.name,
+            machine: &found.machine,
+            done: kind,
+        }),
         Format::Text if cx.out.detail == Detail::Quiet => {}
         Format::Text => cx.out.data(&format!("{} {text}.\n", cx.out.paint.bold(&found.machine))),
     }

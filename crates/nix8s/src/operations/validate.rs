@@ -13,6 +13,7 @@ use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Evaluates;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -36,7 +37,7 @@ use crate::report::names::count;
 const MACHINES_PER_EVALUATOR: usize = 6;
 
 /// The result for one system or one set of objects.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct ValidationCheck {
     pub cluster: ClusterName,
     /// `system` or `objects`.
@@ -50,7 +51,7 @@ pub struct ValidationCheck {
 }
 
 /// Whether a check has passed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CheckResult {
     Passed,

@@ -4,6 +4,7 @@
 //! `SNAPSHOTS=overwrite cargo test -p nix8s reference` writes them again.
 
 mod commands;
+mod json;
 mod keys;
 mod messages;
 mod written;
@@ -45,6 +46,13 @@ fn the_reference_of_messages_is_that_of_the_code() {
 #[test]
 fn the_reference_of_commands_is_that_of_the_code() {
     compare("commands.md", &commands::page());
+}
+
+#[test]
+fn the_reference_of_json_output_is_that_of_the_code() {
+    let schema = json::build_schema();
+    compare("output.schema.json", &format!("{schema:#}\n"));
+    compare("json.md", &json::render_page(&schema));
 }
 
 /// The NixOS options for these keys are generated from it (nix/lib/schema.nix).

@@ -9,12 +9,13 @@ use nix8s_core::model::MachineName;
 use nix8s_core::value::List;
 use nix8s_core::value::age;
 use nix8s_sim::rehearse::drill::Task;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::status::date;
 
 /// The result of a fire drill.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DrillReport {
     /// The version of this document.
@@ -48,7 +49,7 @@ pub struct DrillReport {
 }
 
 /// One step of a runbook.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
 pub struct DrillStep {
     /// What the user does in this step.
     pub instruction: String,

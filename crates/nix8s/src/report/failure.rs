@@ -1,12 +1,13 @@
 //! Prints the error that ends a command.
 
-use serde_json::json;
-
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Format;
 use crate::output::Output;
 use crate::output::clean;
+use crate::report::json::ErrorDetails;
+use crate::report::json::Message;
+use crate::report::json::VERSION;
 
 /// The prefix of every error message.
 pub fn format_error_prefix(out: &Output, kind: ErrorKind) -> String {
@@ -30,16 +31,15 @@ pub fn print_error(out: &Output, error: &CliError) {
 
 /// Prints an error for programs.
 pub fn print_error_json(out: &Output, error: &CliError) {
-    out.json_line(&json!({
-        "version": 1,
-        "type": "error",
-        "error": {
-            "code": error.kind.code(),
-            "kind": error.kind.exit().as_str(),
-            "message": error.to_string(),
-            "said": error.reported,
-            "hints": error.hints,
-            "problems": error.problems,
+    out.json_line(&Message::Error {
+        version: VERSION,
+        error: ErrorDetails {
+            code: error.kind.code(),
+            kind: error.kind.exit().as_str(),
+            message: error.to_string(),
+            output: &error.reported,
+            hints: &error.hints,
+            problems: &error.problems,
         },
-    }));
+    });
 }

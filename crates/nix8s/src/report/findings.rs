@@ -10,11 +10,11 @@ use nix8s_core::doctor::Finding;
 use nix8s_core::doctor::Verdict;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use serde_json::json;
 
 use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::clean;
+use crate::report::json::ClusterFindings;
 use crate::report::names;
 
 /// Up to this number, machines without problems have a line each.
@@ -36,14 +36,14 @@ pub fn render(all: &[Examined], detail: Detail, paint: Paint) -> String {
 }
 
 /// The results as JSON.
-pub fn document(examined: &Examined) -> serde_json::Value {
+pub fn document(examined: &Examined) -> ClusterFindings<'_> {
     let of = |verdict| examined.findings.iter().filter(|finding| finding.verdict == verdict).count();
-    json!({
-        "cluster": examined.cluster.name,
-        "problems": of(Verdict::Problem),
-        "warnings": of(Verdict::Warning),
-        "findings": examined.findings,
-    })
+    ClusterFindings {
+        cluster: &examined.cluster.name,
+        problems: of(Verdict::Problem),
+        warnings: of(Verdict::Warning),
+        findings: &examined.findings,
+    }
 }
 
 fn one<'a>(

@@ -10,12 +10,13 @@ use nix8s_core::effect::FailureClass;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::report::words;
 
 /// One run of nix8s.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Run {
     pub id: String,
     /// The command, for example `apply`; for a user's request between runs, the command that recorded it.
@@ -43,7 +44,7 @@ pub struct Run {
 }
 
 /// One wait, with its duration.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Waited {
     /// The machine; `None`: the cluster.
     pub machine: Option<MachineName>,
@@ -60,7 +61,7 @@ pub struct Waited {
 }
 
 /// A step, from its start to its end.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Span {
     /// The kind of step.
     pub kind: EffectKind,
@@ -75,7 +76,7 @@ pub struct Span {
 }
 
 /// The result of a step.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum End {
     /// It succeeded.
@@ -96,7 +97,7 @@ pub enum End {
 }
 
 /// An observation or a request.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Mark {
     /// When it happened.
     pub at: Timestamp,

@@ -10,6 +10,7 @@ use nix8s_core::hardware::Disk;
 use nix8s_core::hardware::DiskContent;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Step;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::output::Detail;
@@ -23,7 +24,7 @@ const KEEP_ANSWERING: usize = 3;
 const DISKS_MAX: usize = 8;
 
 /// The effects that users notice.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Impact<'a> {
     /// The API does not answer while these control planes are being changed.

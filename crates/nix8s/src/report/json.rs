@@ -1,72 +1,199 @@
 //! The messages of a run, for programs: one object per line, each with `type`. New types and keys may be added; readers
 //! ignore unknown ones. Any other change increases `version`, which is in the first line.
 
+use std::path::Path;
+
+use jiff::Timestamp;
+use nix8s_boot::news::News;
+use nix8s_core::doctor::Finding;
+use nix8s_core::effect::EffectKind;
+use nix8s_core::event::Failure;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::MachineName;
+use nix8s_core::plan::Step;
+use nix8s_core::plan::Wait;
+use nix8s_core::syntax::Diagnostic;
+use nix8s_engine::ending::Ending;
 use nix8s_engine::progress::Progress;
-use serde_json::Value;
-use serde_json::json;
+use nix8s_engine::state::overview::Overview;
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use crate::report::impact;
+use crate::report::impact::Impact;
 use crate::report::plan::View;
 
 /// The version of every document that nix8s prints.
 pub const VERSION: u32 = 1;
 
+/// One line of a command that reports its progress, or an error.
+#[derive(Serialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum Message<'a> {
+    /// The plan, before it is approved.
+    Plan { version: u32, plan: Box<ClusterPlan<'a>> },
+    /// The machines were observed, and the next steps were planned.
+    RoundBegan { at: Timestamp, round: u32, steps: usize, waits: usize },
+    /// A step has started.
+    StepStarted { at: Timestamp, step: &'a Step },
+    /// A running step has to wait.
+    StepHeld {
+        #[serde(flatten)]
+        step: StepReference<'a>,
+        why: &'a str,
+    },
+    /// A step has succeeded.
+    StepDone {
+        #[serde(flatten)]
+        step: StepReference<'a>,
+        took_ms: u64,
+        note: Option<&'a str>,
+    },
+    /// A step has failed.
+    StepFailed {
+        #[serde(flatten)]
+        step: StepReference<'a>,
+        failure: &'a Failure,
+    },
+    /// A step was not started.
+    StepSkipped { id: &'a str, why: &'a str },
+    /// All remaining steps are blocked.
+    Waiting { until: Timestamp, waits: &'a [Wait] },
+    /// `nix8s run` pauses until its next observation.
+    Rested { until: Timestamp, ending: &'a Ending },
+    /// A problem that does not stop the run.
+    Warning { text: &'a str },
+    /// The run has ended.
+    Ended {
+        version: u32,
+        cluster: &'a ClusterName,
+        ending: &'a str,
+        rounds: u32,
+        done: usize,
+        failed: usize,
+        rolled_back: Vec<&'a MachineName>,
+        /// The duration, which is simulated with `--simulate`.
+        took_ms: u64,
+        real_ms: u64,
+        waits: &'a [Wait],
+        /// Always empty. The field stays for scripts that read it.
+        later: &'a [String],
+        kubeconfig: Option<String>,
+    },
+    /// The cluster was destroyed.
+    Destroyed {
+        version: u32,
+        cluster: &'a ClusterName,
+        cleaned: usize,
+        /// The new location of its former state.
+        #[serde(rename = "folder")]
+        directory: &'a Path,
+    },
+    /// `status --watch` has noticed a change.
+    Status { version: u32, clusters: &'a [Overview] },
+    /// The boot server has answered a request.
+    Boot { version: u32, boot: &'a News },
+    /// The command has failed.
+    Error { version: u32, error: ErrorDetails<'a> },
+}
+
+/// The step that a message is about.
+#[derive(Serialize, JsonSchema)]
+pub struct StepReference<'a> {
+    pub at: Timestamp,
+    pub id: &'a str,
+    pub machine: Option<&'a MachineName>,
+    pub kind: EffectKind,
+}
+
+/// The error that has ended a command.
+#[derive(Serialize, JsonSchema)]
+pub struct ErrorDetails<'a> {
+    /// The code for `nix8s explain`.
+    pub code: &'a str,
+    /// The name of the exit code.
+    pub kind: &'a str,
+    pub message: String,
+    /// Further lines, such as the output of a program that has failed.
+    #[serde(rename = "said")]
+    pub output: &'a [String],
+    pub hints: &'a [String],
+    pub problems: &'a [Diagnostic],
+}
+
+/// The plan for one cluster.
+#[derive(Serialize, JsonSchema)]
+pub struct ClusterPlan<'a> {
+    pub cluster: &'a ClusterName,
+    pub at: Timestamp,
+    /// The changes in the configuration since the cluster last converged.
+    pub changed: &'a [String],
+    /// The steps that can run now.
+    pub steps: &'a [Step],
+    pub waits: &'a [Wait],
+    /// The steps that are expected to follow.
+    pub forecast: &'a [Step],
+    pub impact: Impact<'a>,
+}
+
+/// The findings of `doctor` for one cluster.
+#[derive(Serialize, JsonSchema)]
+pub struct ClusterFindings<'a> {
+    pub cluster: &'a ClusterName,
+    pub problems: usize,
+    pub warnings: usize,
+    pub findings: &'a [Finding],
+}
+
+/// A request about a machine that was recorded or carried out.
+#[derive(Serialize, JsonSchema)]
+pub struct RequestOutput<'a> {
+    pub version: u32,
+    pub cluster: &'a ClusterName,
+    pub machine: &'a MachineName,
+    /// The kind of request, such as `rebuild` or `paused`.
+    pub done: &'a str,
+}
+
 /// A plan with its forecast.
-pub fn plan(view: View<'_>) -> Value {
+pub fn plan(view: View<'_>) -> ClusterPlan<'_> {
     let View { cluster, changed, plan, forecast } = view;
-    json!({
-        "cluster": cluster.name,
-        "at": plan.at,
-        "changed": changed,
-        "steps": plan.steps,
-        "waits": plan.waits,
-        "forecast": forecast,
-        "impact": impact::of(view),
-    })
+    ClusterPlan {
+        cluster: &cluster.name,
+        at: plan.at,
+        changed,
+        steps: &plan.steps,
+        waits: &plan.waits,
+        forecast,
+        impact: impact::of(view),
+    }
 }
 
 /// The line for a message. `None` for the end, which the summary describes in more detail.
-pub fn progress(progress: &Progress) -> Option<Value> {
+pub fn progress(progress: &Progress) -> Option<Message<'_>> {
     Some(match progress {
-        Progress::CycleBegan { cycle, plan } => json!({
-            "type": "round-began",
-            "at": plan.at,
-            "round": cycle,
-            "steps": plan.steps.len(),
-            "waits": plan.waits.len(),
-        }),
-        Progress::StepStarted { at, step } => json!({ "type": "step-started", "at": at, "step": step }),
-        Progress::StepHeld { at, step, why } => json!({
-            "type": "step-held",
-            "at": at,
-            "id": step.id,
-            "machine": step.effect.machine(),
-            "kind": step.effect.kind(),
-            "why": why,
-        }),
-        Progress::StepDone { at, step, took_ms, note } => json!({
-            "type": "step-done",
-            "at": at,
-            "id": step.id,
-            "machine": step.effect.machine(),
-            "kind": step.effect.kind(),
-            "took_ms": took_ms,
-            "note": note,
-        }),
-        Progress::StepFailed { at, step, failure } => json!({
-            "type": "step-failed",
-            "at": at,
-            "id": step.id,
-            "machine": step.effect.machine(),
-            "kind": step.effect.kind(),
-            "failure": failure,
-        }),
-        Progress::StepSkipped { step, why } => json!({ "type": "step-skipped", "id": step.id, "why": why }),
-        Progress::Waiting { waits, until } => json!({ "type": "waiting", "until": until, "waits": waits }),
-        Progress::Rested { ending, until } => {
-            json!({ "type": "rested", "until": until, "ending": ending })
+        Progress::CycleBegan { cycle, plan } => Message::RoundBegan {
+            at: plan.at,
+            round: *cycle,
+            steps: plan.steps.len(),
+            waits: plan.waits.len(),
+        },
+        Progress::StepStarted { at, step } => Message::StepStarted { at: *at, step },
+        Progress::StepHeld { at, step, why } => Message::StepHeld { step: refer_to_step(*at, step), why },
+        Progress::StepDone { at, step, took_ms, note } => {
+            Message::StepDone { step: refer_to_step(*at, step), took_ms: *took_ms, note: note.as_deref() }
         }
-        Progress::Warning { text } => json!({ "type": "warning", "text": text }),
+        Progress::StepFailed { at, step, failure } => {
+            Message::StepFailed { step: refer_to_step(*at, step), failure }
+        }
+        Progress::StepSkipped { step, why } => Message::StepSkipped { id: &step.id, why },
+        Progress::Waiting { waits, until } => Message::Waiting { until: *until, waits },
+        Progress::Rested { ending, until } => Message::Rested { until: *until, ending },
+        Progress::Warning { text } => Message::Warning { text },
         Progress::StepRunning { .. } | Progress::Ended { .. } => return None,
     })
+}
+
+fn refer_to_step(at: Timestamp, step: &Step) -> StepReference<'_> {
+    StepReference { at, id: &step.id, machine: step.effect.machine(), kind: step.effect.kind() }
 }

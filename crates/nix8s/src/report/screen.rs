@@ -9,12 +9,12 @@ use std::sync::PoisonError;
 use jiff::Timestamp;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::progress::Progress;
-use serde_json::Value;
 
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
 use crate::report::json;
+use crate::report::json::Message;
 use crate::report::lines::Lines;
 use crate::report::lines::Starts;
 use crate::report::live::Live;
@@ -63,7 +63,7 @@ impl<'a> Screen<'a> {
     }
 
     /// Writes a line for programs between the messages.
-    pub fn json(&self, document: &Value) {
+    pub fn json(&self, document: &Message<'_>) {
         self.inner().aside(|| self.out.json_line(document));
     }
 

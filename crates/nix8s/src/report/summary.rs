@@ -10,12 +10,12 @@ use nix8s_engine::converge::Report;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
-use serde_json::Value;
-use serde_json::json;
 
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
+use crate::report::json::Message;
+use crate::report::json::VERSION;
 use crate::report::lines;
 use crate::report::names::count;
 use crate::report::waits;
@@ -41,24 +41,22 @@ pub fn show(out: &Output, run: &Run<'_>) {
     }
 }
 
-fn document(run: &Run<'_>) -> Value {
+fn document<'a>(run: &Run<'a>) -> Message<'a> {
     let Run { cluster, report, took_ms, real, state } = run;
-    json!({
-        "type": "ended",
-        "version": crate::report::json::VERSION,
-        "cluster": cluster.name,
-        "ending": report.ending.as_str(),
-        "rounds": report.cycles,
-        "done": report.done,
-        "failed": report.failed,
-        "rolled_back": report.rolled_back,
-        "took_ms": took_ms,
-        "real_ms": u64::try_from(real.as_millis()).unwrap_or(u64::MAX),
-        "waits": waits(&report.ending),
-        // Every setting is implemented. The key stays for scripts that read it.
-        "later": [],
-        "kubeconfig": kubeconfig(state),
-    })
+    Message::Ended {
+        version: VERSION,
+        cluster: &cluster.name,
+        ending: report.ending.as_str(),
+        rounds: report.cycles,
+        done: report.done,
+        failed: report.failed,
+        rolled_back: report.rolled_back.iter().collect(),
+        took_ms: *took_ms,
+        real_ms: u64::try_from(real.as_millis()).unwrap_or(u64::MAX),
+        waits: waits(&report.ending),
+        later: &[],
+        kubeconfig: kubeconfig(state),
+    }
 }
 
 fn text(output: &Output, run: &Run<'_>) -> String {

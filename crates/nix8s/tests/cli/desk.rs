@@ -39,7 +39,9 @@ impl Desk {
     }
 
     pub fn run(&self, args: &[&str]) -> Ran {
-        Ran::from(self.command(args).output().unwrap())
+        let ran = Ran::from(self.command(args).output().unwrap());
+        crate::json::check_output(args, &ran);
+        ran
     }
 
     pub fn well(&self, args: &[&str]) -> Ran {

@@ -24,6 +24,7 @@ mod import;
 mod init;
 mod interrupt;
 mod iso;
+mod json;
 mod k0s;
 mod kill;
 mod nix_failures;

@@ -157,7 +157,9 @@ impl Project {
 
     /// Runs it to its end.
     pub fn run(&self, args: &[&str]) -> Ran {
-        Ran::from(self.command(args).output().unwrap())
+        let ran = Ran::from(self.command(args).output().unwrap());
+        crate::json::check_output(args, &ran);
+        ran
     }
 
     /// What a terminal shows when the user types these answers; `None` without the script(1) of util-linux.

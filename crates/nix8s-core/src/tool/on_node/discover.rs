@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -43,7 +44,7 @@ pub const LINKS: &[&str] = &["dev/disk/by-id/*"];
 pub type Tree = BTreeMap<String, String>;
 
 /// The hardware of a machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Discovered {
     /// Its platform in Nix: `x86_64-linux`.
@@ -91,7 +92,7 @@ impl Discovered {
 }
 
 /// The processors of a machine.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Cpu {
     /// `hardware.cpu.vendor`: intel or amd; empty for others.
     pub vendor: String,
@@ -106,8 +107,9 @@ pub struct Cpu {
 }
 
 /// A disk of a discovered machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "DiscoveredDisk")]
 pub struct Disk {
     /// Its current name in the kernel.
     pub device: String,
@@ -124,7 +126,7 @@ pub struct Disk {
 }
 
 /// A network interface.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Nic {
     /// Its name in the kernel.
@@ -141,7 +143,7 @@ pub struct Nic {
 }
 
 /// A GPU of a discovered machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Gpu {
     /// The vendor, as in `extensions.gpu.vendor`.
     pub vendor: String,

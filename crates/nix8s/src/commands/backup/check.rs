@@ -1,7 +1,6 @@
 //! `nix8s backup check`: restores the newest backup into a temporary directory, to show that it is usable.
 
 use nix8s_core::backup::BackupCheck;
-use serde_json::json;
 
 use super::Of;
 use crate::backups;
@@ -9,7 +8,9 @@ use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::backups::BackupCheckOutput;
 use crate::output::Format;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -35,7 +36,7 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
     let BackupCheck { at, name, keys } = backups::check_backup(cx, &cluster, from)?;
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({ "version": 1, "name": name, "keys": keys, "at": at })),
+        Format::Json => cx.out.json(&BackupCheckOutput { version: VERSION, name: &name, keys, at }),
         Format::Text => cx.out.data(&format!("{name} can be restored: {keys} keys\n")),
     }
     Ok(Exit::Done)

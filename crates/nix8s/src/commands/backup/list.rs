@@ -2,7 +2,6 @@
 
 use nix8s_core::backup::BackupCheck;
 use nix8s_core::value::age;
-use serde_json::json;
 
 use super::Of;
 use crate::backups;
@@ -10,7 +9,10 @@ use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::backups::BackupListOutput;
+use crate::json::backups::ListedBackup;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::table;
 use crate::report::table::Cell;
 
@@ -37,11 +39,9 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
         Format::Json => {
             let backups: Vec<_> = all
                 .iter()
-                .map(|one| json!({ "name": one.name, "at": one.at, "size": one.size, "places": one.places }))
+                .map(|one| ListedBackup { name: &one.name, at: one.at, size: one.size, places: &one.places })
                 .collect();
-            cx.out.json(
-                &json!({ "version": 1, "cluster": cluster.name, "backups": backups, "checked": checked }),
-            );
+            cx.out.json(&BackupListOutput { version: VERSION, cluster: &cluster.name, backups, checked });
         }
         Format::Text if all.is_empty() => {
             cx.out

@@ -1,14 +1,14 @@
 //! `nix8s backup show`: shows what is in a backup.
 
-use serde_json::json;
-
 use super::Of;
 use crate::backups;
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::backups::BackupShowOutput;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::status::date;
 use crate::report::yaml;
 
@@ -35,9 +35,13 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let opened = backups::open_backup(cx, &cluster, from, backups::read_last_backup(cx, &cluster)?.as_ref())?;
     let (held, manifest) = (&opened.held, &opened.held.manifest);
     if cx.out.format == Format::Json {
-        cx.out.json(&json!({
-            "version": 1, "name": opened.name, "manifest": manifest, "etcdSize": held.etcd, "configuration": held.configuration,
-        }));
+        cx.out.json(&BackupShowOutput {
+            version: VERSION,
+            name: &opened.name,
+            manifest,
+            etcd_size: held.etcd,
+            configuration: &held.configuration,
+        });
         return Ok(Exit::Done);
     }
     let etcd = manifest.etcd.as_ref().map(|version| format!("{version}, ")).unwrap_or_default();

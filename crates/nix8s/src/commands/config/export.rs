@@ -12,7 +12,6 @@ use nix8s_core::input;
 use nix8s_core::input::Source;
 use nix8s_core::syntax::json::printable;
 use serde_json::Value;
-use serde_json::json;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -24,8 +23,10 @@ use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::project::ConfigExportOutput;
 use crate::output::Detail;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::note;
 use crate::report::yaml;
 
@@ -87,13 +88,13 @@ pub fn run(cx: &Cx<'_>, args: &ExportArgs) -> Result<Exit, CliError> {
         user_file::create_file(file, exported.text.as_bytes())?;
     }
     match (cx.out.format, write) {
-        (Format::Json, _) => cx.out.json(&json!({
-            "version": 1,
-            "to": to.as_str(),
-            "config": document,
-            "text": exported.text,
-            "notes": exported.notes,
-        })),
+        (Format::Json, _) => cx.out.json(&ConfigExportOutput {
+            version: VERSION,
+            to: to.as_str(),
+            config: document,
+            text: &exported.text,
+            notes: &exported.notes,
+        }),
         (Format::Text, None) => cx.out.data(&exported.text),
         (Format::Text, Some(_)) => {}
     }

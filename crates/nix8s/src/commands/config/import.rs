@@ -6,18 +6,19 @@ use clap::ValueEnum;
 use nix8s_core::import;
 use nix8s_core::import::Design;
 use nix8s_core::import::Imported;
-use serde_json::json;
 
 use crate::computer::user_file;
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::project::ConfigImportOutput;
 use crate::operations::import::read_document;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::clean;
 use crate::report::diagnostic;
+use crate::report::json::VERSION;
 use crate::report::names::count;
 use crate::report::note;
 use crate::report::yaml;
@@ -90,13 +91,13 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
         user_file::create_file(file, text.as_bytes())?;
     }
     match (cx.out.format, write) {
-        (Format::Json, _) => cx.out.json(&json!({
-            "version": 1,
-            "from": from.design().as_str(),
-            "config": imported.document,
-            "notes": imported.notes,
-            "problems": imported.problems,
-        })),
+        (Format::Json, _) => cx.out.json(&ConfigImportOutput {
+            version: VERSION,
+            from: from.design().as_str(),
+            config: &imported.document,
+            notes: &imported.notes,
+            problems: &imported.problems,
+        }),
         (Format::Text, None) => cx.out.data(&text),
         (Format::Text, Some(_)) => {}
     }

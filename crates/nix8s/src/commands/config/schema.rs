@@ -21,6 +21,6 @@ pub struct SchemaArgs {}
 /// Prints the schema, which is the same JSON document in both output formats.
 pub fn run(cx: &Cx<'_>, args: &SchemaArgs) -> Result<Exit, CliError> {
     let SchemaArgs {} = args;
-    cx.out.json(&json_schema());
+    cx.out.external_json(&json_schema());
     Ok(Exit::Done)
 }

@@ -2,7 +2,6 @@
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::input;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -11,7 +10,9 @@ use crate::context::project::retain_cluster;
 use crate::context::sources;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::project::ConfigShowOutput;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::yaml;
 
 const EXAMPLES: &str = "\
@@ -38,7 +39,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         retain_cluster(&mut document, name)?;
     }
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({ "version": 1, "config": document })),
+        Format::Json => cx.out.json(&ConfigShowOutput { version: VERSION, config: &document }),
         Format::Text => cx.out.data(&yaml::render(&document)),
     }
     Ok(Exit::Done)

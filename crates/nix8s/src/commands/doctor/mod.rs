@@ -5,16 +5,17 @@ mod reachability;
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::doctor::Finding;
 use nix8s_core::doctor::Verdict;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::DoctorOutput;
 use crate::operations::doctor::examine_cluster;
 use crate::output::Format;
 use crate::report::findings;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -50,7 +51,7 @@ pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
         Format::Text => cx.out.data(&findings::render(&all, cx.out.detail, cx.out.paint)),
         Format::Json => {
             let clusters: Vec<_> = all.iter().map(findings::document).collect();
-            cx.out.json(&json!({ "version": 1, "clusters": clusters }));
+            cx.out.json(&DoctorOutput { version: VERSION, clusters });
         }
     }
     let every = || all.iter().flat_map(|one| &one.findings);

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use clap::ValueEnum;
-use serde_json::json;
 
 use crate::computer::identity;
 use crate::computer::identity::Identity;
@@ -15,8 +14,11 @@ use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::project::AgeIdentity;
+use crate::json::project::InitOutput;
 use crate::output::Detail;
 use crate::output::Format;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -113,12 +115,16 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
     let written: Vec<String> = new.iter().map(|(name, _)| shown(dir, name)).collect();
     let left: Vec<String> = there.iter().map(|(name, _)| shown(dir, name)).collect();
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({
-            "version": 1,
-            "written": written,
-            "left": left,
-            "identity": { "path": identity.path, "recipient": identity.recipient, "new": identity.is_new },
-        })),
+        Format::Json => cx.out.json(&InitOutput {
+            version: VERSION,
+            written: &written,
+            left: &left,
+            identity: AgeIdentity {
+                path: &identity.path,
+                recipient: &identity.recipient,
+                is_new: identity.is_new,
+            },
+        }),
         Format::Text => cx.out.data(&format!("{}\n", written.join("\n"))),
     }
     if !left.is_empty() && cx.out.format == Format::Text {

@@ -2,7 +2,6 @@
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::tool::hardware::Description;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::access;
@@ -13,9 +12,11 @@ use crate::context::sources;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::machines::HardwareModule;
+use crate::json::machines::HardwareOutput;
 use crate::operations::hardware::write_hardware_module;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Example:
@@ -57,10 +58,10 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
             }
         }
         let undetermined: Vec<&str> = undetermined.iter().map(|(_, option)| *option).collect();
-        written.push(json!({ "machine": name, "file": place, "unsaid": undetermined }));
+        written.push(HardwareModule { machine: name, file: place, undetermined });
     }
     if cx.out.format == Format::Json {
-        cx.out.json(&json!({ "version": document::VERSION, "machines": written }));
+        cx.out.json(&HardwareOutput { version: VERSION, machines: written });
     } else if directory.join("flake.nix").is_file() {
         cx.out.say("In a Git repository, Nix only sees them after `git add`.");
     }

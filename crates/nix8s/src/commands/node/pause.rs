@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::value::size::parse_duration;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -17,7 +16,8 @@ use crate::operations::pause::predict_api_outage;
 use crate::operations::pause::record_paused;
 use crate::operations::pause::uncordon_machine;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::RequestOutput;
+use crate::report::json::VERSION;
 
 const DRAIN_EXAMPLES: &str = "\
 Examples:
@@ -82,9 +82,12 @@ pub fn undrain(cx: &Cx<'_>, args: &UndrainArgs) -> Result<Exit, CliError> {
 fn reported(cx: &Cx<'_>, found: &ConfiguredMachine, kind: &str, text: &str) {
     let name = &found.machine.name;
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({
-            "version": document::VERSION, "cluster": found.cluster.name, "machine": name, "done": kind,
-        })),
+        Format::Json => cx.out.json(&RequestOutput {
+            version: VERSION,
+            cluster: &found.cluster.name,
+            machine: name,
+            done: kind,
+        }),
         Format::Text => cx.out.data(&format!("{} {text}.\n", cx.out.paint.bold(name))),
     }
 }

@@ -9,7 +9,6 @@ use nix8s_core::plan::Wait;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::layout;
 use serde::Deserialize;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -18,11 +17,12 @@ use crate::context::known_clusters::RecordedMachine;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::machines::NodeShowOutput;
 use crate::output::Format;
 use crate::output::Paint;
 use crate::output::clean;
 use crate::report::event;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::status;
 use crate::report::waits;
 
@@ -72,19 +72,19 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let waits: Vec<&Wait> =
         found.overview.waits.iter().filter(|wait| wait.machine.as_ref() == Some(&found.machine)).collect();
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({
-            "version": document::VERSION,
-            "cluster": found.cluster.name,
-            "machine": found.machine,
-            "is": found.overview.machines[&found.machine],
-            "configured": config.map(|config| config.machine),
-            "marked_for_removal": marked,
-            "rebuild": history.rebuild,
-            "action": history.rebuild_by,
-            "reinstall": history.reinstall,
-            "waits": waits,
-            "events": newest,
-        })),
+        Format::Json => cx.out.json(&NodeShowOutput {
+            version: VERSION,
+            cluster: &found.cluster.name,
+            machine: &found.machine,
+            overview: &found.overview.machines[&found.machine],
+            configured: config.map(|config| config.machine),
+            marked_for_removal: marked,
+            rebuild: history.rebuild,
+            action: history.rebuild_by,
+            reinstall: history.reinstall,
+            waits,
+            events: &newest,
+        }),
         Format::Text => {
             let machine = config.map(|config| config.machine);
             cx.out.data(&text(&found, machine.as_ref(), marked, &asked, &waits, &newest, cx.out.paint));

@@ -3,7 +3,6 @@
 use nix8s_core::operator::manifests;
 use nix8s_core::operator::manifests::Settings;
 use nix8s_core::setting::form;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::error::CliError;
@@ -58,7 +57,7 @@ pub fn run(cx: &Cx<'_>, args: &ManifestsArgs) -> Result<Exit, CliError> {
         git_repo: default_git_repo.clone(),
     });
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({ "apiVersion": "v1", "kind": "List", "items": all })),
+        Format::Json => cx.out.external_json(&manifests::wrap_in_list(&all)),
         Format::Text => {
             let all: Vec<String> = all.iter().map(yaml::render).collect();
             cx.out.data(&all.join("---\n"));

@@ -6,15 +6,17 @@ use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::annotation;
 use nix8s_core::operator::annotation::ANNOTATION;
 use nix8s_core::operator::kubernetes_cluster::Phase;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::OperatorCluster;
+use crate::json::clusters::OperatorPlanOutput;
 use crate::operator::list::list_clusters;
 use crate::output::Format;
 use crate::output::Paint;
 use crate::output::clean;
+use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,8 +40,13 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     match cx.out.format {
         Format::Text => all.iter().for_each(|cluster| cx.out.data(&text(cluster, cx.out.paint))),
         Format::Json => {
-            let of = |it: &KubernetesCluster| json!({ "namespace": it.metadata.namespace, "name": it.metadata.name, "phase": it.status.phase, "plan": it.status.plan });
-            cx.out.json(&json!({ "version": 1, "clusters": all.iter().map(of).collect::<Vec<_>>() }));
+            let clusters = all.iter().map(|it| OperatorCluster {
+                namespace: &it.metadata.namespace,
+                name: &it.metadata.name,
+                phase: it.status.phase,
+                plan: it.status.plan.as_ref(),
+            });
+            cx.out.json(&OperatorPlanOutput { version: VERSION, clusters: clusters.collect() });
         }
     }
     Ok(Exit::Done)
@@ -90,6 +97,8 @@ fn text(cluster: &KubernetesCluster, paint: Paint) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

@@ -9,7 +9,6 @@ use nix8s_core::model::DhcpMode;
 use nix8s_core::model::Fleet;
 use nix8s_engine::state::file;
 use nix8s_engine::stop::Level;
-use serde_json::json;
 
 use crate::computer::memory;
 use crate::computer::signal;
@@ -24,6 +23,8 @@ use crate::error::Exit;
 use crate::netboot::messages::format_timed_line;
 use crate::netboot::server;
 use crate::output::Format;
+use crate::report::json::Message;
+use crate::report::json::VERSION;
 use crate::report::table;
 use crate::report::table::Cell;
 use crate::serve::boot_server::BootServer;
@@ -87,7 +88,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         || stop.level() != Level::Go,
         |news| match cx.out.format {
             Format::Text => cx.out.data(&format!("{}\n", format_timed_line(news))),
-            Format::Json => cx.out.json_line(&json!({ "version": 1, "type": "boot", "boot": news })),
+            Format::Json => cx.out.json_line(&Message::Boot { version: VERSION, boot: news }),
         },
     )?;
     Ok(Exit::Done)

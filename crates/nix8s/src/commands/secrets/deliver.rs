@@ -9,10 +9,8 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::is_key;
 use nix8s_core::secret::rotation_plan;
 use nix8s_engine::procedure::Request;
-use serde_json::json;
 
 use super::Of;
-use super::as_json;
 use super::as_text;
 use super::forgotten;
 use super::names;
@@ -21,10 +19,13 @@ use crate::context::confirmation;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::secrets::DeliveryOutput;
+use crate::json::secrets::DeliveryPlanOutput;
 use crate::output::Format;
 use crate::procedures;
 use crate::procedures::Delivery;
 use crate::procedures::Order;
+use crate::report::json::VERSION;
 use crate::report::words::sentence_list;
 
 const EXAMPLES: &str = "\
@@ -93,9 +94,12 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
 fn print_plan(cx: &Cx<'_>, cluster: &Cluster, changed: &BTreeSet<Secret>) {
     let follows = rotation_plan::follows(cluster, changed);
     if cx.out.format == Format::Json {
-        return cx.out.json(&json!({
-            "version": 1, "file": cluster.secrets.file, "changed": names(changed), "follows": as_json(&follows),
-        }));
+        return cx.out.json(&DeliveryPlanOutput {
+            version: VERSION,
+            file: &cluster.secrets.file,
+            changed: names(changed),
+            follows: &follows,
+        });
     }
     let why = match changed.len() {
         0 => "No secret has changed. Machines get their current keys again:".to_owned(),
@@ -114,10 +118,14 @@ fn print_plan(cx: &Cx<'_>, cluster: &Cluster, changed: &BTreeSet<Secret>) {
 fn print_result(cx: &Cx<'_>, cluster: &Cluster, delivery: &Delivery) {
     let Delivery { reached, completed, failed, plan, .. } = delivery;
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({
-            "version": 1, "file": cluster.secrets.file, "machines": reached, "forgotten": names(completed), "failed": failed,
-            "steps": plan.steps,
-        })),
+        Format::Json => cx.out.json(&DeliveryOutput {
+            version: VERSION,
+            file: &cluster.secrets.file,
+            machines: reached,
+            forgotten: names(completed),
+            failed,
+            steps: &plan.steps,
+        }),
         Format::Text => {
             let reached: Vec<String> = reached.iter().map(ToString::to_string).collect();
             let mut text = String::new();

@@ -7,7 +7,6 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::wanted;
 use nix8s_engine::state::snapshot;
-use serde_json::json;
 
 use super::Of;
 use super::names;
@@ -17,8 +16,10 @@ use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::secrets::SecretsGenerateOutput;
 use crate::output::Detail;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::words::sentence_list;
 
 const EXAMPLES: &str = "\
@@ -101,9 +102,13 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
     }
     drop(lock);
     match cx.out.format {
-        Format::Json => cx.out.json(&json!({
-            "version": 1, "file": vault.shown, "made": names(&missing), "recipients": recipients, "encryptedAgain": again,
-        })),
+        Format::Json => cx.out.json(&SecretsGenerateOutput {
+            version: VERSION,
+            file: &vault.shown,
+            made: names(&missing),
+            recipients: &recipients,
+            encrypted_again: again,
+        }),
         Format::Text if cx.out.detail == Detail::Quiet => {}
         Format::Text => {
             let mut text = if missing.is_empty() {

@@ -20,7 +20,6 @@ use nix8s_core::model::Cluster;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan::Follow;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -126,11 +125,6 @@ fn as_text(follows: &[Follow]) -> String {
         format!("  {}: {}\n", sentence_list(&machines), follow.does)
     };
     follows.iter().map(line).collect()
-}
-
-/// The next steps, for programs.
-fn as_json(follows: &[Follow]) -> Vec<serde_json::Value> {
-    follows.iter().map(|follow| json!({ "machines": follow.machines, "does": follow.does })).collect()
 }
 
 /// The named secrets; all of them if none is named.

@@ -7,10 +7,8 @@ use nix8s_core::model::Cluster;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan;
 use nix8s_core::secret::store::Unchanged;
-use serde_json::json;
 
 use super::Of;
-use super::as_json;
 use super::as_text;
 use super::chosen;
 use super::forgotten;
@@ -22,7 +20,9 @@ use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::secrets::SecretsRotateOutput;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::words::sentence_list;
 
 const EXAMPLES: &str = "\
@@ -63,10 +63,13 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     match (cx.out.format, delivered) {
         (Format::Json, _) => {
             let follows = if *delivered { Vec::new() } else { rotation_plan::follows(&cluster, &chosen) };
-            cx.out.json(&json!({
-                "version": 1, "file": cluster.secrets.file, "delivered": delivered, "secrets": names(&chosen),
-                "follows": as_json(&follows),
-            }));
+            cx.out.json(&SecretsRotateOutput {
+                version: VERSION,
+                file: &cluster.secrets.file,
+                delivered: *delivered,
+                secrets: names(&chosen),
+                follows: &follows,
+            });
         }
         (Format::Text, true) => {
             cx.out.data(&forgotten(&chosen));

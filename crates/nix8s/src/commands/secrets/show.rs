@@ -10,7 +10,6 @@ use nix8s_core::secret::NoSecret;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
 use nix8s_core::secret::store::FORMER_TOKEN;
-use serde_json::json;
 
 use super::FOR_SNAPSHOTS;
 use super::Of;
@@ -19,7 +18,11 @@ use crate::context::Cx;
 use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::secrets::SecretsShowOutput;
+use crate::json::secrets::ShownSecret;
+use crate::json::secrets::ShownToken;
 use crate::output::Format;
+use crate::report::json::VERSION;
 use crate::report::table;
 use crate::report::table::Cell;
 
@@ -100,21 +103,31 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     if cx.out.format == Format::Json {
         let one = |secret: &Secret| {
             let value = &all.values[secret];
-            json!({
-                "name": secret.to_string(),
-                "made": value.made,
-                "isRotating": value.before.is_some(),
-                "public": of(secret),
-                "value": reveal.then(|| value.text.expose()),
-            })
+            ShownSecret {
+                name: secret.to_string(),
+                made: value.made,
+                is_rotating: value.before.is_some(),
+                public: of(secret),
+                value: reveal.then(|| value.text.expose()),
+            }
         };
         let secrets: Vec<_> = chosen.iter().map(one).collect();
-        let one = |token: &&FormerToken| json!({ "name": token.name(), "until": token.until, "value": reveal.then(|| token.text.expose()) });
-        let former: Vec<_> = former.iter().map(one).collect();
-        let file = held.form.map(|_| &vault.shown);
-        cx.out.json(&json!({
-            "version": 1, "file": file, "recipients": all.recipients, "secrets": secrets, "formerTokens": former,
-        }));
+        let former_tokens = former
+            .iter()
+            .map(|token| ShownToken {
+                name: token.name(),
+                until: token.until,
+                value: reveal.then(|| token.text.expose()),
+            })
+            .collect();
+        let file = held.form.map(|_| vault.shown.as_str());
+        cx.out.json(&SecretsShowOutput {
+            version: VERSION,
+            file,
+            recipients: &all.recipients,
+            secrets,
+            former_tokens,
+        });
         return Ok(Exit::Done);
     }
     if *reveal {

@@ -2,18 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::json;
-
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::json::machines::NewMachineOutput;
 use crate::netboot::new_member;
 use crate::netboot::reports;
 use crate::netboot::simulated::invent_machine;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 
 /// Switches on a new machine.
 pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
@@ -25,7 +24,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     reports::write_simulated_report(cx, &reported)?;
     match cx.out.format {
         Format::Json => {
-            cx.out.json(&json!({ "version": document::VERSION, "mac": reported.mac, "ip": reported.ip }));
+            cx.out.json(&NewMachineOutput { version: VERSION, mac: reported.mac, ip: reported.ip });
         }
         Format::Text => {
             cx.out.data(&format!(

@@ -9,13 +9,13 @@ use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::event::What;
 use nix8s_core::import::state::Migration;
 use nix8s_core::model::Cluster;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::MigrateOutput;
 use crate::operations::migrate::locate_default_directory;
 use crate::operations::migrate::read_migration;
 use crate::operations::migrate::record_migration;
@@ -23,6 +23,7 @@ use crate::operations::migrate::refuse_existing_state;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::clean;
+use crate::report::json::VERSION;
 use crate::report::names::count;
 use crate::report::note;
 
@@ -91,16 +92,16 @@ pub fn run(cx: &Cx<'_>, args: &StateArgs) -> Result<Exit, CliError> {
 fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done: bool) {
     let Some(What::Migrated { initialized, first_server, machines, .. }) = &migration.what else { return };
     if cx.out.format == Format::Json {
-        cx.out.json(&json!({
-            "version": 1,
-            "cluster": cluster.name,
-            "from": dir,
-            "recorded": done,
-            "initialized": initialized,
-            "firstServer": first_server,
-            "machines": machines,
-            "notes": migration.notes,
-        }));
+        cx.out.json(&MigrateOutput {
+            version: VERSION,
+            cluster: &cluster.name,
+            from: dir,
+            recorded: done,
+            initialized: *initialized,
+            first_server: first_server.as_ref(),
+            machines,
+            notes: &migration.notes,
+        });
         return;
     }
     let mut text = String::new();

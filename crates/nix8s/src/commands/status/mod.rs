@@ -6,7 +6,6 @@ mod watch;
 use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
 use nix8s_engine::state::overview::Overview;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::complete;
@@ -15,8 +14,9 @@ use crate::context::known_clusters::read_overviews;
 use crate::context::unconfigured;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::StatusOutput;
 use crate::output::Format;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 use crate::report::status;
 
 const EXAMPLES: &str = "\
@@ -57,10 +57,7 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
     let overviews = read_overviews(cx, cluster.as_deref())?;
     let gone = if cluster.is_none() { unconfigured::find_leftovers_without_nix(cx) } else { Vec::new() };
     match cx.out.format {
-        Format::Json => {
-            let document = json!({ "version": document::VERSION, "clusters": overviews });
-            cx.out.json(&unconfigured::add_leftovers(&gone, document));
-        }
+        Format::Json => cx.out.json(&StatusOutput { version: VERSION, clusters: &overviews, gone }),
         Format::Text if overviews.is_empty() => known_clusters::print_no_state(cx),
         Format::Text => {
             cx.out.data(&shown(cx, &overviews));

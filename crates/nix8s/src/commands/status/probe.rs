@@ -6,7 +6,6 @@ use nix8s_core::plan::Wait;
 use nix8s_engine::execute::Answer;
 use nix8s_engine::execute::ask_gates;
 use nix8s_engine::observe::survey::find_unfinished_procedure;
-use serde_json::json;
 
 use super::shown;
 use crate::context::Cx;
@@ -15,10 +14,12 @@ use crate::context::project;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::clusters::ClusterHealth;
+use crate::json::clusters::ProbeOutput;
 use crate::output::Format;
 use crate::output::clean;
 use crate::report::gates;
-use crate::report::json as document;
+use crate::report::json::VERSION;
 
 /// Prints the last observation, and the results of the health checks.
 pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
@@ -42,9 +43,14 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         Format::Json => {
             let gates: Vec<_> = all
                 .iter()
-                .map(|(cluster, asked)| json!({ "cluster": cluster.name, "machines": asked }))
+                .map(|(cluster, asked)| ClusterHealth { cluster: &cluster.name, machines: asked })
                 .collect();
-            cx.out.json(&json!({ "version": document::VERSION, "clusters": overviews, "gates": gates, "unfinished": unfinished }));
+            cx.out.json(&ProbeOutput {
+                version: VERSION,
+                clusters: &overviews,
+                health: gates,
+                unfinished: &unfinished,
+            });
         }
         Format::Text => {
             let mut text = shown(cx, &overviews);

@@ -4,7 +4,6 @@ use std::io;
 use std::io::IsTerminal;
 
 use nix8s_engine::state::overview::Overview;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::context::known_clusters;
@@ -13,7 +12,8 @@ use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
 use crate::report::change;
-use crate::report::json as document;
+use crate::report::json::Message;
+use crate::report::json::VERSION;
 
 /// Clears the screen and moves the cursor to its corner.
 const CLEAR: &str = "\u{1b}[2J\u{1b}[H";
@@ -33,7 +33,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
 
 fn show(cx: &Cx<'_>, before: Option<&[Overview]>, after: &[Overview]) {
     if cx.out.format == Format::Json {
-        cx.out.json_line(&json!({ "version": document::VERSION, "type": "status", "clusters": after }));
+        cx.out.json_line(&Message::Status { version: VERSION, clusters: after });
         return;
     }
     let text = if after.is_empty() {

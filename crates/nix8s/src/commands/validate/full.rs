@@ -1,12 +1,11 @@
 //! `nix8s validate --full`: evaluates every system and renders every set of objects, without machines or state.
 
 use nix8s_core::model::Fleet;
-use serde_json::Value;
-use serde_json::json;
 
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::json::project::ValidateOutput;
 use crate::operations::validate::CheckResult;
 use crate::operations::validate::ValidationCheck;
 use crate::operations::validate::check_fleet;
@@ -16,15 +15,13 @@ use crate::output::clean;
 use crate::report::names::count;
 
 /// Checks all clusters and prints the results. `document` is the JSON of the plain validation.
-pub fn run(cx: &Cx<'_>, fleet: &Fleet, mut document: Value) -> Result<Exit, CliError> {
+pub fn run(cx: &Cx<'_>, fleet: &Fleet, document: &ValidateOutput<'_>) -> Result<Exit, CliError> {
     let checks = check_fleet(cx, fleet)?;
     let exit = checks.iter().fold(Exit::Done, |exit, check| exit.graver(check.exit));
     match cx.out.format {
         Format::Text => cx.out.data(&describe(cx, &checks)),
         Format::Json => {
-            document["valid"] = json!(exit == Exit::Done);
-            document["checks"] = json!(checks);
-            cx.out.json(&document);
+            cx.out.json(&ValidateOutput { valid: exit == Exit::Done, checks: Some(checks), ..*document });
         }
     }
     Ok(exit)

@@ -13,6 +13,7 @@ use nix8s_core::input;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::Reach;
 use nix8s_core::tool::journal;
+use serde::Serialize;
 use serde_json::Value;
 use serde_json::json;
 
@@ -78,7 +79,8 @@ fn make_piece(path: impl Into<String>, text: impl Into<String>) -> Piece {
     Piece { path: path.into(), text: text.into() }
 }
 
-fn format_json(value: &Value) -> String {
+fn format_json(document: &impl Serialize) -> String {
+    let value = serde_json::to_value(document).expect("documents have text keys");
     format!("{value:#}\n")
 }
 

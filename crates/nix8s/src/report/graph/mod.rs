@@ -8,6 +8,7 @@ pub mod reconcilers;
 mod svg;
 pub mod topology;
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
 pub use dot::dot;
@@ -15,7 +16,7 @@ pub use mermaid::mermaid;
 pub use svg::svg;
 
 /// A graph without cycles: items and arrows between them.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Graph {
     /// The title of the drawing.
     pub title: String,
@@ -26,7 +27,7 @@ pub struct Graph {
 }
 
 /// A box, or a box that contains boxes.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Item {
     /// Its name.
     pub title: String,
@@ -40,7 +41,7 @@ pub struct Item {
 }
 
 /// A box inside a box.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Node {
     /// Its name.
     pub title: String,
@@ -49,7 +50,7 @@ pub struct Node {
 }
 
 /// The appearance of an item, by what it represents.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum NodeStyle {
     /// Anything without a colour of its own.
@@ -97,7 +98,7 @@ impl NodeStyle {
 }
 
 /// An arrow.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Edge {
     /// The item where it starts.
     pub from: usize,
@@ -109,7 +110,7 @@ pub struct Edge {
 }
 
 /// The line style of an arrow.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Stroke {
     /// A dependency.
