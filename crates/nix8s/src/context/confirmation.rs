@@ -25,9 +25,9 @@ use crate::output::Output;
 use crate::report::json as document;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
-use crate::report::plan::View;
 use crate::report::plans;
 use crate::report::screen::Screen;
+use crate::report::view::View;
 
 /// Who confirms a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

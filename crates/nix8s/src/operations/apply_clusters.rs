@@ -34,8 +34,8 @@ use crate::report::failure;
 use crate::report::json as document;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
-use crate::report::plan::View;
 use crate::report::plans::render;
+use crate::report::view::View;
 
 /// The clusters to apply, and the user's approval.
 #[derive(Debug, Default)]

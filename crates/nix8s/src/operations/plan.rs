@@ -35,7 +35,7 @@ use crate::error::ErrorKind;
 use crate::output::Detail;
 use crate::output::clean;
 use crate::report::names::count;
-use crate::report::plan::View;
+use crate::report::view::View;
 use crate::report::words;
 
 /// The plan for a cluster, and the steps that are expected to follow.

@@ -8,7 +8,7 @@ use nix8s_core::model::MachineName;
 
 use crate::output::Paint;
 use crate::output::clean;
-use crate::report::lines::after;
+use crate::report::elapsed::format_elapsed_suffix;
 use crate::report::names::count;
 use crate::report::waits::cause_name;
 use crate::report::words;
@@ -62,7 +62,12 @@ fn text(what: &What, paint: Paint) -> String {
         }
         What::Done { effect, took_ms, note } => {
             let note = note.as_ref().map(|note| format!(": {}", clean(note))).unwrap_or_default();
-            format!("{} {}{note}{}", paint.green("done    "), subject(effect, paint), after(*took_ms))
+            format!(
+                "{} {}{note}{}",
+                paint.green("done    "),
+                subject(effect, paint),
+                format_elapsed_suffix(*took_ms)
+            )
         }
         What::Failed { effect, failure } => {
             format!("{} {}: {}", paint.red("failed  "), subject(effect, paint), clean(&failure.message))
@@ -92,7 +97,12 @@ fn text(what: &What, paint: Paint) -> String {
         }
         What::WaitEnded { machine, cause, took_ms } => {
             let machine = machine.as_ref().map_or(String::new(), |name| format!("{}: ", paint.bold(name)));
-            format!("{} {machine}{}{}", paint.cyan("resumed "), cause_name(*cause), after(*took_ms))
+            format!(
+                "{} {machine}{}{}",
+                paint.cyan("resumed "),
+                cause_name(*cause),
+                format_elapsed_suffix(*took_ms)
+            )
         }
         What::HooksKnown { names } => {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();

@@ -17,7 +17,7 @@ use crate::output::Paint;
 use crate::report::names::count;
 use crate::report::names::thousands;
 use crate::report::objects;
-use crate::report::plan::View;
+use crate::report::view::View;
 use crate::report::waits;
 use crate::report::words::sentence_list;
 

@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use crate::output::Detail;
 use crate::report::names;
-use crate::report::plan::View;
+use crate::report::view::View;
 
 /// From this number of control planes on, one can be down while the others answer.
 const KEEP_ANSWERING: usize = 3;

@@ -21,7 +21,7 @@ use serde::Serialize;
 
 use crate::report::impact;
 use crate::report::impact::Impact;
-use crate::report::plan::View;
+use crate::report::view::View;
 
 /// The version of every document that nix8s prints.
 pub const VERSION: u32 = 1;

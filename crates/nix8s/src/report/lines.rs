@@ -19,6 +19,7 @@ use nix8s_engine::progress::Progress;
 use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::clean;
+use crate::report::elapsed::format_elapsed_suffix;
 use crate::report::event::subject;
 use crate::report::names::count;
 use crate::report::waits;
@@ -98,7 +99,7 @@ impl Lines {
                 let why =
                     if self.is_printed(step) { String::new() } else { format!(" {}", why(step, paint)) };
                 let note = note.as_ref().map(|note| format!(": {}", clean(note))).unwrap_or_default();
-                let took = after(*took_ms);
+                let took = format_elapsed_suffix(*took_ms);
                 Some(format!(
                     "{} {}    {}{note}{took}{why}",
                     time(*at, paint),
@@ -219,20 +220,6 @@ pub fn clock(at: Timestamp) -> String {
     at.to_zoned(TimeZone::UTC).strftime("%H:%M:%S").to_string()
 }
 
-/// The time that something took, after a comma. Empty if it took none.
-pub fn after(ms: u64) -> String {
-    if ms == 0 { String::new() } else { format!(", {}", took(ms)) }
-}
-
-/// A duration, without unnecessary digits.
-pub fn took(ms: u64) -> String {
-    match ms {
-        0..1_000 => format!("{ms}ms"),
-        1_000..10_000 => format!("{}.{}s", ms / 1_000, ms % 1_000 / 100),
-        _ => show_duration(Duration::from_secs(ms / 1_000)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -240,6 +227,7 @@ mod tests {
     use nix8s_core::plan::Plan;
 
     use super::*;
+    use crate::report::elapsed::format_elapsed;
 
     #[test]
     fn a_persistent_warning_is_printed_once() {
@@ -256,7 +244,10 @@ mod tests {
 
     #[test]
     fn durations_have_no_unnecessary_digits() {
-        assert_eq!([0, 14].map(after), ["", ", 14ms"]);
-        assert_eq!([0, 14, 2_596, 34_870, 229_000].map(took), ["0ms", "14ms", "2.5s", "34s", "3m49s"]);
+        assert_eq!([0, 14].map(format_elapsed_suffix), ["", ", 14ms"]);
+        assert_eq!(
+            [0, 14, 2_596, 34_870, 229_000].map(format_elapsed),
+            ["0ms", "14ms", "2.5s", "34s", "3m49s"]
+        );
     }
 }

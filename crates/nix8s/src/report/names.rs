@@ -5,6 +5,7 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 use nix8s_core::model::Cluster;
+use nix8s_core::model::List;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 
@@ -103,6 +104,11 @@ fn number(chars: &mut Peekable<Chars<'_>>) -> (usize, String) {
         }
     }
     (digits.len(), digits)
+}
+
+/// `a`, `a and b`, `a, b and c`.
+pub fn sentence_list(words: &[String]) -> String {
+    List::of(words).to_string()
 }
 
 #[cfg(test)]

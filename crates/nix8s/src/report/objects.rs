@@ -13,8 +13,8 @@ use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::clean;
 use crate::report::names::count;
+use crate::report::names::sentence_list;
 use crate::report::names::thousands;
-use crate::report::words::sentence_list;
 
 /// How many objects, and fields of one object, are listed before the rest is only counted.
 const LISTED_MAX: usize = 8;

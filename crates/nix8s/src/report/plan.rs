@@ -9,7 +9,6 @@ use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
-use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 
 use crate::output::Detail;
@@ -19,6 +18,7 @@ use crate::report::impact;
 use crate::report::names;
 use crate::report::names::count;
 use crate::report::objects;
+use crate::report::view::View;
 use crate::report::waits;
 use crate::report::words;
 
@@ -30,18 +30,6 @@ const FORECAST_MAX: usize = 24;
 
 /// The width of the column for ids: a longer id shifts only its own line.
 const ID_MAX: usize = 40;
-
-/// A cluster's plan, with the data to describe it.
-#[derive(Clone, Copy)]
-pub struct View<'a> {
-    pub cluster: &'a Cluster,
-    /// The changes in the configuration since the cluster last converged.
-    pub changed: &'a [String],
-    /// The steps now.
-    pub plan: &'a Plan,
-    /// The expected following steps.
-    pub forecast: &'a [Step],
-}
 
 /// Adds what follows the headline.
 pub fn body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
@@ -279,6 +267,8 @@ mod tests {
     use nix8s_core::model::Role;
     use nix8s_core::plan::Purpose;
     use nix8s_core::plan::Wait;
+
+    use nix8s_core::plan::Plan;
 
     use super::*;
     use crate::report::plans::render;

@@ -10,8 +10,8 @@ use crate::output::Detail;
 use crate::output::Paint;
 use crate::report::headline;
 use crate::report::names::count;
-use crate::report::plan::View;
 use crate::report::plan::body;
+use crate::report::view::View;
 use crate::report::words;
 
 /// Up to how many clusters are shown in full; of more, only the headlines are.

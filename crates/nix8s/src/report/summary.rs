@@ -14,9 +14,9 @@ use nix8s_engine::state::layout;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
+use crate::report::elapsed;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
-use crate::report::lines;
 use crate::report::names::count;
 use crate::report::waits;
 use crate::report::words::sentence_list;
@@ -83,12 +83,12 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     }
     let took = match *took_ms {
         0 => String::new(),
-        ms if !is_simulated => format!(" in {}", lines::took(ms)),
+        ms if !is_simulated => format!(" in {}", elapsed::format_elapsed(ms)),
         ms => {
             format!(
                 " in {} of simulated time, {} of real time",
-                lines::took(ms),
-                lines::took(real.as_millis() as u64)
+                elapsed::format_elapsed(ms),
+                elapsed::format_elapsed(real.as_millis() as u64)
             )
         }
     };

@@ -19,6 +19,7 @@ use nix8s_core::value::size::show_duration;
 
 use crate::output::Paint;
 use crate::report::names::count;
+pub use crate::report::names::sentence_list;
 use crate::report::objects;
 
 /// The effect of a risk on running workloads.
@@ -251,11 +252,6 @@ fn secrets<'a>(missing: impl Iterator<Item = &'a Secret>) -> String {
         words.push(count(keys, "SSH host key"));
     }
     sentence_list(&words)
-}
-
-/// `a`, `a and b`, `a, b and c`.
-pub fn sentence_list(words: &[String]) -> String {
-    List::of(words).to_string()
 }
 
 fn metadata(patch: &MetadataPatch) -> String {

@@ -1,6 +1,5 @@
 //! Renders the Kubernetes objects of a cluster: manifests, kustomizations and charts.
 
-mod chart;
 mod read;
 pub mod source;
 

@@ -47,7 +47,7 @@ const TICKET: &str = "procedure-request.json";
 const RETRY_HINT: &str = "To try again, change spec.procedure, for example its id.";
 
 /// Advances the cluster's request until it waits for the user or has ended, or until the operator stops.
-pub(super) fn serve_request(
+pub fn serve_request(
     worker: &Worker,
     work: &Work<'_>,
     approval: &Approval,

@@ -15,7 +15,7 @@ use super::Node;
 use super::NodeStyle;
 use super::Stroke;
 use crate::report::names::count;
-use crate::report::plan::View;
+use crate::report::view::View;
 use crate::report::words;
 
 /// When a step is carried out.

@@ -6,10 +6,10 @@ use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::MacAddr;
 
 use super::frame;
-use super::live::Reader;
-use super::live::bar;
 use super::prose;
 use crate::output::clean;
+use crate::report::html::navigation::Reader;
+use crate::report::html::navigation::render_bar;
 use crate::report::names::count;
 use crate::report::status;
 
@@ -35,7 +35,7 @@ pub struct Login<'a> {
 pub fn login(login: &Login<'_>) -> String {
     let Login { card, place, refused, is_wrong } = login;
     let body = html! {
-        (bar(Reader::Anyone))
+        (render_bar(Reader::Anyone))
         main.narrow {
             h1 { "Log in" }
             @if let Some(Unsafe { port }) = refused {
@@ -111,7 +111,7 @@ pub fn approval(approval: &Approval<'_>) -> String {
     let Approval { found, choices, change, form, notice } = approval;
     let action = format!("/approve/{}", found.mac);
     let body = html! {
-        (bar(Reader::LoggedIn(form)))
+        (render_bar(Reader::LoggedIn(form)))
         main {
             h1 { (named(found)) }
             @if let Some(notice) = notice { p.notice.warn-edge { (notice) } }
@@ -152,7 +152,7 @@ pub fn approval(approval: &Approval<'_>) -> String {
 /// A page with an error message.
 pub fn problem(title: &str, lines: &[String], reader: Reader<'_>) -> String {
     let body = html! {
-        (bar(reader))
+        (render_bar(reader))
         main.narrow {
             h1 { (title) }
             @for line in lines { p.lines { (prose(line)) } }

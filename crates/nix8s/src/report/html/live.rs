@@ -13,6 +13,8 @@ use super::frame;
 use super::heading;
 use super::history;
 use super::parts;
+use crate::report::html::navigation::Reader;
+use crate::report::html::navigation::render_bar;
 use crate::report::names::count;
 use crate::report::status;
 
@@ -24,15 +26,6 @@ const MACHINES_MAX: usize = 12;
 
 /// How many unknown machines are shown: anyone on the network can make up more.
 pub const UNKNOWN_MAX: usize = 100;
-
-/// The user who looks at a page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reader<'a> {
-    /// Not logged in: may only read.
-    Anyone,
-    /// Logged in, with the CSRF token for forms.
-    LoggedIn(&'a str),
-}
 
 /// The data for the start page.
 pub struct Home<'a> {
@@ -80,7 +73,7 @@ pub fn home(home: &Home<'_>) -> String {
         _ => "nix8s".to_owned(),
     };
     let body = html! {
-        (bar(*reader))
+        (render_bar(*reader))
         p.notice.bad-edge #lost hidden { "The server does not answer: what is below may be old." }
         div #live {
             @if let Some(notice) = notice { p.notice.good-edge role="status" { (super::prose(notice)) } }
@@ -112,7 +105,7 @@ pub fn one(page: &Page<'_>, reader: Reader<'_>) -> String {
         noscript { meta http-equiv="refresh" content="15"; }
     };
     let body = html! {
-        (bar(reader))
+        (render_bar(reader))
         p.notice.bad-edge #lost hidden { "The server does not answer: what is below may be old." }
         div #live {
             header { (heading(page)) }
@@ -120,24 +113,6 @@ pub fn one(page: &Page<'_>, reader: Reader<'_>) -> String {
         }
     };
     frame(&format!("nix8s: {}", page.overview.cluster), &head, &body)
-}
-
-/// The navigation bar.
-pub fn bar(reader: Reader<'_>) -> Markup {
-    html! {
-        nav.top {
-            a href="/" { b { "nix8s" } }
-            @match reader {
-                Reader::Anyone => { a href="/login" { "Log in" } },
-                Reader::LoggedIn(form) => {
-                    form method="post" action="/logout" {
-                        input type="hidden" name="form" value=(form);
-                        button.plain { "Log out" }
-                    }
-                },
-            }
-        }
-    }
 }
 
 fn whole(page: &Page<'_>, boots: &[Boots]) -> Markup {

@@ -5,8 +5,11 @@
 
 pub mod form;
 pub mod live;
+pub mod navigation;
 mod parts;
 mod style;
+#[cfg(test)]
+mod tests;
 mod timeline;
 
 use std::time::Duration;
@@ -240,6 +243,3 @@ fn took(ms: u64) -> String {
     let rounded = if ms >= 1000 { ms / 1000 * 1000 } else { ms };
     show_duration(Duration::from_millis(rounded))
 }
-
-#[cfg(test)]
-mod tests;

@@ -33,7 +33,7 @@ use crate::report::html::form;
 use crate::report::html::form::Approval;
 use crate::report::html::form::Change;
 use crate::report::html::form::Choices;
-use crate::report::html::live::Reader;
+use crate::report::html::navigation::Reader;
 use crate::serve::login;
 use crate::serve::site;
 use crate::serve::site::Site;

@@ -55,7 +55,7 @@ use crate::output::Format;
 use crate::output::Output;
 use crate::report::html::form;
 use crate::report::html::live;
-use crate::report::html::live::Reader;
+use crate::report::html::navigation::Reader;
 use crate::serve::board::Shared;
 use crate::serve::login;
 use crate::serve::login::Logins;

@@ -33,7 +33,7 @@ use crate::report::html::form;
 use crate::report::html::live;
 use crate::report::html::live::Boots;
 use crate::report::html::live::Home;
-use crate::report::html::live::Reader;
+use crate::report::html::navigation::Reader;
 use crate::serve::site::Site;
 
 /// A cluster's last observation, its runs and its plan.

@@ -1,5 +1,7 @@
 //! The sources of objects: files, directories, URLs, kustomizations, the configuration itself.
 
+mod chart;
+
 use std::fmt::Display;
 use std::fs;
 use std::io;
@@ -23,7 +25,6 @@ use serde_json::Value;
 use crate::computer::real_time;
 use crate::computer::user_file;
 use crate::context::vault;
-use crate::operations::objects::chart;
 use crate::operations::objects::read;
 
 /// How long downloading a file may take.

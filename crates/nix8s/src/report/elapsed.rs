@@ -1,0 +1,19 @@
+//! Formats the time that a step or a run has taken.
+
+use std::time::Duration;
+
+use nix8s_core::value::size::show_duration;
+
+/// The time that something took, after a comma. Empty if it took none.
+pub fn format_elapsed_suffix(ms: u64) -> String {
+    if ms == 0 { String::new() } else { format!(", {}", format_elapsed(ms)) }
+}
+
+/// A duration, without unnecessary digits.
+pub fn format_elapsed(ms: u64) -> String {
+    match ms {
+        0..1_000 => format!("{ms}ms"),
+        1_000..10_000 => format!("{}.{}s", ms / 1_000, ms % 1_000 / 100),
+        _ => show_duration(Duration::from_secs(ms / 1_000)),
+    }
+}
