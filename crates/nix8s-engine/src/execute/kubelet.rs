@@ -3,22 +3,25 @@
 //! A running kubelet renews it. On a machine that was off for too long it has expired, and then the kubelet does not start
 //! (<https://kubernetes.io/docs/setup/production-environment/tools/kubeadm/troubleshooting-kubeadm/#kubelet-client-cert>).
 
+use futures_util::future::join_all;
 use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::model::Role;
+use nix8s_core::observed::Probe;
 use nix8s_core::tool::kubeadm;
 
 use super::failure::run;
 use super::failure::transient;
+use crate::observe::survey::probe_machine;
 use crate::world::World;
 
-/// Gives a kubelet a new certificate from the first control plane that can sign it. A control plane always signs for itself: the
-/// certificate comes with the signer's `ca.crt`, which during a CA rotation may not match this machine's `ca.key`.
+/// Gives a kubelet a new certificate. A control plane always signs for itself: the certificate comes with the signer's `ca.crt`, which
+/// during a CA rotation may not match this machine's `ca.key`.
 pub async fn renew_certificate(world: &World, machine: &Machine) -> Result<(), Failure> {
-    let own = (machine.role == Role::ControlPlane).then_some(machine);
-    let others = world.cluster.managed_control_planes().filter(|_| own.is_none());
-    let mut failure = transient("no control plane can make a certificate for its kubelet");
-    for via in own.into_iter().chain(others) {
+    let signers = if machine.role == Role::ControlPlane { vec![machine] } else { list_signers(world).await };
+    let mut failure =
+        transient("no control plane with an etcd quorum can make a certificate for its kubelet");
+    for via in signers {
         let doing = format!("making a certificate for its kubelet on {}", via.name);
         match run(world, &doing, &kubeadm::kubelet_certificate(via, &machine.name)).await {
             Ok(made) => {
@@ -29,4 +32,17 @@ pub async fn renew_certificate(world: &World, machine: &Machine) -> Result<(), F
         }
     }
     Err(failure)
+}
+
+/// The control planes whose CA a worker may trust. A control plane that was off during a restore can have another CA, and has no quorum.
+async fn list_signers(world: &World) -> Vec<&Machine> {
+    let all: Vec<&Machine> = world.cluster.managed_control_planes().collect();
+    let probes = join_all(all.iter().map(|machine| probe_machine(world, machine))).await;
+    // No member has a quorum after all certificates have expired.
+    if probes.iter().all(|probe| probe.as_ref().is_ok_and(|probe| !probe.sees_quorum())) {
+        return all;
+    }
+    let working =
+        all.into_iter().zip(probes).filter(|(_, probe)| probe.as_ref().is_ok_and(Probe::sees_quorum));
+    working.map(|(machine, _)| machine).collect()
 }
