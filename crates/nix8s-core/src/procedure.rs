@@ -169,6 +169,11 @@ impl ProcedureAction {
         }
     }
 
+    /// Whether the action records the end of a procedure. Ordinary plans repeat this action, and only the user repeats the others.
+    pub fn records_end(&self) -> bool {
+        matches!(self, Self::Record(record) if record.stage == ProcedureStage::Finished)
+    }
+
     /// Whether the machine is no working member of its former cluster after this action.
     pub fn ends_membership(&self) -> bool {
         matches!(self, Self::StopEtcd | Self::SetAside | Self::RestoreBackup | Self::ResetEtcd)

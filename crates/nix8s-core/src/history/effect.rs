@@ -24,7 +24,9 @@ impl History {
             return self.script_failed(effect, failure, at);
         }
         // The user repeats a procedure, so its failures must not delay the plans that follow.
-        if let Effect::Procedure { machine, .. } = effect {
+        if let Effect::Procedure { machine, action } = effect
+            && !action.records_end()
+        {
             return self.error(Some(machine), at);
         }
         if self.objects_failed(effect, failure, at) {

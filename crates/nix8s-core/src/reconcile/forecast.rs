@@ -44,6 +44,7 @@ use crate::observed::System;
 use crate::plan::Plan;
 use crate::plan::Reason;
 use crate::plan::Step;
+use crate::procedure::ProcedureAction;
 
 /// The maximum number of rounds. A new cluster needs about a dozen, a step of an upgrade half of that; longer
 /// forecasts are cut off, which few users would notice.
@@ -235,6 +236,9 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
         }
         Effect::Defragment { machine } => change_probe(seen, machine, |probe| probe.etcd_data = None),
         Effect::BackUp { .. } => (seen.backup.made, seen.backup.is_incomplete) = (Some(now), false),
+        Effect::Procedure { machine, action: ProcedureAction::Record(record) } => {
+            change_probe(seen, machine, |probe| probe.procedure = Some(record.clone()));
+        }
         Effect::CheckBackup => seen.backup.checked = Some(now),
         Effect::ElectFirstServer { .. }
         | Effect::Build { remote: false, .. }

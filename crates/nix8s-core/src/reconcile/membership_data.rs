@@ -13,6 +13,9 @@ use crate::model::Distribution;
 use crate::model::Machine;
 use crate::model::Role;
 use crate::plan::Purpose;
+use crate::procedure::ProcedureAction;
+use crate::procedure::ProcedureStage;
+use crate::procedure::find_unfinished;
 use crate::tool::k3s;
 
 /// Plans writing membership data to machines on which it differs.
@@ -37,6 +40,16 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         let Some(probe) = view.probe.filter(|_| keeps && view.is_provisioned(cx.cluster)) else { continue };
         if !cx.is_named(view.name) {
             continue;
+        }
+        // No reconciler runs while the latest procedure is unfinished, so this machine has only missed the end. If the machine became
+        // the last survivor, its record would send the user into a second restore.
+        if let Some(stale) = find_unfinished(&cx.cluster.name, probe.procedure.as_deref()) {
+            let action = ProcedureAction::Record(Box::new(stale.at_stage(ProcedureStage::Finished)));
+            out.step(
+                Risk::None,
+                Effect::Procedure { machine: view.name.clone(), action },
+                Purpose::ProgressIsShared,
+            );
         }
         let digest = wanted.get_or_insert_with(|| crate::membership::render(cx.cluster, cx.api).digest);
         let server = rejoins(cx, view);
@@ -68,9 +81,13 @@ fn rejoins<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Option<&'a Machi
     }
     let leaves =
         |other: &MachineView<'_>| matches!(other.situation, Situation::Leave | Situation::LeaveToErase);
+    // etcd may have promoted a learner between the probe and the reading of its Node.
+    let has_joined = |other: &MachineView<'_>| {
+        votes(other) || (cx.member(other.name).is_some() && other.node_seen().is_some_and(|node| node.ready))
+    };
     // One whose configured address is another than that of its Node does not answer there.
     let stays = |other: &&MachineView<'a>| {
-        other.name != view.name && !leaves(other) && votes(other) && other.moves().is_none()
+        other.name != view.name && !leaves(other) && has_joined(other) && other.moves().is_none()
     };
     let others = cx.views.values().filter(stays).filter_map(|other| other.machine);
     let others: Vec<&Machine> =

@@ -194,6 +194,15 @@ fn an_unfinished_procedure_blocks_every_other_step() {
     assert_ne!(world.plan().steps, []);
 }
 
+#[test]
+fn a_control_plane_that_missed_the_end_of_a_procedure_gets_the_finished_record() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+    let record = restore(&mut world, "2025-12-01T00:00:00Z").record.unwrap();
+    write_record(&mut world, &["cp1"], record.at_stage(ProcedureStage::Finished));
+    write_record(&mut world, &["cp3"], record);
+    assert_eq!(list_steps(&world.plan()).trim(), "finish:cp3");
+}
+
 /// The rules that a plan breaks if this step does not wait for any other step.
 pub fn find_broken_rules(world: &World, survey: &Survey, plan: &Plan, id: &str) -> BTreeSet<Rule> {
     let mut plan = plan.clone();

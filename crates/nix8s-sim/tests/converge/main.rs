@@ -33,6 +33,18 @@ fn procedures_finish_in_spite_of_faults_and_kills() {
     explore_seeds(Settings { scope: Scope::Procedures, ..Settings::default() });
 }
 
+/// Seed 5077 loses the end of a record, 5679 sees a learner that has just been promoted, and in 9472 a lost control plane returns
+/// with another CA while a worker needs a certificate.
+#[test]
+fn procedures_finish_after_rare_coincidences() {
+    for seed in [5077, 5679, 9472] {
+        if let Err(finding) = explore::run(seed, Settings { scope: Scope::Procedures, ..Settings::default() })
+        {
+            panic!("{finding}");
+        }
+    }
+}
+
 fn explore_seeds(settings: Settings) {
     if let Some(seed) = number("NIX8S_SEED") {
         match explore::run(seed, Settings { trace: Trace::Print, ..settings }) {

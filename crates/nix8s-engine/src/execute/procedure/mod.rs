@@ -31,6 +31,9 @@ pub async fn run_action(
     hold: &mut ObstacleReporter,
 ) -> StepResult {
     let result = dispatch_action(world, access::machine(world, name)?, action, hold).await;
+    if action.records_end() {
+        return result;
+    }
     // Only the user repeats a procedure.
     result.map_err(|failure| Failure { class: FailureClass::Permanent, ..failure })
 }
