@@ -9,14 +9,9 @@ use std::collections::BTreeSet;
 use crate::repository::File;
 use crate::repository::Repository;
 
-/// The crates that are checked, and to which depth. The simulator and the lab are left out, because their modules are
-/// the parts of one world.
-const CRATES: [(&str, usize); 4] = [
-    ("crates/nix8s-core/src/", usize::MAX),
-    ("crates/nix8s-boot/src/", usize::MAX),
-    ("crates/nix8s-engine/src/", usize::MAX),
-    ("crates/nix8s/src/", 1),
-];
+/// The crates that are checked. The simulator and the lab are left out, because their modules are the parts of one world.
+const CRATES: [&str; 4] =
+    ["crates/nix8s-core/src/", "crates/nix8s-boot/src/", "crates/nix8s-engine/src/", "crates/nix8s/src/"];
 
 /// The segments of a path, starting below the crate root.
 type ModulePath<'a> = Vec<&'a str>;
@@ -29,8 +24,7 @@ type Imports<'a> = BTreeMap<String, BTreeMap<String, &'a str>>;
 
 /// Complains about each module that imports itself through its siblings.
 pub fn check(repository: &Repository) -> Vec<String> {
-    let check_crate =
-        |(root, depth)| describe_cycles(&collect_imports(&find_modules(repository, root), depth));
+    let check_crate = |root| describe_cycles(&collect_imports(&find_modules(repository, root)));
     CRATES.into_iter().flat_map(check_crate).collect()
 }
 
@@ -47,7 +41,7 @@ fn find_modules<'a>(repository: &'a Repository, root: &str) -> Modules<'a> {
     modules
 }
 
-fn collect_imports<'a>(modules: &Modules<'a>, depth: usize) -> Imports<'a> {
+fn collect_imports<'a>(modules: &Modules<'a>) -> Imports<'a> {
     let mut imports = Imports::new();
     for (module, file) in modules {
         let words =
@@ -55,9 +49,7 @@ fn collect_imports<'a>(modules: &Modules<'a>, depth: usize) -> Imports<'a> {
         for path in words.filter(|word| word.starts_with("crate::") || word.starts_with("super::")) {
             let target = follow_reexports(modules, module, resolve_path(module, path));
             let shared = count_shared_segments(module, &target);
-            if let (Some(from), Some(to)) = (module.get(..=shared), target.get(..=shared))
-                && shared < depth
-            {
+            if let (Some(from), Some(to)) = (module.get(..=shared), target.get(..=shared)) {
                 imports.entry(from.join("::")).or_default().entry(to.join("::")).or_insert(&file.path);
             }
         }
@@ -159,7 +151,7 @@ mod tests {
 
     /// Checks a crate with these files, and returns the complaints without their common parts.
     fn check_files(files: &[(&str, &str)]) -> Vec<String> {
-        let root = CRATES[0].0;
+        let root = CRATES[0];
         let mut repository = with(files);
         repository.files.iter_mut().for_each(|file| file.path.insert_str(0, root));
         let shorten =
