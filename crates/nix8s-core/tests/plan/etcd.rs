@@ -233,7 +233,11 @@ fn a_single_control_plane_stays_the_one_that_initialises_the_cluster() {
     world.probe("cp1").role = Some("cluster-init: true".to_owned());
     // It has no vote yet, so it does not have the data that a joining server would ask for.
     learns(&mut world, "cp2");
+    world.node("cp2").ready = false;
     assert_eq!(rejoins(&world), [] as [&str; 0]);
+    // The member was promoted after the probe. Nothing else keeps `apply` running until the next observation.
+    world.node("cp2").ready = true;
+    assert_eq!(rejoins(&world), ["cp1 cp2"]);
     world.not_joined("cp2");
     assert_eq!(rejoins(&world), [] as [&str; 0]);
     // Changing the file would start a k3s that the user has stopped.
