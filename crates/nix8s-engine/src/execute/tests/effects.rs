@@ -380,5 +380,5 @@ async fn a_kubelet_that_was_off_for_too_long_gets_a_certificate_of_a_control_pla
     let (note, ran) = run_with("1960-01-01T00:00:00Z").await;
     assert!(note.unwrap().contains("had expired"));
     let hosts: Vec<&str> = ran.iter().filter_map(|ran| ran.split(':').next()).collect();
-    assert_eq!(hosts, ["w1", "w1", "cp1", "w1"], "{ran:?}");
+    assert_eq!(hosts, ["w1", "w1", "cp1", "cp1", "w1"], "cp1 is probed before it signs: {ran:?}");
 }
