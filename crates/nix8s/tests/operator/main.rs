@@ -187,12 +187,16 @@ struct Operator {
 }
 
 impl Operator {
-    /// The most memory that it has had, in MiB.
-    fn peak_memory(&self) -> u64 {
+    fn find_process_id(&self) -> u32 {
         let id = self.process.id();
         // The process that is known here may only have entered the lab.
         let child = fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap();
-        let program = child.split_whitespace().next().map_or(id, |child| child.parse().unwrap());
+        child.split_whitespace().next().map_or(id, |child| child.parse().unwrap())
+    }
+
+    /// The most memory that it has had, in MiB.
+    fn peak_memory(&self) -> u64 {
+        let program = self.find_process_id();
         let status = fs::read_to_string(format!("/proc/{program}/status")).unwrap();
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
         peak.trim().trim_end_matches(" kB").parse::<u64>().unwrap() / 1024
@@ -200,7 +204,9 @@ impl Operator {
 
     /// Kills it, as when its node dies.
     fn kill(mut self) {
-        self.process.kill().unwrap();
+        // If the wrapper were killed instead, the operator could still hold its lock when this function returns.
+        let kill = format!("kill -KILL {}", self.find_process_id());
+        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
         self.process.wait().unwrap();
     }
 }
