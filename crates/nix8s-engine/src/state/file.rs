@@ -45,6 +45,20 @@ pub fn make_directory(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
+/// An open file whose flock ends when this value is dropped.
+///
+/// Closing the file would not be enough. A child process that another thread is starting has a copy of every descriptor until
+/// the child runs its program, and that copy would keep the lock.
+#[derive(Debug)]
+pub struct LockedFile(pub File);
+
+impl Drop for LockedFile {
+    fn drop(&mut self) {
+        // If this fails, the lock ends with the last descriptor.
+        let _ = self.0.unlock();
+    }
+}
+
 /// Locks a directory until the value is dropped or the process ends: for files that are read, changed and replaced.
 pub fn hold(directory: &Path) -> io::Result<File> {
     make_directory(directory)?;

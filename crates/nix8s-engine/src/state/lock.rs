@@ -10,11 +10,14 @@ use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use rustix::fs::FlockOperation;
 use serde::Deserialize;
 use serde::Serialize;
+
+use super::file::LockedFile;
 
 /// The owner of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,14 +44,14 @@ impl Holder {
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// Another process has the lock.
-    #[error("{}", reported(.0.as_ref()))]
+    #[error("{}", describe_holder(.0.as_ref()))]
     Held(Option<Holder>),
     /// The lock file could not be used.
     #[error("could not write the state directory's lock")]
     Io(#[source] io::Error),
 }
 
-fn reported(holder: Option<&Holder>) -> String {
+fn describe_holder(holder: Option<&Holder>) -> String {
     match holder {
         Some(Holder { pid, host, command, since }) => {
             format!(
@@ -62,7 +65,7 @@ fn reported(holder: Option<&Holder>) -> String {
 /// A held lock; the operating system releases it when the process ends, however it ends.
 #[derive(Debug)]
 pub struct Lock {
-    file: File,
+    file: LockedFile,
     /// The previous owner, if it did not release the lock because it was killed.
     pub killed: Option<Holder>,
 }
@@ -70,7 +73,7 @@ pub struct Lock {
 impl Lock {
     /// Fails if the lock file at this path is not the locked one any more: another process may have locked the new one.
     pub fn check(&self, path: &Path) -> io::Result<()> {
-        if is_at(&self.file, path)? {
+        if is_at(&self.file.0, path)? {
             return Ok(());
         }
         let message = format!(
@@ -95,7 +98,7 @@ pub fn is_at(file: &File, path: &Path) -> io::Result<bool> {
 impl Drop for Lock {
     fn drop(&mut self) {
         // An empty file tells the next owner that there is nothing to clean up.
-        let _ = self.file.set_len(0);
+        let _ = self.file.0.set_len(0);
     }
 }
 
@@ -111,7 +114,7 @@ pub fn held_by(path: &Path) -> io::Result<Option<String>> {
         Err(error) => return Err(error),
     };
     match rustix::fs::flock(&file, FlockOperation::NonBlockingLockShared) {
-        Ok(()) => Ok(None),
+        Ok(()) => file.unlock().map(|()| None),
         Err(rustix::io::Errno::WOULDBLOCK) => {
             let mut text = String::new();
             // The owner may be writing the file right now.
@@ -133,7 +136,7 @@ pub fn take(path: &Path, holder: &Holder) -> Result<Lock, LockError> {
     };
     let open = options.create(true).read(true).write(true).truncate(false).mode(0o600).open(path);
     let mut file = open.map_err(of)?;
-    match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
+    match lock_after_readers(&file) {
         Ok(()) => {}
         Err(rustix::io::Errno::WOULDBLOCK) => {
             let mut text = String::new();
@@ -150,5 +153,39 @@ pub fn take(path: &Path, holder: &Holder) -> Result<Lock, LockError> {
     let text = serde_json::to_vec(holder).expect("four plain fields");
     let written = file.set_len(0).and_then(|()| file.rewind()).and_then(|()| file.write_all(&text));
     written.map_err(of)?;
-    Ok(Lock { file, killed })
+    Ok(Lock { file: LockedFile(file), killed })
+}
+
+/// [`held_by`] shares the lock for two system calls. The limit of one second is for a reader that was suspended between them.
+const READER_CHECKS_MAX: u32 = 100;
+const READER_PAUSE: Duration = Duration::from_millis(10);
+
+/// Fails at once if another planner has the lock, but waits for commands such as `nix8s status` that only look at the lock.
+fn lock_after_readers(file: &File) -> rustix::io::Result<()> {
+    for _ in 0..READER_CHECKS_MAX {
+        match rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive) {
+            Err(rustix::io::Errno::WOULDBLOCK) => {}
+            result => return result,
+        }
+        rustix::fs::flock(file, FlockOperation::NonBlockingLockShared)?;
+        rustix::fs::flock(file, FlockOperation::Unlock)?;
+        std::thread::sleep(READER_PAUSE);
+    }
+    Err(rustix::io::Errno::WOULDBLOCK)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_descriptor_that_a_child_has_inherited_does_not_keep_the_lock() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, holder) = (directory.path().join("lock"), Holder::this("apply", Timestamp::UNIX_EPOCH));
+        let lock = take(&path, &holder).unwrap();
+        let _inherited = lock.file.0.try_clone().unwrap();
+        assert!(matches!(take(&path, &holder), Err(LockError::Held(Some(_)))));
+        drop(lock);
+        assert_eq!(take(&path, &holder).unwrap().killed, None);
+    }
 }

@@ -34,6 +34,7 @@ use nix8s_core::syntax::text;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
+use nix8s_engine::state::file::LockedFile;
 use nix8s_node::certificate;
 
 use crate::context::Cx;
@@ -73,11 +74,11 @@ pub fn read_loaders(images: &Path) -> Result<Loaders, CliError> {
 }
 
 /// Locks the server's directory until the file is dropped: two servers would overwrite each other's leases.
-pub fn lock_directory(directory: &Path) -> Result<File, CliError> {
+pub fn lock_directory(directory: &Path) -> Result<LockedFile, CliError> {
     let failed = |error| explain_write_error(directory, error);
     let held = file::make_directory(directory).and_then(|()| File::open(directory)).map_err(failed)?;
     match held.try_lock() {
-        Ok(()) => Ok(held),
+        Ok(()) => Ok(LockedFile(held)),
         Err(TryLockError::Error(error)) => Err(failed(error)),
         Err(TryLockError::WouldBlock) => Err(CliError::new(
             ErrorKind::Computer,

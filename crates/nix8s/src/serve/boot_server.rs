@@ -1,7 +1,6 @@
 //! Runs a boot server, and updates it when the configuration or the state of a machine changes.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -40,6 +39,7 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
+use nix8s_engine::state::file::LockedFile;
 use tokio::sync::oneshot;
 
 use crate::context::Cx;
@@ -97,7 +97,7 @@ pub struct BootServer {
     /// The page, once it is served.
     site: Option<Arc<Site>>,
     /// The lock on the server's directory.
-    _held: File,
+    _held: LockedFile,
     /// The public keys that installers accept for logins, and when they were last read.
     logins: Logins,
     asked: Option<Instant>,
