@@ -22,10 +22,20 @@ type Modules<'a> = BTreeMap<ModulePath<'a>, &'a File>;
 /// The siblings that each module imports, each with one file that contains such an import.
 type Imports<'a> = BTreeMap<String, BTreeMap<String, &'a str>>;
 
-/// Complains about each module that imports itself through its siblings.
+/// Complains about each module that imports itself through its siblings, and about each command that imports another command.
 pub fn check(repository: &Repository) -> Vec<String> {
-    let check_crate = |root| describe_cycles(&collect_imports(&find_modules(repository, root)));
+    let check_crate = |root| {
+        let imports = collect_imports(&find_modules(repository, root));
+        [describe_cycles(&imports), describe_imports_between_commands(&imports)].concat()
+    };
     CRATES.into_iter().flat_map(check_crate).collect()
+}
+
+fn describe_imports_between_commands(imports: &Imports) -> Vec<String> {
+    let is_command =
+        |module: &str| module.strip_prefix("commands::").is_some_and(|name| !name.contains("::"));
+    let imported = imports.iter().filter(|(from, _)| is_command(from)).flat_map(|(_, targets)| targets);
+    imported.map(|(to, file)| format!("{file} imports {to}: move the shared code to operations/")).collect()
 }
 
 fn find_modules<'a>(repository: &'a Repository, root: &str) -> Modules<'a> {
@@ -212,5 +222,14 @@ mod tests {
         ] {
             assert!(check_files(&[("a.rs", "use crate::b::B;"), file]).is_empty(), "{file:?}");
         }
+    }
+
+    #[test]
+    fn a_command_may_import_its_own_verbs_but_no_other_command() {
+        assert!(check_files(&[("commands/node/add.rs", "use super::show::Row;")]).is_empty());
+        assert_eq!(
+            check_files(&[("commands/node/add.rs", "use crate::commands::plan::Row;")]),
+            ["commands/node/add.rs imports commands::plan: move the shared code to operations/"]
+        );
     }
 }
