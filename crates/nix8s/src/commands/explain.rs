@@ -62,7 +62,7 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
             cx.out.data(&shown.join("\n"));
         }
         Format::Json => {
-            let shown: Vec<_> = pages.iter().map(page::json).collect();
+            let shown: Vec<_> = pages.iter().map(page::convert_to_json).collect();
             cx.out.json(&ExplainOutput { version: VERSION, pages: shown });
         }
     }

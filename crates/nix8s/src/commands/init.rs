@@ -1,21 +1,20 @@
 //! `nix8s init`: creates a project.
 
-mod source;
-
 use std::path::Path;
 use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-use crate::computer::identity;
 use crate::computer::identity::Identity;
-use crate::computer::user_file;
 use crate::context::Cx;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::project::AgeIdentity;
 use crate::json::project::InitOutput;
+use crate::operations::init::FLAKE;
+use crate::operations::init::NewProject;
+use crate::operations::init::YAML;
+use crate::operations::init::create_project;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::report::json::VERSION;
@@ -50,42 +49,6 @@ enum Form {
     Flake,
 }
 
-/// The placeholder for the recipient in templates. Its lines are commented out, because `nix flake init` writes the
-/// same templates and cannot fill it in.
-const RECIPIENT: &str = "RECIPIENT";
-
-/// A file of a project: its name, and its template.
-type Template = (&'static str, &'static str);
-
-/// The files of a new project, starting with the configuration.
-const YAML: &[Template] = &[
-    ("nix8s.yaml", include_str!("../../../../../templates/yaml/nix8s.yaml")),
-    ("README.md", include_str!("../../../../../templates/yaml/README.md")),
-    (
-        ".github/workflows/nix8s.yaml",
-        include_str!("../../../../../templates/yaml/.github/workflows/nix8s.yaml"),
-    ),
-    (".gitignore", include_str!("../../../../../templates/yaml/.gitignore")),
-    SOPS,
-    ("secrets/.gitignore", include_str!("../../../../../templates/yaml/secrets/.gitignore")),
-];
-const FLAKE: &[Template] = &[
-    ("flake.nix", include_str!("../../../../../templates/flake/flake.nix")),
-    ("README.md", include_str!("../../../../../templates/flake/README.md")),
-    (
-        ".github/workflows/nix8s.yaml",
-        include_str!("../../../../../templates/flake/.github/workflows/nix8s.yaml"),
-    ),
-    (".gitignore", include_str!("../../../../../templates/flake/.gitignore")),
-    SOPS,
-    ("secrets/.gitignore", include_str!("../../../../../templates/flake/secrets/.gitignore")),
-];
-/// This file is useless without a recipient, so `nix flake init` does not write it.
-const SOPS: Template = (".sops.yaml", include_str!("../../../../../templates/sops.yaml"));
-
-/// The names of configuration files.
-const CONFIGURATIONS: &[&str] = &["nix8s.yaml", "nix8s.yml", "nix8s.json", "flake.nix"];
-
 /// Creates the project.
 pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
     let InitArgs { dir, format } = args;
@@ -93,27 +56,10 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
         Form::Yaml => YAML,
         Form::Flake => FLAKE,
     };
-    refuse_another_configuration(dir)?;
-    let identity = identity::ensure_identity()?;
-    let flake_url = source::find_flake_url();
-    let (there, new): (Vec<Template>, Vec<Template>) =
-        files.iter().partition(|(name, _)| dir.join(name).symlink_metadata().is_ok());
-    // The configuration is last: as long as it is missing, `init` can be run again.
-    for (name, text) in new.iter().skip(1).chain(new.first()) {
-        let path = dir.join(name);
-        let directory = path.parent().unwrap_or(dir);
-        std::fs::create_dir_all(directory).map_err(|error| {
-            CliError::new(ErrorKind::File, format!("could not create the directory {}", directory.display()))
-                .because(error)
-        })?;
-        let text = text.replace(source::PLACEHOLDER, flake_url.as_deref().unwrap_or(source::PLACEHOLDER));
-        user_file::create_file(&path, with(&text, &identity.recipient).as_bytes())?;
-    }
+    let NewProject { written, left, identity, flake_url } = create_project(dir, files)?;
     if matches!(format, Form::Flake) && flake_url.is_none() {
         cx.out.say("The source that this nix8s was built from is gone. In flake.nix, set nix8s.url to your clone of nix8s.");
     }
-    let written: Vec<String> = new.iter().map(|(name, _)| shown(dir, name)).collect();
-    let left: Vec<String> = there.iter().map(|(name, _)| shown(dir, name)).collect();
     match cx.out.format {
         Format::Json => cx.out.json(&InitOutput {
             version: VERSION,
@@ -136,22 +82,13 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
         cx.out.say(&format!("{} {are}.", crate::report::words::sentence_list(&left)));
     }
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say(&next(dir, *format, &written[0], &identity));
+        cx.out.say(&describe_next_steps(dir, *format, &written[0], &identity));
     }
     Ok(Exit::Done)
 }
 
-/// Inserts the recipient into a template, and uncomments those lines.
-fn with(text: &str, recipient: &str) -> String {
-    let line = |line: &str| {
-        let is_meant = line.contains(RECIPIENT);
-        if is_meant { line.replacen("# ", "", 1).replace(RECIPIENT, recipient) } else { line.to_owned() }
-    };
-    text.split_inclusive('\n').map(line).collect()
-}
-
 /// The message after creating a project, with the next steps.
-fn next(dir: &Path, format: Form, configuration: &str, identity: &Identity) -> String {
+fn describe_next_steps(dir: &Path, format: Form, configuration: &str, identity: &Identity) -> String {
     let path = identity.path.display();
     let keys = if identity.is_new {
         format!("Your new age identity is in {path}: keep a copy of it somewhere safe.")
@@ -167,43 +104,4 @@ fn next(dir: &Path, format: Form, configuration: &str, identity: &Identity) -> S
     format!(
         "{keys}\n\nNext: read {configuration}, which has comments, and try it.{go}{seen}\n  nix8s validate                 shows errors\n  nix8s apply --simulate         carries it out on simulated machines"
     )
-}
-
-fn shown(dir: &Path, name: &str) -> String {
-    if dir == Path::new(".") { name.to_owned() } else { dir.join(name).display().to_string() }
-}
-
-/// Refuses a directory that contains a configuration, because a second one would contradict it.
-fn refuse_another_configuration(dir: &Path) -> Result<(), CliError> {
-    let there = CONFIGURATIONS.iter().filter(|name| dir.join(name).symlink_metadata().is_ok());
-    let there: Vec<String> = there.map(|name| shown(dir, name)).collect();
-    if there.is_empty() {
-        return Ok(());
-    }
-    let are = if there.len() == 1 { "is" } else { "are" };
-    let names = crate::report::words::sentence_list(&there);
-    let message = format!("{names} {are} already there and will not be overwritten");
-    Err(CliError::new(ErrorKind::Exists, message).hint("Name another directory: `nix8s init DIR`."))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_known_recipient_replaces_its_placeholders_and_nothing_else() {
-        let reported =
-            with("a: 1 # RECIPES\n  # secrets: { recipients: [RECIPIENT] }\n- RECIPIENT\n", "age1x");
-        assert_eq!(reported, "a: 1 # RECIPES\n  secrets: { recipients: [age1x] }\n- age1x\n");
-    }
-
-    #[test]
-    fn both_project_templates_ignore_the_same_files() {
-        let of = |files: &[Template], name: &str| {
-            files.iter().find(|(other, _)| *other == name).map(|(_, text)| *text)
-        };
-        for name in [".gitignore", "secrets/.gitignore"] {
-            assert_eq!(of(YAML, name), of(FLAKE, name));
-        }
-    }
 }

@@ -84,7 +84,7 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
         let shown = match cx.out.format {
             Format::Text => Shown::Text(described.text(view, cx.out.detail, cx.out.paint)),
             Format::Json => {
-                Shown::Json(serde_json::to_value(document::plan(view)).expect("a plan has text keys"))
+                Shown::Json(serde_json::to_value(document::convert_plan(view)).expect("a plan has text keys"))
             }
         };
         let something = match detailed_exitcode {

@@ -97,7 +97,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
             let document = ReportOutput {
                 version: VERSION,
                 cluster: &overview,
-                plan: view.map(document::plan),
+                plan: view.map(document::convert_plan),
                 runs: &runs,
             }
             .to_value();

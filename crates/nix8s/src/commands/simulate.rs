@@ -2,31 +2,17 @@
 
 mod new_machine;
 
-use std::sync::Arc;
-
 use clap_complete::engine::ArgValueCandidates;
-use nix8s_core::approval::Approval;
-use nix8s_core::model::Cluster;
-use nix8s_core::model::Machine;
-use nix8s_core::model::MachineName;
-use nix8s_sim::alter;
-use nix8s_sim::journal;
-use nix8s_sim::world::FOR_EVER;
-use nix8s_sim::world::SECOND;
-use nix8s_sim::world::World;
 use nix8s_sim::world::equipment::Quirk;
 
 use crate::context::Cx;
 use crate::context::complete;
-use crate::context::environment;
-use crate::context::project;
-use crate::context::project::ConfiguredMachine;
-use crate::context::state_dir;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::global::Global;
 use crate::json::machines::SimulateOutput;
+use crate::operations::simulate::Incident;
+use crate::operations::simulate::simulate_incident;
 use crate::output::Format;
 use crate::report::json::VERSION;
 
@@ -137,9 +123,6 @@ struct On {
     node: String,
 }
 
-/// How much simulated time passes with an event: machines boot, and the API server notices which ones are gone.
-const PASSES: i64 = 180 * SECOND;
-
 /// Applies an event to a machine.
 pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
     let SimulateArgs { verb } = args;
@@ -150,31 +133,20 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
         Verb::Happens(happens) => happens,
         Verb::NewMachine => return new_machine::run(cx),
     };
-    let (Happens::PowerOff(On { node })
-    | Happens::PowerOn(On { node })
-    | Happens::Cut(On { node })
-    | Happens::Reconnect(On { node })
-    | Happens::Replace(On { node })
-    | Happens::NewDisk(On { node })
-    | Happens::Hardware { on: On { node }, .. }
-    | Happens::OtherLinux(On { node })
-    | Happens::BootInstaller(On { node })) = happens;
-    let (cluster, name) = meant(cx, node, matches!(happens, Happens::Replace(_) | Happens::NewDisk(_)))?;
-    let state = state_dir::open_to_read(cx, &cluster.name)?;
-    let precedes_installation = matches!(happens, Happens::Hardware { .. } | Happens::OtherLinux(_));
-    if !precedes_installation && !state.root().join(journal::FILE).is_file() {
-        let message = format!("there are no simulated machines of {} yet", cluster.name);
-        return Err(CliError::new(ErrorKind::NotKnownYet, message)
-            .hint(format!("`nix8s apply {} --simulate` creates and installs them.", cluster.name)));
-    }
-    let state = state_dir::open_to_plan(cx, &cluster.name, "simulate")?;
-    let text = environment::build_runtime(cx.global)?.block_on(async {
-        let environment =
-            environment::open_for_changes(cx, &cluster, &Arc::clone(&state), Approval::default())?;
-        let text = environment.alter_simulation(|world| happen(world, happens, &name)).unwrap_or_default();
-        environment.close().map_err(|error| state_dir::explain_io_error(&state, error))?;
-        Ok::<_, CliError>(text)
-    })?;
+    let (On { node }, incident) = match happens {
+        Happens::PowerOff(on) => (on, Incident::PowerOff),
+        Happens::PowerOn(on) => (on, Incident::PowerOn),
+        Happens::Cut(on) => (on, Incident::Cut),
+        Happens::Reconnect(on) => (on, Incident::Reconnect),
+        Happens::Replace(on) => (on, Incident::Replace),
+        Happens::NewDisk(on) => (on, Incident::NewDisk),
+        Happens::OtherLinux(on) => (on, Incident::OtherLinux),
+        Happens::BootInstaller(on) => (on, Incident::BootInstaller),
+        Happens::Hardware { on, differences } => {
+            (on, Incident::Hardware(differences.iter().map(|difference| difference.quirk()).collect()))
+        }
+    };
+    let (cluster, name, text) = simulate_incident(cx, node, &incident)?;
     match cx.out.format {
         Format::Json => {
             cx.out.json(&SimulateOutput {
@@ -190,76 +162,4 @@ pub fn run(cx: &Cx<'_>, args: &SimulateArgs) -> Result<Exit, CliError> {
         }
     }
     Ok(Exit::Done)
-}
-
-/// A configured machine, or one that has left the configuration and still exists, which cannot be replaced.
-fn meant(cx: &Cx<'_>, node: &str, is_replaced: bool) -> Result<(Arc<Cluster>, MachineName), CliError> {
-    let fleet = project::load_fleet(cx)?;
-    let unknown = match project::find_machine(&fleet, node) {
-        Ok(ConfiguredMachine { cluster, machine }) => return Ok((cluster, machine.name.clone())),
-        Err(error) => error,
-    };
-    for cluster in fleet.clusters.values().filter(|_| !is_replaced) {
-        let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
-        let is_meant = |name: &&MachineName| {
-            name.as_str() == node || *name.as_str() == format!("{}-{node}", cluster.name)
-        };
-        if let Some(name) = history.machines.keys().find(is_meant) {
-            return Ok((Arc::clone(cluster), name.clone()));
-        }
-    }
-    Err(unknown)
-}
-
-fn happen(world: &mut World, happens: &Happens, name: &MachineName) -> &'static str {
-    let text = match happens {
-        Happens::PowerOff(_) => {
-            alter::power_off(world, name);
-            "has no power"
-        }
-        Happens::PowerOn(_) => {
-            alter::power_on(world, name);
-            "was started"
-        }
-        Happens::Cut(_) => {
-            alter::cut(world, name, FOR_EVER, FOR_EVER);
-            "is running but cannot be reached"
-        }
-        Happens::Reconnect(_) => {
-            alter::reconnect(world, name);
-            "can be reached again"
-        }
-        Happens::Replace(_) => {
-            rebuilt(world, name, alter::replace_blank);
-            "was replaced by a machine with blank disks, which runs an installer"
-        }
-        Happens::NewDisk(_) => {
-            rebuilt(world, name, alter::new_system_disk);
-            "has a new system disk, and runs an installer"
-        }
-        Happens::Hardware { differences, .. } => {
-            alter::set_quirks(world, name, differences.iter().map(|difference| difference.quirk()));
-            if differences.is_empty() { "has ordinary hardware" } else { "has other hardware now" }
-        }
-        Happens::OtherLinux(_) => {
-            alter::foreign_os(world, name, "Debian GNU/Linux 13");
-            "runs Debian"
-        }
-        Happens::BootInstaller(_) => {
-            alter::boot_installer(world, name);
-            "runs an installer"
-        }
-    };
-    world.advance(world.now + PASSES);
-    text
-}
-
-/// Switches a machine off for some time, and on with other hardware.
-fn rebuilt(world: &mut World, name: &MachineName, change: fn(&mut World, &Machine)) {
-    // The API server notices that the machine is gone.
-    alter::power_off(world, name);
-    world.advance(world.now + PASSES);
-    if let Some(machine) = world.fleet.machines.get(name).cloned() {
-        change(world, &machine);
-    }
 }

@@ -89,7 +89,8 @@ impl Asker<'_> {
                 self.screen.data(&format!("{plan}{gap}"));
             }
             Format::Json => {
-                self.screen.json(&Message::Plan { version: VERSION, plan: Box::new(document::plan(view)) });
+                self.screen
+                    .json(&Message::Plan { version: VERSION, plan: Box::new(document::convert_plan(view)) });
             }
         }
     }

@@ -98,7 +98,7 @@ pub fn list(pages: &[Page], paint: Paint) -> String {
 }
 
 /// A page for programs.
-pub fn json(page: &Page) -> PageJson<'_> {
+pub fn convert_to_json(page: &Page) -> PageJson<'_> {
     let texts = |example: &Example, side| {
         let sources = example.sources(side).into_iter();
         sources.map(|s| (s.name, String::from_utf8_lossy(&s.bytes).into_owned())).collect()

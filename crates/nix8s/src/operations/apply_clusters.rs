@@ -222,7 +222,7 @@ fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<O
         Format::Text => cx.out.data(&format!("{}\n", render(&views, cx.out.detail, cx.out.paint))),
         Format::Json => {
             for view in &views {
-                let plan = document::plan(*view);
+                let plan = document::convert_plan(*view);
                 cx.out.json_line(&Message::Plan { version: VERSION, plan: Box::new(plan) });
             }
         }

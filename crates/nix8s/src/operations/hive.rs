@@ -1,6 +1,7 @@
-//! Chooses the machines that colmena deploys, and lets colmena log in to them.
+//! Runs colmena on the systems of a cluster, with the deploy key and the accepted host keys.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 use std::sync::Arc;
 
 use futures_util::future::join_all;
@@ -21,12 +22,18 @@ use nix8s_engine::real::private::Private;
 use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::access;
+use crate::context::environment;
+use crate::context::exclusive;
 use crate::context::sources;
+use crate::context::state_dir;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::procedures;
 
 /// The machines that colmena may connect to: those that `--on` names, or all if it has patterns or tags.
-pub fn select_deployed_machines<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'c Machine> {
+fn select_deployed_machines<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'c Machine> {
     let all = || cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip);
     let named = |name: &&str| all().find(|machine| machine.name.as_str() == *name);
     let selected = colmena::selected(args).and_then(|names| names.iter().map(named).collect());
@@ -34,10 +41,10 @@ pub fn select_deployed_machines<'c>(cluster: &'c Cluster, args: &[String]) -> Ve
 }
 
 /// The name of the configuration of OpenSSH in [`write_login_files`].
-pub const CONFIG: &str = "ssh_config";
+const CONFIG: &str = "ssh_config";
 
 /// Writes what colmena needs to log in with the deploy key and the accepted host keys. It would accept any key that it does not know.
-pub fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
+fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Result<Private, CliError> {
     let cannot = |error| {
         CliError::new(ErrorKind::File, "could not write the settings of SSH for colmena").because(error)
     };
@@ -74,16 +81,66 @@ pub fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> 
 }
 
 /// Whether only nix8s knows where a machine is: it got its address when it was created, or is behind a port of this computer.
-pub fn is_hidden(machine: &Machine) -> bool {
+fn is_hidden(machine: &Machine) -> bool {
     machine.ssh.host.is_none() || machine.provisioner == Provisioner::Lima
 }
 
 /// The machines that are not left alone.
-pub fn list_managed_machines(cluster: &Arc<Cluster>) -> Result<Vec<String>, CliError> {
+fn list_managed_machines(cluster: &Arc<Cluster>) -> Result<Vec<String>, CliError> {
     let machines = cluster.machines.values().filter(|machine| !machine.skip);
     let names: Vec<String> = machines.map(|machine| machine.name.to_string()).collect();
     match names.is_empty() {
         true => Err(CliError::new(ErrorKind::Usage, format!("{} has no machines to deploy", cluster.name))),
         false => Ok(names),
+    }
+}
+
+/// Runs `colmena build` or `colmena apply` on the systems of a cluster.
+pub fn run_colmena(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    verb: &str,
+    args: &[String],
+) -> Result<Exit, CliError> {
+    // While it has the lock, no other nix8s works on these machines.
+    let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
+    systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?)?;
+    let flake = systems::find_flake_directory(cx, cluster)?;
+    if let ("apply", Some(machine)) = (verb, cluster.machines.values().find(|it| !it.skip && is_hidden(it))) {
+        let message =
+            format!("colmena cannot reach {}, whose address is not in the configuration", machine.name);
+        return Err(CliError::new(ErrorKind::Usage, message).hint("`nix8s apply` can."));
+    }
+    let missing = |error: ExecError| {
+        match error {
+        ExecError::Missing { .. } => CliError::new(ErrorKind::NoProgram, "colmena is not installed")
+            .hint("`nix --extra-experimental-features 'nix-command flakes' profile install nixpkgs#colmena`, or let `nix8s apply` do it."),
+        error => CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error),
+    }
+    };
+    let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, cluster, &state)).transpose()?;
+    if verb == "apply" {
+        procedures::ensure_none_is_unfinished(cx, cluster, &state)?;
+    }
+    let version =
+        real_time::block_on(real_time::open_local_exec().run(&colmena::version()))?.map_err(missing)?.stdout;
+    let flake = flake.display().to_string();
+    let command = colmena::run(&version, &flake, verb, &list_managed_machines(cluster)?, args);
+    let (program, words) = command.argv.split_first().expect("it has a program");
+    let mut colmena = Command::new(program);
+    // The agent with the deploy key and the files exist until these are dropped.
+    let _login = match verb {
+        "apply" => {
+            let machines = environment::connect_machines(cx, cluster)?;
+            let files = write_login_files(cx, &select_deployed_machines(cluster, args), &machines)?;
+            colmena.env(colmena::SSH_CONFIG, files.path().join(CONFIG));
+            Some((machines, files))
+        }
+        _ => None,
+    };
+    match colmena.args(words).status() {
+        Ok(status) if status.success() => Ok(Exit::Done),
+        Ok(status) => Err(CliError::new(ErrorKind::ProgramFailed, format!("colmena failed ({status})"))),
+        Err(error) => Err(CliError::new(ErrorKind::ProgramFailed, "could not start colmena").because(error)),
     }
 }

@@ -36,7 +36,7 @@ pub fn render(all: &[Examined], detail: Detail, paint: Paint) -> String {
 }
 
 /// The results as JSON.
-pub fn document(examined: &Examined) -> ClusterFindings<'_> {
+pub fn convert_to_json(examined: &Examined) -> ClusterFindings<'_> {
     let of = |verdict| examined.findings.iter().filter(|finding| finding.verdict == verdict).count();
     ClusterFindings {
         cluster: &examined.cluster.name,

@@ -156,7 +156,7 @@ pub struct RequestOutput<'a> {
 }
 
 /// A plan with its forecast.
-pub fn plan(view: View<'_>) -> ClusterPlan<'_> {
+pub fn convert_plan(view: View<'_>) -> ClusterPlan<'_> {
     let View { cluster, changed, plan, forecast } = view;
     ClusterPlan {
         cluster: &cluster.name,
@@ -170,7 +170,7 @@ pub fn plan(view: View<'_>) -> ClusterPlan<'_> {
 }
 
 /// The line for a message. `None` for the end, which the summary describes in more detail.
-pub fn progress(progress: &Progress) -> Option<Message<'_>> {
+pub fn convert_progress(progress: &Progress) -> Option<Message<'_>> {
     Some(match progress {
         Progress::CycleBegan { cycle, plan } => Message::RoundBegan {
             at: plan.at,

@@ -106,7 +106,7 @@ impl<'a> Screen<'a> {
         }
         match self.out.format {
             Format::Json => {
-                if let Some(document) = json::progress(progress) {
+                if let Some(document) = json::convert_progress(progress) {
                     self.out.json_line(&document);
                 }
             }

@@ -50,7 +50,7 @@ pub fn run(cx: &Cx<'_>, args: &DoctorArgs) -> Result<Exit, CliError> {
     match cx.out.format {
         Format::Text => cx.out.data(&findings::render(&all, cx.out.detail, cx.out.paint)),
         Format::Json => {
-            let clusters: Vec<_> = all.iter().map(findings::document).collect();
+            let clusters: Vec<_> = all.iter().map(findings::convert_to_json).collect();
             cx.out.json(&DoctorOutput { version: VERSION, clusters });
         }
     }

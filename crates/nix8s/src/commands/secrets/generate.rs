@@ -3,20 +3,18 @@
 use std::collections::BTreeSet;
 use std::io::Read;
 
-use nix8s_core::model::ClusterName;
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::wanted;
-use nix8s_engine::state::snapshot;
 
 use super::Of;
 use super::names;
 use crate::context::Cx;
-use crate::context::state_dir;
-use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::secrets::SecretsGenerateOutput;
+use crate::operations::secrets::generate::Generated;
+use crate::operations::secrets::generate::Scope;
+use crate::operations::secrets::generate::generate_secrets;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::report::json::VERSION;
@@ -53,54 +51,16 @@ pub struct GenerateArgs {
 pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
     let GenerateArgs { of, names_on_stdin, lost } = args;
     let (cluster, mut vault) = of.open(cx)?;
-    let mut asked = wanted(&cluster);
-    if *names_on_stdin {
-        let named = named()?;
-        if let Some(other) = named.difference(&asked).next() {
-            let message = format!("{} needs no secret {other}", cluster.name);
-            return Err(CliError::new(ErrorKind::Usage, message));
-        }
-        asked = named;
-    }
-    if vault.is_read_only() {
-        let all = vault.read()?.all();
-        let missing: Vec<String> = asked
-            .iter()
-            .filter(|secret| !all.values.contains_key(*secret))
-            .map(|s| format!("${}", vault.format_variable_name(s)))
-            .collect();
-        return if missing.is_empty() {
-            Ok(Exit::Done)
-        } else {
-            Err(vault.explain_read_only().with_output(missing))
-        };
-    }
-    // `apply` generates secrets too, but only for recipients that the user has chosen.
-    if !names_on_stdin && let Some(identity) = vault.make_identity()? {
-        let path = identity.path.display();
-        cx.out.say(&format!("Your new age identity is in {path}: keep a copy of it somewhere safe."));
-    }
-    let lock = vault.lock()?;
-    let held = vault.read()?;
-    // `apply` has decided that already.
-    if held.form.is_none() && !names_on_stdin && !lost && has_members(cx, &cluster.name)? {
-        let message = format!("{} is missing, but machines of {} use its secrets", vault.shown, cluster.name);
-        let hint = "Restore the file from Git or from a copy. Only if it is lost for good, make new secrets with \
-             `--lost`.";
-        return Err(CliError::new(ErrorKind::Secrets, message).hint(hint));
-    }
-    let missing: BTreeSet<Secret> =
-        asked.into_iter().filter(|secret| !held.all().values.contains_key(secret)).collect();
-    let mut kept = held.kept.clone();
-    for secret in &missing {
-        kept.add(secret.clone(), vault::generate_secret(secret)?, vault::read_clock());
-    }
-    let recipients = vault.choose_recipients(&held.kept.recipients)?;
-    let again = held.form.is_some_and(|form| form != vault.provider() || recipients != held.kept.recipients);
-    if !missing.is_empty() || again {
-        vault.write(&kept, &lock)?;
-    }
-    drop(lock);
+    let scope = match (names_on_stdin, lost) {
+        (true, _) => Scope::Planned(read_names_from_stdin()?),
+        (false, true) => Scope::Lost,
+        (false, false) => Scope::Missing,
+    };
+    let Some(Generated { made: missing, recipients, is_encrypted_again: again }) =
+        generate_secrets(cx, &cluster, &mut vault, &scope)?
+    else {
+        return Ok(Exit::Done);
+    };
     match cx.out.format {
         Format::Json => cx.out.json(&SecretsGenerateOutput {
             version: VERSION,
@@ -125,15 +85,7 @@ pub fn run(cx: &Cx<'_>, args: &GenerateArgs) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
-/// Whether machines have joined the cluster, according to its state directory.
-fn has_members(cx: &Cx<'_>, cluster: &ClusterName) -> Result<bool, CliError> {
-    let state = state_dir::open_to_read(cx, cluster)?;
-    let history =
-        snapshot::read(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?.history;
-    Ok(history.has_given_secrets())
-}
-
-fn named() -> Result<BTreeSet<Secret>, CliError> {
+fn read_names_from_stdin() -> Result<BTreeSet<Secret>, CliError> {
     let mut text = String::new();
     std::io::stdin()
         .lock()

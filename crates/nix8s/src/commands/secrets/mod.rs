@@ -17,14 +17,12 @@ use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
-use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan::Follow;
 
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
-use crate::context::suggest;
 use crate::context::vault;
 use crate::context::vault::Vault;
 use crate::error::CliError;
@@ -125,20 +123,6 @@ fn as_text(follows: &[Follow]) -> String {
         format!("  {}: {}\n", sentence_list(&machines), follow.does)
     };
     follows.iter().map(line).collect()
-}
-
-/// The named secrets; all of them if none is named.
-fn chosen(named: &[Secret], held: &ClusterSecrets) -> Result<BTreeSet<Secret>, CliError> {
-    if named.is_empty() {
-        return Ok(held.values.keys().cloned().collect());
-    }
-    for secret in named {
-        if !held.values.contains_key(secret) {
-            let there = held.values.keys().map(ToString::to_string).collect();
-            return Err(suggest::explain_unknown_name("secret", &secret.to_string(), there));
-        }
-    }
-    Ok(named.iter().cloned().collect())
 }
 
 /// Refuses to print values to a terminal: they are for programs, through a pipe.

@@ -1,26 +1,19 @@
 //! `nix8s secrets rotate`: generates new values for secrets.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
-
-use nix8s_core::model::Cluster;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::rotation_plan;
-use nix8s_core::secret::store::Unchanged;
 
 use super::Of;
 use super::as_text;
-use super::chosen;
 use super::forgotten;
 use super::names;
 use crate::context::Cx;
-use crate::context::environment;
 use crate::context::project;
-use crate::context::vault;
 use crate::error::CliError;
-use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::secrets::SecretsRotateOutput;
+use crate::operations::secrets::rotate::Rotation;
+use crate::operations::secrets::rotate::rotate_secrets;
 use crate::output::Format;
 use crate::report::json::VERSION;
 use crate::report::words::sentence_list;
@@ -53,13 +46,9 @@ pub struct RotateArgs {
 
 /// Gives secrets new values.
 pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
-    let RotateArgs { of, delivered, .. } = args;
+    let RotateArgs { of, only, delivered, .. } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, of.cluster.as_deref())?;
-    let chosen = if cx.global.simulate {
-        rotate_simulated(cx, &cluster, args)?
-    } else {
-        rotate_in_file(cx, &cluster, args)?
-    };
+    let chosen = rotate_secrets(cx, &cluster, &Rotation { only, delivered: *delivered })?;
     match (cx.out.format, delivered) {
         (Format::Json, _) => {
             let follows = if *delivered { Vec::new() } else { rotation_plan::follows(&cluster, &chosen) };
@@ -87,74 +76,4 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
         }
     }
     Ok(Exit::Done)
-}
-
-fn rotate_in_file(
-    cx: &Cx<'_>,
-    cluster: &Arc<Cluster>,
-    args: &RotateArgs,
-) -> Result<BTreeSet<Secret>, CliError> {
-    let RotateArgs { only, delivered, .. } = args;
-    let vault = vault::open_vault(cx, cluster)?;
-    if vault.is_read_only() {
-        return Err(vault.explain_read_only());
-    }
-    let lock = vault.lock()?;
-    let held = vault.read()?;
-    let chosen = chosen(only, &held.all())?;
-    if let Some(fixed) = chosen.iter().find(|secret| held.fixed.contains_key(*secret)) {
-        let message = format!("{fixed} is set in the configuration, which nix8s does not change");
-        return Err(
-            CliError::new(ErrorKind::Secrets, message).hint("Remove it there, and nix8s generates one.")
-        );
-    }
-    let mut kept = held.kept.clone();
-    for secret in &chosen {
-        let changed = if *delivered {
-            kept.delivered(secret)
-        } else {
-            kept.rotate(secret, vault::generate_secret(secret)?, vault::read_clock())
-        };
-        changed.map_err(|why| refused(secret, why))?;
-    }
-    kept.keep_tokens_of(&held.kept, vault::read_clock());
-    vault.write(&kept, &lock)?;
-    Ok(chosen)
-}
-
-fn rotate_simulated(
-    cx: &Cx<'_>,
-    cluster: &Arc<Cluster>,
-    args: &RotateArgs,
-) -> Result<BTreeSet<Secret>, CliError> {
-    let rotate = |world: &mut nix8s_sim::world::World| {
-        // A refusal for one secret must leave the other secrets unchanged.
-        let mut changed = world.clone();
-        let chosen = chosen(&args.only, &nix8s_sim::supplies::read_secrets(world))?;
-        for secret in &chosen {
-            let result = if args.delivered {
-                changed.forget_previous_value(secret)
-            } else {
-                changed.rotate_secret(secret)
-            };
-            result.map_err(|why| refused(secret, why))?;
-        }
-        *world = changed;
-        Ok(chosen)
-    };
-    environment::change_environment(cx, cluster, "secrets rotate", async |environment| {
-        environment.alter_simulation(rotate).expect("--simulate opens a simulation")
-    })
-}
-
-fn refused(secret: &Secret, why: Unchanged) -> CliError {
-    let error = CliError::new(ErrorKind::Secrets, format!("{secret} {why}"));
-    match why {
-        Unchanged::Missing => error.hint("`nix8s secrets generate` creates it."),
-        Unchanged::NotDelivered => error.hint(format!(
-            "`nix8s secrets deliver` delivers it; if you delivered it yourself, run `nix8s secrets rotate \
-             --only {secret} --delivered`."
-        )),
-        Unchanged::NothingBefore => error,
-    }
 }

@@ -13,7 +13,6 @@ use nix8s_core::secret::store::FORMER_TOKEN;
 
 use super::FOR_SNAPSHOTS;
 use super::Of;
-use super::chosen;
 use crate::context::Cx;
 use crate::context::suggest;
 use crate::error::CliError;
@@ -21,6 +20,7 @@ use crate::error::Exit;
 use crate::json::secrets::SecretsShowOutput;
 use crate::json::secrets::ShownSecret;
 use crate::json::secrets::ShownToken;
+use crate::operations::secrets::select::select_secrets;
 use crate::output::Format;
 use crate::report::json::VERSION;
 use crate::report::table;
@@ -78,7 +78,7 @@ fn named<'a>(
     let (mut secrets, mut former) = (BTreeSet::new(), Vec::new());
     for name in only {
         match name {
-            Name::Secret(secret) => secrets.extend(chosen(std::slice::from_ref(secret), all)?),
+            Name::Secret(secret) => secrets.extend(select_secrets(std::slice::from_ref(secret), all)?),
             Name::FormerToken(name) => match all.former_tokens.iter().find(|token| token.name() == *name) {
                 Some(token) => former.push(token),
                 None => {

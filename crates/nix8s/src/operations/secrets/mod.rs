@@ -3,3 +3,6 @@
 pub mod editor;
 pub mod files;
 pub mod first_boot;
+pub mod generate;
+pub mod rotate;
+pub mod select;

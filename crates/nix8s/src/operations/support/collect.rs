@@ -56,11 +56,11 @@ pub fn collect_pieces(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Vec<Piece>,
         Ok(text) => pieces.push(make_piece("configuration.yaml", text)),
         Err(error) => missing.push(format!("configuration.yaml: {error}")),
     }
-    pieces.push(make_piece("doctor.json", format_json(&findings::document(&examined))));
+    pieces.push(make_piece("doctor.json", format_json(&findings::convert_to_json(&examined))));
     match plan::plan_with_flags(cx, cluster, &ApprovalArgs::default()) {
         Ok(made) => {
             let view = made.view(cluster);
-            pieces.push(make_piece("plan.json", format_json(&document::plan(view))));
+            pieces.push(make_piece("plan.json", format_json(&document::convert_plan(view))));
         }
         Err(error) => missing.push(format!("plan.json: {error}")),
     }

@@ -1,0 +1,131 @@
+//! Converts the configuration to another format.
+
+use clap::ValueEnum;
+use nix8s_core::export;
+use nix8s_core::export::Exported;
+use nix8s_core::import::Note;
+use nix8s_core::import::Why;
+use nix8s_core::input;
+use nix8s_core::input::Source;
+use nix8s_core::syntax::json::printable;
+use serde_json::Value;
+
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::project::retain_cluster;
+use crate::context::sources;
+use crate::context::suggest;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::report::yaml;
+
+/// The formats that `--to` accepts.
+#[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]
+pub enum ExportFormat {
+    /// One YAML file.
+    Yaml,
+    /// One JSON file.
+    Json,
+    /// The cluster.nix of k3s with keepalived.
+    ClusterNix,
+    /// A hive.nix for colmena.
+    Colmena,
+}
+
+impl ExportFormat {
+    /// The value of `--to`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Yaml => "yaml",
+            Self::Json => "json",
+            Self::ClusterNix => "cluster-nix",
+            Self::Colmena => "colmena",
+        }
+    }
+}
+
+/// Converts the configuration. For YAML and JSON, the document is returned as a value too.
+pub fn export_configuration(
+    cx: &Cx<'_>,
+    cluster: Option<&str>,
+    to: ExportFormat,
+) -> Result<(Exported, Option<Value>), CliError> {
+    let sources = sources::read_sources(cx)?;
+    Ok(match to {
+        ExportFormat::Yaml | ExportFormat::Json => export_document(cx, &sources, cluster, to)?,
+        ExportFormat::ClusterNix | ExportFormat::Colmena => {
+            (export_cluster(cx, &sources, cluster, to)?, None)
+        }
+    })
+}
+
+/// The document, without resolving it.
+fn export_document(
+    cx: &Cx<'_>,
+    sources: &[Source],
+    cluster: Option<&str>,
+    to: ExportFormat,
+) -> Result<(Exported, Option<Value>), CliError> {
+    let (written, problems) = input::written_document(sources);
+    let written = project::ensure_valid(cx, written, problems, sources)?;
+    let mut document = written.document;
+    if let Some(name) = cluster {
+        retain_cluster(&mut document, name)?;
+    }
+    let text = match to {
+        ExportFormat::Json => {
+            let text = serde_json::to_string_pretty(&document).expect("documents have text keys");
+            format!("{}\n", printable(&text))
+        }
+        ExportFormat::Yaml | ExportFormat::ClusterNix | ExportFormat::Colmena => {
+            yaml::render_document(&document)
+        }
+    };
+    let note = |path| Note {
+        path,
+        why: Why::Secret,
+        message: "is a secret in the configuration; its value was not exported".to_owned(),
+        help: "keep it in the encrypted file of the cluster's secrets".to_owned(),
+    };
+    let notes = written.secrets.into_iter().map(note).collect();
+    Ok((Exported { text, notes }, Some(document)))
+}
+
+fn export_cluster(
+    cx: &Cx<'_>,
+    sources: &[Source],
+    name: Option<&str>,
+    to: ExportFormat,
+) -> Result<Exported, CliError> {
+    let (resolved, problems) = input::resolved_document(sources);
+    let resolved = project::ensure_valid(cx, resolved, problems, sources)?;
+    let names: Vec<String> =
+        resolved["clusters"].as_object().into_iter().flatten().map(|(name, _)| name.clone()).collect();
+    let name = match (name, names.as_slice()) {
+        (Some(name), _) if names.iter().any(|known| known == name) => name.to_owned(),
+        (Some(name), _) => return Err(suggest::explain_unknown_name("cluster", name, names)),
+        (None, [only]) => only.clone(),
+        (None, []) => {
+            let message = "the configuration has no clusters: there is nothing to export";
+            return Err(CliError::new(ErrorKind::Usage, message));
+        }
+        (None, _) => {
+            let message = format!(
+                "{} can only contain one cluster, and there are {}: name one",
+                to.as_str(),
+                names.len()
+            );
+            let error = CliError::new(ErrorKind::Usage, message);
+            return Err(suggest::add_known_names(error, names));
+        }
+    };
+    let cluster = &resolved["clusters"][&name];
+    let written =
+        input::written_document(sources).0.expect("a document that resolves has no errors").document;
+    Ok(match to {
+        ExportFormat::Colmena => export::colmena::export(&name, cluster, &written),
+        ExportFormat::ClusterNix | ExportFormat::Yaml | ExportFormat::Json => {
+            export::cluster_nix::export(&name, cluster, &written)
+        }
+    })
+}

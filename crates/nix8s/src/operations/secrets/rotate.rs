@@ -1,0 +1,106 @@
+//! Gives secrets new values, and forgets their previous values after the delivery.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nix8s_core::model::Cluster;
+use nix8s_core::secret::Secret;
+use nix8s_core::secret::store::Unchanged;
+
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::vault;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operations::secrets::select::select_secrets;
+
+/// A change to the values of secrets.
+pub struct Rotation<'r> {
+    /// The secrets; an empty list means all secrets.
+    pub only: &'r [Secret],
+    /// Whether the machines have the new values, so that the previous values are deleted.
+    pub delivered: bool,
+}
+
+/// Changes the secrets file or the simulated secrets, and returns the names of the changed secrets.
+pub fn rotate_secrets(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    rotation: &Rotation<'_>,
+) -> Result<BTreeSet<Secret>, CliError> {
+    if cx.global.simulate {
+        rotate_simulated(cx, cluster, rotation)
+    } else {
+        rotate_in_file(cx, cluster, rotation)
+    }
+}
+
+fn rotate_in_file(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    rotation: &Rotation<'_>,
+) -> Result<BTreeSet<Secret>, CliError> {
+    let Rotation { only, delivered } = rotation;
+    let vault = vault::open_vault(cx, cluster)?;
+    if vault.is_read_only() {
+        return Err(vault.explain_read_only());
+    }
+    let lock = vault.lock()?;
+    let held = vault.read()?;
+    let chosen = select_secrets(only, &held.all())?;
+    if let Some(fixed) = chosen.iter().find(|secret| held.fixed.contains_key(*secret)) {
+        let message = format!("{fixed} is set in the configuration, which nix8s does not change");
+        return Err(
+            CliError::new(ErrorKind::Secrets, message).hint("Remove it there, and nix8s generates one.")
+        );
+    }
+    let mut kept = held.kept.clone();
+    for secret in &chosen {
+        let changed = if *delivered {
+            kept.delivered(secret)
+        } else {
+            kept.rotate(secret, vault::generate_secret(secret)?, vault::read_clock())
+        };
+        changed.map_err(|why| explain_refusal(secret, why))?;
+    }
+    kept.keep_tokens_of(&held.kept, vault::read_clock());
+    vault.write(&kept, &lock)?;
+    Ok(chosen)
+}
+
+fn rotate_simulated(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    rotation: &Rotation<'_>,
+) -> Result<BTreeSet<Secret>, CliError> {
+    let rotate = |world: &mut nix8s_sim::world::World| {
+        // A refusal for one secret must leave the other secrets unchanged.
+        let mut changed = world.clone();
+        let chosen = select_secrets(rotation.only, &nix8s_sim::supplies::read_secrets(world))?;
+        for secret in &chosen {
+            let result = if rotation.delivered {
+                changed.forget_previous_value(secret)
+            } else {
+                changed.rotate_secret(secret)
+            };
+            result.map_err(|why| explain_refusal(secret, why))?;
+        }
+        *world = changed;
+        Ok(chosen)
+    };
+    environment::change_environment(cx, cluster, "secrets rotate", async |environment| {
+        environment.alter_simulation(rotate).expect("--simulate opens a simulation")
+    })
+}
+
+fn explain_refusal(secret: &Secret, why: Unchanged) -> CliError {
+    let error = CliError::new(ErrorKind::Secrets, format!("{secret} {why}"));
+    match why {
+        Unchanged::Missing => error.hint("`nix8s secrets generate` creates it."),
+        Unchanged::NotDelivered => error.hint(format!(
+            "`nix8s secrets deliver` delivers it; if you delivered it yourself, run `nix8s secrets rotate \
+             --only {secret} --delivered`."
+        )),
+        Unchanged::NothingBefore => error,
+    }
+}
