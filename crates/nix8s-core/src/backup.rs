@@ -1,8 +1,11 @@
-//! Backups of a cluster: their names, their manifest, which ones are kept, and what each can be restored to.
+//! Backups of a cluster: their names, their manifest, and the clusters that a backup can be restored to.
+
+pub mod retention;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use jiff::SignedDuration;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
@@ -101,11 +104,12 @@ pub struct Times {
 }
 
 impl Times {
-    /// Takes the times from the record.
-    pub fn of(last: Option<&LastBackup>) -> Self {
-        let checked = last.and_then(|last| Some(last.checked.as_ref()?.at));
+    /// Takes the times from the record. A time in the future is ignored, because it would postpone the next backup until that date.
+    pub fn of(last: Option<&LastBackup>, now: Timestamp) -> Self {
+        let is_past = |at: &Timestamp| !is_in_future(*at, now);
+        let checked = last.and_then(|last| Some(last.checked.as_ref()?.at)).filter(is_past);
         let is_incomplete = last.is_some_and(|last| !last.missed.is_empty());
-        Self { made: last.map(|last| last.at), is_incomplete, checked }
+        Self { made: last.map(|last| last.at).filter(is_past), is_incomplete, checked }
     }
 }
 
@@ -151,22 +155,11 @@ pub fn named<'n>(cluster: &ClusterName, name: &'n str) -> Option<Named<'n>> {
     Some(Named { at, uid })
 }
 
-/// The backups of the cluster that `new` belongs to, beyond the newest `keep`. Those of another cluster with the same
-/// name stay, and other files are ignored.
-pub fn surplus<'n>(
-    cluster: &ClusterName,
-    new: &str,
-    names: impl IntoIterator<Item = &'n str>,
-    keep: u32,
-) -> Vec<&'n str> {
-    let own = named(cluster, new).and_then(|new| new.uid);
-    let all: BTreeSet<(Named<'_>, &str)> = names
-        .into_iter()
-        .filter_map(|name| Some((named(cluster, name)?, name)))
-        .filter(|(named, _)| named.uid.is_none() || named.uid == own)
-        .collect();
-    let many = all.len().saturating_sub(usize::try_from(keep).unwrap_or(usize::MAX));
-    all.into_iter().take(many).map(|(_, name)| name).collect()
+/// Whether a time is so far ahead that one of two clocks must be wrong.
+pub fn is_in_future(at: Timestamp, now: Timestamp) -> bool {
+    /// The clocks of two computers may differ by this much.
+    const TOLERANCE: SignedDuration = SignedDuration::from_mins(10);
+    at.duration_since(now) > TOLERANCE
 }
 
 /// The newest backup of a cluster. `last` is the name of the last one that is known to belong to it.
@@ -306,15 +299,6 @@ mod tests {
         assert_eq!(with_checked(None, checked), None);
     }
 
-    #[test]
-    fn the_oldest_backups_are_surplus_and_other_files_are_not() {
-        let of = |day: u32| format!("prod-202612{day:02}T000000Z.tar.gz.age");
-        let names = [of(3), of(1), "notes.txt".to_owned(), of(2)];
-        let gone = surplus(&prod(), &of(3), names.iter().map(String::as_str), 2);
-        assert_eq!(gone, [of(1)]);
-        assert!(surplus(&prod(), &of(3), names.iter().map(String::as_str), 3).is_empty());
-    }
-
     /// Days and clusters in the names of backups: `1a` is one of the first day, of the cluster whose UID is all `a`.
     fn backups(of: &[&str]) -> Vec<String> {
         let one = |of: &&str| {
@@ -323,18 +307,6 @@ mod tests {
             name(&prod(), format!("2026-12-0{day}T00:00:00Z").parse().unwrap(), uid.as_deref())
         };
         of.iter().map(one).collect()
-    }
-
-    #[test]
-    fn backups_of_another_cluster_with_the_same_name_are_not_surplus() {
-        let (all, new) = (backups(&["1", "2a", "3b", "4a", "5b"]), backups(&["5b"]));
-        let names = || all.iter().map(String::as_str);
-        assert_eq!(surplus(&prod(), &new[0], names(), 1), backups(&["1", "3b"]));
-        assert_eq!(
-            surplus(&prod(), &all[0], names(), 0),
-            backups(&["1"]),
-            "nothing says whose the others are"
-        );
     }
 
     #[test]
@@ -351,5 +323,12 @@ mod tests {
         assert_eq!(newest(None, &["1", "3a", "2a"]), one("3a"));
         assert_eq!(newest(Some("1a"), &["1a", "2a", "3b"]), one("2a"));
         assert_eq!(newest(None, &["1a", "2a", "3b"]), Err(backups(&["3b", "2a"])));
+    }
+
+    #[test]
+    fn a_backup_from_the_future_does_not_postpone_the_next_backup() {
+        let last = made(5, &[]);
+        assert_eq!(Times::of(Some(&last), made(6, &[]).at).made, Some(last.at));
+        assert_eq!(Times::of(Some(&last), made(4, &[]).at).made, None);
     }
 }

@@ -1,4 +1,9 @@
-//! A real S3 server with one bucket: `rclone serve s3`, on the loopback interface. It needs no root.
+//! A real S3 server with one bucket, on the loopback interface. It needs no root. The default is `rclone serve s3`, whose objects
+//! are plain files.
+
+mod servers;
+
+pub use self::servers::S3Server;
 
 use std::io::BufRead;
 use std::io::BufReader;
@@ -24,11 +29,11 @@ impl Bucket {
     /// The name of the bucket.
     pub const NAME: &str = "backups";
 
-    /// The only access key that the server accepts.
-    pub const KEY: &str = "lab";
+    /// The only access key that the server accepts. Garage prescribes this form.
+    pub const KEY: &str = "GK0123456789abcdef01234567";
 
     /// The secret of that key.
-    pub const SECRET: &str = "secret-of-the-lab";
+    pub const SECRET: &str = "5ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2";
 
     /// Starts the server, or prints `SKIPPED` if rclone is not installed.
     ///

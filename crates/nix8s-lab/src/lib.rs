@@ -27,6 +27,7 @@ mod virtual_machine;
 
 pub use api_server::ApiServer;
 pub use bucket::Bucket;
+pub use bucket::S3Server;
 pub use cluster::Cluster;
 pub use error::LabError;
 pub use host::Host;

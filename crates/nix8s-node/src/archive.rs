@@ -85,9 +85,9 @@ fn header(size: u64) -> tar::Header {
 ///
 /// # Errors
 /// When it is not a backup, or is encrypted for another recipient.
-pub fn decrypted(file: File, keys: &[x25519::Identity]) -> io::Result<impl Read + use<>> {
+pub fn decrypted(file: File, keys: &[Box<dyn Identity>]) -> io::Result<impl Read + use<>> {
     let decryptor = Decryptor::new_buffered(BufReader::new(file)).map_err(io::Error::other)?;
-    decryptor.decrypt(keys.iter().map(|key| key as &dyn Identity)).map_err(io::Error::other)
+    decryptor.decrypt(keys.iter().map(AsRef::as_ref)).map_err(io::Error::other)
 }
 
 /// The content of a backup that nix8s shows.
@@ -117,7 +117,7 @@ pub fn read(plain: impl Read) -> io::Result<BackupContent> {
         let mut entry = entry?;
         let size = entry.size();
         match entry.path()?.into_owned().to_str() {
-            Some(MANIFEST) => manifest = Some(serde_json::from_reader(&mut entry)?),
+            Some(MANIFEST) => manifest = Some(read_manifest(&mut entry)?),
             Some(CONFIGURATION) => configuration = serde_json::from_reader(&mut entry)?,
             Some(ETCD) => {
                 if !is_whole(&mut entry, size)? {
@@ -146,6 +146,16 @@ pub fn read(plain: impl Read) -> io::Result<BackupContent> {
         (Some(manifest), Some(etcd)) => Ok(BackupContent { manifest, configuration, etcd, token, keys }),
         _ => Err(wrong("it is no backup of nix8s: there is no backup.json or no etcd.db in it")),
     }
+}
+
+/// Fails with [`io::ErrorKind::Unsupported`] if the manifest is in a later format that this nix8s cannot parse.
+fn read_manifest(entry: impl Read) -> io::Result<Manifest> {
+    let manifest: Value = serde_json::from_reader(entry)?;
+    let is_newer = manifest["version"].as_u64() > Some(nix8s_core::backup::FORMAT.into());
+    serde_json::from_value(manifest).map_err(|error| match is_newer {
+        true => io::Error::new(io::ErrorKind::Unsupported, "it was made by a newer nix8s"),
+        false => error.into(),
+    })
 }
 
 /// Whether a file in a backup of kubeadm or k0s has the keys of encrypted objects: all others are authorities, or the key of service accounts.
@@ -237,7 +247,7 @@ mod tests {
     fn opened(directory: &Path, bytes: &[u8], key: &x25519::Identity) -> io::Result<BackupContent> {
         let path = directory.join("backup");
         std::fs::write(&path, bytes).unwrap();
-        read(decrypted(File::open(&path).unwrap(), std::slice::from_ref(key))?)
+        read(decrypted(File::open(&path).unwrap(), &[Box::new(key.clone())])?)
     }
 
     #[test]
@@ -261,5 +271,12 @@ mod tests {
         for secret in [&b"hunter2"[..], b"prod-cp1", b"clusters"] {
             assert!(!bytes.windows(secret.len()).any(|window| window == secret));
         }
+    }
+
+    #[test]
+    fn a_later_format_is_not_called_damaged() {
+        let kind = |text: &str| read_manifest(text.as_bytes()).unwrap_err().kind();
+        assert_eq!(kind(r#"{ "version": 2, "distribution": "rke2" }"#), io::ErrorKind::Unsupported);
+        assert_eq!(kind(r#"{ "version": 1 }"#), io::ErrorKind::InvalidData);
     }
 }

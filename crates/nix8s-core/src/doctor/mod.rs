@@ -173,6 +173,8 @@ pub enum Check {
     Support,
     /// Whether a restore or a recovery is unfinished.
     Procedure,
+    /// The recipients and the destinations of backups.
+    Backup,
 }
 
 impl Check {
@@ -193,6 +195,7 @@ impl Check {
             Self::Certificates => "certs",
             Self::Support => "support",
             Self::Procedure => "procedure",
+            Self::Backup => "backup",
         }
     }
 }
@@ -213,16 +216,19 @@ pub struct Finding {
 }
 
 impl Finding {
-    fn ok(check: Check, text: impl Into<String>) -> Self {
+    /// A check that has passed.
+    pub fn ok(check: Check, text: impl Into<String>) -> Self {
         Self { check, machine: None, verdict: Verdict::Ok, text: text.into(), advice: None }
     }
 
-    fn warning(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Self {
+    /// A check that has passed for now.
+    pub fn warning(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Self {
         let advice = Some(advice.into());
         Self { check, machine: None, verdict: Verdict::Warning, text: text.into(), advice }
     }
 
-    fn problem(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Self {
+    /// A check that has failed.
+    pub fn problem(check: Check, text: impl Into<String>, advice: impl Into<String>) -> Self {
         Self { verdict: Verdict::Problem, ..Self::warning(check, text, advice) }
     }
 

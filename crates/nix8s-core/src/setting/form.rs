@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 
+use crate::value::Destination;
 use crate::value::MacAddr;
 use crate::value::MachineName;
 use crate::value::Networks;
@@ -95,7 +96,7 @@ forms! {
     /// Jump hosts as `user@host:port`, separated by commas.
     JUMP = "a host as user@host:port", |t| only(!t.is_empty() && !t.starts_with('-') && t.bytes().all(|b| b.is_ascii_alphanumeric() || b".:-_@,[]".contains(&b)));
     /// The destination of backups.
-    BACKUPS = "a directory, ssh://user@host/directory or s3://bucket/prefix", |t| only(t.parse::<crate::value::Destination>().is_ok());
+    BACKUPS = "a directory, ssh://user@host/directory or s3://bucket/prefix", |t| t.parse::<Destination>().map(drop).map_err(|_| Destination::suggest_spelling(t));
     /// The name of a Linux user.
     USER = "a user name such as root", |t| only((1..=32).contains(&t.len()) && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-.".contains(&b)) && !t.starts_with(['-', '.']));
     /// Linux limits the names of interfaces to 15 bytes.

@@ -18,9 +18,14 @@ pub enum Unusable {
     /// A pattern is invalid.
     #[error("its pattern {0:?} cannot be read")]
     Pattern(String),
-    /// It contains keys of other types than age: only sops can use those.
-    #[error("the rule for this file has {0}, which only sops supports")]
-    OnlySops(String),
+    /// The rule needs sops.
+    #[error("the rule for this file has {feature}, which only sops supports")]
+    OnlySops {
+        /// The part of the rule that needs sops.
+        feature: String,
+        /// The age recipients who can each decrypt the file alone.
+        age: Vec<String>,
+    },
 }
 
 /// The age recipients of the first rule for a file, whose path is relative to the directory of `.sops.yaml`.
@@ -52,13 +57,13 @@ fn of_rule(rule: &Tree) -> Result<Vec<String>, Unusable> {
     let mut all = age(rule);
     let groups = rule.get("key_groups").map(Tree::items).unwrap_or_default();
     if groups.len() > 1 {
-        return Err(Unusable::OnlySops("several key groups".to_owned()));
+        return Err(Unusable::OnlySops { feature: "several key groups".to_owned(), age: Vec::new() });
     }
     all.extend(groups.iter().flat_map(age));
     let known = ["path_regex", "age", "key_groups"];
     let mut keys = rule.entries().iter().chain(groups.iter().flat_map(Tree::entries));
     match keys.find(|entry| !known.contains(&&*entry.key)) {
-        Some(entry) => Err(Unusable::OnlySops(format!("`{}`", entry.key))),
+        Some(entry) => Err(Unusable::OnlySops { feature: format!("`{}`", entry.key), age: all }),
         None if all.is_empty() => Err(Unusable::NoRule),
         None => Ok(all),
     }
@@ -107,11 +112,16 @@ mod tests {
 
     #[test]
     fn what_only_sops_can_honour_is_refused() {
-        assert_eq!(recipients(TEXT.as_bytes(), "pgp.yaml"), Err(Unusable::OnlySops("`pgp`".to_owned())));
+        let team = b"creation_rules: [{ key_groups: [{ age: [age1a], pgp: [ABCD] }] }]";
+        assert_eq!(
+            recipients(team, "a"),
+            Err(Unusable::OnlySops { feature: "`pgp`".to_owned(), age: vec!["age1a".to_owned()] })
+        );
+        assert!(matches!(recipients(TEXT.as_bytes(), "pgp.yaml"), Err(Unusable::OnlySops { .. })));
         let shamir = "creation_rules: [{ key_groups: [{ age: [a] }, { age: [b] }] }]";
         assert_eq!(
             recipients(shamir.as_bytes(), "x"),
-            Err(Unusable::OnlySops("several key groups".to_owned()))
+            Err(Unusable::OnlySops { feature: "several key groups".to_owned(), age: Vec::new() })
         );
     }
 }

@@ -34,6 +34,42 @@ pub enum Destination {
 #[error("{0:?} is no directory, ssh://user@host/directory or s3://bucket/prefix")]
 pub struct NoDestination(String);
 
+impl Destination {
+    /// Advice for a destination in the spelling of scp, restic, rclone, Windows or a shell, which would otherwise be taken for a
+    /// directory in the project.
+    pub fn suggest_spelling(text: &str) -> Option<String> {
+        let first = text.split('/').next().unwrap_or_default();
+        let advice = match text.split_once(':').filter(|_| first.contains(':')) {
+            _ if text.starts_with("//") || text.contains('\\') => {
+                "mount the share, and write the directory of the mount"
+            }
+            _ if text.contains('$') || (first.starts_with('~') && !text.starts_with("~/")) => {
+                "only ~/ is expanded: write the complete path"
+            }
+            _ if text != text.trim() => "remove the spaces around the destination",
+            Some(("s3" | "S3" | "s3a" | "b2" | "gs" | "http" | "https", _)) => {
+                "write s3://BUCKET/PREFIX, and set backup.endpoint to the URL of the S3 service"
+            }
+            Some(("ssh" | "sftp" | "scp" | "rsync", _)) => "write ssh://USER@HOST/DIRECTORY",
+            Some((_, rest)) if rest.starts_with("//") => {
+                "mount the storage, and write the directory of the mount"
+            }
+            Some((host, path)) => {
+                let home = if path.starts_with(['/', '~']) { "" } else { "~/" };
+                let path = path.trim_start_matches('/');
+                return Some(format!(
+                    "write ssh://{host}/{home}{path}; a directory in the project begins with ./"
+                ));
+            }
+            None if first.contains('@') => {
+                "write ssh://USER@HOST/DIRECTORY; a directory in the project begins with ./"
+            }
+            None => return None,
+        };
+        Some(advice.to_owned())
+    }
+}
+
 impl FromStr for Destination {
     type Err = NoDestination;
 
@@ -67,7 +103,7 @@ impl FromStr for Destination {
         }
         let is_path =
             !text.is_empty() && text.len() <= 4095 && !text.contains("://") && !text.starts_with('-');
-        let fits = is_path && !text.chars().any(char::is_control);
+        let fits = is_path && !text.chars().any(char::is_control) && Self::suggest_spelling(text).is_none();
         fits.then(|| Self::Directory(text.to_owned())).ok_or_else(wrong)
     }
 }
@@ -130,5 +166,26 @@ mod tests {
         ] {
             assert!(text.parse::<Destination>().is_err(), "{text:?}");
         }
+    }
+
+    #[test]
+    fn the_spellings_of_other_tools_are_refused_with_advice() {
+        for (text, advice) in [
+            ("backup@nas:/srv/nix8s", "write ssh://backup@nas/srv/nix8s;"),
+            ("nas:backups", "write ssh://nas/~/backups;"),
+            ("backup@nas/srv", "ssh://USER@HOST"),
+            ("sftp:backup@nas:/srv", "ssh://USER@HOST"),
+            ("s3:s3.amazonaws.com/bucket", "backup.endpoint"),
+            ("s3:/bucket", "s3://BUCKET"),
+            ("nfs://nas/export", "mount"),
+            ("//nas/share", "mount"),
+            (r"\\nas\share", "mount"),
+            ("$HOME/backups", "complete path"),
+            ("~backup/nix8s", "complete path"),
+        ] {
+            assert!(text.parse::<Destination>().is_err(), "{text}");
+            assert!(Destination::suggest_spelling(text).unwrap().contains(advice), "{text}");
+        }
+        assert!(["./a:b", "/srv/a@b", "~/backups"].iter().all(|text| text.parse::<Destination>().is_ok()));
     }
 }

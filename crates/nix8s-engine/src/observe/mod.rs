@@ -106,7 +106,10 @@ pub async fn inspect(world: &World, history: &History) -> (Observed, Vec<String>
     }
     let outside = Outside { at, machines, api, kubeconfig };
     let seen = together(outside, systems, secrets, history, &mut warnings);
-    (Observed { backup: Times::of(last_backup(world).as_ref()), created, build_platforms, ..seen }, warnings)
+    (
+        Observed { backup: Times::of(last_backup(world).as_ref(), at), created, build_platforms, ..seen },
+        warnings,
+    )
 }
 
 /// What Lima says of its machines, if the cluster has any.
@@ -142,7 +145,7 @@ pub async fn recall(
     let mut warnings = Vec::new();
     let outside = Outside { at, machines, api, kubeconfig };
     let seen = together(outside, systems, secrets, history, &mut warnings);
-    let backup = Times::of(last_backup(world).as_ref());
+    let backup = Times::of(last_backup(world).as_ref(), world.ports.clock.now());
     (Observed { backup, created: created(world), build_platforms, ..seen }, warnings)
 }
 

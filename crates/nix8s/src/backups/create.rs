@@ -1,14 +1,19 @@
 //! Makes a backup on a control plane, and copies the backup to every destination.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::fs::File;
+use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use age::x25519;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use nix8s_core::backup;
 use nix8s_core::backup::LastBackup;
+use nix8s_core::backup::retention;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::observed::votes;
@@ -37,8 +42,14 @@ use crate::context::changed;
 use crate::context::environment;
 use crate::context::state_dir;
 use crate::context::vault;
+use crate::context::vault::age_keys;
+use crate::context::vault::recipients;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+
+/// The warning for a team in which some members have no age key.
+pub const UNREADABLE_FOR_SOME: &str =
+    "backups are encrypted for age keys only: the PGP, SSH and KMS keys of the secrets cannot open them";
 
 /// Makes a backup on the first of these control planes that can, and prunes old backups.
 pub fn create_backup(
@@ -52,6 +63,14 @@ pub fn create_backup(
     let places = place::list_places(cx, cluster)?;
     let vault = vault::open_vault(cx, cluster)?;
     let recipients = vault.list_readers()?;
+    let encryptor = age_keys::create_encryptor(&recipients)?;
+    if recipients::has_keys_without_age(&vault) {
+        cx.out.say(&format!("warning: {UNREADABLE_FOR_SOME}"));
+    }
+    // Machines have no age plugins, so such a backup travels under a temporary key and is encrypted again here.
+    let transport_key =
+        (!recipients.iter().all(|text| age_keys::is_native(text))).then(x25519::Identity::generate);
+    let recipients = transport_key.as_ref().map_or(recipients, |key| vec![key.to_public().to_string()]);
     let configuration = changed::resolve_cluster_config(cx, &cluster.name)?;
     askpass::ask_sudo_password(cx.global)?;
     let machines = environment::connect_machines(cx, cluster)?;
@@ -62,18 +81,21 @@ pub fn create_backup(
         recipients: recipients.clone(),
         configuration: configuration.clone(),
     };
-    let at = Timestamp::now();
-    let part = Part::new(cx, cluster, at)?;
-    let uid = fetch_backup(&machines, &sort_by_health(&machines, candidates)?, wanted, &part.0)?;
+    let work = WorkDirectory::lock(cx, cluster)?;
+    let (at, received) = (Timestamp::now(), work.locate_file("received"));
+    let uid = fetch_backup(&machines, &sort_by_health(&machines, candidates)?, wanted, &received)?;
     // For a service that only makes backups, the digest has to be enough.
-    if vault.list_own_recipients()?.iter().any(|own| recipients.contains(own)) {
-        find::read_archive(cx, &part.0)?;
+    if let Some(key) = transport_key {
+        encrypt_again(&received, key, encryptor, &work.locate_file("encrypted"))
+            .map_err(|error| CliError::new(ErrorKind::File, "could not encrypt the backup").because(error))?;
+    } else if vault.list_own_recipients()?.iter().any(|own| recipients.contains(own)) {
+        find::read_archive(cx, &received)?;
     }
     let name = backup::name(&cluster.name, at, uid.as_deref());
-    let size = fs::metadata(&part.0).map_or(0, |file| file.len());
+    let size = fs::metadata(&received).map_or(0, |file| file.len());
     let (mut there, mut missed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for (place, kept) in &places {
-        let stored = kept.put(&part.0, &name);
+        let stored = kept.store_and_verify(&received, &name, &work.locate_file("verified"));
         if stored.is_ok() { &mut there } else { &mut missed }.push(place.clone());
         failed.extend(stored.err());
     }
@@ -83,11 +105,13 @@ pub fn create_backup(
         record::save_last_backup(cx, cluster, &last)?;
     }
     let reached = places.iter().filter(|(place, _)| last.places.contains(place));
-    failed.extend(reached.filter_map(|(_, kept)| prune_backups(cluster, &last, kept).err()));
+    failed.extend(reached.filter_map(|(_, kept)| prune_backups(cx, cluster, &last, kept, &work).err()));
     let complaints: Vec<String> = failed.iter().map(ToString::to_string).collect();
     if let Some(first) = failed.into_iter().next() {
         let what = if last.missed.is_empty() {
             "old backups were not removed"
+        } else if last.places.is_empty() {
+            "the backup was not stored anywhere"
         } else {
             "the backup was not stored everywhere"
         };
@@ -116,23 +140,61 @@ fn create_simulated_backup(
     record::save_last_backup(cx, cluster, &last).map(|()| last)
 }
 
-/// An incomplete backup; dropping it removes the file.
-struct Part(PathBuf);
+/// Checks that a backup is complete, and replaces its encryption. The plain text is never written to the disk.
+fn encrypt_again(
+    path: &Path,
+    key: x25519::Identity,
+    encryptor: age::Encryptor,
+    temporary: &Path,
+) -> io::Result<()> {
+    let keys = [Box::new(key) as Box<dyn age::Identity>];
+    archive::read(archive::decrypted(File::open(path)?, &keys)?)?;
+    let mut encrypted = encryptor.wrap_output(file::private().open(temporary)?)?;
+    io::copy(&mut archive::decrypted(File::open(path)?, &keys)?, &mut encrypted)?;
+    encrypted.finish()?;
+    fs::rename(temporary, path)
+}
 
-impl Part {
-    fn new(cx: &Cx<'_>, cluster: &Cluster, at: Timestamp) -> Result<Self, CliError> {
-        let directory = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
-        file::make_directory(&directory).map_err(|error| {
-            CliError::new(ErrorKind::File, format!("could not create {}", directory.display())).because(error)
+/// The directory for the temporary files of one backup. A second backup on this computer waits for its lock.
+struct WorkDirectory {
+    path: PathBuf,
+    _lock: File,
+}
+
+impl WorkDirectory {
+    fn lock(cx: &Cx<'_>, cluster: &Cluster) -> Result<Self, CliError> {
+        let path = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
+        let lock = file::hold(&path).map_err(|error| {
+            CliError::new(ErrorKind::File, format!("could not create {}", path.display())).because(error)
         })?;
-        Ok(Self(directory.join(format!(".{}.part", at.as_second()))))
+        let work = Self { path, _lock: lock };
+        work.remove_temporary_files();
+        Ok(work)
+    }
+
+    fn locate_file(&self, purpose: &str) -> PathBuf {
+        // The ssh of a killed process may still be writing its own file.
+        self.path.join(format!(".{}-{purpose}.part", std::process::id()))
+    }
+
+    /// Removes the files of this backup and of killed commands. The files are encrypted, so a failure only costs space.
+    fn remove_temporary_files(&self) {
+        /// A restore keeps its download, without the lock, while it waits for approval.
+        const DOWNLOAD_AGE_MAX: std::time::Duration = std::time::Duration::from_secs(24 * 3600);
+        for entry in fs::read_dir(&self.path).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let age = entry.metadata().and_then(|file| file.modified()).ok().and_then(|at| at.elapsed().ok());
+            let is_abandoned = name.ends_with(".fetched") && age > Some(DOWNLOAD_AGE_MAX);
+            if name.starts_with('.') && (name.ends_with(".part") || name.ends_with(".sent") || is_abandoned) {
+                let _ = fs::remove_file(entry.path());
+            }
+        }
     }
 }
 
-impl Drop for Part {
+impl Drop for WorkDirectory {
     fn drop(&mut self) {
-        // The file has been copied by now, or is useless.
-        let _ = fs::remove_file(&self.0);
+        self.remove_temporary_files();
     }
 }
 
@@ -170,7 +232,7 @@ fn fetch_backup(
         let outcome = real_time::block_on(async {
             tokio::time::timeout(command.timeout, machines.run(&command)).await
         });
-        let reported = match outcome? {
+        let cause = match outcome? {
             Ok(Ok(output)) if output.status == 0 => {
                 let arrived = archive::digest(into).map_err(|error| {
                     CliError::new(ErrorKind::File, "could not read the received backup").because(error)
@@ -184,18 +246,38 @@ fn fetch_backup(
             Ok(Err(error)) => error.describe_with_advice(),
             Err(_) => "it timed out".to_owned(),
         };
-        why.push(format!("{}: {reported}", machine.name));
+        why.push(format!("{}: {cause}", machine.name));
     }
     Err(CliError::new(ErrorKind::MachineFailed, "no control plane could make a backup").with_output(why))
 }
 
-/// Removes the backups beyond the configured number, of the cluster that was just backed up as `new`. If that missed
-/// a place it may be repeated soon, so it replaces only others that missed one.
-fn prune_backups(cluster: &Cluster, new: &LastBackup, place: &BackupPlace<'_>) -> Result<(), CliError> {
+/// Marks the new backup if it is incomplete, and removes the backups beyond `backup.keep`.
+fn prune_backups(
+    cx: &Cx<'_>,
+    cluster: &Cluster,
+    new: &LastBackup,
+    place: &BackupPlace<'_>,
+    work: &WorkDirectory,
+) -> Result<(), CliError> {
+    let marker = (!new.missed.is_empty()).then(|| retention::format_marker_name(&new.name));
+    if let Some(marker) = &marker {
+        let path = work.locate_file("marker");
+        fs::write(&path, format!("This backup did not reach {}.\n", new.missed.join(", "))).map_err(
+            |error| {
+                CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error)
+            },
+        )?;
+        place.put(&path, marker)?;
+    }
     let stored = place.list()?;
-    let names = stored.iter().map(|stored| stored.name.as_str());
-    let is_later = |name: &&str| backup::named(&cluster.name, name).map(|named| named.at) > new.last_complete;
-    backup::surplus(&cluster.name, &new.name, names.filter(is_later), cluster.backup.keep)
+    // The listing may lag behind the upload of the marker.
+    let names: BTreeSet<&str> =
+        stored.iter().map(|stored| stored.name.as_str()).chain(marker.as_deref()).collect();
+    let is_in_future = |name: &&str| {
+        backup::named(&cluster.name, name).is_some_and(|named| backup::is_in_future(named.at, new.at))
+    };
+    find::warn_about_future_dates(cx, names.iter().copied().filter(is_in_future));
+    retention::select_files_to_prune(&cluster.name, &new.name, &names, cluster.backup.keep)
         .into_iter()
         .try_for_each(|name| place.remove(name))
 }

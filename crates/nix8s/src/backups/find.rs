@@ -23,7 +23,7 @@ use crate::context::changed;
 use crate::context::environment;
 use crate::context::state_dir;
 use crate::context::suggest;
-use crate::context::vault::age;
+use crate::context::vault::age_keys;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -122,7 +122,13 @@ pub fn open_backup(
         return Ok(Opened { held: read_archive(cx, path)?, name, source: Source::Named(path.to_owned()) });
     }
     let (found, silent) = list_backups(cx, cluster)?;
-    let names = found.iter().map(|one| one.name.as_str());
+    let now = super::record::read_clock(cx, cluster)?;
+    let (future, past): (Vec<&Found>, Vec<&Found>) =
+        found.iter().partition(|one| backup::is_in_future(one.at, now));
+    if from == NEWEST {
+        warn_about_future_dates(cx, future.iter().map(|one| one.name.as_str()));
+    }
+    let names = if past.is_empty() { future } else { past }.into_iter().map(|one| one.name.as_str());
     let wanted = if from == NEWEST {
         backup::newest(&cluster.name, last.map(|last| last.name.as_str()), names)
             .map_err(|newest| explain_several_clusters(cluster, &newest))?
@@ -166,6 +172,18 @@ pub fn open_backup(
     first.or_else(|error| copies.find(Result::is_ok).unwrap_or(Err(error)))
 }
 
+/// Names the backups whose date has not come yet.
+pub fn warn_about_future_dates<'n>(cx: &Cx<'_>, names: impl IntoIterator<Item = &'n str>) {
+    let names: Vec<&str> = names.into_iter().collect();
+    if !names.is_empty() {
+        cx.out.say(&format!(
+            "warning: these backups are dated in the future, so they are neither pruned nor preferred as `{NEWEST}`. \
+             Check this computer's clock.\n  {}",
+            names.join("\n  ")
+        ));
+    }
+}
+
 fn open_simulated(cx: &Cx<'_>, cluster: &Arc<Cluster>, found: &Found) -> Result<Opened, CliError> {
     let backup = environment::read_simulated_world(cx, cluster)?
         .find_backup(&found.name)
@@ -187,7 +205,7 @@ fn open_copy(
 ) -> Result<Opened, CliError> {
     let name = name.to_owned();
     if let place::BackupPlace::Directory(directory) = kept {
-        let file = directory.join(&name);
+        let file = directory.path.join(&name);
         return Ok(Opened { held: read_archive(cx, &file)?, name, source: Source::Stored(file) });
     }
     cx.out.say(&format!("fetching {name} from {place}"));
@@ -216,11 +234,11 @@ fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliEr
         let message = format!("{} is encrypted, and this computer has no age identity", path.display());
         return Err(CliError::new(ErrorKind::Secrets, message).hint(identity::suggest_copying_identity()));
     };
-    let mut keys = age::read_identities(&identity)?;
+    let mut keys = age_keys::read_identities(&identity)?;
     // In `operator exec`, that one is the operator's. Earlier backups are only for the user's.
     keys.extend(
         identity::find_default_identity_file()
-            .and_then(|usual| age::read_identities(&usual).ok())
+            .and_then(|usual| age_keys::read_identities(&usual).ok())
             .unwrap_or_default(),
     );
     let file = File::open(path).map_err(|error| explain_unreadable(path, error))?;
@@ -234,7 +252,11 @@ fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliEr
 /// Reads a file completely.
 pub fn read_archive(cx: &Cx<'_>, path: &Path) -> Result<BackupContent, CliError> {
     archive::read(decrypt_file(cx, path)?).map_err(|error| {
-        explain_unreadable(path, error).hint("It is damaged or incomplete. `nix8s backup list` shows others.")
+        let hint = match error.kind() {
+            io::ErrorKind::Unsupported => "Update nix8s to open this backup.",
+            _ => "It is damaged or incomplete. `nix8s backup list` shows others.",
+        };
+        explain_unreadable(path, error).hint(hint)
     })
 }
 

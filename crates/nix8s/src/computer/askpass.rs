@@ -32,7 +32,7 @@ pub fn ask_sudo_password(global: &Global) -> Result<(), CliError> {
     let program = std::env::var_os("SUDO_ASKPASS").filter(|program| !program.is_empty());
     let answer = match program {
         Some(program) => ask_program(Command::new(program)),
-        None => ask_at_terminal(),
+        None => ask_at_terminal(PROMPT),
     };
     let answer = answer.map_err(|error| {
         CliError::new(ErrorKind::Computer, "could not ask for the sudo password")
@@ -79,13 +79,14 @@ impl Drop for Silent<'_> {
     }
 }
 
-fn ask_at_terminal() -> io::Result<Redacted> {
+/// Reads one line from the terminal without showing it.
+pub fn ask_at_terminal(prompt: &str) -> io::Result<Redacted> {
     let mut terminal = File::options().read(true).write(true).open("/dev/tty")?;
     let before = termios::tcgetattr(&terminal)?;
     let mut silent = before.clone();
     silent.local_modes.remove(LocalModes::ECHO);
     termios::tcsetattr(&terminal, OptionalActions::Flush, &silent)?;
-    terminal.write_all(PROMPT.as_bytes())?;
+    terminal.write_all(prompt.as_bytes())?;
     let silent = Silent { terminal: &terminal, before };
     let answer = read_unbuffered_line(&terminal);
     drop(silent);

@@ -121,10 +121,25 @@ fn format_identity_file(identity: &x25519::Identity, at: Timestamp) -> (Redacted
     (text.into(), recipient)
 }
 
-/// The recipient of a file's first identity, derived from the identity, because a comment may be wrong.
 fn derive_recipient(text: &str) -> Option<String> {
-    let line = text.lines().map(str::trim).find(|line| line.starts_with(SECRET))?;
-    Some(line.parse::<x25519::Identity>().ok()?.to_public().to_string())
+    list_recipients(text).into_iter().next()
+}
+
+/// The recipients of the identities in a file. Native recipients are derived, because a comment may be wrong. Only a plugin could
+/// derive its recipient, so that recipient is taken from the comment that plugins write above the identity.
+pub fn list_recipients(text: &str) -> Vec<String> {
+    let (mut recipients, mut commented) = (Vec::new(), None);
+    for line in text.lines().map(str::trim) {
+        if line.starts_with('#') {
+            commented = line.split_whitespace().find(|word| word.starts_with("age1")).or(commented);
+        } else if line.starts_with("AGE-PLUGIN-") {
+            recipients.extend(commented.take().map(str::to_owned));
+        } else if let Ok(identity) = line.parse::<x25519::Identity>() {
+            recipients.push(identity.to_public().to_string());
+            commented = None;
+        }
+    }
+    recipients
 }
 
 #[cfg(test)]
@@ -132,7 +147,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
-    use crate::context::vault::age;
 
     /// The output of `age-keygen -y` for 32 bytes of 0x42.
     const KNOWN: [&str; 2] = [
@@ -181,7 +195,7 @@ mod tests {
         for bytes in [text.into_bytes(), wide] {
             std::fs::write(&path, bytes).unwrap();
             assert_eq!(ensure_identity_at(path.clone()).unwrap().recipient, KNOWN[1]);
-            assert_eq!(age::read_recipients(&path).unwrap(), [KNOWN[1]]);
+            assert_eq!(crate::context::vault::age_keys::read_recipients(&path).unwrap(), [KNOWN[1]]);
         }
     }
 

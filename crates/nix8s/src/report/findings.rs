@@ -121,6 +121,7 @@ fn together(machines: &[&MachineName], check: Check, cluster: &Cluster) -> Strin
         | Check::Port
         | Check::Kubeconfig
         | Check::Support
+        | Check::Backup
         | Check::Procedure
         | Check::Certificates => "are well",
     };

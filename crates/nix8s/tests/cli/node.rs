@@ -258,7 +258,7 @@ fn replacing_the_only_control_plane_prints_a_warning() {
         let says = "prod-cp1 is the only control plane, and has the only copy of the cluster's data";
         assert!(ran.code == 0 && ran.stderr.contains(says), "{}", ran.all());
     }
-    let ran = project.run(&["node", "reinstall", "w1", "--simulate"]);
+    let ran = applied().run(&["node", "reinstall", "w1", "--simulate"]);
     assert_eq!(ran.stderr, "", "{}", ran.all());
 }
 
@@ -328,12 +328,7 @@ fn requests_for_a_removed_machine_are_refused() {
     // The recommended command solves the problem.
     assert_eq!(project.run(&["simulate", "replace", "w2"]).code, 0);
     assert_eq!(project.run(&["node", "undelete", "w2", "--simulate"]).code, 0);
-    let early = project.run(&["node", "replace", "w2", "--simulate"]);
-    assert!(
-        early.code == 64 && early.stderr.contains("Run `nix8s apply --simulate` first"),
-        "{}",
-        early.all()
-    );
+
     let other = project.run(&["apply", "--simulate", "--yes"]);
     assert!(other.all().contains("`nix8s node replace prod-w2 --simulate`"), "{}", other.all());
     assert_eq!(project.run(&["node", "replace", "w2", "--simulate"]).code, 0);

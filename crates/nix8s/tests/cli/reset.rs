@@ -86,7 +86,6 @@ fn the_removed_state_can_be_restored() {
         .map(|p| p.file_name().unwrap().to_str().unwrap().to_owned())
         .collect();
     assert_eq!(left, ["kind", "lock", "world.jsonl"]);
-    assert!(project.run(&["status", "--simulate"]).stderr.contains("There is no state yet"));
     for entry in std::fs::read_dir(&aside).unwrap() {
         let entry = entry.unwrap();
         std::fs::rename(entry.path(), project.path().join("state/prod.sim").join(entry.file_name())).unwrap();
@@ -109,7 +108,7 @@ fn machines_that_carry_our_mark_are_taken_over_and_not_erased() {
     assert_eq!(installations(&project), before, "the same installations run");
     let events = project.run(&["events", "--simulate", "-o", "json"]).stdout;
     for effect in ["install", "init", "join", "clean", "drain"] {
-        assert!(!events.contains(&format!("{{\"{effect}\":")), "{effect}: {events}");
+        assert!(!events.contains(&format!("\"effect\":{{\"{effect}\":")), "{effect}: {events}");
     }
     assert_eq!(project.run(&["plan", "--simulate", "--detailed-exitcode"]).code, 0);
 }

@@ -18,6 +18,7 @@ pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
     charts(cx, report);
     manifests(cx, report);
     metallb(cx, report);
+    check_backup_recipients(cx, report);
     if cx.tree.at(&["etcd", "snapshot", "s3"]).is_some() {
         let above = cx.path.key("etcd");
         let above = above.key("snapshot");
@@ -134,5 +135,20 @@ fn metallb(cx: &CheckContext<'_>, report: &mut Report) {
     needs(Some(metallb), "addresses", path, report);
     if get::text(metallb, &["mode"]).as_deref() == Some("bgp") {
         needs(Some(metallb), "peers", path, report);
+    }
+}
+
+/// Backups are always encrypted with age, also if sops encrypts the secrets for other kinds of keys.
+fn check_backup_recipients(cx: &CheckContext<'_>, report: &mut Report) {
+    let recipients = items(cx.tree, &["secrets", "recipients"]);
+    let is_for_age = |recipient: &Tree| recipient.text().is_none_or(|text| text.starts_with("age1"));
+    if cx.tree.get("backup").is_some() && !recipients.is_empty() && !recipients.iter().any(is_for_age) {
+        report.error(Problem {
+            code: code::MISSING,
+            span: recipients[0].span,
+            path: &cx.path.key("secrets").key("recipients"),
+            message: "has no age recipient, so no backup could be encrypted".to_owned(),
+            help: Some("add a public key that begins with age1, as `age-keygen` prints it".to_owned()),
+        });
     }
 }

@@ -3,20 +3,25 @@
 mod directory;
 mod s3;
 mod sftp;
+#[cfg(test)]
+mod tests;
 
 use std::path::Path;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use nix8s_core::model::Backup;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Destination;
 use nix8s_core::tool::Command;
-use nix8s_core::tool::last_lines;
+use nix8s_core::tool::Output;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
+use nix8s_node::archive;
 
+use self::directory::Creation;
+use self::directory::Directory;
 use crate::computer::real_time;
+use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::sources;
 use crate::context::state_dir;
@@ -37,7 +42,7 @@ pub struct Stored {
 /// A place for backups.
 pub enum BackupPlace<'c> {
     /// A directory on this computer.
-    Directory(PathBuf),
+    Directory(Directory),
     /// A directory on another computer.
     Sftp(sftp::Sftp<'c>),
     /// A bucket.
@@ -53,11 +58,14 @@ pub fn list_places<'c>(
     if to.is_empty() {
         // Next to the state directory, which `reset` and `destroy` move away: no cluster can have this name.
         let adjacent = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
-        return Ok(vec![(adjacent.display().to_string(), BackupPlace::Directory(adjacent))]);
+        return Ok(vec![(
+            adjacent.display().to_string(),
+            BackupPlace::Directory(Directory { path: adjacent, creation: Creation::Always }),
+        )]);
     }
     let place = |place: &'c Destination| {
         let kept = match place {
-            Destination::Directory(path) => BackupPlace::Directory(directory(cx, path)?),
+            Destination::Directory(path) => BackupPlace::Directory(locate_directory(cx, cluster, path)?),
             Destination::Ssh { host, port, directory } => {
                 BackupPlace::Sftp(sftp::Sftp { host, port: *port, directory })
             }
@@ -65,7 +73,7 @@ pub fn list_places<'c>(
                 bucket,
                 prefix,
                 (endpoint.as_deref(), region),
-                s3::credentials(),
+                s3::find_credentials(),
             )?),
         };
         Ok((place.to_string(), kept))
@@ -73,41 +81,80 @@ pub fn list_places<'c>(
     to.iter().map(place).collect()
 }
 
-/// The absolute path of a directory in the configuration: it may be relative to the configuration, or in the user's
-/// home.
-fn directory(cx: &Cx<'_>, path: &str) -> Result<PathBuf, CliError> {
-    if let (Some(rest), Some(home)) = (path.strip_prefix("~/"), std::env::var_os("HOME")) {
-        return Ok(Path::new(&home).join(rest));
-    }
-    let project = sources::find_project_directory(cx).map_err(|error| {
+/// Resolves a directory of the configuration, which may be relative to the project or to the user's home.
+fn locate_directory(cx: &Cx<'_>, cluster: &Cluster, configured: &String) -> Result<Directory, CliError> {
+    let project = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(|error| {
         CliError::new(ErrorKind::File, "could not determine the current directory").because(error)
     })?;
-    Ok(project.join(path))
+    let creation = match super::record::read_last_backup(cx, cluster)? {
+        Some(last) if last.places.contains(configured) => Creation::Never,
+        _ if configured.starts_with(['/', '~']) => Creation::InPopulatedParent,
+        _ => Creation::Always,
+    };
+    Ok(Directory { path: user_file::resolve_in_project(&project, configured), creation })
 }
 
 impl BackupPlace<'_> {
+    /// Stores a file, reads it back into `scratch`, and compares the two. A copy that differs is removed.
+    pub fn store_and_verify(&self, file: &Path, name: &str, scratch: &Path) -> Result<(), CliError> {
+        let explain =
+            |error| CliError::new(ErrorKind::File, "could not verify the stored backup").because(error);
+        self.put(file, name)?;
+        // An empty download may leave the file alone, and the file has the copy from the previous destination.
+        std::fs::write(scratch, "").map_err(explain)?;
+        let is_intact = match self.get(name, scratch) {
+            Ok(()) => archive::digest(scratch).map_err(explain)? == archive::digest(file).map_err(explain)?,
+            // The policy of a bucket may allow a service to write backups, but not to read them.
+            Err(error) if error.message.contains("AccessDenied") => {
+                let size = std::fs::metadata(file).map_err(explain)?.len();
+                self.list()?.contains(&Stored { name: name.to_owned(), size })
+            }
+            Err(error) => return Err(error),
+        };
+        if is_intact {
+            return Ok(());
+        }
+        // The mismatch is the error that the user needs.
+        let _ = self.remove(name);
+        Err(CliError::new(
+            ErrorKind::ProgramFailed,
+            format!("the destination accepted {name}, but returned other content"),
+        )
+        .hint("Check the free space of the destination, and any proxy in front of it."))
+    }
+
+    /// Checks the destination without writing to it.
+    pub fn ensure_usable(&self) -> Result<(), CliError> {
+        self.list()?;
+        match self {
+            Self::Directory(directory) => directory.ensure_writable(),
+            Self::Sftp(_) | Self::S3(_) => Ok(()),
+        }
+    }
     /// Stores a file, whole or not at all.
     pub fn put(&self, file: &Path, name: &str) -> Result<(), CliError> {
         match self {
-            Self::Directory(directory) => directory::put(directory, file, name),
+            Self::Directory(directory) => directory.put(file, name),
             Self::Sftp(sftp) => sftp.put(file, name),
             Self::S3(s3) => s3.put(file, name),
         }
     }
 
-    /// Lists the files.
+    /// Lists the files that are not empty.
     pub fn list(&self) -> Result<Vec<Stored>, CliError> {
-        match self {
-            Self::Directory(directory) => directory::list(directory),
+        let mut files = match self {
+            Self::Directory(directory) => directory.list(),
             Self::Sftp(sftp) => sftp.list(),
             Self::S3(s3) => s3.list(),
-        }
+        }?;
+        files.retain(|file| file.size > 0);
+        Ok(files)
     }
 
     /// Fetches a file.
     pub fn get(&self, name: &str, into: &Path) -> Result<(), CliError> {
         match self {
-            Self::Directory(directory) => directory::get(directory, name, into),
+            Self::Directory(directory) => directory.get(name, into),
             Self::Sftp(sftp) => sftp.get(name, into),
             Self::S3(s3) => s3.get(name, into),
         }
@@ -116,89 +163,22 @@ impl BackupPlace<'_> {
     /// Removes a file.
     pub fn remove(&self, name: &str) -> Result<(), CliError> {
         match self {
-            Self::Directory(directory) => directory::remove(directory, name),
+            Self::Directory(directory) => directory.remove(name),
             Self::Sftp(sftp) => sftp.remove(name),
             Self::S3(s3) => s3.remove(name),
         }
     }
 }
 
-/// Runs a program with this input, which must succeed, and returns its output.
-fn run_with_input(doing: &str, argv: &[String], input: String) -> Result<String, CliError> {
+/// Runs a program with this input.
+fn run_with_input(doing: &str, argv: &[String], input: String) -> Result<Output, CliError> {
     let command = Command::here(argv.iter().cloned(), LONG).reading(input);
     let failed = |why: String| CliError::new(ErrorKind::ProgramFailed, format!("could not {doing}: {why}"));
     match real_time::block_on(real_time::open_local_exec().run(&command))? {
-        Ok(output) if output.status == 0 => Ok(output.stdout),
-        Ok(output) => Err(failed(last_lines(&output.stderr))),
+        Ok(output) => Ok(output),
         Err(ExecError::Missing { program }) => {
             Err(CliError::new(ErrorKind::NoProgram, format!("could not {doing}: {program} is not installed")))
         }
         Err(error) => Err(failed(error.to_string())),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use nix8s_lab::Bucket;
-    use rusty_s3::Credentials;
-
-    use super::*;
-
-    fn returns_what_was_stored(place: &BackupPlace<'_>) {
-        let directory = tempfile::tempdir().unwrap();
-        let (file, back) = (directory.path().join("file"), directory.path().join("back"));
-        std::fs::write(&file, "hello").unwrap();
-        assert_eq!(place.list().unwrap(), []);
-        place.put(&file, "one.age").unwrap();
-        place.put(&file, "two.age").unwrap();
-        place.remove("one.age").unwrap();
-        assert_eq!(place.list().unwrap(), [Stored { name: "two.age".to_owned(), size: 5 }]);
-        place.get("two.age", &back).unwrap();
-        assert_eq!(std::fs::read_to_string(&back).unwrap(), "hello");
-        assert!(place.get("three.age", &back).is_err());
-        place.remove("two.age").unwrap();
-    }
-
-    fn s3(bucket: &Bucket, secret: &str) -> s3::S3<'static> {
-        let credentials = Some(Credentials::new(Bucket::KEY, secret));
-        s3::S3::new(Bucket::NAME, "prod", (Some(&bucket.endpoint), "us-east-1"), credentials).unwrap()
-    }
-
-    #[test]
-    fn a_directory_returns_what_was_stored() {
-        let directory = tempfile::tempdir().unwrap();
-        returns_what_was_stored(&BackupPlace::Directory(directory.path().join("new")));
-    }
-
-    #[test]
-    fn a_server_of_sftp_returns_what_was_stored() {
-        const SERVER: &str = "/usr/lib/openssh/sftp-server";
-        if !Path::new(SERVER).exists() {
-            return nix8s_lab::skipped("Debian's openssh-sftp-server is not installed");
-        }
-        let directory = tempfile::tempdir().unwrap();
-        let directory = &directory.path().join("a [new] one/below").display().to_string();
-        // With -D, sftp starts the server itself instead of connecting to a host.
-        let host = &format!("-D{SERVER}");
-        returns_what_was_stored(&BackupPlace::Sftp(sftp::Sftp { host, port: None, directory }));
-    }
-
-    #[test]
-    fn a_bucket_returns_what_was_stored() {
-        let Some(bucket) = Bucket::start_or_skip() else { return };
-        returns_what_was_stored(&BackupPlace::S3(s3(&bucket, Bucket::SECRET)));
-        let refused = s3(&bucket, "another").list().unwrap_err().to_string();
-        assert!(refused.contains("could not list the backups in the bucket backups"), "{refused}");
-    }
-
-    #[test]
-    fn a_large_file_is_uploaded_in_parts() {
-        let Some(bucket) = Bucket::start_or_skip() else { return };
-        let file = tempfile::NamedTempFile::new().unwrap();
-        let large: Vec<u8> = (0..11 << 20).map(|at: u32| at.to_le_bytes()[2]).collect();
-        std::fs::write(&file, &large).unwrap();
-        // Only the last part may be smaller.
-        s3(&bucket, Bucket::SECRET).put_in_parts(file.path(), "large.age", 5 << 20).unwrap();
-        assert!(std::fs::read(bucket.file("prod/large.age")).unwrap() == large);
     }
 }

@@ -1,7 +1,11 @@
 //! Backups in a bucket. nix8s signs URLs, which are valid for a quarter of an hour, and curl sends the requests: it
 //! never gets the secret key.
 
+mod credentials;
 mod parts;
+mod request;
+
+pub use self::credentials::find_credentials;
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,7 +18,6 @@ use rusty_s3::UrlStyle;
 use rusty_s3::actions::ListObjectsV2;
 
 use super::Stored;
-use super::run_with_input;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -32,16 +35,8 @@ pub struct S3<'c> {
     bucket: Bucket,
     credentials: Option<Credentials>,
     prefix: &'c str,
-}
-
-/// The credentials in the usual environment variables.
-pub fn credentials() -> Option<Credentials> {
-    let from = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let (key, secret) = (from("AWS_ACCESS_KEY_ID")?, from("AWS_SECRET_ACCESS_KEY")?);
-    Some(match from("AWS_SESSION_TOKEN") {
-        Some(token) => Credentials::new_with_token(key, secret, token),
-        None => Credentials::new(key, secret),
-    })
+    /// How long a request may make no progress, in seconds.
+    pub stall_limit_s: u32,
 }
 
 impl<'c> S3<'c> {
@@ -65,13 +60,13 @@ impl<'c> S3<'c> {
             .map_err(|_| wrong("`backup.endpoint` is not a URL".to_owned()))?;
         let bucket = Bucket::new(endpoint, UrlStyle::Path, bucket.to_owned(), region.to_owned())
             .map_err(|error| wrong(error.to_string()))?;
-        Ok(Self { bucket, credentials, prefix })
+        Ok(Self { bucket, credentials, prefix, stall_limit_s: 30 })
     }
 
     /// The credentials, in the form in which requests take them.
     fn signer(&self) -> Result<Option<&Credentials>, CliError> {
         let message = format!("there are no credentials for the bucket {}", self.bucket.name());
-        let hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of nix8s.";
+        let hint = "Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment of nix8s, or use ~/.aws/credentials.";
         self.credentials
             .as_ref()
             .map(Some)
@@ -89,7 +84,7 @@ impl<'c> S3<'c> {
         }
         let url = self.bucket.put_object(self.signer()?, &self.key(name)).sign(SIGNED);
         let more = format!("upload-file = {}\n", quoted(&file.display().to_string()));
-        self.ask("upload the backup to", url.as_str(), &more).map(drop)
+        self.send_request("upload the backup to", url.as_str(), &more).map(drop)
     }
 
     /// Lists the files.
@@ -102,13 +97,19 @@ impl<'c> S3<'c> {
             if let Some(token) = more.take() {
                 list.with_continuation_token(token);
             }
-            let reported = self.ask("list the backups in", list.sign(SIGNED).as_str(), "")?;
-            let listed = ListObjectsV2::parse_response(&reported).map_err(|error| {
-                let message =
-                    format!("the S3 service of the bucket {} did not return a list", self.bucket.name());
-                CliError::new(ErrorKind::ProgramFailed, message)
-                    .because(std::io::Error::other(error.to_string()))
-            })?;
+            let body = self.send_request("list the backups in", list.sign(SIGNED).as_str(), "")?.body;
+            // Any other XML document would be parsed as an empty list.
+            let listed = ListObjectsV2::parse_response(&body)
+                .ok()
+                .filter(|_| body.contains("</ListBucketResult>"))
+                .ok_or_else(|| {
+                    let message = format!(
+                        "could not list the backups in the bucket {}: the answer is not an S3 listing",
+                        self.bucket.name()
+                    );
+                    CliError::new(ErrorKind::ProgramFailed, message)
+                        .hint("Check that `backup.endpoint` is the S3 API, and not a web console.")
+                })?;
             all.extend(listed.contents.into_iter().filter_map(|object| {
                 let name = object.key.strip_prefix(&prefix)?.to_owned();
                 Some(Stored { name, size: object.size.unwrap_or(0) })
@@ -123,20 +124,12 @@ impl<'c> S3<'c> {
     /// Downloads a file.
     pub fn get(&self, name: &str, into: &Path) -> Result<(), CliError> {
         let url = self.bucket.get_object(self.signer()?, &self.key(name)).sign(SIGNED);
-        let more = format!("output = {}\n", quoted(&into.display().to_string()));
-        self.ask("fetch the backup from", url.as_str(), &more).map(drop)
+        self.download(url.as_str(), into)
     }
 
     /// Removes a file.
     pub fn remove(&self, name: &str) -> Result<(), CliError> {
         let url = self.bucket.delete_object(self.signer()?, &self.key(name)).sign(SIGNED);
-        self.ask("remove an old backup from", url.as_str(), "request = \"DELETE\"\n").map(drop)
-    }
-
-    /// curl reads the URL from standard input, because any user who sees it in the process list could use it.
-    fn ask(&self, doing: &str, url: &str, more: &str) -> Result<String, CliError> {
-        let argv = ["curl", "--config", "-"].map(str::to_owned);
-        let settings = format!("url = {}\nsilent\nshow-error\nfail-with-body\n{more}", quoted(url));
-        run_with_input(&format!("{doing} the bucket {}", self.bucket.name()), &argv, settings)
+        self.send_request("remove an old backup from", url.as_str(), "request = \"DELETE\"\n").map(drop)
     }
 }

@@ -3,9 +3,13 @@
 
 use std::path::Path;
 
+use nix8s_core::backup::retention::format_upload_name;
+use nix8s_core::tool::last_lines;
+
 use super::Stored;
 use super::run_with_input;
 use crate::error::CliError;
+use crate::error::ErrorKind;
 
 /// A directory on another computer.
 pub struct Sftp<'c> {
@@ -20,10 +24,22 @@ impl Sftp<'_> {
     /// Runs commands of sftp. Each must succeed, unless it starts with `-`.
     fn run(&self, doing: &str, commands: &[String]) -> Result<String, CliError> {
         let port = self.port.map(|port| ["-P".to_owned(), port.to_string()]);
-        let begin = ["sftp", "-q", "-b", "-"].map(str::to_owned);
+        // Without `-q`, ssh says why it cannot connect. The keepalive ends a transfer to a host that has gone.
+        let begin = ["sftp", "-oConnectTimeout=30", "-oServerAliveInterval=15", "-b", "-"].map(str::to_owned);
         let argv: Vec<String> =
             begin.into_iter().chain(port.into_iter().flatten()).chain([self.host.to_owned()]).collect();
-        run_with_input(&format!("{doing} {}", self.host), &argv, commands.join("\n") + "\n")
+        let doing = format!("{doing} {}", self.host);
+        let output = run_with_input(&doing, &argv, commands.join("\n") + "\n")?;
+        // sftp exits with 0 when `ls` cannot read the directory.
+        if output.status != 0
+            || ["remote readdir", "Couldn't read directory"].iter().any(|text| output.stderr.contains(text))
+        {
+            return Err(CliError::new(
+                ErrorKind::ProgramFailed,
+                format!("could not {doing}: {}", last_lines(&output.stderr)),
+            ));
+        }
+        Ok(output.stdout)
     }
 
     fn at(&self, name: &str) -> String {
@@ -43,7 +59,7 @@ impl Sftp<'_> {
 
     /// Uploads a file.
     pub fn put(&self, file: &Path, name: &str) -> Result<(), CliError> {
-        let part = self.at(&format!(".{name}.part"));
+        let part = self.at(&format_upload_name(name));
         let mut commands = self.make();
         commands.push(format!("put {} {part}", quoted(&file.display().to_string())));
         commands.push(format!("rename {part} {}", self.at(name)));
@@ -52,9 +68,17 @@ impl Sftp<'_> {
 
     /// Lists the files.
     pub fn list(&self) -> Result<Vec<Stored>, CliError> {
-        let mut commands = self.make();
-        commands.push(format!("ls -ln {}", quoted(self.directory)));
-        Ok(self.run("list the backups on", &commands)?.lines().filter_map(listed).collect())
+        // `ls DIRECTORY` would say "not found" for a directory without permission too.
+        let is_missing = |line: &str| {
+            ["realpath", "canonicalize", "stat remote"].iter().any(|call| line.contains(call))
+                && line.contains("No such file")
+        };
+        match self
+            .run("list the backups on", &[format!("cd {}", quoted(self.directory)), "ls -lan".to_owned()])
+        {
+            Err(error) if error.message.split(';').any(is_missing) => Ok(Vec::new()),
+            listing => Ok(listing?.lines().filter_map(listed).collect()),
+        }
     }
 
     /// Downloads a file.
@@ -81,7 +105,7 @@ fn listed(line: &str) -> Option<Stored> {
     let words: Vec<&str> = line.split_whitespace().collect();
     // The path is last, and includes the directory that was listed.
     let name = words.get(8).and(line.rsplit(['/', ' ']).next())?.trim().to_owned();
-    Some(Stored { name, size: words[4].parse().ok()? }).filter(|_| line.starts_with('-'))
+    Some(Stored { name, size: words[4].parse().ok()? }).filter(|_| line.starts_with(['-', 'l']))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! `nix8s backup list`: shows the backups in all places.
 
 use nix8s_core::backup::BackupCheck;
+use nix8s_core::backup::is_in_future;
 use nix8s_core::value::age;
 
 use super::Of;
@@ -12,6 +13,7 @@ use crate::error::Exit;
 use crate::json::backups::BackupListOutput;
 use crate::json::backups::ListedBackup;
 use crate::output::Format;
+use crate::report::failure;
 use crate::report::json::VERSION;
 use crate::report::table;
 use crate::report::table::Cell;
@@ -32,7 +34,7 @@ pub struct ListArgs {
 /// Lists the backups.
 pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     let cluster = project::select_cluster(&project::load_fleet(cx)?, args.of.cluster.as_deref())?;
-    let (all, silent) = backups::list_backups(cx, &cluster)?;
+    let (all, mut errors) = backups::list_backups(cx, &cluster)?;
     let now = backups::read_clock(cx, &cluster)?;
     let checked = backups::read_last_backup(cx, &cluster)?.and_then(|last| last.checked);
     match cx.out.format {
@@ -43,14 +45,15 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                 .collect();
             cx.out.json(&BackupListOutput { version: VERSION, cluster: &cluster.name, backups, checked });
         }
+        Format::Text if all.is_empty() && !errors.is_empty() => {}
         Format::Text if all.is_empty() => {
             cx.out
                 .say(&format!("There is no backup of {0}. `nix8s backup now {0}` makes one.", cluster.name));
         }
         Format::Text => {
             let row = |one: &backups::Found| {
-                let texts =
-                    [&one.name, &age(now, one.at), &backups::format_size(one.size), &one.places.join(", ")];
+                let age = if is_in_future(one.at, now) { "future".to_owned() } else { age(now, one.at) };
+                let texts = [&one.name, &age, &backups::format_size(one.size), &one.places.join(", ")];
                 texts.map(|text| Cell::new(text.as_str())).into()
             };
             let rows: Vec<_> = all.iter().map(row).collect();
@@ -64,8 +67,11 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
             cx.out.data(&format!("{}\n\n{checked}\n", lines.join("\n")));
         }
     }
-    match silent.into_iter().next() {
-        Some(error) => Err(error),
-        None => Ok(Exit::Done),
-    }
+    backups::warn_about_future_dates(
+        cx,
+        all.iter().filter(|one| is_in_future(one.at, now)).map(|one| one.name.as_str()),
+    );
+    let Some(last) = errors.pop() else { return Ok(Exit::Done) };
+    errors.iter().for_each(|error| failure::print_error(cx.out, error));
+    Err(last)
 }

@@ -5,16 +5,14 @@ use std::io::Write;
 use std::path::Path;
 
 use age::Decryptor;
-use age::Encryptor;
-use age::Identity;
-use age::Recipient;
 use age::armor::ArmoredReader;
 use age::armor::ArmoredWriter;
 use age::armor::Format;
-use age::x25519;
 use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::text::decode_all;
 
+use super::age_keys::create_encryptor;
+use super::age_keys::read_identities;
+use super::age_keys::read_recipients;
 use crate::computer::identity;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -29,15 +27,10 @@ pub fn is_encrypted(text: &str) -> bool {
 
 /// Encrypts a string for these recipients.
 pub fn encrypt_text(plain: &Redacted, recipients: &[String]) -> Result<String, CliError> {
-    let keys: Vec<x25519::Recipient> =
-        recipients.iter().map(|text| parse_recipient(text)).collect::<Result<_, _>>()?;
     let failed = |error: std::io::Error| {
         CliError::new(ErrorKind::File, "could not encrypt the secrets").because(error)
     };
-    let encryptor =
-        Encryptor::with_recipients(keys.iter().map(|key| key as &dyn Recipient)).map_err(|error| {
-            CliError::new(ErrorKind::Configuration, "could not encrypt the secrets").because(error)
-        })?;
+    let encryptor = create_encryptor(recipients)?;
     let mut out = Vec::new();
     let armored = ArmoredWriter::wrap_output(&mut out, Format::AsciiArmor).map_err(failed)?;
     let mut writer = encryptor.wrap_output(armored).map_err(failed)?;
@@ -48,11 +41,7 @@ pub fn encrypt_text(plain: &Redacted, recipients: &[String]) -> Result<String, C
 
 /// Encrypts bytes for these recipients, without armour.
 pub fn encrypt_bytes(plain: &[u8], recipients: &[String]) -> Result<Vec<u8>, CliError> {
-    let keys: Vec<x25519::Recipient> =
-        recipients.iter().map(|text| parse_recipient(text)).collect::<Result<_, _>>()?;
-    let encryptor = Encryptor::with_recipients(keys.iter().map(|key| key as &dyn Recipient));
-    let encryptor = encryptor
-        .map_err(|error| CliError::new(ErrorKind::Configuration, "could not encrypt it").because(error))?;
+    let encryptor = create_encryptor(recipients)?;
     let mut out = Vec::new();
     let sealed = encryptor.wrap_output(&mut out).and_then(|mut writer| {
         writer.write_all(plain)?;
@@ -60,14 +49,6 @@ pub fn encrypt_bytes(plain: &[u8], recipients: &[String]) -> Result<Vec<u8>, Cli
     });
     sealed.map_err(|error| CliError::new(ErrorKind::File, "could not encrypt it").because(error))?;
     Ok(out)
-}
-
-fn parse_recipient(text: &str) -> Result<x25519::Recipient, CliError> {
-    text.parse().map_err(|why| {
-        let message = format!("{text:?} is not an age recipient such as age1…: {why}");
-        let hint = "For SSH keys, PGP and key services, set `secrets.provider: sops`.";
-        CliError::new(ErrorKind::Configuration, message).hint(hint)
-    })
 }
 
 /// Decrypts a file.
@@ -78,6 +59,11 @@ pub fn decrypt_text(text: &str, identity: Option<&Path>) -> Result<Redacted, Cli
     };
     let keys = read_identities(path)?;
     let wrong = |error: age::DecryptError| {
+        if matches!(error, age::DecryptError::Plugin(_)) {
+            return CliError::new(ErrorKind::Secrets, "the age plugin failed")
+                .because(error)
+                .hint("Check that the hardware key is connected and unlocked.");
+        }
         if !matches!(error, age::DecryptError::NoMatchingKeys) {
             return explain_damage().because(error);
         }
@@ -94,7 +80,7 @@ pub fn decrypt_text(text: &str, identity: Option<&Path>) -> Result<Redacted, Cli
     let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let text = lines.join("\n") + "\n";
     let decryptor = Decryptor::new_buffered(ArmoredReader::new(text.as_bytes())).map_err(wrong)?;
-    let mut reader = decryptor.decrypt(keys.iter().map(|key| key as &dyn Identity)).map_err(wrong)?;
+    let mut reader = decryptor.decrypt(keys.iter().map(AsRef::as_ref)).map_err(wrong)?;
     let mut plain = String::new();
     match reader.read_to_string(&mut plain) {
         Ok(_) => Ok(Redacted::new(plain)),
@@ -109,31 +95,10 @@ fn explain_damage() -> CliError {
     CliError::new(ErrorKind::Secrets, "it is damaged").hint("Restore the file from Git or from a copy.")
 }
 
-/// The recipients of all identities in a file.
-pub fn read_recipients(path: &Path) -> Result<Vec<String>, CliError> {
-    Ok(read_identities(path)?.iter().map(|key| key.to_public().to_string()).collect())
-}
-
-/// The identities in a file.
-pub fn read_identities(path: &Path) -> Result<Vec<x25519::Identity>, CliError> {
-    let bytes = std::fs::read(path).map_err(|error| {
-        CliError::new(ErrorKind::File, format!("could not read the age identity {}", path.display()))
-            .because(error)
-    })?;
-    let text = Redacted::new(decode_all(&bytes));
-    let lines = text.expose().lines().map(str::trim).filter(|line| line.starts_with("AGE-SECRET-KEY-1"));
-    let keys: Vec<x25519::Identity> = lines.filter_map(|line| line.parse().ok()).collect();
-    if keys.is_empty() {
-        let message = format!("{} has no age identity that nix8s can use", path.display());
-        let hint = "It needs a line that starts with AGE-SECRET-KEY-1, as `age-keygen` writes it.";
-        return Err(CliError::new(ErrorKind::Secrets, message).hint(hint));
-    }
-    Ok(keys)
-}
-
 #[cfg(test)]
 mod tests {
     use age::secrecy::ExposeSecret;
+    use age::x25519;
 
     use super::*;
 

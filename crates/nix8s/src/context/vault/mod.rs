@@ -1,9 +1,10 @@
 //! The source of a cluster's secrets: an encrypted file in the project, the environment, or the configuration itself.
 
 pub mod age;
+pub mod age_keys;
 mod env;
 pub mod key;
-mod recipients;
+pub mod recipients;
 mod sops;
 pub mod supply;
 
@@ -247,7 +248,7 @@ impl Vault {
 
     /// The recipients of the local identity.
     pub fn list_own_recipients(&self) -> Result<Vec<String>, CliError> {
-        Ok(self.identity.as_deref().map(age::read_recipients).transpose()?.unwrap_or_default())
+        Ok(self.identity.as_deref().map(age_keys::read_recipients).transpose()?.unwrap_or_default())
     }
 
     /// Creates an identity for the user if there is none and the project names no recipients, because a new file could

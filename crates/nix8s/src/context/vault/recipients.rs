@@ -40,7 +40,7 @@ pub fn choose_recipients(vault: &Vault, own: &[String], before: &[String]) -> Re
 /// The recipients of what is encrypted like the secrets, such as a backup. The user need not be among them: a service
 /// that makes backups has no reason to read them.
 pub fn list_readers(vault: &Vault, own: &[String]) -> Result<Vec<String>, CliError> {
-    let all = match find_configured_recipients(vault)? {
+    let mut all = match find_configured_recipients(vault)? {
         Some(all) => all,
         None if own.is_empty() => Vec::new(),
         // The file may be the very thing that is lost.
@@ -50,12 +50,29 @@ pub fn list_readers(vault: &Vault, own: &[String]) -> Result<Vec<String>, CliErr
             &vault.read().map(|content| content.kept.recipients).unwrap_or_default(),
         )?,
     };
+    if vault.provider() == SecretProvider::Sops {
+        all.retain(|recipient| recipient.starts_with("age1"));
+    }
     if all.is_empty() {
         let message = "there is no age recipient to encrypt for";
         let hint = "List recipients in `secrets.recipients`; `nix8s init` creates an age identity for you.";
         return Err(CliError::new(ErrorKind::Configuration, message).hint(hint));
     }
     Ok(all)
+}
+
+/// Whether sops encrypts the secrets for keys that cannot open a backup, such as PGP keys, SSH keys and key services.
+pub fn has_keys_without_age(vault: &Vault) -> bool {
+    let given = &vault.cluster.secrets.recipients;
+    let rules = vault.sops_yaml().filter(|_| given.is_empty()).and_then(|path| std::fs::read(path).ok());
+    let recipients = match rules.map(|text| sops_yaml::recipients(&text, &vault.shown)) {
+        Some(Err(Unusable::OnlySops { feature, .. })) => {
+            return ["pgp", "kms", "vault"].iter().any(|kind| feature.contains(kind));
+        }
+        Some(listed) => listed.unwrap_or_default(),
+        None => given.clone(),
+    };
+    recipients.iter().any(|recipient| !recipient.starts_with("age1"))
 }
 
 /// Whether the project names no recipients, so that the user who creates the file is the only one.
@@ -76,6 +93,7 @@ fn read_sops_yaml(vault: &Vault) -> Result<Option<Vec<String>>, CliError> {
     })?;
     match sops_yaml::recipients(&text, &vault.shown) {
         Ok(all) => Ok(Some(all)),
+        Err(Unusable::OnlySops { age, .. }) if vault.provider() == SecretProvider::Sops => Ok(Some(age)),
         Err(_) if vault.provider() == SecretProvider::Sops => Ok(Some(Vec::new())),
         Err(Unusable::NoRule) => Ok(None),
         Err(error) => {

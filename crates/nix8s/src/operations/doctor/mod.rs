@@ -32,5 +32,7 @@ pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, 
         Ok::<_, CliError>((world, facts))
     })?;
     facts.needs = needs::evaluate_hardware_needs(cx, &runtime, world, &facts);
-    Ok(Examined { cluster: Arc::clone(cluster), findings: doctor::examine(cluster, &facts), facts })
+    let mut findings = doctor::examine(cluster, &facts);
+    findings.extend(crate::backups::examine_backups(cx, cluster));
+    Ok(Examined { cluster: Arc::clone(cluster), findings, facts })
 }

@@ -50,15 +50,15 @@ impl S3<'_> {
     pub fn put_in_parts(&self, file: &Path, name: &str, size: u64) -> Result<(), CliError> {
         let key = self.key(name);
         let url = CreateMultipartUpload::new(&self.bucket, self.signer()?, &key).sign(SIGNED);
-        let reported = self.ask(DOING, url.as_str(), "request = \"POST\"\n")?;
+        let body = self.send_request(DOING, url.as_str(), "request = \"POST\"\n")?.body;
         // Servers disagree on the name and the namespace of the element around it: rclone's differs from Amazon's.
-        let id = reported.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
-        let (id, _) = id.ok_or_else(|| self.unclear(&reported))?;
+        let id = body.split_once("<UploadId>").and_then(|(_, rest)| rest.split_once("</UploadId>"));
+        let (id, _) = id.ok_or_else(|| self.unclear(&body))?;
         self.parts(file, &key, id, size).inspect_err(|_| {
             let url =
                 AbortMultipartUpload::new(&self.bucket, self.credentials.as_ref(), &key, id).sign(SIGNED);
             // The first error is the one that is reported.
-            let _ = self.ask(DOING, url.as_str(), "request = \"DELETE\"\n");
+            let _ = self.send_request(DOING, url.as_str(), "request = \"DELETE\"\n");
         })
     }
 
@@ -72,28 +72,27 @@ impl S3<'_> {
             let part = Part::of(file, from, size).map_err(cannot)?;
             let upload = UploadPart::new(&self.bucket, self.signer()?, key, number, id);
             let path = quoted(&part.0.display().to_string());
-            let more = format!("upload-file = {path}\nwrite-out = \"%header{{etag}}\"\n");
-            tags.push(self.ask(DOING, upload.sign(SIGNED).as_str(), &more)?.trim().to_owned());
+            let more = format!("upload-file = {path}\n");
+            tags.push(self.send_request(DOING, upload.sign(SIGNED).as_str(), &more)?.etag);
         }
         let tags = tags.iter().map(String::as_str);
         let all = CompleteMultipartUpload::new(&self.bucket, self.signer()?, key, id, tags);
         let url = all.sign(SIGNED);
-        let more = format!("header = \"Content-Type: application/xml\"\ndata = {}\n", quoted(&all.body()));
-        let reported = self.ask(DOING, url.as_str(), &more)?;
+        // Joining the parts may take minutes, in which the service sends next to nothing.
+        let more = format!(
+            "speed-time = 900\nheader = \"Content-Type: application/xml\"\ndata = {}\n",
+            quoted(&all.body())
+        );
+        let body = self.send_request(DOING, url.as_str(), &more)?.body;
         // The answer may start before the result is known, so its status is not enough.
-        if reported.contains("<CompleteMultipartUploadResult") {
-            Ok(())
-        } else {
-            Err(self.unclear(&reported))
-        }
+        if body.contains("<CompleteMultipartUploadResult") { Ok(()) } else { Err(self.unclear(&body)) }
     }
 
-    fn unclear(&self, reported: &str) -> CliError {
+    fn unclear(&self, body: &str) -> CliError {
         let message = format!(
             "the S3 service of the bucket {} did not accept the multipart upload",
             self.bucket.name()
         );
-        CliError::new(ErrorKind::ProgramFailed, message)
-            .with_output(vec![reported.chars().take(500).collect()])
+        CliError::new(ErrorKind::ProgramFailed, message).with_output(vec![body.chars().take(500).collect()])
     }
 }
