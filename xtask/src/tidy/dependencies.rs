@@ -126,6 +126,8 @@ const ALLOWED: &[Allowed] = &[
             "async-trait",
             "axum",
             "axum-extra",
+            "hyper",
+            "hyper-util",
             "base64",
             "clap",
             "clap_complete",

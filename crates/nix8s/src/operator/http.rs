@@ -11,11 +11,13 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use axum::routing::get;
+use futures_util::future::join_all;
 use jiff::SignedDuration;
 use jiff::Timestamp;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::serve::listener::serve_requests;
 use crate::serve::metrics;
 
 /// How the operator is.
@@ -88,20 +90,9 @@ pub fn serve_health(health: &Health, at: &[SocketAddr]) -> Result<Vec<SocketAddr
     let runtime = runtime
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
     std::thread::spawn(move || {
-        runtime.block_on(async {
-            let serve = |listener| {
-                let router = router.clone();
-                async move {
-                    if let Ok(listener) = tokio::net::TcpListener::from_std(listener) {
-                        let _ = axum::serve(listener, router).await;
-                    }
-                }
-            };
-            let tasks: Vec<_> = listeners.into_iter().map(|listener| tokio::spawn(serve(listener))).collect();
-            for task in tasks {
-                let _ = task.await;
-            }
-        });
+        runtime.block_on(join_all(
+            listeners.into_iter().map(|listener| serve_requests(listener, router.clone())),
+        ));
     });
     Ok(places)
 }

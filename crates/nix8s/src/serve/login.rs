@@ -134,6 +134,17 @@ pub fn is_own(headers: &HeaderMap) -> bool {
     text(ORIGIN).is_none_or(|origin| origin.split_once("://").map(|(_, host)| host) == text(HOST))
 }
 
+/// The environment variable with further host names of the page, separated by commas.
+pub const ALLOWED_HOSTS: &str = "NIX8S_ALLOWED_HOSTS";
+
+/// Whether a `Host` header is an IP address, `localhost`, or in the comma-separated list `allowed`.
+pub fn is_allowed_host(header: &str, allowed: &str) -> bool {
+    let Ok(authority) = header.parse::<axum::http::uri::Authority>() else { return false };
+    let host = authority.host().trim_matches(['[', ']']).trim_end_matches('.');
+    let mut names = allowed.split(',').map(str::trim).filter(|name| !name.is_empty()).chain(["localhost"]);
+    host.parse::<IpAddr>().is_ok() || names.any(|name| name.eq_ignore_ascii_case(host))
+}
+
 /// Whether a password from this address does not cross a network unencrypted.
 pub fn is_private(from: IpAddr) -> bool {
     from.to_canonical().is_loopback()
@@ -209,5 +220,20 @@ mod tests {
         let from = |ip: &str| is_private(ip.parse().unwrap());
         assert!(from("127.0.0.1") && from("::1") && from("::ffff:127.0.0.1"));
         assert!(!from("192.168.1.7") && !from("2001:db8::1"));
+    }
+
+    #[test]
+    fn only_addresses_and_listed_names_are_allowed_hosts() {
+        let is_allowed = |host| is_allowed_host(host, "desk, nix8s.example.com,");
+        assert!(
+            ["127.0.0.1:9108", "[::1]:9108", "localhost", "Desk:80", "nix8s.example.com."]
+                .into_iter()
+                .all(is_allowed)
+        );
+        assert!(
+            !["", "evil.example:9108", "127.0.0.1.evil.example", "localhost.evil.example"]
+                .into_iter()
+                .any(is_allowed)
+        );
     }
 }

@@ -5,6 +5,7 @@ pub mod board;
 pub mod boot_server;
 pub mod http;
 pub mod keeper;
+pub mod listener;
 pub mod login;
 pub mod metrics;
 pub mod site;

@@ -8,7 +8,9 @@ use crate::serve::systemd::Unit;
 
 /// The environment variables that are copied to a unit. Variables with secrets are left out, because every user can
 /// read it.
-const VARIABLES: [&str; 7] = [
+const VARIABLES: [&str; 9] = [
+    "AWS_PROFILE",
+    super::login::ALLOWED_HOSTS,
     "PATH",
     "XDG_CONFIG_HOME",
     "XDG_STATE_HOME",

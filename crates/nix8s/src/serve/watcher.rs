@@ -42,6 +42,8 @@ pub fn watch_config(
     caller: &Caller,
 ) -> Result<RecommendedWatcher, CliError> {
     let (tell, hear) = mpsc::channel();
+    // The paths of events are absolute.
+    let state = &state.canonicalize().map_err(|error| explain_watch_error(error.into()))?;
     let wake = state.join(layout::WAKE);
     let mut watcher = notify::recommended_watcher(move |event: Result<notify::Event, notify::Error>| {
         let Ok(event) = event else { return };
@@ -51,7 +53,9 @@ pub fn watch_config(
         }
     })
     .map_err(explain_watch_error)?;
-    for directory in list_config_directories(sources, state).iter().map(PathBuf::as_path).chain([state]) {
+    for directory in
+        list_config_directories(sources, state).iter().map(PathBuf::as_path).chain([state.as_path()])
+    {
         watcher.watch(directory, RecursiveMode::NonRecursive).map_err(explain_watch_error)?;
     }
     let caller = caller.clone();

@@ -50,8 +50,12 @@ impl Loop {
     }
 
     fn get(&self, path: &str) -> (u16, String) {
+        self.send_request(&format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", self.at))
+    }
+
+    fn send_request(&self, request: &str) -> (u16, String) {
         let mut stream = TcpStream::connect(&self.at).unwrap();
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: {}\r\nConnection: close\r\n\r\n", self.at).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
         let status = answer.split(' ').nth(1).unwrap().parse().unwrap();
@@ -167,4 +171,20 @@ fn a_unit_names_the_link_by_which_nix8s_was_started() {
         let unit = String::from_utf8(command.output().unwrap().stdout).unwrap();
         assert!(unit.contains(&format!(r#"ExecStart="{}" "run""#, link.display())), "{unit}");
     }
+}
+
+#[test]
+fn idle_connections_foreign_host_names_and_wrong_passwords_do_not_get_far() {
+    let project = Project::new(SMALL);
+    let mut service = Loop::begin(&project);
+    let idle: Vec<TcpStream> = (0..300).map(|_| TcpStream::connect(&service.at).unwrap()).collect();
+    assert_eq!(service.get("/healthz").0, 200);
+    let descriptors = std::fs::read_dir(format!("/proc/{}/fd", service.child.id())).unwrap().count();
+    assert!(descriptors < 200, "{descriptors} descriptors for {} clients", idle.len());
+
+    assert_eq!(service.send_request("GET / HTTP/1.1\r\nHost: evil.example\r\n\r\n").0, 403);
+    assert_eq!(service.send_request("GET /metrics HTTP/1.1\r\nHost: nix8s.example\r\n\r\n").0, 200);
+    let login = "POST /login HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 10\r\n\r\npassword=x";
+    assert_eq!(service.send_request(login).0, 403);
+    assert!(service.end().1.contains("failed login to the web page from 127.0.0.1"));
 }

@@ -5,6 +5,7 @@ mod approve;
 mod view;
 
 use std::io::IsTerminal;
+use std::io::Write;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 use std::net::TcpListener;
@@ -14,6 +15,7 @@ use std::sync::MutexGuard;
 use std::sync::PoisonError;
 use std::sync::atomic::AtomicBool;
 use std::thread;
+use std::time::Duration;
 
 use axum::Form;
 use axum::Router;
@@ -42,6 +44,7 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use serde::Deserialize;
+use tokio::time::Instant;
 
 use crate::context::Cx;
 use crate::context::state_dir;
@@ -57,6 +60,7 @@ use crate::report::html::form;
 use crate::report::html::live;
 use crate::report::html::navigation::Reader;
 use crate::serve::board::Shared;
+use crate::serve::listener::serve_requests;
 use crate::serve::login;
 use crate::serve::login::Logins;
 
@@ -70,11 +74,16 @@ const PORT: u16 = 8090;
 /// How many pages are rendered at the same time; further requests wait.
 const PAGES_MAX: usize = 4;
 
+/// The pause after a wrong password. It applies to all clients together, so that parallel guesses gain nothing.
+const LOGIN_PAUSE: Duration = Duration::from_secs(1);
+
 /// The data that pages are rendered from.
 pub struct Site {
     global: Global,
     fleet: Current,
     logins: Logins,
+    /// When the next password may be checked.
+    next_login: tokio::sync::Mutex<Instant>,
     /// The state of the loop, if one runs in this process.
     board: Option<Shared>,
     /// Whether the files have errors, so that `fleet` is an earlier configuration. A loop says this in its board.
@@ -126,8 +135,16 @@ pub fn serve_site(
         CliError::new(ErrorKind::File, message).because(error)
     })?;
     let (global, fleet) = (cx.global.clone(), Arc::clone(fleet));
-    let site = Arc::new(Site { global, fleet, logins, board, is_outdated: AtomicBool::new(false), at });
-    let app = build_router(Arc::clone(&site)).merge(more).into_make_service_with_connect_info::<SocketAddr>();
+    let site = Arc::new(Site {
+        global,
+        fleet,
+        logins,
+        next_login: Instant::now().into(),
+        board,
+        is_outdated: AtomicBool::new(false),
+        at,
+    });
+    let app = build_router(Arc::clone(&site)).merge(more);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_io()
         .enable_time()
@@ -136,13 +153,7 @@ pub fn serve_site(
     let runtime = runtime
         .map_err(|error| CliError::new(ErrorKind::Computer, "could not start the runtime").because(error))?;
     // The run has its own runtime, possibly with simulated time.
-    thread::spawn(move || {
-        runtime.block_on(async move {
-            let listener = tokio::net::TcpListener::from_std(listener).expect("it does not block");
-            // The server runs until the process ends, so there is no result.
-            let _ = axum::serve(listener, app).await;
-        });
-    });
+    thread::spawn(move || runtime.block_on(serve_requests(listener, app)));
     Ok(site)
 }
 
@@ -200,8 +211,25 @@ fn build_router(site: Arc<Site>) -> Router {
         .route("/login", get(get_login).post(log_in))
         .route("/logout", post(log_out))
         .route("/approve/{mac}", get(approve::get_approval).post(approve::post_approval))
+        .layer(middleware::from_fn(refuse_unknown_host))
         .layer(middleware::from_fn(add_security_headers))
         .with_state(site)
+}
+
+/// Prevents DNS rebinding, in which another site points its own name at this server to read the page.
+async fn refuse_unknown_host(request: Request, next: Next) -> Response {
+    let own_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let allowed =
+        format!("{own_name},{own_name}.local,{}", std::env::var(login::ALLOWED_HOSTS).unwrap_or_default());
+    let host = request.headers().get(header::HOST).map(|host| host.to_str().unwrap_or_default());
+    if host.is_none_or(|host| login::is_allowed_host(host, &allowed)) {
+        return next.run(request).await;
+    }
+    let text = format!(
+        "This host name is not allowed. Use an IP address, or list the name in ${}.\n",
+        login::ALLOWED_HOSTS
+    );
+    (StatusCode::FORBIDDEN, text).into_response()
 }
 
 /// Adds the security headers to a response, and prevents caching.
@@ -300,6 +328,8 @@ async fn log_in(
     if !login::is_private(from.ip()) || !login::is_own(&headers) {
         return (StatusCode::FORBIDDEN, Html(render_login_form(&site, from, card, false))).into_response();
     }
+    let mut next_login = site.next_login.lock().await;
+    tokio::time::sleep_until(*next_login).await;
     match site.logins.enter(&password, Timestamp::now()) {
         Ok(Some(value)) => {
             let cookie = Cookie::build((site.format_cookie_name(), value))
@@ -309,7 +339,12 @@ async fn log_in(
             let next = card.map_or_else(|| "/".to_owned(), |card| format!("/approve/{card}"));
             (jar.add(cookie), Redirect::to(&next)).into_response()
         }
-        Ok(None) => (StatusCode::FORBIDDEN, Html(render_login_form(&site, from, card, true))).into_response(),
+        Ok(None) => {
+            *next_login = Instant::now() + LOGIN_PAUSE;
+            // A closed log must not end the service.
+            let _ = writeln!(std::io::stderr(), "warning: failed login to the web page from {}", from.ip());
+            (StatusCode::FORBIDDEN, Html(render_login_form(&site, from, card, true))).into_response()
+        }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }
