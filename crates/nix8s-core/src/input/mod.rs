@@ -23,6 +23,7 @@ use crate::syntax::parse::parse;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
+use crate::syntax::text;
 use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 use resolve::Templates;
@@ -97,7 +98,13 @@ fn read(sources: &[Source]) -> (Tree, Report) {
         return (Tree::empty(span), report);
     }
     for (file, source) in (0..).zip(sources) {
-        if let Some(tree) = parse(file, &source.bytes, &mut report) {
+        // Without the content of one file, the other files would describe a smaller fleet.
+        if sources.len() > 1 && text::is_blank(&text::decode_all(&source.bytes)) {
+            let (span, message) = (Span { file, line: 1, column: 1 }, "the file is empty".to_owned());
+            let help =
+                Some("restore the file, or write a comment into it if it is meant to be empty".to_owned());
+            report.error(Problem { code: code::MISSING, span, path: &Path::Root, message, help });
+        } else if let Some(tree) = parse(file, &source.bytes, &mut report) {
             parts.push((source.at.clone(), tree));
         }
     }

@@ -1,6 +1,7 @@
 //! Parses YAML 1.2, which includes JSON, into a tree with places. Limits stop hostile input early.
 
 mod cause;
+pub mod manifest_limits;
 pub mod scalar;
 mod size;
 

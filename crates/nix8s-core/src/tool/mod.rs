@@ -61,6 +61,8 @@ pub struct Command {
     /// Files that the program needs, by relative path. They are written to a private runtime directory while
     /// it runs; [`FILES`] in an argument is replaced by the path of that directory.
     pub files: BTreeMap<String, File>,
+    /// The limit on standard output, in bytes. A program that prints more fails.
+    pub stdout_max: usize,
     /// The time limit.
     pub timeout: Duration,
     /// The connection to use, if it runs on a machine.
@@ -190,6 +192,8 @@ impl Command {
             on,
             argv,
             stdin: None,
+            // More than any sensible answer.
+            stdout_max: 256 << 20,
             files,
             timeout,
             connection,

@@ -55,6 +55,11 @@ pub fn is_encrypted(text: &str) -> bool {
     text.lines().any(|line| line.starts_with("sops:") || line.starts_with("\"sops\":"))
 }
 
+/// Whether a string contains a value that sops has encrypted, in whichever file format.
+pub fn has_cipher_text(text: &str) -> bool {
+    text.split_once("ENC[AES256_GCM,data:").is_some_and(|(_, rest)| rest.contains(",iv:"))
+}
+
 /// Why it failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Why {

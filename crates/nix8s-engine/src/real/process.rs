@@ -45,9 +45,6 @@ use crate::state::layout;
 /// How much is kept of a program's error output, and of the output of a user's program: the end of it.
 pub(super) const TAIL_MAX: usize = 64 * 1024;
 
-/// How much is kept of a tool's output, which is parsed: more than any sensible answer.
-const ANSWER_MAX: usize = 256 * 1024 * 1024;
-
 /// How long output is still read after a program has ended: processes that keep its pipes open have left its process
 /// group.
 const PIPES: Duration = Duration::from_secs(1);
@@ -268,7 +265,11 @@ impl Running {
         stop: impl Future<Output = ()> + Unpin + Send,
     ) -> Option<io::Result<Ended>> {
         let answer = if saved.is_some() { 0 } else { answer_max(command) };
-        let (printed, complained) = (Tail::new(answer, saved.or(log)), Tail::new(TAIL_MAX, log));
+        let printed = Tail {
+            must_be_complete: saved.is_none() && !is_users(command),
+            ..Tail::new(answer, saved.or(log))
+        };
+        let complained = Tail::new(TAIL_MAX, log);
         let (stdout, stderr) = (self.child.stdout.take(), self.child.stderr.take());
         let mut read = std::pin::pin!(async { tokio::join!(printed.read(stdout), complained.read(stderr)) });
         let (stdin, left) = self.pipe.take().unzip();
@@ -306,6 +307,13 @@ impl Running {
             Some(end_of(&files.path().join(name), max))
         };
         Some(status.map(|status| {
+            if printed.has_overflowed() {
+                let stderr = format!("its output exceeds the limit of {} MiB", answer >> 20);
+                return Ended {
+                    output: Output { status: 1, stdout: String::new(), stderr },
+                    has_read_nothing,
+                };
+            }
             let stdout = written(STDOUT, answer).unwrap_or_else(|| printed.text());
             let stderr = written(STDERR, TAIL_MAX).unwrap_or_else(|| complained.text());
             let output = Output { status: code(status), stdout, stderr };
@@ -330,7 +338,7 @@ fn outlives_us(command: &Command) -> bool {
 }
 
 fn answer_max(command: &Command) -> usize {
-    if is_users(command) { TAIL_MAX } else { ANSWER_MAX }
+    if is_users(command) { TAIL_MAX } else { command.stdout_max }
 }
 
 /// The exit status as shells report it: 128 plus the signal that killed it.
@@ -341,6 +349,8 @@ fn code(status: ExitStatus) -> i32 {
 /// The last bytes of what a program writes.
 struct Tail<'a> {
     max: usize,
+    /// Whether the output is parsed, so that its end alone would be misread.
+    must_be_complete: bool,
     bytes: Mutex<Vec<u8>>,
     /// Receives all of it.
     log: Option<&'a File>,
@@ -348,7 +358,11 @@ struct Tail<'a> {
 
 impl<'a> Tail<'a> {
     fn new(max: usize, log: Option<&'a File>) -> Self {
-        Self { max, bytes: Mutex::new(Vec::new()), log }
+        Self { max, must_be_complete: false, bytes: Mutex::new(Vec::new()), log }
+    }
+
+    fn has_overflowed(&self) -> bool {
+        self.must_be_complete && self.bytes.lock().unwrap_or_else(PoisonError::into_inner).len() > self.max
     }
 
     async fn read(&self, from: Option<impl AsyncRead + Unpin>) {
@@ -361,6 +375,10 @@ impl<'a> Tail<'a> {
             }
             let mut bytes = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
             bytes.extend_from_slice(&buffer[..read]);
+            if self.must_be_complete && bytes.len() > self.max {
+                // Closing the pipe ends the program.
+                return;
+            }
             // Up to twice the limit is kept, so that the buffer is not moved for each chunk.
             if bytes.len() > self.max.saturating_mul(2) {
                 let skip = bytes.len() - self.max;

@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
+use std::path::Component;
 use std::path::Path;
 use std::path::PathBuf;
 
@@ -15,8 +16,10 @@ use crate::error::ErrorKind;
 /// The absolute form of a path in a configuration: relative to its directory, or to the home directory after `~/`.
 pub fn resolve_in_project(project: &Path, path: &str) -> PathBuf {
     match (path.strip_prefix("~/"), std::env::var_os("HOME")) {
-        (Some(rest), Some(home)) => Path::new(&home).join(rest),
-        _ => project.join(path.trim_start_matches("./")),
+        (Some(rest), Some(home)) => Path::new(&home).join(rest.trim_start_matches('/')),
+        _ => project.join(
+            Path::new(path).components().filter(|part| *part != Component::CurDir).collect::<PathBuf>(),
+        ),
     }
 }
 
@@ -111,5 +114,12 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"2");
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o666, "whatever the umask is");
         assert!(fs::symlink_metadata(&link).unwrap().is_symlink());
+    }
+
+    #[test]
+    fn a_relative_path_stays_in_the_project_however_it_is_spelled() {
+        for path in ["etc/a", "./etc/a", ".//etc/a", "././//etc/./a"] {
+            assert_eq!(resolve_in_project(Path::new("/project"), path).to_str(), Some("/project/etc/a"));
+        }
     }
 }

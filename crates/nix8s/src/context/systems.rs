@@ -270,8 +270,7 @@ pub fn write_flake(
             .map_err(|error| explain_file_error(format!("could not read {}", from.display()), error))?;
     }
     // There may be a key next to a module, and every user can read the Nix store.
-    let keys: Vec<PathBuf> =
-        list_key_files(cluster).map(|key| Path::new(PROJECT).join(key.trim_start_matches("./"))).collect();
+    let keys: Vec<PathBuf> = list_key_files(cluster).map(|key| Path::new(PROJECT).join(key)).collect();
     files.retain(|path, bytes| {
         let is_users = path.starts_with(PROJECT);
         !(is_users && (keys.contains(path) || source::exposed::is_key(&decode_all(bytes))))

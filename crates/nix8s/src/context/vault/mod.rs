@@ -90,10 +90,9 @@ pub fn decrypt_if_encrypted(path: &Path, stored: &str) -> Option<Result<Redacted
     if age::is_encrypted(stored) {
         return Some(age::decrypt_text(stored, identity::find_identity_file().as_deref()));
     }
-    // Values of a chart may have a key `sops` of their own. In JSON, the key of sops is indented.
-    let has_key = nix8s_core::tool::sops::is_encrypted(stored) || stored.contains("\"sops\": {");
-    let is_of_sops = has_key && stored.contains("ENC[");
-    is_of_sops.then(|| {
+    // A comment may explain the format.
+    let mut lines = stored.split(['\r', '\n']).filter(|line| !line.trim_start().starts_with('#'));
+    lines.any(nix8s_core::tool::sops::has_cipher_text).then(|| {
         let identity = identity::find_identity_file().map(|path| path.display().to_string());
         sops::decrypt_file(path, &nix8s_core::tool::sops::Places { identity, config: None })
     })

@@ -1,13 +1,24 @@
 //! Parses objects as users and programs write them: YAML documents, JSON, lists of objects.
 
+use nix8s_core::syntax::parse::manifest_limits;
 use serde_json::Value;
 use serde_saphyr::DuplicateKeyPolicy;
+
+/// Why a string has no objects, as the rest of a sentence about the text.
+#[derive(Debug, thiserror::Error)]
+pub enum ParseError {
+    /// The parser's message may quote the text.
+    #[error("is not YAML: {0}")]
+    Syntax(String),
+    #[error("{0}, counted with its aliases expanded")]
+    Limit(#[from] manifest_limits::Exceeded),
+}
 
 /// Every object in a string.
 ///
 /// # Errors
 /// When it is not valid YAML.
-pub fn parse_objects(text: &str) -> Result<Vec<Value>, String> {
+pub fn parse_objects(text: &str) -> Result<Vec<Value>, ParseError> {
     parse_documents(text, DuplicateKeyPolicy::Error)
 }
 
@@ -15,17 +26,17 @@ pub fn parse_objects(text: &str) -> Result<Vec<Value>, String> {
 ///
 /// # Errors
 /// When it is not valid YAML.
-pub fn parse_rendered_objects(text: &str) -> Result<Vec<Value>, String> {
+pub fn parse_rendered_objects(text: &str) -> Result<Vec<Value>, ParseError> {
     parse_documents(text, DuplicateKeyPolicy::LastWins)
 }
 
-fn parse_documents(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, String> {
-    // As in kubectl: `defaultMode: 0644` is octal. There is no size budget, because charts have thousands of objects,
-    // and the files are the user's own.
+fn parse_documents(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, ParseError> {
+    manifest_limits::ensure_within_limits(text)?;
+    // As in kubectl, `defaultMode: 0644` is octal. The parser's own budget is too small for charts with thousands of objects.
     let options =
         serde_saphyr::options! { legacy_octal_numbers: true, budget: None, duplicate_keys: duplicate_keys };
     let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(text, options)
-        .map_err(|why| take_first_line(&why.to_string()))?;
+        .map_err(|why| ParseError::Syntax(take_first_line(&why.to_string())))?;
     let mut objects = Vec::new();
     documents.into_iter().for_each(|document| add_objects(document, &mut objects));
     Ok(objects)
@@ -40,7 +51,18 @@ pub fn add_objects(document: Value, objects: &mut Vec<Value>) {
             if map.get("items").is_some_and(Value::is_array)
                 && map.get("kind").and_then(Value::as_str).is_some_and(|kind| kind.ends_with("List")) =>
         {
-            add_objects(map.remove("items").unwrap_or_default(), objects);
+            let mut items = map.remove("items").unwrap_or_default();
+            // The items of a typed list, such as a SecretList, leave out their kind.
+            let kind = map["kind"].as_str().and_then(|kind| kind.strip_suffix("List")).unwrap_or_default();
+            for item in items.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
+                if !kind.is_empty() && !item.contains_key("kind") {
+                    item.insert("kind".to_owned(), kind.into());
+                    item.extend(
+                        map.get("apiVersion").map(|version| ("apiVersion".to_owned(), version.clone())),
+                    );
+                }
+            }
+            add_objects(items, objects);
         }
         object => objects.push(object),
     }

@@ -12,6 +12,7 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::generated;
 use nix8s_core::syntax::json::lay;
+use nix8s_core::syntax::parse::manifest_limits;
 use nix8s_core::tool::helm;
 use nix8s_core::tool::helm::Remote;
 use serde_json::Value;
@@ -60,8 +61,8 @@ pub fn render_chart(
     let render = || -> Result<Vec<Value>, SetError> {
         // Helm accepts a key twice, too, and takes the last one.
         let printed = run_for_stdout(&command)?;
-        let mut all = read::parse_rendered_objects(&printed)
-            .map_err(|why| format!("the output of Helm is not YAML: {why}"))?;
+        let mut all =
+            read::parse_rendered_objects(&printed).map_err(|why| format!("the output of Helm {why}"))?;
         all.retain(|object| !Hook::is_left_out(object));
         Ok(all)
     };
@@ -83,6 +84,8 @@ fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetErro
         let path = places.at(file);
         let (content, was_encrypted) = read_and_decrypt(&path)?;
         if chart.usual.is_none() && !was_encrypted {
+            manifest_limits::ensure_within_limits(content.expose())
+                .map_err(|limit| format!("{} {limit}", path.display()))?;
             return Ok((chart.clone(), false));
         }
         is_secret = was_encrypted;

@@ -1,10 +1,12 @@
 //! The sources of objects: files, directories, URLs, kustomizations, the configuration itself.
 
 mod chart;
+mod cipher_text;
+mod kustomization;
 
-use std::fmt::Display;
 use std::fs;
 use std::io;
+use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,7 +16,9 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::model::ObjectSource;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::syntax::parse::manifest_limits;
 use nix8s_core::syntax::text::decode;
+use nix8s_core::syntax::text::is_blank;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::kustomize;
 use nix8s_core::tool::last_lines;
@@ -22,6 +26,7 @@ use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use serde_json::Value;
 
+use super::read::ParseError;
 use crate::computer::real_time;
 use crate::computer::user_file;
 use crate::context::vault;
@@ -96,6 +101,7 @@ pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result
         }
         ObjectSource::Kustomization(path) => {
             let path = places.at(path);
+            kustomization::refuse_emptied_files(&path)?;
             plain(parse_text(
                 "the kustomization",
                 &run_for_stdout(&kustomize::build(&path.display().to_string()))?,
@@ -109,6 +115,7 @@ pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result
         ObjectSource::Text(content) => plain(parse_text("content", content)?),
         ObjectSource::Chart(chart) => chart::render_chart(chart, set, cluster, places)?,
     };
+    all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object))?;
     if all.is_empty() { Err("it contains no objects".to_owned().into()) } else { Ok(all) }
 }
 
@@ -126,9 +133,29 @@ fn read_manifest(path: &Path) -> Result<Vec<Made>, SetError> {
     Ok(objects.into_iter().map(|object| Made { was_encrypted, ..object.into() }).collect())
 }
 
+/// Reads a file that is within the size limit. The file may be a device that never ends.
+fn read_bounded(path: &Path) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    fs::File::open(path)
+        .and_then(|file| file.take(manifest_limits::BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|why| explain_read_error(path, &why))?;
+    if bytes.len() > manifest_limits::BYTES_MAX {
+        return Err(format!("{} {}", path.display(), manifest_limits::Exceeded::Bytes));
+    }
+    Ok(bytes)
+}
+
+/// A failed export or a crash leaves an empty file, which would delete objects or reset a chart to its defaults.
+fn explain_emptied_file(path: &Path) -> String {
+    format!(
+        "{} is empty: restore the file, or write a comment into it if it is meant to be empty",
+        path.display()
+    )
+}
+
 /// The text of a file, and whether it was encrypted with age or sops.
 pub fn read_and_decrypt(path: &Path) -> Result<(Redacted, bool), SetError> {
-    let bytes = fs::read(path).map_err(|why| explain_read_error(path, &why))?;
+    let bytes = read_bounded(path)?;
     if bytes.starts_with(b"age-encryption.org/") {
         return Err(format!(
             "{} is encrypted in the binary format of age: encrypt it with `age --armor`",
@@ -139,7 +166,14 @@ pub fn read_and_decrypt(path: &Path) -> Result<(Redacted, bool), SetError> {
     let stored = decode(&bytes)
         .map_err(|why| format!("{} is not {} in line {}", path.display(), why.encoding, why.line))?;
     match vault::decrypt_if_encrypted(path, &stored) {
-        Some(Ok(plain)) => Ok((unwrap_sops_data(plain), true)),
+        Some(Ok(plain)) => match unwrap_sops_data(plain) {
+            // sops turns an empty file into an empty map.
+            plain if is_blank(plain.expose().trim_start_matches("{}")) => {
+                Err(explain_emptied_file(path).into())
+            }
+            plain => Ok((plain, true)),
+        },
+        None if is_blank(&stored) => Err(explain_emptied_file(path).into()),
         Some(Err(why)) => {
             let message =
                 format!("{} could not be decrypted: {why}. {}", path.display(), why.hints.join(" "));
@@ -161,10 +195,10 @@ fn unwrap_sops_data(plain: Redacted) -> Redacted {
 }
 
 /// The error message for a file that is not YAML. The parser's reason may quote it, so that of an encrypted file is left out.
-pub fn explain_parse_error(path: &Path, why: &impl Display, was_encrypted: bool) -> String {
-    match was_encrypted {
+pub fn explain_parse_error(path: &Path, why: &ParseError, was_encrypted: bool) -> String {
+    match was_encrypted && matches!(why, ParseError::Syntax(_)) {
         true => format!("{} is not YAML once it is decrypted", path.display()),
-        false => format!("{} is not YAML: {why}", path.display()),
+        false => format!("{} {why}", path.display()),
     }
 }
 
@@ -196,18 +230,7 @@ fn read_directory(path: &Path) -> Result<Vec<Made>, SetError> {
     }
     let mut all = Vec::new();
     for path in files {
-        let objects = read_manifest(&path)?;
-        // Its objects would be deleted. A file that only has comments is empty on purpose.
-        if objects.is_empty()
-            && fs::read(&path).is_ok_and(|bytes| bytes.iter().all(|b| b.is_ascii_whitespace() || *b == 0))
-        {
-            return Err(format!(
-                "{} is empty: restore it, or remove it if its objects are to be deleted",
-                path.display()
-            )
-            .into());
-        }
-        all.extend(objects);
+        all.extend(read_manifest(&path)?);
     }
     Ok(all)
 }
@@ -219,13 +242,17 @@ pub fn explain_read_error(path: &Path, why: &io::Error) -> String {
 
 /// Parses the objects in a string.
 fn parse_text(name: &str, content: &str) -> Result<Vec<Value>, String> {
-    read::parse_objects(content).map_err(|why| format!("{name} is not YAML: {why}"))
+    read::parse_objects(content).map_err(|why| format!("{name} {why}"))
 }
 
 fn fetch_url(url: &str) -> Result<String, SetError> {
-    let argv =
-        ["curl", "--fail", "--silent", "--show-error", "--location", "--proto", "=http,https", "--", url];
-    run_download(&Command::here(argv, FETCH))
+    // The URL may have a password, so it is no argument.
+    let settings = format!(
+        "url = {}\nfail\nsilent\nshow-error\nlocation\nproto = \"=http,https\"\nmax-time = {}\n",
+        nix8s_core::tool::curl::quoted(url),
+        FETCH.as_secs()
+    );
+    run_download(&Command::here(["curl", "--config", "-"], FETCH).reading(settings))
 }
 
 /// Runs a program that downloads something, and returns its output.
@@ -238,6 +265,7 @@ pub fn run_download(command: &Command) -> Result<String, SetError> {
 
 /// Runs a program that must succeed, and returns its output.
 pub fn run_for_stdout(command: &Command) -> Result<String, SetError> {
+    let command = &Command { stdout_max: manifest_limits::BYTES_MAX, ..command.clone() };
     let program = &command.argv[0];
     let ran =
         real_time::block_on(real_time::open_local_exec().run(command)).map_err(|error| error.to_string())?;
@@ -281,7 +309,7 @@ mod tests {
         assert_eq!(read_directory(place.path()).unwrap().len(), 3);
         write("e.yaml", "# nothing yet\n");
         assert_eq!(read_directory(place.path()).unwrap().len(), 3);
-        for empty in ["", "\0\0\0"] {
+        for empty in ["", "\0\0\0", "\u{feff}", "\u{feff}\r\n"] {
             write("e.yaml", empty);
             assert!(read_directory(place.path()).unwrap_err().message.contains("e.yaml"), "{empty:?}");
         }
@@ -303,5 +331,12 @@ mod tests {
                 .message
                 .contains("none.yaml could not be read")
         );
+    }
+
+    #[test]
+    fn endless_files_and_downloads_are_refused_at_the_limit() {
+        let download = run_download(&Command::here(["yes"], FETCH)).unwrap_err();
+        let file = read_manifest(Path::new("/dev/zero")).unwrap_err();
+        assert!([download, file].iter().all(|error| error.message.ends_with("exceeds the limit of 32 MiB")));
     }
 }
