@@ -233,12 +233,23 @@ let
         "disks"
         "main"
       ];
+      siblings = [
+        "etcd"
+        "data"
+      ];
     }
     {
       from = [ "linstor" ];
       to = [
         "extensions"
         "linstor"
+      ];
+      siblings = [
+        "drbd"
+        "gpu"
+        "zfs"
+        "monitoring"
+        "storage"
       ];
     }
   ];
@@ -253,8 +264,19 @@ let
 
   shift =
     tree:
-    { from, to }:
+    {
+      from,
+      to,
+      siblings ? [ ],
+    }:
     let
+      # `disks = null` next to `disk` still removes the template's other disks.
+      expandNullParent =
+        rest:
+        if siblings != [ ] && lib.attrByPath (lib.init to) { } rest == null then
+          lib.recursiveUpdate rest (lib.setAttrByPath (lib.init to) (lib.genAttrs siblings (_: null)))
+        else
+          rest;
       reaches = lib.all (depth: builtins.isAttrs (lib.attrByPath (lib.take depth from) null tree)) (
         lib.range 1 (builtins.length from - 1)
       );
@@ -265,7 +287,7 @@ let
       lib.recursiveUpdateUntil (
         _: above: below:
         !(builtins.isAttrs above && builtins.isAttrs below)
-      ) (lib.setAttrByPath to (lib.getAttrFromPath from tree)) (without from tree);
+      ) (lib.setAttrByPath to (lib.getAttrFromPath from tree)) (expandNullParent (without from tree));
 
   roles = {
     server = "control-plane";

@@ -101,6 +101,7 @@ fn rewrite_cluster(cluster: &mut Tree, path: &Path<'_>, report: &mut Report) {
 /// A template, an inline template or a member.
 fn machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
     for (from, to) in MACHINE {
+        expand_null_parent(tree, from, to);
         shift(tree, from, to, path, report);
     }
     if let Some(role) = child(tree, "role") {
@@ -128,6 +129,24 @@ fn machine(tree: &mut Tree, path: &Path<'_>, report: &mut Report) {
             keys.push(vendor);
         }
         put(tree, &["extensions", "nvidia"], &["extensions", "gpu"], entry, path, report);
+    }
+}
+
+/// Replaces `disks: null` next to `disk` by a map of nulls, which still removes the template's other disks when `disk` moves into it.
+fn expand_null_parent(tree: &mut Tree, from: &[&str], to: &[&str]) {
+    let has_older_key = from.iter().try_fold(&*tree, |tree, key| Some(&tree.entry(key)?.tree)).is_some();
+    let parents = &to[..to.len() - 1];
+    let kind = parents.iter().try_fold(&super::schema::node::NODE, |kind, key| kind.below(key));
+    if let (Some(parent), Some(kind)) = (parents.iter().try_fold(tree, |tree, key| child(tree, key)), kind)
+        && has_older_key
+        && parent.value == Value::Null
+    {
+        let nulls = kind.keys().into_iter().map(|key| Entry {
+            key: key.name.into(),
+            key_span: parent.span,
+            tree: parent.clone(),
+        });
+        parent.value = Value::Map(nulls.collect());
     }
 }
 

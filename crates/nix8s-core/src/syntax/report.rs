@@ -21,6 +21,8 @@ pub struct Report {
     kept: Vec<(Span, Diagnostic)>,
     errors: usize,
     dropped: usize,
+    /// Whether a value has been refused, and is missing from the resolved settings.
+    has_invalid_values: bool,
     /// Tables with an unknown key. If such a table also lacks a key, the unknown one may be a misspelling of it.
     misspelt: BTreeSet<String>,
     /// Characters that look like others, by place, with the correction: the likely cause of a problem reported earlier
@@ -169,9 +171,19 @@ impl Report {
         }
     }
 
+    /// Ends the check of single values. If that check has failed, later warnings would be about the defaults that stand in for the invalid
+    /// values, so they are left out.
+    pub fn finish_value_checks(&mut self) {
+        self.has_invalid_values = self.kept.iter().any(|(_, problem)| {
+            problem.severity == Severity::Error && problem.code != super::code::UNKNOWN_KEY
+        });
+    }
+
     /// Reports a warning.
     pub fn warning(&mut self, problem: Problem<'_>) {
-        self.keep(Severity::Warning, problem);
+        if !self.has_invalid_values {
+            self.keep(Severity::Warning, problem);
+        }
     }
 
     /// Whether there are no errors, so that the fleet is valid.

@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde_json::Value;
 use serde_json::json;
 
 use super::Command;
@@ -35,6 +36,7 @@ use crate::model::TerraformProgram;
 use crate::model::VmSettings;
 use crate::redacted::Redacted;
 use crate::secret::delivery::File;
+use crate::setting::form;
 pub use cloud::CLOUDS;
 pub use cloud::Cloud;
 pub use cloud::RESERVED;
@@ -209,28 +211,33 @@ pub fn undeclared(planned: &str) -> Option<&'static str> {
 /// # Errors
 /// If it has another format.
 pub fn addresses(stdout: &str) -> Result<BTreeMap<MachineName, CreatedMachine>, NotUnderstood> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Place {
-        Address(String),
-        Object { ip: Option<String>, host: Option<String>, port: Option<u16> },
-    }
-    // A provider that has not seen an address yet returns null.
-    let places: BTreeMap<MachineName, Option<Place>> =
-        super::json("terraform output machines", document(stdout))?;
-    let machine = |place| match place {
-        Some(Place::Address(ip)) => created(Some(&ip), None, None),
-        Some(Place::Object { ip, host, port }) => created(ip.as_deref(), host, port),
-        None => CreatedMachine::default(),
+    const PROGRAM: &str = "terraform output machines";
+    let Value::Object(places) = super::json(PROGRAM, document(stdout))? else {
+        let why = "the output must be a map from machine names to addresses: `{ for name, vm in … : name => vm.ip }`";
+        return Err(NotUnderstood { program: PROGRAM, why: why.to_owned() });
     };
-    Ok(places.into_iter().map(|(name, place)| (name, machine(place))).collect())
+    let parse_entry = |(name, place): (&String, &Value)| {
+        name.parse().ok().zip(parse_address(place)).ok_or_else(|| NotUnderstood {
+        program: PROGRAM,
+        why: format!("{name:?} is {place}; expected a machine's name with an IP address, or with `ip`, `host` and `port`"),
+    })
+    };
+    places.iter().map(parse_entry).collect()
 }
 
-/// Providers write networks where an address is meant (`10.0.0.5/24`), and an empty text for none.
-fn created(ip: Option<&str>, host: Option<String>, port: Option<u16>) -> CreatedMachine {
-    let ip = ip.and_then(|ip| ip.split('/').next()?.parse().ok());
-    let host = host.filter(|host| !host.is_empty());
-    CreatedMachine { ip, host, port, ..CreatedMachine::default() }
+/// Providers write a network where an address is meant (`10.0.0.5/24`), and null or an empty string if there is no address yet.
+fn parse_address(place: &Value) -> Option<CreatedMachine> {
+    let format_field = |value: &Value| match value {
+        Value::Null => None,
+        Value::String(text) => Some(text.trim().to_owned()).filter(|text| !text.is_empty()),
+        other => Some(other.to_string()),
+    };
+    let ip = format_field(if place.is_object() { &place["ip"] } else { place });
+    let ip = ip.map(|ip| ip.split('/').next().unwrap_or_default().parse()).transpose().ok()?;
+    let port = format_field(&place["port"]).map(|port| port.parse()).transpose().ok()?;
+    let host =
+        format_field(&place["host"]).map(|host| (form::HOST.check)(&host).map(|()| host)).transpose().ok()?;
+    Some(CreatedMachine { ip, host, port, ..CreatedMachine::default() })
 }
 
 /// The first error in what Terraform wrote, as one line.
@@ -342,6 +349,12 @@ mod tests {
         let stdout =
             r#"{"a":"192.0.2.1","b":{"ip":"192.0.2.2/24","host":"gate","port":2222},"c":"","d":null}"#;
         let found = addresses(stdout).unwrap();
+        let created = |ip: Option<&str>, host, port| CreatedMachine {
+            ip: ip.map(|ip| ip.parse().unwrap()),
+            host,
+            port,
+            ..CreatedMachine::default()
+        };
         assert_eq!(found[&name("a")], created(Some("192.0.2.1"), None, None));
         assert_eq!(found[&name("b")], created(Some("192.0.2.2"), Some("gate".to_owned()), Some(2222)));
         assert_eq!(found[&name("c")].ip, None, "it has no address yet");
@@ -369,5 +382,19 @@ mod tests {
         );
         assert_eq!(error("╷\n│ Error: No\n│ \n│ really\n╵\n").as_deref(), Some("No really"));
         assert_eq!(error("all is well"), None);
+    }
+
+    #[test]
+    fn an_unusual_output_is_understood_or_explained() {
+        let (_, machine) =
+            addresses(r#"{"w1": {"ip": "10.0.0.5\n", "port": "2222"}}"#).unwrap().pop_first().unwrap();
+        assert_eq!((machine.ip, machine.port), (Some([10, 0, 0, 5].into()), Some(2222)));
+        assert!(addresses(r#"["10.0.0.5"]"#).unwrap_err().why.contains("must be a map"));
+        assert!(
+            addresses(r#"{"w1": "w1.example.com"}"#)
+                .unwrap_err()
+                .why
+                .contains(r#""w1" is "w1.example.com"; expected"#)
+        );
     }
 }

@@ -47,7 +47,12 @@ impl Passwords {
         let (Some(file), Some(host)) = (&ssh.password_file, &ssh.host) else { return Ok(Vec::new()) };
         let path = self.programs.join(name.as_str());
         if !self.is_refused(name, file) {
-            self.write(name, &password::program(ssh, host, &self.place(file).display().to_string()))?;
+            // An unreadable file is reported when the login fails.
+            let content = fs::read(self.place(file)).unwrap_or_default();
+            self.write(
+                name,
+                &password::program(ssh, host, &self.place(file).display().to_string(), &content),
+            )?;
         }
         Ok(password::environment(&path.display().to_string()).into())
     }
@@ -149,5 +154,25 @@ mod tests {
         let reported = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
         assert!(reported.contains("accepts no password"), "{reported}");
         assert_eq!(answer(), "new");
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_no_part_of_the_password() {
+        let directory = tempfile::tempdir().unwrap();
+        let ssh = Ssh {
+            host: Some("server".to_owned()),
+            password_file: Some("password".to_owned()),
+            ..Ssh::root_at(None)
+        };
+        for content in [b"\xef\xbb\xbfpw".as_slice(), b"\xff\xfep\0w\0", b"\xfe\xff\0p\0w"] {
+            fs::write(directory.path().join("password"), content).unwrap();
+            let passwords = Passwords::new(directory.path().to_owned(), directory.path());
+            let (_, program) = passwords.environment(&"w1".parse().unwrap(), &ssh).unwrap().remove(0);
+            let answer = std::process::Command::new("sh")
+                .args([&program, "root@server's password: "])
+                .output()
+                .unwrap();
+            assert_eq!(answer.stdout, b"pw");
+        }
     }
 }

@@ -250,7 +250,10 @@ fn find_valid_fragment(
     sources: &[Source],
 ) -> Result<(String, Arc<Machine>), CliError> {
     let hardware = &wanted.found.report.hardware;
-    let disk = choose_system_disk(hardware).map(|disk| disk.by_id.first().unwrap_or(&disk.device).as_str());
+    // udev's names may have characters that the configuration does not allow.
+    let is_allowed = |path: &&String| (nix8s_core::setting::form::DEVICE.check)(path).is_ok();
+    let disk = choose_system_disk(hardware)
+        .map(|disk| disk.by_id.iter().find(is_allowed).unwrap_or(&disk.device).as_str());
     let role = wanted.role;
     let mut last = None;
     for (role, disk) in [(None, None), (None, disk), (Some(role), None), (Some(role), disk)] {

@@ -17,15 +17,20 @@ pub(super) fn once(ssh: &Ssh) -> Option<String> {
 }
 
 /// The program: it prints the password if the machine itself asks for it, and answers neither a jump host nor a question
-/// about a key.
-pub fn program(ssh: &Ssh, host: &str, file: &str) -> String {
+/// about a key. `content` is that of the file, whose byte-order mark is no part of the password.
+pub fn program(ssh: &Ssh, host: &str, file: &str, content: &[u8]) -> String {
+    let reader = match content {
+        [0xef, 0xbb, 0xbf, ..] => "tail -c +4",
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "iconv -f UTF-16 -t UTF-8",
+        _ => "cat",
+    };
     // OpenSSH writes names in lower case and addresses in their shortest form, and cuts both (sshconnect2.c).
     let host = host.parse::<IpAddr>().map_or_else(|_| host.to_lowercase(), |ip| ip.to_string());
     let machine = format!("{:.30}@{host:.128}", ssh.user);
     let prompts =
         [format!("{machine}'s password: "), format!("({machine}) ")].map(|prompt| shell([prompt]) + "*");
     format!(
-        "#!/bin/sh\ncase $1 in\n{}) exec cat -- {} ;;\nesac\nexit 1\n",
+        "#!/bin/sh\ncase $1 in\n{}) exec {reader} -- {} ;;\nesac\nexit 1\n",
         prompts.join(" | "),
         shell([file])
     )
@@ -39,13 +44,13 @@ mod tests {
 
     #[test]
     fn only_questions_of_the_machine_itself_are_answered() {
-        assert_snapshot!(program(&Ssh::root_at(None), "Server.Example", "it's"), @r"
+        assert_snapshot!(program(&Ssh::root_at(None), "Server.Example", "it's", b""), @r"
         #!/bin/sh
         case $1 in
         'root@server.example'\''s password: '* | '(root@server.example) '*) exec cat -- 'it'\''s' ;;
         esac
         exit 1
         ");
-        assert!(program(&Ssh::root_at(None), "FD00:0::1", "x").contains("'(root@fd00::1) '*"));
+        assert!(program(&Ssh::root_at(None), "FD00:0::1", "x", b"").contains("'(root@fd00::1) '*"));
     }
 }
