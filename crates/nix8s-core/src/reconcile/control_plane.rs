@@ -176,6 +176,10 @@ fn restart_first(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         if !holds_data || view.machine.is_none_or(|m| m.skip) || !cx.is_named(view.name) {
             continue;
         }
+        if super::assessment::waiting::lost_majority(view, cx).is_some() {
+            out.wait(Some(view.name), Reason::AwaitsQuorum { name: view.name.clone() });
+            continue;
+        }
         let since = cx.seen.history.api_silent_since.unwrap_or(cx.now);
         super::heal::plan(cx, view, since, Purpose::HoldsSilentData, out);
     }

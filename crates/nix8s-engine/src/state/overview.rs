@@ -2,6 +2,7 @@
 //!
 //! It is an export: no plan is based on it. Later events bring it up to date.
 
+mod events;
 mod stage;
 
 use std::collections::BTreeMap;
@@ -11,19 +12,15 @@ use std::io;
 use jiff::Timestamp;
 use nix8s_core::approval::Approval;
 use nix8s_core::backup::LastBackup;
-use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::FailureClass;
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::Event;
-use nix8s_core::event::What;
 use nix8s_core::history::History;
 use nix8s_core::history::MachineHistory;
 use nix8s_core::history::ScriptDone;
 use nix8s_core::history::ScriptHistory;
 use nix8s_core::lifecycle;
 use nix8s_core::lifecycle::Stage;
-use nix8s_core::model::Action;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Distribution;
@@ -32,19 +29,15 @@ use nix8s_core::model::Role;
 use nix8s_core::model::Scope;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
+use nix8s_core::observed::Cordon;
 use nix8s_core::observed::EtcdData;
 use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
-use nix8s_core::procedure::ProcedureAction;
-use nix8s_core::procedure::ProcedureStage;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
-
-use stage::begun;
-use stage::done;
 
 use super::layout;
 use super::reconciler_status::ReconcilerStatus;
@@ -127,6 +120,9 @@ pub struct MachineOverview {
     /// Whether the user requested its removal (`node delete`).
     #[serde(default)]
     pub leaves: bool,
+    /// Whether its node accepts no new pods.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cordoned: bool,
     /// The stage of its life.
     pub stage: Stage,
     /// The time since which nix8s has seen it in this stage.
@@ -218,6 +214,7 @@ pub fn set_paused(store: &dyn Store, name: &MachineName, is_paused: bool) -> io:
     let reason = Wait::new(Some(name.clone()), Reason::IsPaused { name: name.clone() }, None);
     overview.waits.retain(|wait| wait.text != reason.text);
     overview.waits.extend(is_paused.then_some(reason));
+    overview.machines.entry(name.clone()).and_modify(|machine| machine.cordoned = is_paused);
     store.write(layout::OVERVIEW, &serde_json::to_vec(&overview).map_err(io::Error::other)?)
 }
 
@@ -298,6 +295,7 @@ fn overview(
             role,
             joined_as: joined_as.filter(|is| role.is_some_and(|role| role != *is)),
             leaves: history.is_some_and(|history| history.delete),
+            cordoned: node.is_some_and(|node| node.cordon != Cordon::None),
             stage,
             since: was.map_or(plan.at, |was| was.since),
             version: node.map(|node| node.version.clone()),
@@ -373,119 +371,6 @@ fn errors(history: &MachineHistory) -> Vec<ErrorOverview> {
         message: failures.message.clone(),
     };
     history.failures.iter().map(error).collect()
-}
-
-impl Overview {
-    /// Updates the overview with a later event, if the event changes a machine's stage.
-    fn take_in(&mut self, event: &Event) {
-        self.at = self.at.max(event.at);
-        if let What::Started { effect } | What::Done { effect, .. } | What::Failed { effect, .. } =
-            &event.what
-            && let Some(machine) = self.machine(effect)
-        {
-            machine.held = None;
-        }
-        match &event.what {
-            What::Held { effect, why } => {
-                let held = HeldOverview { step: effect.kind(), since: event.at, why: why.clone() };
-                if let Some(machine) = self.machine(effect) {
-                    machine.held = Some(held);
-                }
-            }
-            What::Started { effect } => {
-                // It may still be configured, and be removed by hand.
-                let leaves = |machine: &mut MachineOverview| {
-                    machine.role.is_none() || machine.leaves || machine.stage == Stage::Draining
-                };
-                let leaves = self.machine(effect).is_some_and(leaves);
-                self.moves(effect, begun(effect, leaves), event.at);
-                // The machine no longer waits for its turn.
-                let is_over =
-                    |wait: &Wait| wait.machine.is_some() && wait.machine.as_ref() == effect.machine();
-                self.waits.retain(|wait| !(is_over(wait) && wait.cause.ends() == ResolvedBy::Time));
-            }
-            What::Done { effect, .. } => {
-                self.moves(effect, done(effect), event.at);
-                if let Effect::Procedure { action: ProcedureAction::Record(record), .. } = effect {
-                    self.waits.clear();
-                    self.waits.extend(
-                        (record.stage != ProcedureStage::Finished).then(|| Wait::for_unfinished(record)),
-                    );
-                }
-                if let Some(machine) = self.machine(effect) {
-                    machine.errors.retain(|error| error.step != effect.kind());
-                    match effect {
-                        Effect::Switch { action: Action::Boot, system, .. } => {
-                            machine.boots = Some(system.clone());
-                        }
-                        Effect::Switch { action: Action::Test, system, .. } => {
-                            machine.system = Some(system.clone());
-                        }
-                        Effect::Switch { action: Action::Switch, system, .. }
-                        | Effect::Install { system, .. } => {
-                            machine.system = Some(system.clone());
-                            machine.boots = Some(system.clone());
-                        }
-                        _ => {}
-                    }
-                }
-            }
-            What::Failed { effect, failure } => {
-                let step = effect.kind();
-                let Some(machine) = self.machine(effect) else { return };
-                let count =
-                    machine.errors.iter().find(|error| error.step == step).map_or(0, |error| error.count);
-                machine.errors.retain(|error| error.step != step);
-                let (class, message) = (failure.class, failure.message.clone());
-                machine.errors.push(ErrorOverview { step, count: count + 1, last: event.at, class, message });
-            }
-            What::MarkedDelete { machine, .. } => self.set_leaves(machine, true),
-            What::Undeleted { machine } => self.set_leaves(machine, false),
-            What::Ready { machine } => self.stage(machine, Stage::Ready, event.at),
-            What::NotReady { machine } => self.stage(machine, Stage::Joined, event.at),
-            What::RunStarted { .. }
-            | What::RunEnded { .. }
-            | What::Recognised { .. }
-            | What::Joined { .. }
-            | What::ClusterFound
-            | What::ApiLost
-            | What::ApiBack
-            | What::LostSight { .. }
-            | What::Sighted { .. }
-            | What::Retry { .. }
-            | What::WaitBegan { .. }
-            | What::WaitEnded { .. }
-            | What::HooksKnown { .. }
-            | What::Rebuild { .. }
-            | What::Reinstall { .. }
-            | What::Renew { .. }
-            | What::Migrated { .. } => {}
-        }
-    }
-
-    fn set_leaves(&mut self, name: &MachineName, leaves: bool) {
-        if let Some(machine) = self.machines.get_mut(name) {
-            machine.leaves = leaves;
-        }
-        self.waits.retain(|wait| wait.machine.as_ref() != Some(name));
-    }
-
-    fn machine(&mut self, effect: &Effect) -> Option<&mut MachineOverview> {
-        self.machines.get_mut(effect.machine()?)
-    }
-
-    fn moves(&mut self, effect: &Effect, stage: Option<Stage>, at: Timestamp) {
-        if let (Some(name), Some(stage)) = (effect.machine(), stage) {
-            self.stage(name, stage, at);
-        }
-    }
-
-    fn stage(&mut self, name: &MachineName, stage: Stage, at: Timestamp) {
-        if let Some(machine) = self.machines.get_mut(name).filter(|machine| machine.stage != stage) {
-            machine.stage = stage;
-            machine.since = at;
-        }
-    }
 }
 
 #[cfg(test)]

@@ -17,6 +17,8 @@ const DRAIN: &str = "`nix8s node drain NODE` evicts pods and pauses the machine;
                      ends that.";
 const REBOOT: &str = "First `nix8s node drain NODE`, then `nix8s ssh NODE -- reboot`, and `nix8s node \
                       undrain NODE`.";
+const POWER_OFF: &str = "First `nix8s node drain NODE`, then `nix8s ssh NODE -- poweroff`. To switch off a whole cluster, skip the \
+                         drain and begin with the workers.";
 const DELETE: &str = "`nix8s node delete NODE` removes a machine from its cluster; `nix8s destroy CLUSTER` \
                       removes a whole cluster, after asking for its name.";
 const ONE_MACHINE: &str = "Commands for one machine are in `nix8s node --help`.";
@@ -58,7 +60,8 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
         &["resume", "uncordon", "undrain"],
         "`nix8s node undrain NODE` resumes a machine after `nix8s node drain NODE`.",
     ),
-    (&["halt", "poweroff", "reboot", "restart", "shutdown", "stop"], REBOOT),
+    (&["reboot", "restart"], REBOOT),
+    (&["halt", "poweroff", "shutdown", "stop"], POWER_OFF),
     (&["delete", "remove", "rm"], DELETE),
     (
         &["down", "nuke", "teardown", "uninstall"],

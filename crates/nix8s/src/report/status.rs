@@ -107,7 +107,7 @@ fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
             checked.map_or("never checked".to_owned(), |check| format!("checked {} ago", age(now, check.at)))
         )
     });
-    let none = || format!("{}: `nix8s backup now` makes one", paint.red("there is no backup yet"));
+    let none = || format!("{}: see `nix8s backup list`", paint.red("this computer has made no backup yet"));
     let backup = backup.or_else(|| overview.backup_schedule_s.map(|_| none()));
     let ends = overview.machines.iter().filter_map(|(name, machine)| Some((machine.certificates_end?, name)));
     let ends = ends.min().map(|(end, name)| {
@@ -256,7 +256,9 @@ fn versions(overview: &Overview) -> String {
 
 fn shown(overview: &Overview, detail: Detail) -> Vec<(&MachineName, &MachineOverview)> {
     let all = detail == Detail::Verbose || overview.machines.len() <= MACHINES_MAX;
-    let unwell = |machine: &MachineOverview| machine.stage != Stage::Ready || !machine.errors.is_empty();
+    let unwell = |machine: &MachineOverview| {
+        machine.stage != Stage::Ready || machine.cordoned || !machine.errors.is_empty()
+    };
     let mut shown: Vec<_> = overview.machines.iter().filter(|(_, machine)| all || unwell(machine)).collect();
     shown.sort_by(|(a, _), (b, _)| natural(a.as_str(), b.as_str()));
     shown
@@ -311,7 +313,10 @@ fn row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> Vec<Cel
     vec![
         Cell::painted(name.as_str(), |paint, text| paint.bold(text)),
         Cell::new(format!("{role}{}", leaves(machine))),
-        Cell::painted(machine.stage.as_str(), stage_paint(machine.stage)),
+        Cell::painted(
+            format!("{}{}", machine.stage, if machine.cordoned { ", cordoned" } else { "" }),
+            stage_paint(machine.stage),
+        ),
         Cell::new(since(machine, now)),
         Cell::new(machine.version.as_ref().map(ToString::to_string).unwrap_or_default()),
         Cell::new(system),

@@ -103,6 +103,9 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     for line in waits::lines(&open, detail, paint) {
         let _ = writeln!(out, "  {line}");
     }
+    if matches!(report.ending, Ending::Interrupted | Ending::TimedOut { .. }) {
+        out.extend(describe_cordons(state).map(|line| line + "\n"));
+    }
     if detail == Detail::Quiet {
         return out;
     }
@@ -129,6 +132,14 @@ fn text(output: &Output, run: &Run<'_>) -> String {
         | Ending::Bug { .. } => {}
     }
     out
+}
+
+/// Names the machines that a stopped run leaves cordoned.
+pub fn describe_cordons(state: &StateDir) -> Option<String> {
+    let machines = nix8s_engine::state::overview::read(state).ok()??.machines;
+    let names: Vec<String> =
+        machines.iter().filter(|(_, machine)| machine.cordoned).map(|(name, _)| name.to_string()).collect();
+    (!names.is_empty()).then(|| format!("Still cordoned, and closed to new pods: {}.", sentence_list(&names)))
 }
 
 fn waits(ending: &Ending) -> &[Wait] {

@@ -47,6 +47,7 @@ use crate::netboot::reports::Current;
 use crate::report::failure;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
+use crate::report::summary;
 use crate::serve::board::Board;
 use crate::serve::board::BoardObserver;
 use crate::serve::board::Shared;
@@ -122,7 +123,10 @@ pub fn keep_cluster(
         let kept = runtime.block_on(keeper.keep(&cluster, policy, &wake, &screen, &mut stop))?;
         wake = keeper.caller.listen();
         match kept {
-            LoopEnd::Stopped => return Ok(Exit::Done),
+            LoopEnd::Stopped => {
+                summary::describe_cordons(&state).iter().for_each(|line| cx.out.say(line));
+                return Ok(Exit::Done);
+            }
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
                 match sources::list_files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {

@@ -204,9 +204,23 @@ fn recommended_commands_solve_the_problem() {
         let code = lines.collect::<Vec<_>>().join("\n").replace("\\\n", "");
         untried.extend(recommended(&code).iter().map(|way| verb(way)).filter(|verb| !tried.contains(verb)));
     }
-    let observing = ["apply", "doctor", "logs"];
+    let observing = ["apply", "doctor", "logs", "secrets check"];
     let needs_more = ["node rebuild", "node retry"];
     untried.retain(|verb| !FOR_REAL_MACHINES.contains(&verb.as_str()));
     untried.retain(|verb| !observing.contains(&verb.as_str()) && !needs_more.contains(&verb.as_str()));
     assert_eq!(untried, BTreeSet::new(), "these recommendations are not tested");
+}
+
+#[test]
+fn after_a_power_cut_no_control_plane_is_blamed_for_the_missing_quorum() {
+    let project = Project::new(&SMALL.replace("role: worker", "role: control-plane"));
+    assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
+    for member in ["cp1", "w1", "w2"] {
+        project.run(&["simulate", "power-off", member]);
+    }
+    let plan = project.run(&["plan", "--simulate"]).stdout;
+    assert!(plan.contains("nix8s restore") && !plan.contains("nix8s recover"), "{plan}");
+    project.run(&["simulate", "power-on", "cp1"]);
+    let applied = project.run(&["apply", "--simulate", "--yes"]).stdout;
+    assert!(applied.contains("prod-cp1 is running, and cannot") && !applied.contains("restart"), "{applied}");
 }

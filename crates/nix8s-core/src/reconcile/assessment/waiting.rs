@@ -92,8 +92,10 @@ fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if is_last_copy(view, cx) {
         return Reason::HoldsOnlyCopy { name, cluster };
     }
-    if let Some((left, all)) = lost_majority(view, cx) {
-        return Reason::HoldsMajority { name, left, all, cluster };
+    match lost_majority(view, cx) {
+        Some((0, _)) => return Reason::NoControlPlaneAnswers { name, cluster },
+        Some((left, all)) => return Reason::HoldsMajority { name, left, all, cluster },
+        None => {}
     }
     let seconds = view.history.silent_since.map(|since| cx.now.duration_since(since));
     let seconds = seconds.filter(|silence| *silence >= WORTH_SAYING).map(|silence| silence.as_secs());
@@ -150,7 +152,7 @@ fn is_not_started(cx: &Machines<'_>) -> bool {
 }
 
 /// How many control planes answer, and how many there are, if this one is silent and the others have no majority.
-fn lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
+pub fn lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
     let servers = cx.views.values().filter(|view| view.joined_as_control_plane());
     let (silent, others): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
         servers.partition(|view| view.probe.is_none());

@@ -1,0 +1,156 @@
+//! Brings a stored overview up to date with later events.
+
+use jiff::Timestamp;
+use nix8s_core::approval::Approval;
+use nix8s_core::backup::LastBackup;
+use nix8s_core::effect::Effect;
+use nix8s_core::effect::EffectKind;
+use nix8s_core::effect::FailureClass;
+use nix8s_core::effect::ResolvedBy;
+use nix8s_core::event::Event;
+use nix8s_core::event::What;
+use nix8s_core::history::History;
+use nix8s_core::history::MachineHistory;
+use nix8s_core::history::ScriptDone;
+use nix8s_core::history::ScriptHistory;
+use nix8s_core::lifecycle;
+use nix8s_core::lifecycle::Stage;
+use nix8s_core::model::Action;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::Distribution;
+use nix8s_core::model::MachineName;
+use nix8s_core::model::Role;
+use nix8s_core::model::Scope;
+use nix8s_core::model::StorePath;
+use nix8s_core::model::Version;
+use nix8s_core::observed::Cordon;
+use nix8s_core::observed::EtcdData;
+use nix8s_core::observed::Observed;
+use nix8s_core::plan::Plan;
+use nix8s_core::plan::Reason;
+use nix8s_core::plan::Wait;
+use nix8s_core::procedure::ProcedureAction;
+use nix8s_core::procedure::ProcedureStage;
+
+use super::ErrorOverview;
+use super::HeldOverview;
+use super::MachineOverview;
+use super::Overview;
+use super::stage::begun;
+use super::stage::done;
+
+impl Overview {
+    /// Updates the overview with a later event, if the event changes a machine's stage.
+    pub(super) fn take_in(&mut self, event: &Event) {
+        self.at = self.at.max(event.at);
+        if let What::Started { effect } | What::Done { effect, .. } | What::Failed { effect, .. } =
+            &event.what
+            && let Some(machine) = self.machine(effect)
+        {
+            machine.held = None;
+        }
+        match &event.what {
+            What::Held { effect, why } => {
+                let held = HeldOverview { step: effect.kind(), since: event.at, why: why.clone() };
+                if let Some(machine) = self.machine(effect) {
+                    machine.held = Some(held);
+                }
+            }
+            What::Started { effect } => {
+                // It may still be configured, and be removed by hand.
+                let leaves = |machine: &mut MachineOverview| {
+                    machine.role.is_none() || machine.leaves || machine.stage == Stage::Draining
+                };
+                let leaves = self.machine(effect).is_some_and(leaves);
+                self.moves(effect, begun(effect, leaves), event.at);
+                // The machine no longer waits for its turn.
+                let is_over =
+                    |wait: &Wait| wait.machine.is_some() && wait.machine.as_ref() == effect.machine();
+                self.waits.retain(|wait| !(is_over(wait) && wait.cause.ends() == ResolvedBy::Time));
+            }
+            What::Done { effect, .. } => {
+                self.moves(effect, done(effect), event.at);
+                if let Effect::Procedure { action: ProcedureAction::Record(record), .. } = effect {
+                    self.waits.clear();
+                    self.waits.extend(
+                        (record.stage != ProcedureStage::Finished).then(|| Wait::for_unfinished(record)),
+                    );
+                }
+                if let Some(machine) = self.machine(effect) {
+                    machine.errors.retain(|error| error.step != effect.kind());
+                    match effect {
+                        Effect::Cordon { .. } => machine.cordoned = true,
+                        Effect::Uncordon { .. } | Effect::DeleteNode { .. } => machine.cordoned = false,
+                        Effect::Switch { action: Action::Boot, system, .. } => {
+                            machine.boots = Some(system.clone());
+                        }
+                        Effect::Switch { action: Action::Test, system, .. } => {
+                            machine.system = Some(system.clone());
+                        }
+                        Effect::Switch { action: Action::Switch, system, .. }
+                        | Effect::Install { system, .. } => {
+                            machine.system = Some(system.clone());
+                            machine.boots = Some(system.clone());
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            What::Failed { effect, failure } => {
+                let step = effect.kind();
+                let Some(machine) = self.machine(effect) else { return };
+                let count =
+                    machine.errors.iter().find(|error| error.step == step).map_or(0, |error| error.count);
+                machine.errors.retain(|error| error.step != step);
+                let (class, message) = (failure.class, failure.message.clone());
+                machine.errors.push(ErrorOverview { step, count: count + 1, last: event.at, class, message });
+            }
+            What::MarkedDelete { machine, .. } => self.set_leaves(machine, true),
+            What::Undeleted { machine } => self.set_leaves(machine, false),
+            What::Ready { machine } => self.stage(machine, Stage::Ready, event.at),
+            What::NotReady { machine } => self.stage(machine, Stage::Joined, event.at),
+            What::RunStarted { .. }
+            | What::RunEnded { .. }
+            | What::Recognised { .. }
+            | What::Joined { .. }
+            | What::ClusterFound
+            | What::ApiLost
+            | What::ApiBack
+            | What::LostSight { .. }
+            | What::Sighted { .. }
+            | What::Retry { .. }
+            | What::WaitBegan { .. }
+            | What::WaitEnded { .. }
+            | What::HooksKnown { .. }
+            | What::Rebuild { .. }
+            | What::Reinstall { .. }
+            | What::Renew { .. }
+            | What::Migrated { .. } => {}
+        }
+    }
+
+    fn set_leaves(&mut self, name: &MachineName, leaves: bool) {
+        if let Some(machine) = self.machines.get_mut(name) {
+            machine.leaves = leaves;
+        }
+        self.waits.retain(|wait| wait.machine.as_ref() != Some(name));
+    }
+
+    fn machine(&mut self, effect: &Effect) -> Option<&mut MachineOverview> {
+        self.machines.get_mut(effect.machine()?)
+    }
+
+    fn moves(&mut self, effect: &Effect, stage: Option<Stage>, at: Timestamp) {
+        if let (Some(name), Some(stage)) = (effect.machine(), stage) {
+            self.stage(name, stage, at);
+        }
+    }
+
+    fn stage(&mut self, name: &MachineName, stage: Stage, at: Timestamp) {
+        if let Some(machine) = self.machines.get_mut(name).filter(|machine| machine.stage != stage) {
+            machine.stage = stage;
+            machine.since = at;
+        }
+    }
+}
