@@ -99,6 +99,16 @@ pub enum What {
     /// The cluster exists already (a datastore or an API server that answers), and the log did not know about
     /// it.
     ClusterFound,
+    /// The cluster has a backup, although the log did not know that the cluster has ever existed.
+    BackupFound {
+        /// The name of the newest backup.
+        name: String,
+    },
+    /// The shared record on the control planes has facts from another computer.
+    Imported {
+        /// The facts, in the format of the shared record.
+        facts: Vec<serde_json::Value>,
+    },
     /// The API server of an existing cluster stopped answering.
     ApiLost,
     /// The API server answers again.

@@ -1,9 +1,11 @@
 //! The history of a cluster: a fold over the event log.
 
+mod contact;
 mod effect;
 mod machine;
 mod objects;
 mod script;
+mod shared;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -23,9 +25,11 @@ use crate::hardware::Hardware;
 use crate::model::MachineName;
 use crate::model::Transition;
 
+pub use contact::Contact;
 pub use machine::*;
 pub use objects::*;
 pub use script::*;
+pub use shared::Fact;
 
 /// Everything that planning knows from the history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +38,9 @@ pub struct History {
     pub first_server: Option<MachineName>,
     /// When the cluster was initialised, or when its initialisation was started.
     pub initialized: Option<Timestamp>,
+    /// Whether the cluster has worked or has backups. Such a cluster is never initialised again until the user destroys it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_had_data: bool,
     /// The history of each machine.
     pub machines: BTreeMap<MachineName, MachineHistory>,
     /// Failures of steps that concern the cluster as a whole.
@@ -134,6 +141,10 @@ impl History {
             }
             What::RunEnded { outcome } => {
                 self.is_under_way = outcome != "converged";
+                // An `apply` may also end a destruction, by repairing the cluster.
+                if self.destroyed.is_some() && !self.is_under_way && self.members().is_empty() {
+                    self.has_had_data = false;
+                }
                 self.destroyed = self.destroyed.filter(|_| self.is_under_way);
                 self.retry_secrets();
             }
@@ -153,7 +164,10 @@ impl History {
                 // Earlier failures do not matter any more: it is installed.
                 history.failures.remove(&EffectKind::Install);
             }
+            What::Imported { facts } => self.import_facts(facts, &event.run),
+            What::BackupFound { .. } => self.has_had_data = true,
             What::Joined { machine, uid, role } => {
+                self.has_had_data = true;
                 // The result of joining it, or of initialising the cluster on it, was lost: the transition is
                 // recorded now, once.
                 let began = self.first_server.as_ref() == Some(machine) && self.initialized.is_some();
@@ -236,7 +250,6 @@ impl History {
         }
     }
 
-    /// A machine that cozystack-bootstrap installed: its mark and its hardware will be observed later.
     /// Whether machines that nix8s has installed or adopted are members: they work with the secrets of the cluster.
     pub fn has_given_secrets(&self) -> bool {
         let is_managed =
@@ -244,6 +257,7 @@ impl History {
         self.machines.values().any(|history| is_managed(history) && history.joined.is_some() && !history.lost)
     }
 
+    /// A machine that cozystack-bootstrap installed: its mark and its hardware will be observed later.
     fn migrated(&mut self, name: &MachineName, migrated: &Migrated, at: Timestamp) {
         let history = self.machine(name);
         history.installs = history.installs.max(1);

@@ -39,6 +39,7 @@ pub mod reconcile;
 pub mod redacted;
 pub mod secret;
 pub mod setting;
+pub mod shared_record;
 pub mod switch;
 pub mod syntax;
 pub mod tool;

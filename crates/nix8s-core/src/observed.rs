@@ -5,6 +5,7 @@
 mod etcd;
 mod layout;
 mod managed;
+mod system;
 mod volume;
 
 use std::collections::BTreeMap;
@@ -20,13 +21,8 @@ use serde::Serialize;
 use crate::created::Created;
 use crate::hardware::Equipment;
 use crate::hardware::Hardware;
-use crate::hardware::Needs;
 use crate::history::History;
-use crate::model::Cluster;
-use crate::model::Distribution;
 use crate::model::MachineName;
-use crate::model::Networks;
-use crate::model::Parts;
 use crate::model::StorePath;
 use crate::model::Version;
 use crate::objects::SetSeen;
@@ -45,6 +41,8 @@ pub use managed::CORDON_ANNOTATION;
 pub use managed::MANAGED_ANNOTATION;
 pub use managed::Managed;
 pub use managed::PAUSED_ANNOTATION;
+pub use system::Foundation;
+pub use system::System;
 pub use volume::CopyState;
 pub use volume::Volume;
 
@@ -191,6 +189,9 @@ pub struct Probe {
     /// Its record of the latest restore or recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<ProcedureRecord>>,
+    /// The digest of its copy of the shared record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_record: Option<String>,
     /// The digest of the membership data in /var/lib/nix8s.
     pub membership: Option<String>,
     /// k3s: its role file, which says whether it initialises a cluster or which server it joins, if it has no data.
@@ -271,6 +272,7 @@ impl Probe {
             encrypts: false,
             distribution_state: false,
             procedure: None,
+            shared_record: None,
             membership: None,
             role: None,
             components: None,
@@ -329,90 +331,6 @@ pub struct Mark {
 
 fn has_booted() -> bool {
     true
-}
-
-/// A NixOS system: its store path and its parts.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct System {
-    /// The system's store path: `config.system.build.toplevel`.
-    pub path: StorePath,
-    /// Digests of its parts.
-    pub parts: Arc<Parts>,
-    /// The Kubernetes version in it, if it has one.
-    pub version: Option<Version>,
-    /// For a running system: the cluster settings that it was built for, if it reports them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub foundation: Option<Foundation>,
-    /// The disk layout of the machine on which the system is installed, by configuration key; only an
-    /// installation changes it. `None` if it does not report one, or if nix8s does not partition the disks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub layout: Option<Arc<BTreeMap<String, String>>>,
-    /// For an evaluated system: what it needs from the hardware. Flakes that are locked to an earlier nix8s do not
-    /// report that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub needs: Option<Arc<Needs>>,
-}
-
-/// Settings that are fixed for the life of a cluster, because they cannot be changed one machine at a time.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Foundation {
-    /// The Kubernetes distribution.
-    pub distribution: Distribution,
-    /// The network of pods.
-    pub pod_cidr: Networks,
-    /// The network of services.
-    pub service_cidr: Networks,
-    /// The domain of services; `None` if the system does not report it.
-    #[serde(default)]
-    pub cluster_domain: Option<String>,
-    /// What connects pods; `None` if the system does not report it.
-    #[serde(default)]
-    pub cni: Option<String>,
-    /// Whether these are the values that Kubernetes was started with, including the distribution's own
-    /// settings. Systems of earlier versions report the values under `network`, even if the distribution's
-    /// settings override them.
-    #[serde(default)]
-    #[serde(rename = "asTold")]
-    pub as_configured: bool,
-    /// For the configuration: whether the distribution's own settings override `network`.
-    #[serde(skip)]
-    #[serde(rename = "isToldOtherwise")]
-    pub is_configured_otherwise: bool,
-}
-
-impl Foundation {
-    /// The configured values.
-    pub fn of(cluster: &Cluster) -> Self {
-        Self {
-            distribution: cluster.distribution,
-            pod_cidr: cluster.network.pod_cidr,
-            service_cidr: cluster.network.service_cidr,
-            cluster_domain: Some(cluster.cluster_domain.clone()),
-            cni: Some(cluster.network.cni.clone()),
-            as_configured: true,
-            is_configured_otherwise: cluster.network.is_configured_otherwise,
-        }
-    }
-
-    /// The first configuration key whose values differ: the one here, and the other one.
-    pub fn differs(&self, other: &Self) -> Option<(&'static str, String, String)> {
-        let net = |key, managed: Networks, theirs: Networks| {
-            (managed != theirs).then(|| (key, managed.to_string(), theirs.to_string()))
-        };
-        if self.distribution != other.distribution {
-            return Some(("distribution", self.distribution.to_string(), other.distribution.to_string()));
-        }
-        if self.is_configured_otherwise && !other.as_configured {
-            return None;
-        }
-        net("network.podCidr", self.pod_cidr, other.pod_cidr)
-            .or_else(|| net("network.serviceCidr", self.service_cidr, other.service_cidr))
-            .or_else(|| {
-                let (managed, theirs) = (self.cluster_domain.as_ref()?, other.cluster_domain.as_ref()?);
-                (managed != theirs).then(|| ("clusterDomain", managed.clone(), theirs.clone()))
-            })
-    }
 }
 
 /// What the API server reports.

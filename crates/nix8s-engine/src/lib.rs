@@ -13,6 +13,7 @@ pub mod port;
 pub mod procedure;
 pub mod progress;
 pub mod real;
+pub mod sharing;
 pub mod source;
 pub mod state;
 pub mod stop;

@@ -283,7 +283,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::Clean { keep_data: true, distribution } => restore::set_aside(&machine, *distribution),
         Verb::Clean { keep_data: false, distribution } => {
             kubernetes::clean(&machine, *distribution)?;
-            restore::delete_procedure_record(&machine)
+            restore::delete_cluster_records(&machine)
         }
         Verb::BackUp => backup::back_up(&machine, &from_stdin("an order for a backup")?),
         Verb::CheckBackup => restore::check(&machine),

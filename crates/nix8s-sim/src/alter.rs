@@ -108,6 +108,7 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
         once: None,
         mark: None,
         procedure: None,
+        shared_record: None,
         secrets: BTreeMap::new(),
         archive: None,
     });

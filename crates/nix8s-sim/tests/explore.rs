@@ -26,10 +26,11 @@ use nix8s_sim::explore::shrink::Replay;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 const USAGE: &str = "\
-Usage: cargo xtask explore [--procedures] [--seeds N] [--first N] [--minutes M] [--keep-going] [--tries N]
-       cargo xtask explore [--procedures] --seed N [--salt N] [--only 'DECISION; DECISION; ...']
+Usage: cargo xtask explore [--procedures | --team] [--seeds N] [--first N] [--minutes M] [--keep-going] [--tries N]
+       cargo xtask explore [--procedures | --team] --seed N [--salt N] [--only 'DECISION; DECISION; ...']
 
   --procedures   short lives with only restores, recoveries, CA rotations and secret deliveries
+  --team         lives in which the user switches between two state directories and deletes them
   --seeds N      how many seeds [default: 100000]
   --first N      the first of them [default: 0]
   --minutes M    stop after so many minutes
@@ -87,8 +88,8 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
             print!("{USAGE}");
             std::process::exit(0);
         }
-        if word == "--procedures" {
-            args.settings.scope = Scope::Procedures;
+        if word == "--procedures" || word == "--team" {
+            args.settings.scope = if word == "--team" { Scope::Team } else { Scope::Procedures };
             continue;
         }
         if word == "--keep-going" {
@@ -224,7 +225,11 @@ impl Hunt<'_> {
             println!("{}", finding.problem);
         }
         let only = life.decisions.join("; ");
-        let scope = if settings.scope == Scope::Procedures { " --procedures" } else { "" };
+        let scope = match settings.scope {
+            Scope::WholeLife => "",
+            Scope::Procedures => " --procedures",
+            Scope::Team => " --team",
+        };
         println!(
             "replay it with: cargo xtask explore{scope} --seed {seed} --salt {} --only '{only}'\n",
             life.salt

@@ -1,6 +1,7 @@
 //! The nix8s command line.
 
 mod backups;
+mod catch_up;
 mod cli;
 mod commands;
 mod computer;

@@ -172,6 +172,7 @@ impl History {
                 self.provisioned(machine, installation, Some(hardware), at);
             }
             Effect::Init { machine } => {
+                self.has_had_data = true;
                 self.initialized.get_or_insert(at);
                 self.happens(machine, Transition::Join, at);
                 self.machine(machine).joined = Some(Joined { role: Role::ControlPlane, uid: None, at });

@@ -97,7 +97,7 @@ impl History {
         }
     }
 
-    fn script_mut(&mut self, name: &str, machine: Option<&MachineName>) -> &mut ScriptHistory {
+    pub(super) fn script_mut(&mut self, name: &str, machine: Option<&MachineName>) -> &mut ScriptHistory {
         let scripts = match machine {
             Some(machine) => &mut self.machine(machine).scripts,
             None => &mut self.scripts,

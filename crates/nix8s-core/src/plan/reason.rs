@@ -14,7 +14,6 @@ use super::Several;
 use super::Sign;
 use super::Silence;
 use super::sentence::sentences;
-use crate::approval::Risk;
 use crate::effect::Cause;
 use crate::effect::EffectKind;
 use crate::model::List;
@@ -245,6 +244,9 @@ sentences! {
         "the cluster is initialised once every control plane has been checked for existing data: {silent} did not answer";
     [LostData] DataIsGone { members: List, cluster: String }
         "the cluster exists (with {members}), and no control plane has its data any more: restore a backup (`nix8s restore \
+         {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
+    [LostData] NoDataIsLeft { cluster: String }
+        "{cluster} has existed before, and no control plane has its data: once the machines are installed, restore a backup (`nix8s restore \
          {cluster} --from newest`), or begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [Unknown] MembersOfUnknownBeginning { members: List, cluster: String }
         "the cluster exists (Kubernetes runs on {members}), and no configured control plane has its data: add the control planes that have \
@@ -483,17 +485,4 @@ sentences! {
     [VersionSkew] EtcdOfK0sIsOld { name: MachineName, other: MachineName, runs: String }
         "{name} waits: Kubernetes 1.34 has etcd 3.6, in which removed members reappear if a member ran {runs} before, as {other} does. \
          First set `version` to a release of 1.33 with etcd 3.5.26 or later, such as v1.33.9+k0s.0";
-}
-
-impl Reason {
-    /// Why something is not done although nothing else prevents it: policy forbids it without asking.
-    pub fn denied(name: &MachineName, risk: Risk) -> Self {
-        let name = name.clone();
-        match risk {
-            Risk::None => Self::WorkNeedsApproval { name },
-            Risk::Interrupts => Self::InterruptionNeedsApproval { name },
-            Risk::Removes => Self::RemovalNeedsApproval { name },
-            Risk::Erases => Self::ErasingNeedsApproval { name },
-        }
-    }
 }

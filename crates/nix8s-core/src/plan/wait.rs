@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::Reason;
+use crate::approval::Risk;
 use crate::effect::Cause;
 use crate::model::MachineName;
 use crate::procedure::ProcedureRecord;
@@ -41,5 +42,18 @@ impl Wait {
             Reason::ProcedureIsUnfinished { procedure, cluster, command: record.finishing_command() },
             None,
         )
+    }
+}
+
+impl Reason {
+    /// Why something is not done although nothing else prevents it: policy forbids it without asking.
+    pub fn denied(name: &MachineName, risk: Risk) -> Self {
+        let name = name.clone();
+        match risk {
+            Risk::None => Self::WorkNeedsApproval { name },
+            Risk::Interrupts => Self::InterruptionNeedsApproval { name },
+            Risk::Removes => Self::RemovalNeedsApproval { name },
+            Risk::Erases => Self::ErasingNeedsApproval { name },
+        }
     }
 }

@@ -98,6 +98,9 @@ fn exists<'a>(cx: &Machines<'a>) -> Exists<'a> {
         let (members, cluster) = (List::of(members), cx.cluster.name.to_string());
         return Exists::Waiting(Reason::DataIsGone { members, cluster });
     }
+    if Rule::InitialisedOnce.forbids(history.has_had_data) {
+        return Exists::Waiting(Reason::NoDataIsLeft { cluster: cx.cluster.name.to_string() });
+    }
     let members = members_of_another_beginning(cx, first);
     if Rule::InitialisedOnce.forbids(!members.is_empty()) {
         let (members, cluster) = (List::of(members), cx.cluster.name.to_string());

@@ -7,6 +7,7 @@ use super::Publics;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::MachineName;
+use crate::model::Ssh;
 use crate::secret::Secret;
 
 /// Marks the lines that nix8s writes; text after the key is a comment.
@@ -57,10 +58,25 @@ pub fn settled(existing: &str, machine: &Machine) -> String {
     kept.map(|line| format!("{line}\n")).collect()
 }
 
+/// The file with the generated key of a machine that has left the configuration.
+pub fn add_former(existing: &str, name: &MachineName, ssh: &Ssh, key: &str) -> String {
+    let line = format!("{} {key} {MARK}{name}", list_host_patterns(name, ssh).join(","));
+    existing
+        .lines()
+        .filter(|other| *other != line)
+        .chain([line.as_str()])
+        .flat_map(|line| [line, "\n"])
+        .collect()
+}
+
 /// The names of a machine in the file.
 fn names(machine: &Machine) -> Vec<String> {
-    let mut names = vec![machine.name.to_string()];
-    match (&machine.ssh.host, machine.ssh.port) {
+    list_host_patterns(&machine.name, &machine.ssh)
+}
+
+fn list_host_patterns(name: &MachineName, ssh: &Ssh) -> Vec<String> {
+    let mut names = vec![name.to_string()];
+    match (&ssh.host, ssh.port) {
         (None, _) => {}
         (Some(host), 22) => names.push(host.clone()),
         (Some(host), port) => names.push(format!("[{host}]:{port}")),

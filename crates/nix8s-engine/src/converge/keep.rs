@@ -64,7 +64,7 @@ async fn round(world: &World, wake: &Wake, stop: &mut Stop, hear: &mut dyn Obser
     let mut journal = Journal::open(world.ports.store.clone(), clock.clone(), world.run.clone())?;
     // Steps that policy forbids are not planned, so there is nothing left to ask.
     let settings = Settings { command: COMMAND.to_owned(), covered: Some(Risk::Erases), patience: PATIENCE };
-    let mut run = Run::new(world, &settings, clock.now());
+    let mut run = Run::new(world, &settings, &journal)?;
     run.wake = Some(wake.clone());
     loop {
         if wake.is_reload() {

@@ -1,5 +1,6 @@
 //! The loop: observe, plan, check, ask for approval and carry out, until nothing is left or nothing can progress.
 
+mod catch_up;
 mod claim;
 mod keep;
 mod patience;
@@ -19,6 +20,7 @@ use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::Role;
 use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
@@ -36,6 +38,8 @@ use crate::execute::execute;
 use crate::observe::observe;
 use crate::progress::Observer;
 use crate::progress::Progress;
+use crate::sharing::Direction;
+use crate::sharing::Sharing;
 use crate::state::journal::Journal;
 use crate::state::layout;
 use crate::state::marker;
@@ -45,6 +49,8 @@ use crate::user_reconcilers;
 use crate::user_reconcilers::ReconcilerStatus;
 use crate::wake::Wake;
 use crate::world::World;
+pub use catch_up::find_kubeconfig;
+pub use catch_up::record_overview;
 use claim::Claim;
 pub use claim::Exclusive;
 use claim::LeaseState;
@@ -150,7 +156,7 @@ pub async fn converge(
 ) -> io::Result<Report> {
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone())?;
-    let mut run = Run::new(world, settings, ports.clock.now());
+    let mut run = Run::new(world, settings, &journal)?;
     run.open(&mut journal)?;
     let ending = loop {
         if let Some(ending) = run.cycle(&mut journal, approver, stop, hear).await? {
@@ -196,6 +202,7 @@ struct Run<'a> {
     waiting: Waiting,
     records: Records,
     claim: Claim,
+    sharing: Sharing,
     /// How many times in a row the same steps were planned.
     repeats: u32,
     is_held_back: bool,
@@ -207,8 +214,10 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn new(world: &'a World, settings: &'a Settings, now: Timestamp) -> Self {
-        Self {
+    fn new(world: &'a World, settings: &'a Settings, journal: &Journal) -> io::Result<Self> {
+        let now = world.ports.clock.now();
+        Ok(Self {
+            sharing: Sharing::open(world, journal, Direction::Both)?,
             world: world.clone(),
             command: &settings.command,
             began: None,
@@ -226,7 +235,7 @@ impl<'a> Run<'a> {
             plan: None,
             wake: None,
             report: Report::nothing(),
-        }
+        })
     }
 
     /// Records the start of the run, unless it is recorded already.
@@ -247,8 +256,19 @@ impl<'a> Run<'a> {
         ending: &Ending,
         hear: &mut dyn Observer,
     ) -> io::Result<()> {
+        // A worker that does not answer does not keep the cluster in existence.
+        let mut members = journal.history().machines.values().filter_map(|machine| machine.joined.as_ref());
+        let is_data_gone =
+            journal.history().destroyed > Some(0) && members.all(|joined| joined.role != Role::ControlPlane);
+        if self.world.approval.destroy && (*ending == Ending::Converged || is_data_gone) {
+            self.sharing.publish_destruction(&self.world).await;
+        }
         self.claim.release(&self.world).await;
         let Some(began) = self.began.take() else { return Ok(()) };
+        if self.sharing.has_failed() {
+            let text = "no control plane has accepted the shared record, so other computers do not know about this run yet";
+            hear.hear(&Progress::Warning { text: text.to_owned() });
+        }
         journal.record([What::RunEnded { outcome: ending.as_str().to_owned() }])?;
         self.waiting = Waiting::default();
         self.report.ending = ending.clone();
@@ -276,6 +296,17 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Lets other computers see the latest events, unless the user wants the run to stop at once. Returns whether their decisions have
+    /// arrived meanwhile.
+    async fn share_events(&mut self, journal: &mut Journal, stop: &mut Stop) -> io::Result<bool> {
+        tokio::select! {
+            biased;
+            () = stop.reaches(Level::Now) => Ok(false),
+            // A dropped exchange is repeated by the next run.
+            result = self.sharing.publish_changes(&mut self.world, journal) => result,
+        }
+    }
+
     /// One observation and the steps that follow from it.
     async fn cycle(
         &mut self,
@@ -285,14 +316,16 @@ impl<'a> Run<'a> {
         hear: &mut dyn Observer,
     ) -> io::Result<Option<Ending>> {
         self.world = self.world.relocated()?;
-        let world = &self.world.clone();
-        marker::take_in(&*world.ports.store, &world.cluster, journal)?;
-        let observing = observe(world, journal, hear);
+        marker::take_in(&*self.world.ports.store, &self.world.cluster, journal)?;
         let seen = tokio::select! {
             biased;
             () = stop.reaches(Level::AfterRunning) => return Ok(Some(Ending::Interrupted)),
-            seen = observing => seen?,
+            seen = observe(&mut self.world, journal, &mut self.sharing, hear) => seen?,
         };
+        if self.share_events(journal, stop).await? {
+            return Ok(None);
+        }
+        let world = &self.world.clone();
         let now = world.ports.clock.now();
         let plan = Arc::new(reconcile::plan(&world.cluster, &seen, now, &world.approval));
         self.report.cycles += 1;
@@ -339,6 +372,7 @@ impl<'a> Run<'a> {
         let limits =
             Limits { covered, deadline: self.deadline, window: window(seen.at, now, seen.machines.len()) };
         let carried = execute(world, journal, &plan, limits, stop, hear).await?;
+        self.share_events(journal, stop).await?;
         self.report.done += carried.done;
         self.report.failed += carried.failed;
         self.report.rolled_back.extend(carried.bad);

@@ -44,6 +44,7 @@ use nix8s_core::tool::secrets;
 use crate::port::KubeError;
 use crate::progress::Observer;
 use crate::progress::Progress;
+use crate::sharing::Sharing;
 use crate::state::created;
 use crate::state::journal::Journal;
 use crate::state::last_observation::LastObservation;
@@ -51,12 +52,22 @@ use crate::state::layout;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// Observes everything, records what changed, and returns the facts with the history that includes the changes.
+/// Observes everything, imports the decisions of other computers, and records what changed. Returns the facts with the
+/// updated history.
 ///
 /// # Errors
 /// When the changes could not be recorded. A fact that could not be determined is not an error: it is unknown.
-pub async fn observe(world: &World, journal: &mut Journal, hear: &mut dyn Observer) -> io::Result<Observed> {
-    let (mut seen, warnings) = inspect(world, journal.history()).await;
+pub async fn observe(
+    world: &mut World,
+    journal: &mut Journal,
+    sharing: &mut Sharing,
+    hear: &mut dyn Observer,
+) -> io::Result<Observed> {
+    let (mut seen, mut warnings) = inspect(world, journal.history()).await;
+    if sharing.exchange_after_probes(world, journal, &seen.machines).await? {
+        // The history decides which machines and objects are observed.
+        (seen, warnings) = inspect(world, journal.history()).await;
+    }
     world.know_members(seen.api.known());
     for text in warnings {
         hear.hear(&Progress::Warning { text });

@@ -29,7 +29,9 @@ async fn planned_with(
     let mut journal = Journal::open(fakes.store.clone(), world.ports.clock.clone(), "r".to_owned()).unwrap();
     journal.record(before.iter().cloned()).unwrap();
     let mut heard = Heard::default();
-    let seen = observe(&world, &mut journal, &mut heard).await.unwrap();
+    let mut sharing =
+        crate::sharing::Sharing::open(&world, &journal, crate::sharing::Direction::Import).unwrap();
+    let seen = observe(&mut world.clone(), &mut journal, &mut sharing, &mut heard).await.unwrap();
     let events =
         fakes.store.events().unwrap().into_iter().map(|event| event.what).skip(before.len()).collect();
     (seen, events, heard.0)

@@ -34,7 +34,7 @@ pub struct LoginCredentials {
 
 /// Adds a machine's host key to `known_hosts` if nix8s has generated the key with this fingerprint for that machine, and returns
 /// whether it did so. The function may block.
-pub type AcceptHostKey = Arc<dyn Fn(&MachineName, &str) -> bool + Send + Sync>;
+pub type AcceptHostKey = Arc<dyn Fn(&MachineName, &Ssh, &str) -> bool + Send + Sync>;
 
 /// The additional credentials, in use.
 #[derive(Default)]
@@ -84,10 +84,10 @@ impl Login {
     }
 
     /// Whether the host key with this fingerprint was generated for the machine, and is accepted from now on.
-    pub async fn accept_generated_key(&self, name: &MachineName, fingerprint: &str) -> bool {
+    pub async fn accept_generated_key(&self, name: &MachineName, ssh: &Ssh, fingerprint: &str) -> bool {
         let Some(accept) = self.given.accept_host_key.clone() else { return false };
-        let (name, fingerprint) = (name.clone(), fingerprint.to_owned());
-        tokio::task::spawn_blocking(move || accept(&name, &fingerprint)).await.unwrap_or(false)
+        let (name, ssh, fingerprint) = (name.clone(), ssh.clone(), fingerprint.to_owned());
+        tokio::task::spawn_blocking(move || accept(&name, &ssh, &fingerprint)).await.unwrap_or(false)
     }
 
     /// Why the deploy key cannot be used, if there is a problem.

@@ -129,7 +129,7 @@ impl Machines {
             }
             if let Err(ExecError::UnknownKey { fingerprint } | ExecError::WrongKey { fingerprint }) = &outcome
                 && !std::mem::replace(&mut is_key_compared, true)
-                && self.login.accept_generated_key(name, fingerprint).await
+                && self.login.accept_generated_key(name, ssh, fingerprint).await
             {
                 continue;
             }

@@ -122,6 +122,14 @@ pub fn former(store: &dyn Store, cluster: &Cluster) -> io::Result<BTreeMap<Machi
     Ok(former)
 }
 
+/// Records a machine that only other computers have seen in their configuration.
+///
+/// # Errors
+/// When the file could not be written.
+pub fn save_former(store: &dyn Store, machine: &Machine) -> io::Result<()> {
+    store.write(&layout::config(&machine.name), &json(&Config { schema: SCHEMA, machine }))
+}
+
 /// The last recorded state of a machine.
 #[derive(Debug, Clone, Default)]
 pub struct Recorded {

@@ -12,7 +12,8 @@ use super::layout;
 /// Files that are not about the cluster's history, and stay: the kind of state, the lock, accepted host keys (without
 /// them, the machines could not be identified), programs that still run on this computer, simulated machines, and the only
 /// record of virtual machines that cost money.
-const STAYS: [&str; 9] = [
+const STAYS: [&str; 10] = [
+    layout::HANDOVER,
     layout::KIND,
     layout::LOCK,
     layout::KNOWN_HOSTS,

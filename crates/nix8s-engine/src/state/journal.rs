@@ -32,6 +32,8 @@ impl Journal {
         let snapshot::Read { history, end, snapshot, cut } = snapshot::read(&*store)?;
         let mut journal = Self { store, clock, run, seq: end.seq, history, snapshot };
         if let Some(orders) = cut {
+            // Otherwise the shortened history would look like a change, and would be shared.
+            journal.store.remove(super::layout::SHARED)?;
             journal.record(orders)?;
             truncation::settle(&*journal.store, journal.store.end().unwrap_or(end))?;
         }
@@ -41,6 +43,11 @@ impl Journal {
     /// The history according to the events.
     pub fn history(&self) -> &History {
         &self.history
+    }
+
+    /// The number of events in the log.
+    pub fn count_events(&self) -> u64 {
+        self.seq
     }
 
     /// The run's name.

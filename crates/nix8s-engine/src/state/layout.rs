@@ -18,6 +18,10 @@ pub const WORLD: &str = "world.jsonl";
 pub const LOCK: &str = "lock";
 /// The name of this state directory in the Lease that says who changes the cluster.
 pub const ID: &str = "id";
+/// This computer's copy of the shared record, as of the last exchange with the control planes.
+pub const SHARED: &str = "shared.json";
+/// Locked by the commands for which `nix8s run` steps aside.
+pub const HANDOVER: &str = "handover";
 /// The record of the newest backup that was made from this computer.
 pub const BACKUP: &str = "backup.json";
 /// Machines that Terraform or Lima created.

@@ -23,6 +23,7 @@ use nix8s_core::model::Distribution;
 use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure::ProcedureStage;
 use nix8s_core::procedure::RECORD_FILE;
+use nix8s_core::shared_record::SHARED_FILE;
 use nix8s_core::tool::backup;
 use nix8s_core::tool::backup::ARCHIVE;
 use nix8s_core::tool::backup::REPLACED;
@@ -203,15 +204,15 @@ fn delete_backup_copies(machine: &Machine) -> Result<(), NodeError> {
         })
 }
 
-/// Deletes the record of the latest procedure from a machine that leaves its cluster, so that the record blocks no later cluster.
-pub fn delete_procedure_record(machine: &Machine) -> Result<(), NodeError> {
+/// Deletes the procedure record and the shared record from a machine that leaves its cluster, so that they mislead no later cluster.
+pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
     delete_backup_copies(machine)?;
-    match fs::remove_file(machine.at(RECORD_FILE)) {
+    [RECORD_FILE, SHARED_FILE].into_iter().try_for_each(|path| match fs::remove_file(machine.at(path)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(failed(format!("could not remove {RECORD_FILE}")).because(error))
+            Err(failed(format!("could not remove {path}")).because(error))
         }
         Ok(()) | Err(_) => Ok(()),
-    }
+    })
 }
 
 /// Prints the end of the log of this machine's etcd; `null` if it has none that a cluster could continue with.

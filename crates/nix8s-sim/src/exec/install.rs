@@ -229,6 +229,7 @@ fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
         once: None,
         mark: Some(mark.clone()),
         procedure: None,
+        shared_record: None,
         secrets: BTreeMap::new(),
         archive: None,
     });

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::UserReconciler;
+use nix8s_core::shared_record::SHARED_FILE;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Host;
 use nix8s_core::tool::Output;
@@ -74,6 +75,9 @@ impl Exec for SimExec {
                 crate::make::provide(w);
             }
         });
+        if let (Host::Machine { ssh, .. }, [.., SHARED_FILE]) = (&command.on, words(command).as_slice()) {
+            return self.shared.with(|w| on_node::access_shared_record(w, ssh.host.as_deref(), command));
+        }
         let fault = self.shared.fault(&stream);
         match fault {
             Some(CallFault::Fails) => {

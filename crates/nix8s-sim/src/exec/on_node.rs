@@ -17,6 +17,7 @@ use nix8s_core::observed::Space;
 use nix8s_core::observed::votes;
 use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::secret::Secret;
+use nix8s_core::shared_record::SHARED_FILE;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::k0s;
@@ -188,6 +189,8 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
             .as_ref()
             .filter(|_| nixos)
             .and_then(|installed| installed.procedure.clone()),
+        shared_record: (host.installed.as_ref().filter(|_| nixos))
+            .and_then(|installed| Some(nix8s_core::digest::of(installed.shared_record.as_ref()?.as_bytes()))),
         membership: if nixos { host.membership.clone() } else { None },
         role: kube
             .role_file
@@ -224,6 +227,21 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
     prints(serde_json::to_string(&probe).expect("a probe is plain data"))
 }
 
+/// Reads or writes the shared record. That takes no simulated time, and fails only if the machine is unreachable or its disk is full.
+pub(super) fn access_shared_record(
+    world: &mut World,
+    address: Option<&str>,
+    command: &Command,
+) -> Result<Output, ExecError> {
+    let name = reach(world, address)?.name;
+    if let Some(text) = &command.stdin {
+        return Ok(write(world, &name, SHARED_FILE, text.expose().to_owned()));
+    }
+    let host = &world.hosts[&name];
+    let installed = host.installed.as_ref().filter(|_| host.os == Running::NixOs);
+    Ok(prints(installed.and_then(|installed| installed.shared_record.as_deref()).unwrap_or_default()))
+}
+
 fn write(world: &mut World, name: &MachineName, path: &str, content: String) -> Output {
     let now = world.now;
     let Some(host) = world.host_mut(name) else { return complained(1, "error: no such machine") };
@@ -250,6 +268,12 @@ fn write(world: &mut World, name: &MachineName, path: &str, content: String) -> 
             if !runs {
                 world.start_kubernetes(name);
             }
+            prints("")
+        }
+        SHARED_FILE => {
+            host.installed
+                .iter_mut()
+                .for_each(|installed| installed.shared_record = Some(content.as_str().into()));
             prints("")
         }
         RECORD_FILE => {
@@ -372,7 +396,7 @@ fn clean(world: &mut World, name: &MachineName) -> Output {
     if let Some(host) = world.host_mut(name) {
         host.kube = KubeState { start: host.kube.start + 1, ..KubeState::default() };
         if let Some(installed) = &mut host.installed {
-            installed.procedure = None;
+            (installed.procedure, installed.shared_record) = (None, None);
         }
     }
     world.lose_copies(name);

@@ -33,6 +33,8 @@ use super::Trace;
 use super::change;
 use super::procedure;
 use super::tape::Tape;
+use super::team;
+use super::team::Team;
 use crate::BEGINNING;
 use crate::Options;
 use crate::Simulation;
@@ -51,6 +53,7 @@ pub(super) struct Life {
     pub(super) random: Random,
     pub(super) sim: Simulation,
     pub(super) store: Arc<Memory>,
+    pub(super) team: Option<Team>,
     pub(super) fleet: Arc<Cluster>,
     /// The last configuration of every machine that was ever configured.
     pub(super) known: BTreeMap<MachineName, Arc<Machine>>,
@@ -82,7 +85,7 @@ pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Resul
     let Script { tape, salt } = script;
     let mut random = Random::new(seed, "life");
     let mut fleet = match settings.scope {
-        Scope::WholeLife => fleet::generate(&mut random),
+        Scope::WholeLife | Scope::Team => fleet::generate(&mut random),
         Scope::Procedures => procedure::generate_small_fleet(&mut random),
     };
     if let Some(tape) = &tape {
@@ -106,6 +109,7 @@ pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Resul
         random,
         sim,
         store: Arc::new(Memory::new()),
+        team: (settings.scope == Scope::Team).then(|| Team::new(seed)),
         fleet,
         known,
         away: BTreeSet::new(),
@@ -117,7 +121,7 @@ pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Resul
     };
     let found = |phase, problem| Box::new(Finding { seed, scope: settings.scope, phase, problem });
     match settings.scope {
-        Scope::WholeLife => {
+        Scope::WholeLife | Scope::Team => {
             live_through_changes(&mut life, phases)
                 .await
                 .map_err(|(phase, problem)| found(phase, problem))?;
@@ -127,7 +131,9 @@ pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Resul
             life.run(Death::Never).await.map_err(|problem| found(1, problem))?;
         }
     }
-    procedure::live_through_procedures(&mut life).await.map_err(|problem| found(phases + 1, problem))?;
+    if settings.scope != Scope::Team {
+        procedure::live_through_procedures(&mut life).await.map_err(|problem| found(phases + 1, problem))?;
+    }
     let now = life.sim.with(|w| w.now);
     life.report.took = Duration::from_millis((now - BEGINNING) as u64);
     life.report.machines = life.fleet.machines.len();
@@ -206,6 +212,7 @@ impl Life {
         let (mut retries, mut calm) = (0, 0);
         for number in 1..=RUNS_MAX {
             let death = self.death(kills, || format!("{phase}.{number}"));
+            team::change_computer(self);
             let steps = self.report.steps;
             let run = self.run(death).await?;
             let ending = match run {
@@ -396,12 +403,15 @@ impl Life {
                 self.sim.with(|w| w.retry(machine));
             }
         }
+        team::exchange_record(self);
         let clock = Arc::clone(&self.sim.shared().clock) as _;
         let failed =
             |e: std::io::Error| Problem::NotConverged(vec![format!("the event log is damaged: {e}")]);
         let mut journal =
             Journal::open(Arc::clone(&self.store) as _, clock, "person".to_owned()).map_err(failed)?;
-        journal.record(whats).map_err(failed)
+        journal.record(whats).map_err(failed)?;
+        team::exchange_record(self);
+        Ok(())
     }
 }
 

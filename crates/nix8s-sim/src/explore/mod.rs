@@ -7,6 +7,7 @@ mod procedure;
 pub mod scale;
 pub mod shrink;
 pub mod tape;
+mod team;
 
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ pub enum Scope {
     WholeLife,
     /// An installation of a small cluster without faults, followed by procedures. These lives are much shorter.
     Procedures,
+    /// An installation, changes and damage, while the user switches between two state directories and deletes them.
+    Team,
 }
 
 /// Whether the actions of nix8s are recorded.
@@ -100,7 +103,11 @@ pub enum Problem {
 impl std::fmt::Display for Finding {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { seed, scope, phase, problem } = self;
-        let test = if *scope == Scope::Procedures { "procedures" } else { "generated" };
+        let test = match scope {
+            Scope::WholeLife => "generated",
+            Scope::Procedures => "procedures",
+            Scope::Team => "team",
+        };
         write!(f, "seed {seed} in phase {phase}: {problem}")?;
         write!(
             f,

@@ -16,6 +16,8 @@ use nix8s_engine::converge::converge;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::observe::observe;
 use nix8s_engine::progress::Silent;
+use nix8s_engine::sharing::Direction;
+use nix8s_engine::sharing::Sharing;
 use nix8s_engine::state::journal::Journal;
 use nix8s_engine::state::memory::Memory;
 use nix8s_engine::stop::Stop;
@@ -74,7 +76,8 @@ pub fn replan(clusters: u32, machines: u32) -> std::io::Result<Replanned> {
             assert_eq!((report.ending, report.done), (Ending::Converged, 0), "nothing was left to do");
             let ports = &world.ports;
             let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone())?;
-            let seen = observe(&world, &mut journal, &mut Silent).await?;
+            let mut sharing = Sharing::open(&world, &journal, Direction::Import)?;
+            let seen = observe(&mut world.clone(), &mut journal, &mut sharing, &mut Silent).await?;
             let began = Instant::now();
             let plan = reconcile::plan(&world.cluster, &seen, ports.clock.now(), &world.approval);
             let broken = check(&world.cluster, &seen, &plan, &world.approval);

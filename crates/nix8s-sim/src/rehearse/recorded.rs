@@ -245,6 +245,7 @@ impl Maker<'_> {
             default: path.clone(),
             once: None,
             procedure: None,
+            shared_record: None,
             secrets: BTreeMap::new(),
             archive: None,
             mark: Some(Mark {

@@ -132,6 +132,9 @@ pub struct Installed {
     /// Its record of the latest procedure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub procedure: Option<Box<ProcedureRecord>>,
+    /// Its copy of the shared record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_record: Option<std::sync::Arc<str>>,
     /// The versions of the rotated secrets in its files, by name. A secret without an entry has its current version.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, BTreeSet<u32>>,

@@ -33,6 +33,11 @@ fn procedures_finish_in_spite_of_faults_and_kills() {
     explore_seeds(Settings { scope: Scope::Procedures, ..Settings::default() });
 }
 
+#[test]
+fn a_team_converges_in_spite_of_lost_and_swapped_state_directories() {
+    explore_seeds(Settings { scope: Scope::Team, ..Settings::default() });
+}
+
 /// Seed 5077 loses the end of a record, 5679 sees a learner that has just been promoted, and in 9472 a lost control plane returns
 /// with another CA while a worker needs a certificate.
 #[test]
@@ -68,7 +73,7 @@ fn explore_seeds(settings: Settings) {
                     match explore::run(first + at, settings) {
                         Ok(report) => {
                             assert!(
-                                settings.scope == Scope::WholeLife || report.procedures > 0,
+                                settings.scope != Scope::Procedures || report.procedures > 0,
                                 "seed {}",
                                 first + at
                             );

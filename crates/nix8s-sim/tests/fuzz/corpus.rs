@@ -143,6 +143,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         data_lost: random.chance(100),
         distribution_state: random.chance(300),
         procedure: None,
+        shared_record: None,
         membership: None,
         role: None,
         components: None,

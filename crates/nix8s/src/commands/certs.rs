@@ -8,6 +8,7 @@ use nix8s_core::authority::certificate::RENEWAL;
 use nix8s_core::event::What;
 use nix8s_core::model::Role;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::known_clusters;
@@ -70,6 +71,7 @@ pub fn run(cx: &Cx<'_>, args: &CertsArgs) -> Result<Exit, CliError> {
 
 fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
     let (mut all, mut authorities) = (Vec::new(), Vec::new());
+    catch_up::ensure_state_exists(cx, cluster)?;
     for cluster in known_clusters::open_clusters(cx, cluster)? {
         let Some(overview) = cluster.read_overview()? else { continue };
         // In a simulation, the time is that of the last observation.

@@ -10,6 +10,7 @@ use nix8s_engine::state::created;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::confirmation;
@@ -55,7 +56,9 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let DestroyArgs { cluster, confirm } = args;
     let cluster = unconfigured::find_configured_or_recorded(cx, cluster)?;
     let name = &cluster.name;
-    let printed = describe_destruction(&cluster, &*state_dir::open_to_read(cx, name)?)?;
+    let known = state_dir::open_to_read(cx, name)?;
+    catch_up::import_latest_record(cx, &cluster, &known)?;
+    let printed = describe_destruction(&cluster, &known)?;
     confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), printed, "destroyed")?;
     let (state, report) = destroy_cluster(cx, &cluster)?;
     match &report.ending {

@@ -10,6 +10,7 @@ mod show;
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_engine::state::overview::MachineOverview;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::known_clusters;
@@ -89,6 +90,7 @@ pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
 
 fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     let ListArgs { cluster } = args;
+    catch_up::ensure_state_exists(cx, cluster.as_deref())?;
     let overviews = known_clusters::read_overviews(cx, cluster.as_deref())?;
     if cx.out.format == Format::Json {
         let machines: Vec<_> = overviews
@@ -113,6 +115,7 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                     wanted,
                     errors,
                     held,
+                    cordoned,
                 } = machine;
                 ListedMachine {
                     cluster,
@@ -132,6 +135,7 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                     wanted,
                     errors,
                     held,
+                    cordoned,
                 }
             })
             .collect();

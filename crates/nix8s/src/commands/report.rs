@@ -9,6 +9,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_engine::port::Store;
 
+use crate::catch_up;
 use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
@@ -118,6 +119,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
 
 /// The named cluster, or the only one with state.
 fn only(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<RecordedCluster>, CliError> {
+    catch_up::ensure_state_exists(cx, name)?;
     let mut clusters = known_clusters::open_clusters(cx, name)?;
     if clusters.len() > 1 {
         let names: Vec<String> = clusters.iter().map(|cluster| cluster.name.to_string()).collect();

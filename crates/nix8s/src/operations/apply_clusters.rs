@@ -11,6 +11,7 @@ use nix8s_core::model::Fleet;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::approval;
 use crate::context::approval::ApprovalArgs;
@@ -132,6 +133,7 @@ impl Job {
             Arc::make_mut(&mut cluster).reconciler.timeout = *timeout;
         }
         let state = state_dir::open_to_plan(cx, &cluster.name, "apply")?;
+        catch_up::prepare_run(cx, &cluster, &state)?;
         let history = state_dir::read_history(&state)?;
         systems::prepare_systems(cx, &cluster, &history)?;
         let denied = match asked {

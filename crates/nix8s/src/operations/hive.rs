@@ -19,6 +19,7 @@ use nix8s_engine::real::Machines;
 use nix8s_engine::real::private;
 use nix8s_engine::real::private::Private;
 
+use crate::catch_up;
 use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::access;
@@ -104,6 +105,7 @@ pub fn run_colmena(
 ) -> Result<Exit, CliError> {
     // While it has the lock, no other nix8s works on these machines.
     let state = state_dir::open_to_plan(cx, &cluster.name, "hive")?;
+    catch_up::import_latest_record(cx, cluster, &state)?;
     systems::prepare_systems(cx, cluster, &state_dir::read_history(&state)?)?;
     let flake = systems::find_flake_directory(cx, cluster)?;
     if let ("apply", Some(machine)) = (verb, cluster.machines.values().find(|it| !it.skip && is_hidden(it))) {

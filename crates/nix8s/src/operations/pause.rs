@@ -14,6 +14,7 @@ use nix8s_engine::state::overview;
 use nix8s_engine::world::REQUEST;
 use nix8s_engine::world::World;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::environment;
 use crate::context::project::ConfiguredMachine;
@@ -60,6 +61,7 @@ fn run_in_world<T>(
     work: impl AsyncFnOnce(&World) -> Result<T, CliError>,
 ) -> Result<T, CliError> {
     let cluster = &found.cluster;
+    catch_up::import_unknown_machines(cx, cluster, &state_dir::open_to_read(cx, &cluster.name)?)?;
     if !cx.global.simulate {
         let state = state_dir::open_to_read(cx, &cluster.name)?;
         return environment::build_runtime(cx.global)?.block_on(async {

@@ -16,12 +16,15 @@ use nix8s_engine::observe::observe;
 use nix8s_engine::observe::observed_machines;
 use nix8s_engine::observe::recall;
 use nix8s_engine::progress::Progress;
+use nix8s_engine::sharing::Direction;
+use nix8s_engine::sharing::Sharing;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::journal::Journal;
 use nix8s_engine::state::last_observation;
 use nix8s_engine::state::last_observation::LastObservation;
 use nix8s_engine::state::marker;
 
+use crate::catch_up;
 use crate::computer::askpass;
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
@@ -83,6 +86,7 @@ pub fn plan_with_flags(
     flags: &ApprovalArgs,
 ) -> Result<PlannedCluster, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
+    catch_up::import_unknown_machines(cx, cluster, &state)?;
     let approval = flags.build_approval(cluster, &state_dir::read_history(&state)?, BTreeSet::new())?;
     plan_cluster(cx, cluster, approval, &state, None)
 }
@@ -152,11 +156,12 @@ fn plan_cluster(
     systems::prepare_systems(cx, cluster, &state_dir::read_history(state)?)?;
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
     environment::build_runtime(cx.global)?.block_on(async {
-        let world = environment::open_read_only(cx, cluster, state, approval)?;
-        let ports = &world.ports;
+        let mut world = environment::open_read_only(cx, cluster, state, approval)?;
+        let ports = world.ports.clone();
         let unreadable = |error| state_dir::explain_io_error(state, error);
         let mut journal =
             Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).map_err(unreadable)?;
+        let mut sharing = Sharing::open(&world, &journal, Direction::Import).map_err(unreadable)?;
         journal.record([What::RunStarted { command: "plan".to_owned() }]).map_err(unreadable)?;
         marker::take_in(&*ports.store, cluster, &mut journal).map_err(unreadable)?;
         let warn = |text: &str| {
@@ -168,7 +173,7 @@ fn plan_cluster(
             }
         };
         let seen = match last {
-            None => observe(&world, &mut journal, &mut hear).await.map_err(unreadable)?,
+            None => observe(&mut world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?,
             Some(last) => {
                 let (seen, warnings) = recall(&world, journal.history(), last).await;
                 warnings.iter().for_each(|text| warn(text));

@@ -17,6 +17,7 @@ use nix8s_sim::rehearse::run::Run;
 use nix8s_sim::rehearse::tally;
 use nix8s_sim::rehearse::tally::Rehearsal;
 
+use crate::catch_up;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
@@ -77,6 +78,7 @@ pub fn prepare_start(
     cluster: &Arc<Cluster>,
     approval: &ApprovalArgs,
 ) -> Result<Start, CliError> {
+    catch_up::ensure_observed(cx, cluster)?;
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     let history = state_dir::read_history(&state)?;
     let approval = approval.build_approval(cluster, &history, BTreeSet::new())?;

@@ -15,6 +15,7 @@ use nix8s_engine::state::journal::Journal;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::marker;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::known_clusters;
 use crate::context::known_clusters::RecordedMachine;
@@ -37,8 +38,9 @@ pub fn warn_if_only_control_plane(cx: &Cx<'_>, found: &RecordedMachine) {
     };
     if is_server(machine) && !overview.machines.keys().any(|other| other != machine && is_server(other)) {
         cx.out.say(&format!(
-            "{machine} is the only control plane, and has the only copy of the cluster's data: this waits \
-             until another one has joined. To remove the whole cluster: `nix8s destroy {}`.",
+            "{machine} is the only control plane, and has the only copy of the cluster's data. While the machine works, nix8s erases it \
+             only after another control plane has joined. If its disk is lost, `apply` installs the machine and stops: then run \
+             `nix8s restore {} --from newest`.",
             cluster.name
         ));
     }
@@ -46,6 +48,7 @@ pub fn warn_if_only_control_plane(cx: &Cx<'_>, found: &RecordedMachine) {
 
 /// Every machine that can be rebuilt, in the named cluster or the only one.
 pub fn list_members(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Vec<RecordedMachine>, CliError> {
+    catch_up::ensure_state_exists(cx, cluster)?;
     let mut clusters = known_clusters::open_clusters(cx, cluster)?;
     let names: Vec<String> = clusters.iter().map(|cluster| cluster.name.to_string()).collect();
     let cluster = match (clusters.pop(), clusters.len()) {
@@ -113,6 +116,15 @@ pub fn was_removed(found: &RecordedMachine) -> Result<bool, CliError> {
 /// Records events, or passes them to the owner of the lock: an `apply` or a `run` records them before its next
 /// observation.
 pub fn submit_requests(
+    cx: &Cx<'_>,
+    found: &RecordedMachine,
+    command: &str,
+    whats: Vec<What>,
+) -> Result<(), CliError> {
+    catch_up::share_request(cx, &found.cluster.name, || record_requests(cx, found, command, whats))
+}
+
+fn record_requests(
     cx: &Cx<'_>,
     found: &RecordedMachine,
     command: &str,

@@ -22,6 +22,7 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::supplies::Supplies;
 
 use super::preview;
+use crate::catch_up;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::confirmation;
@@ -56,6 +57,7 @@ impl<'o> Order<'o> {
     /// Shows the procedure, asks for the cluster's name unless `confirm` has it, and carries the procedure out.
     pub fn confirm_and_run(&self, confirm: Option<&str>) -> Result<Exit, CliError> {
         let Self { cx, cluster, request, .. } = self;
+        catch_up::import_latest_record(cx, cluster, &state_dir::open_to_read(cx, &cluster.name)?)?;
         let (approved, preview) = self.prepare_plan()?;
         let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
         if cx.out.format == Format::Json || cx.global.verbose {

@@ -288,12 +288,14 @@ fn without_nameless(part: &str, mut quote: Option<char>) -> Option<usize> {
 /// A part of a line without secrets, and the column of the problem in it. The output may be public, because CI systems
 /// keep it. `None` if the position cannot be shown without a secret.
 fn presentable(column: usize, line: &str, scrubber: &Scrubber) -> Option<(usize, String)> {
-    let scrubbed = scrubber.scrub(line);
+    // The name in a reference is no secret.
+    let scrub = |text: &str| scrubber.scrub(&text.replace("${secret:", "${\0")).replace("${\0", "${secret:");
+    let scrubbed = scrub(line);
     if scrubbed == line {
         return Some((column, scrubbed));
     }
     let before: String = line.chars().take(column).collect();
-    let before = scrubber.scrub(&before);
+    let before = scrub(&before);
     let is_there = scrubbed.len() > before.len() && scrubbed.starts_with(&before);
     is_there.then(|| (before.chars().count(), scrubbed))
 }

@@ -24,6 +24,8 @@ pub fn machine(what: &What) -> Option<&MachineName> {
     match what {
         What::RunStarted { .. }
         | What::RunEnded { .. }
+        | What::BackupFound { .. }
+        | What::Imported { .. }
         | What::ClusterFound
         | What::ApiLost
         | What::ApiBack
@@ -119,6 +121,10 @@ fn text(what: &What, paint: Paint) -> String {
         }
         What::Renew { machine } => saw("request ", machine, "renew its certificates"),
         What::Reinstall { machine, scope: None } => saw("request ", machine, "do not reinstall it"),
+        What::BackupFound { name } => format!("{} the backup {}", paint.cyan("found   "), clean(name)),
+        What::Imported { facts } => {
+            format!("{} {} from the shared record", paint.cyan("imported"), count(facts.len(), "fact"))
+        }
         What::Migrated { from, machines, .. } => {
             let what = count(machines.len(), "machine");
             format!("{} {what} adopted from the state in {}", paint.cyan("migrated"), clean(from))

@@ -280,7 +280,8 @@ impl Run {
                     wait.is_over = true;
                 }
             }
-            What::HooksKnown { .. } => {}
+            What::HooksKnown { .. } | What::BackupFound { .. } => {}
+            What::Imported { .. } => self.mark(event, "imported the changes of another computer", News::Good),
             What::Rebuild { .. } => self.mark(event, "requested: install its system again", News::Good),
             What::Renew { .. } => self.mark(event, "requested: renew its certificates", News::Good),
             What::Reinstall { scope: Some(_), .. } => {

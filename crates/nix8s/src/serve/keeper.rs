@@ -29,6 +29,7 @@ use notify::RecommendedWatcher;
 use serde_json::Value;
 use serde_json::json;
 
+use crate::catch_up;
 use crate::computer::signal;
 use crate::context::Cx;
 use crate::context::approval;
@@ -88,6 +89,7 @@ pub fn keep_cluster(
     listen: Option<SocketAddr>,
 ) -> Result<Exit, CliError> {
     let state = state_dir::open_to_plan(cx, &wanted.name, "run")?;
+    catch_up::prepare_run(cx, &wanted, &state)?;
     systems::prepare_systems(cx, &wanted, &state_dir::read_history(&state)?)?;
     let patience = wanted.reconciler.timeout + PATIENCE;
     let board = Shared::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));

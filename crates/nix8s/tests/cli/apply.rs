@@ -236,7 +236,8 @@ fn faults_delay_convergence_but_do_not_prevent_it() {
     for seed in ["1", "2", "3"] {
         let project = Project::new(SMALL);
         let mut code = 1;
-        for _ in 0..5 {
+        // A run ends at once while a disk is full, so little simulated time passes in each run.
+        for _ in 0..100 {
             code = project.run(&["apply", "--simulate", "--yes", "--faults", "many", "--seed", seed]).code;
             if code == 0 {
                 break;

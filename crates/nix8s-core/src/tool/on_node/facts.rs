@@ -78,6 +78,7 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         procedure: (facts.whole("procedure").map(|text| serde_json::from_str(&text)).transpose())
             .map_err(|error| wrong(format!("{RECORD_FILE}: {error}")))?,
         membership: facts.lines("membership").next().and_then(|line| line.get(..16)).map(str::to_owned),
+        shared_record: facts.lines("shared").next().and_then(|line| line.get(..16)).map(str::to_owned),
         role: facts.whole("role"),
         // The lines of kubeadm are last: if it is installed, an unused k3s on the machine does not matter.
         components: facts.lines("components").filter_map(component).last(),

@@ -27,6 +27,7 @@ use crate::model::StorePath;
 use crate::observed::Mark;
 use crate::observed::Probe;
 use crate::secret::delivery::File;
+use crate::shared_record::SHARED_FILE;
 pub use confirm::Expected;
 
 /// A script for sh(1) that knows how to query the etcd of a machine.
@@ -65,6 +66,19 @@ pub const MEMBERSHIP_FILE: &str = "/var/lib/nix8s/membership.json";
 /// Reads a small file.
 pub fn read(machine: &Machine, path: &str) -> Command {
     Command::on(machine, ["nix8s", "on-node", "read", path], SHORT)
+}
+
+/// As for a probe: a control plane that has gone must not delay a run for long.
+const SHARED_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Prints the shared record, or nothing if there is none. Commands that change nothing use this too, so it needs no `nix8s-node`.
+pub fn read_shared_record(machine: &Machine) -> Command {
+    Command::on(machine, ["sh", "-c", r#"[ ! -e "$0" ] || cat "$0""#, SHARED_FILE], SHARED_TIMEOUT)
+}
+
+/// Replaces the shared record.
+pub fn write_shared_record(machine: &Machine, text: String) -> Command {
+    Command { timeout: SHARED_TIMEOUT, ..write(machine, SHARED_FILE, text) }
 }
 
 /// Writes the identity mark.

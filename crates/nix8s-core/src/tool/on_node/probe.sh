@@ -182,6 +182,10 @@ if [ -r "$root/var/lib/nix8s/membership.json" ] && [ ! -e "$root/run/systemd/sys
 fi
 [ ! -r "$root/var/lib/nix8s/k3s.yaml" ] || show role "$root/var/lib/nix8s/k3s.yaml"
 [ ! -r "$root/var/lib/nix8s/procedure.json" ] || show procedure "$root/var/lib/nix8s/procedure.json"
+if [ -r "$root/var/lib/nix8s/shared.json" ]; then
+  section shared
+  sha256sum "$root/var/lib/nix8s/shared.json" | lines
+fi
 # One certificate of each kind that expires separately. The first file exists while a renewal is running
 # (renew.sh).
 for f in run/nix8s/renewed etc/kubernetes/pki/apiserver etc/kubernetes/pki/apiserver-etcd-client \

@@ -1,34 +1,13 @@
 //! Brings a stored overview up to date with later events.
 
 use jiff::Timestamp;
-use nix8s_core::approval::Approval;
-use nix8s_core::backup::LastBackup;
 use nix8s_core::effect::Effect;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::FailureClass;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
-use nix8s_core::history::History;
-use nix8s_core::history::MachineHistory;
-use nix8s_core::history::ScriptDone;
-use nix8s_core::history::ScriptHistory;
-use nix8s_core::lifecycle;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::Action;
-use nix8s_core::model::Cluster;
-use nix8s_core::model::ClusterName;
-use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
-use nix8s_core::model::Role;
-use nix8s_core::model::Scope;
-use nix8s_core::model::StorePath;
-use nix8s_core::model::Version;
-use nix8s_core::observed::Cordon;
-use nix8s_core::observed::EtcdData;
-use nix8s_core::observed::Observed;
-use nix8s_core::plan::Plan;
-use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
 use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::procedure::ProcedureStage;
@@ -115,6 +94,8 @@ impl Overview {
             | What::Recognised { .. }
             | What::Joined { .. }
             | What::ClusterFound
+            | What::BackupFound { .. }
+            | What::Imported { .. }
             | What::ApiLost
             | What::ApiBack
             | What::LostSight { .. }

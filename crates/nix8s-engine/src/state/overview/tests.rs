@@ -1,6 +1,8 @@
 //! What `status` shows between two observations.
 
 use nix8s_core::effect::Cause;
+use nix8s_core::effect::Effect;
+use nix8s_core::event::What;
 
 use super::*;
 
@@ -9,6 +11,7 @@ use super::*;
 fn a_machine_whose_step_has_started_no_longer_waits() {
     let name = |name: &str| -> MachineName { name.parse().unwrap() };
     let machine = |role| MachineOverview {
+        cordoned: false,
         role,
         joined_as: None,
         leaves: false,

@@ -6,9 +6,9 @@ use nix8s_core::event::What;
 use nix8s_core::model::Action;
 use nix8s_core::model::EraseScope;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
-use crate::context::known_clusters;
 use crate::context::known_clusters::RecordedMachine;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -133,7 +133,7 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
     let action = action.map(How::action);
     let found: Vec<RecordedMachine> = match node {
         Some(node) => {
-            let found = known_clusters::find_machine(cx, node)?;
+            let found = catch_up::find_machine(cx, node)?;
             ensure_configured(&found)?;
             vec![found]
         }
@@ -162,7 +162,7 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
 /// Records that a machine may be erased and installed again.
 pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
     let ReinstallArgs { node, erase, undo } = args;
-    let found = known_clusters::find_machine(cx, node)?;
+    let found = catch_up::find_machine(cx, node)?;
     let scope = (!undo).then_some(erase.scope());
     let machine = ensure_configured(&found)?.clone();
     submit_requests(cx, &found, "node reinstall", vec![What::Reinstall { machine, scope }])?;
@@ -185,7 +185,7 @@ pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
 /// Records that failed steps may be tried again.
 pub fn retry(cx: &Cx<'_>, args: &RetryArgs) -> Result<Exit, CliError> {
     let RetryArgs { node } = args;
-    let found = known_clusters::find_machine(cx, node)?;
+    let found = catch_up::find_machine(cx, node)?;
     let machine = ensure_not_removed(&found)?.clone();
     submit_requests(cx, &found, "node retry", vec![What::Retry { machine }])?;
     print_request(cx, &found, "retried", "will be retried by the next apply");

@@ -1,12 +1,15 @@
 //! `nix8s node delete` and `undelete`: selects the machines that the next `apply` removes.
 
 use clap_complete::engine::ArgValueCandidates;
+use nix8s_engine::port::Store;
 use nix8s_engine::state::marker;
 use nix8s_engine::state::marker::Leaving;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::known_clusters;
+use crate::context::known_clusters::RecordedMachine;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -65,10 +68,9 @@ pub struct ReplaceArgs {
 /// Marks a machine as lost, and its name for reuse by another one.
 pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     let ReplaceArgs { node } = args;
-    let found = known_clusters::find_machine(cx, node)?;
+    let found = catch_up::find_machine(cx, node)?;
     ensure_configured(&found)?;
-    let marked = marker::delete(&*found.cluster.state, &found.machine, Leaving::Replaced);
-    marked.map_err(|error| state_dir::explain_io_error(&found.cluster.state, error))?;
+    write_marker(cx, &found, |state| marker::delete(state, &found.machine, Leaving::Replaced))?;
     let text = format!(
         "will be replaced by the next apply: the old machine is removed from the cluster, and the new one is \
          installed and joins; `nix8s node undelete {}` cancels that",
@@ -82,7 +84,7 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
 /// Marks a machine for removal.
 pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
     let DeleteArgs { node, lost } = args;
-    let found = known_clusters::find_machine(cx, node)?;
+    let found = catch_up::find_machine(cx, node)?;
     let (leaving, text) = if was_removed(&found)? {
         (
             Leaving::InOrder,
@@ -99,8 +101,7 @@ pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
             ),
         )
     };
-    let marked = marker::delete(&*found.cluster.state, &found.machine, leaving);
-    marked.map_err(|error| state_dir::explain_io_error(&found.cluster.state, error))?;
+    write_marker(cx, &found, |state| marker::delete(state, &found.machine, leaving))?;
     print_request(cx, &found, "marked-for-removal", &text);
     let (here, cluster) = (known_clusters::list_configured_names(cx), found.cluster.name.as_str());
     if !here.is_empty() && !here.contains(cluster) {
@@ -113,9 +114,8 @@ pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
 /// Withdraws a removal.
 pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
     let UndeleteArgs { node } = args;
-    let found = known_clusters::find_machine(cx, node)?;
-    let marked = marker::undelete(&*found.cluster.state, &found.machine);
-    marked.map_err(|error| state_dir::explain_io_error(&found.cluster.state, error))?;
+    let found = catch_up::find_machine(cx, node)?;
+    write_marker(cx, &found, |state| marker::undelete(state, &found.machine))?;
     print_request(
         cx,
         &found,
@@ -123,4 +123,15 @@ pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
         "is kept, or added again by the next apply if it is still in the configuration",
     );
     Ok(Exit::Done)
+}
+
+fn write_marker(
+    cx: &Cx<'_>,
+    found: &RecordedMachine,
+    write: impl FnOnce(&dyn Store) -> std::io::Result<()>,
+) -> Result<(), CliError> {
+    let state = &*found.cluster.state;
+    catch_up::share_request(cx, &found.cluster.name, || {
+        write(state).map_err(|error| state_dir::explain_io_error(state, error))
+    })
 }

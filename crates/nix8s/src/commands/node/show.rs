@@ -10,9 +10,9 @@ use nix8s_engine::port::Store;
 use nix8s_engine::state::layout;
 use serde::Deserialize;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
-use crate::context::known_clusters;
 use crate::context::known_clusters::RecordedMachine;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -52,7 +52,7 @@ struct Configured {
 /// Shows a machine.
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { node } = args;
-    let found = known_clusters::find_machine(cx, node)?;
+    let found = catch_up::find_machine(cx, node)?;
     let unreadable = |error| state_dir::explain_io_error(&found.cluster.state, error);
     let store = &*found.cluster.state;
     let config = store.read(&layout::config(&found.machine)).map_err(unreadable)?;

@@ -45,6 +45,13 @@ pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
         wanted(&cluster).into_iter().filter(|secret| held.kept.values.contains_key(secret)).collect();
     let edited = edit_secrets(cx, &cluster.name, &vault, &before, &needed)?;
     let is_changed = edited.as_ref().is_some_and(|kept| *kept != held.kept);
+    let next =
+        if edited.as_ref().is_some_and(|kept| kept.values == held.kept.values && kept.user != held.kept.user)
+        {
+            "apply"
+        } else {
+            "secrets deliver"
+        };
     if let Some(mut kept) = edited.filter(|_| is_changed) {
         kept.edited(&held.kept, vault::read_clock());
         vault.write(&kept, &lock)?;
@@ -52,7 +59,7 @@ pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
     if cx.out.detail != Detail::Quiet {
         cx.out.say(&if is_changed {
             format!(
-                "{} is saved and encrypted. To deliver changed secrets to machines: `nix8s secrets deliver`.",
+                "{} is saved and encrypted. To deliver changed secrets to machines: `nix8s {next}`.",
                 vault.shown
             )
         } else {

@@ -7,6 +7,7 @@ use clap_complete::engine::ArgValueCandidates;
 use jiff::Timestamp;
 use nix8s_engine::state::overview::Overview;
 
+use crate::catch_up;
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::known_clusters;
@@ -27,7 +28,8 @@ Examples:
   nix8s status --simulate --watch    again with every change, until Ctrl-C
   nix8s status --simulate --probe    and whether health checks pass now
 
-Shows the last observation of `apply` and later events; only --probe contacts machines. With --probe, it exits with 1 if \
+Shows the last observation of `apply` and later events; machines are contacted only with --probe, or if this \
+computer has never observed the cluster. With --probe, it exits with 1 if \
 a health check fails or cannot run.";
 
 /// Show machines with their stages, failures, and reasons for waiting
@@ -48,6 +50,7 @@ pub struct StatusArgs {
 /// Prints the status.
 pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
     let StatusArgs { cluster, watch, probe } = args;
+    catch_up::ensure_state_exists(cx, cluster.as_deref())?;
     if *watch {
         return watch::run(cx, cluster.as_deref());
     }

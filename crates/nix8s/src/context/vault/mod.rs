@@ -126,6 +126,11 @@ impl Vault {
         self.cluster.secrets.provider
     }
 
+    /// Whether the cluster has a secrets file, or gets its secrets from the environment.
+    pub fn exists(&self) -> bool {
+        self.is_read_only() || self.path.exists()
+    }
+
     /// Reads all secrets.
     pub fn read(&self) -> Result<VaultContent, CliError> {
         let mut fixed = self.list_inline_tokens();

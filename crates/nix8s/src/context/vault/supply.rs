@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
+use nix8s_core::secret::known_hosts;
 use nix8s_engine::real::AcceptHostKey;
 use nix8s_engine::supplies::DecryptedSecrets;
 use nix8s_engine::supplies::SecretsFile;
@@ -12,6 +13,7 @@ use ssh_key::HashAlg;
 use ssh_key::PublicKey;
 
 use super::Vault;
+use crate::context::known_hosts::edit_known_hosts;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -31,20 +33,28 @@ pub fn decrypt_secrets(vault: Vault) -> Result<Arc<DecryptedSecrets>, CliError> 
 /// unknown key. Listing all generated keys in advance would make every machine that is not installed yet look like an impostor.
 pub fn accept_generated_host_keys(vault: Vault) -> AcceptHostKey {
     let publics = OnceLock::new();
-    Arc::new(move |name, fingerprint| {
+    Arc::new(move |name, ssh, fingerprint| {
         let publics = publics.get_or_init(|| {
             vault.read().and_then(|content| vault.derive_public_keys(&content.all())).unwrap_or_default()
         });
-        let has_fingerprint = |key: &str| {
+        let has_fingerprint = |key: &&str| {
             PublicKey::from_openssh(key)
                 .is_ok_and(|key| key.fingerprint(HashAlg::Sha256).to_string() == fingerprint)
         };
-        let is_generated = publics
-            .get(&Secret::HostKey(name.clone()))
-            .is_some_and(|public| public.all().any(has_fingerprint));
+        let Some(key) =
+            publics.get(&Secret::HostKey(name.clone())).and_then(|public| public.all().find(has_fingerprint))
+        else {
+            return false;
+        };
+        if !vault.cluster.machines.contains_key(name) {
+            return edit_known_hosts(&vault.state, |existing| {
+                known_hosts::add_former(existing, name, ssh, key)
+            })
+            .is_ok();
+        }
         // The secrets may have changed since they were cached, and `known_hosts` must not lose a newer key.
         let current = || vault.derive_public_keys(&vault.read()?.all());
-        is_generated && current().and_then(|current| vault.trust_host_keys(&current, Some(name))).is_ok()
+        current().and_then(|current| vault.trust_host_keys(&current, Some(name))).is_ok()
     })
 }
 

@@ -84,7 +84,11 @@ fn choose_recipients(cx: &Cx<'_>, cluster: &Arc<Cluster>, named: &[String]) -> R
     let recipients = if !named.is_empty() {
         named.to_vec()
     } else if cx.global.simulate {
-        identity::find_identity_file().as_deref().map(crate::context::vault::age_keys::read_recipients).transpose()?.unwrap_or_default()
+        identity::find_identity_file()
+            .as_deref()
+            .map(crate::context::vault::age_keys::read_recipients)
+            .transpose()?
+            .unwrap_or_default()
     } else {
         vault::open_vault(cx, cluster)?.list_readers()?
     };
