@@ -63,6 +63,7 @@ const LEFT_OUT: &[&str] = &[
     layout::HEARTBEAT,
     layout::WAKE,
     layout::WAKE_ASKED,
+    layout::HANDOVER,
     layout::EVALUATED,
     layout::FLAKE,
     layout::RUNNING,

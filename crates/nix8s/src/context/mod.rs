@@ -9,6 +9,7 @@ mod discarding_store;
 pub mod environment;
 pub mod exclusive;
 mod former_cluster;
+pub mod handover;
 pub mod host_key;
 pub mod known_clusters;
 pub mod known_hosts;
@@ -22,7 +23,7 @@ pub mod suggest;
 pub mod systems;
 pub mod unconfigured;
 pub mod vault;
-mod vm_records;
+pub mod vm_records;
 pub mod watch;
 
 use crate::global::Global;

@@ -18,6 +18,7 @@ use nix8s_engine::state::lock::Holder;
 use nix8s_engine::state::lock::LockError;
 use nix8s_engine::state::snapshot;
 
+use super::handover;
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -68,10 +69,36 @@ pub fn resolve_state_base(
 /// No cluster can have this name.
 const SIMULATED: &str = "simulated.d";
 
-/// Opens a cluster's state for planning, which takes its lock.
+/// The command of the service.
+pub const SERVICE: &str = "run";
+
+/// The commands that the service would undo or work against when it continues.
+const NEED_STOPPED_SERVICE: [&str; 5] = [SERVICE, "operator", "destroy", "lima down", "state push"];
+
+/// Opens a cluster's state for planning, which takes its lock. If `nix8s run` has the lock, the service is asked to step aside.
 pub fn open_to_plan(cx: &Cx<'_>, cluster: &ClusterName, command: &str) -> Result<Arc<StateDir>, CliError> {
-    let access = Access::Plan(Holder::this(command, Timestamp::now()));
-    open_state(cx, cluster, access)
+    let mut has_asked = false;
+    loop {
+        let access = Access::Plan(Holder::this(command, Timestamp::now()));
+        let error =
+            match StateDir::open(&find_state_base(cx.global)?, cluster, choose_state_kind(cx.global), access)
+            {
+                Ok(state) => return Ok(Arc::new(state)),
+                Err(error) => error,
+            };
+        // The service empties the lock file just before it releases the lock.
+        let is_service = matches!(&error, OpenError::Lock(LockError::Held(holder)) if holder.as_ref().map_or(has_asked, |holder| holder.command == SERVICE));
+        if !is_service || NEED_STOPPED_SERVICE.contains(&command) {
+            return Err(explain_open_error(cluster, error));
+        }
+        if !std::mem::replace(&mut has_asked, true) {
+            handover::request_handover(&*open_to_read(cx, cluster)?)
+                .map_err(|_| explain_open_error(cluster, error))?;
+            cx.out
+                .say(&format!("Waiting for the service of {cluster} to finish its current steps and pause."));
+        }
+        std::thread::sleep(handover::POLL);
+    }
 }
 
 /// Opens a cluster's state for planning; `None` if another process holds the lock.
@@ -91,12 +118,8 @@ pub fn try_to_plan(
 
 /// Opens a cluster's state for reading.
 pub fn open_to_read(cx: &Cx<'_>, cluster: &ClusterName) -> Result<Arc<StateDir>, CliError> {
-    open_state(cx, cluster, Access::Read)
-}
-
-fn open_state(cx: &Cx<'_>, cluster: &ClusterName, access: Access) -> Result<Arc<StateDir>, CliError> {
     let base = find_state_base(cx.global)?;
-    let opened = StateDir::open(&base, cluster, choose_state_kind(cx.global), access);
+    let opened = StateDir::open(&base, cluster, choose_state_kind(cx.global), Access::Read);
     opened.map(Arc::new).map_err(|error| explain_open_error(cluster, error))
 }
 
@@ -106,6 +129,9 @@ fn explain_open_error(cluster: &ClusterName, error: OpenError) -> CliError {
             let hint = suggest_storage_fix(why).map(str::to_owned);
             let wrong = CliError::new(ErrorKind::File, format!("could not work on {cluster}")).because(error);
             return hint.into_iter().fold(wrong, CliError::hint);
+        }
+        OpenError::Lock(LockError::Held(Some(holder))) if holder.command == SERVICE => {
+            (ErrorKind::State, "Stop the service first: this command cannot work next to it.")
         }
         OpenError::Lock(LockError::Held(_)) => {
             (ErrorKind::State, "Wait until it finishes, or stop it; its state is kept.")

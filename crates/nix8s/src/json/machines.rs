@@ -51,6 +51,8 @@ pub struct ListedMachine<'a> {
     pub wanted: &'a Option<StorePath>,
     pub errors: &'a [ErrorOverview],
     pub held: &'a Option<HeldOverview>,
+    /// Whether the node accepts no new pods.
+    pub cordoned: &'a bool,
 }
 
 /// Everything that is known about a machine.

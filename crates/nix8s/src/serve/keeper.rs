@@ -22,6 +22,7 @@ use nix8s_engine::port::Store as _;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::marker;
+use nix8s_engine::stop::Level;
 use nix8s_engine::stop::Stop;
 use nix8s_engine::wake::Caller;
 use nix8s_engine::wake::Wake;
@@ -36,6 +37,7 @@ use crate::context::approval;
 use crate::context::approval::ApprovalArgs;
 use crate::context::changed;
 use crate::context::environment;
+use crate::context::handover;
 use crate::context::project;
 use crate::context::sources;
 use crate::context::state_dir;
@@ -63,7 +65,8 @@ const PATIENCE: Duration = Duration::from_secs(600);
 /// A running loop.
 struct Keeper<'a> {
     cx: &'a Cx<'a>,
-    state: &'a Arc<StateDir>,
+    /// The state directory, without its lock.
+    state: Arc<StateDir>,
     board: Shared,
     caller: Caller,
     /// All configured clusters, for the page.
@@ -88,14 +91,15 @@ pub fn keep_cluster(
     wanted: Arc<Cluster>,
     listen: Option<SocketAddr>,
 ) -> Result<Exit, CliError> {
-    let state = state_dir::open_to_plan(cx, &wanted.name, "run")?;
+    let mut state = state_dir::open_to_plan(cx, &wanted.name, state_dir::SERVICE)?;
+    handover::offer_handover(&state).map_err(|error| state_dir::explain_io_error(&state, error))?;
     catch_up::prepare_run(cx, &wanted, &state)?;
     systems::prepare_systems(cx, &wanted, &state_dir::read_history(&state)?)?;
     let patience = wanted.reconciler.timeout + PATIENCE;
     let board = Shared::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
     let keeper = Keeper {
         cx,
-        state: &state,
+        state: state_dir::open_to_read(cx, &wanted.name)?,
         board,
         caller: Caller::new(),
         fleet: site::share_fleet(fleet),
@@ -104,7 +108,7 @@ pub fn keep_cluster(
         missing: Mutex::default(),
     };
     if let Some(at) = listen {
-        let served = http::Served { board: keeper.board.clone(), state: Arc::clone(&state) };
+        let served = http::Served { board: keeper.board.clone(), state: Arc::clone(&keeper.state) };
         let (board, more) = (Some(keeper.board.clone()), http::router(served));
         let site = site::serve_site(cx, site::bind_address(at)?, &keeper.fleet, board, more)?;
         cx.out.say(&format!("Listening on http://{}: /metrics, /healthz, /readyz.", site.at));
@@ -122,13 +126,21 @@ pub fn keep_cluster(
             *keeper.configured.lock().unwrap_or_else(PoisonError::into_inner) = configured;
         }
         // The receiver is created before the configuration is read: a change in between causes another read.
-        let kept = runtime.block_on(keeper.keep(&cluster, policy, &wake, &screen, &mut stop))?;
+        let kept = if handover::is_handover_requested(&state) {
+            drop(state);
+            let Some(locked) = keeper.step_aside(&cluster, &screen, &stop)? else { return Ok(Exit::Done) };
+            state = locked;
+            LoopEnd::Reconfigured
+        } else {
+            runtime.block_on(keeper.keep(&state, (&cluster, policy), &wake, &screen, &mut stop))?
+        };
         wake = keeper.caller.listen();
         match kept {
             LoopEnd::Stopped => {
                 summary::describe_cordons(&state).iter().for_each(|line| cx.out.say(line));
                 return Ok(Exit::Done);
             }
+            LoopEnd::Reconfigured if handover::is_handover_requested(&state) => {}
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
                 match sources::list_files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {
@@ -141,24 +153,7 @@ pub fn keep_cluster(
                         keeper.board.change(|board| (board.reloads, board.wrong) = (board.reloads + 1, None));
                         screen.aside(|| cx.out.say("The new configuration is now in use."));
                     }
-                    Err(error) => {
-                        // Mistakes in the configuration end with its next change; the network or a full disk do not.
-                        if error.kind != ErrorKind::Configuration {
-                            keeper.read_again_after(cluster.reconciler.interval);
-                        }
-                        // The board changes first, because a client may send a request as soon as the message is
-                        // printed.
-                        let reported = error.to_string();
-                        let before = keeper.board.change(|board| board.wrong.replace(reported.clone()));
-                        // It was only tried again. A changed configuration may have other mistakes with the same summary.
-                        if error.kind != ErrorKind::Configuration && before.as_ref() == Some(&reported) {
-                            continue;
-                        }
-                        screen.aside(|| {
-                            failure::print_error(cx.out, &error);
-                            cx.out.say("The previous configuration stays in use until this is fixed.");
-                        });
-                    }
+                    Err(error) => keeper.report_failed_reload(&cluster, &screen, &error),
                 }
             }
         }
@@ -166,19 +161,58 @@ pub fn keep_cluster(
 }
 
 impl Keeper<'_> {
+    fn report_failed_reload(&self, cluster: &Cluster, screen: &Screen<'_>, error: &CliError) {
+        // Mistakes in the configuration end with its next change; the network or a full disk do not.
+        if error.kind != ErrorKind::Configuration {
+            self.read_again_after(cluster.reconciler.interval);
+        }
+        // The board changes first, because a client may send a request as soon as the message is printed.
+        let message = error.to_string();
+        let before = self.board.change(|board| board.wrong.replace(message.clone()));
+        // A changed configuration may have other mistakes with the same summary.
+        if error.kind == ErrorKind::Configuration || before != Some(message) {
+            screen.aside(|| {
+                failure::print_error(self.cx.out, error);
+                self.cx.out.say("The previous configuration stays in use until this is fixed.");
+            });
+        }
+    }
+
+    /// Waits until other commands have ended, and takes the lock again. Returns `None` if the service is stopped meanwhile.
+    fn step_aside(
+        &self,
+        cluster: &Cluster,
+        screen: &Screen<'_>,
+        stop: &Stop,
+    ) -> Result<Option<Arc<StateDir>>, CliError> {
+        screen.aside(|| self.cx.out.say("Paused while another nix8s command works on the cluster."));
+        while stop.level() == Level::Go {
+            if !handover::is_handover_requested(&self.state)
+                && let Some(state) = state_dir::try_to_plan(self.cx, &cluster.name, state_dir::SERVICE)?
+            {
+                screen.aside(|| self.cx.out.say("The other command has ended: continuing."));
+                return Ok(Some(state));
+            }
+            // A person may take hours to answer a question, and the watchdog must not end the service for that.
+            self.board.change(|board| board.heard = Timestamp::now());
+            std::thread::sleep(handover::POLL);
+        }
+        Ok(None)
+    }
+
     async fn keep(
         &self,
-        cluster: &Arc<Cluster>,
-        policy: Policy,
+        state: &Arc<StateDir>,
+        (cluster, policy): (&Arc<Cluster>, Policy),
         wake: &Wake,
         screen: &Screen<'_>,
         stop: &mut Stop,
     ) -> Result<LoopEnd, CliError> {
         let none = ApprovalArgs::default();
-        let mut history = state_dir::read_history(self.state)?;
+        let mut history = state_dir::read_history(state)?;
         // A request may be an approval. It is recorded with the first observation.
-        let pending = marker::pending(&**self.state, cluster, &history);
-        for what in pending.map_err(|error| state_dir::explain_io_error(self.state, error))? {
+        let pending = marker::pending(&**state, cluster, &history);
+        for what in pending.map_err(|error| state_dir::explain_io_error(state, error))? {
             history.apply(&Event {
                 v: EVENT_VERSION,
                 at: Timestamp::now(),
@@ -189,17 +223,18 @@ impl Keeper<'_> {
         }
         let approval =
             none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
-        let environment = environment::open_for_changes(self.cx, cluster, self.state, approval)?;
+        let environment = environment::open_for_changes(self.cx, cluster, state, approval)?;
         let watched = sources::find_project_directory(self.cx)
             .map(|directory| watcher::watch_paths(&directory, cluster, &self.caller));
         let _watcher = watched.map_err(|error| {
             CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
         })??;
-        let mut probed = |board: &Board| self.write_heartbeat(board);
+        let mut probed = |board: &Board| self.write_heartbeat(state, board);
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);
         let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
         let kept = keep(&environment.world, wake, stop, &mut listener).await;
+        let kept = kept.and_then(|end| environment.close().map(|()| end));
         environment.check_safety_rules()?;
         kept.map_err(|error| {
             let fix = state_dir::suggest_storage_fix(&error).unwrap_or("Fix the cause.");
@@ -220,11 +255,11 @@ impl Keeper<'_> {
 
     /// Writes a heartbeat file after each observation, for users and for monitoring without HTTP. If the cluster has
     /// converged, this also saves its configuration.
-    fn write_heartbeat(&self, board: &Board) {
+    fn write_heartbeat(&self, state: &StateDir, board: &Board) {
         let mut settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
         if board.is_converged() && settled.replace(board.reloads) != Some(board.reloads) {
             let configured = self.configured.lock().unwrap_or_else(PoisonError::into_inner);
-            changed::save_converged_config(self.cx, &configured, self.state);
+            changed::save_converged_config(self.cx, &configured, state);
         }
         let sign = json!({
             "schema": 1,
@@ -236,7 +271,7 @@ impl Keeper<'_> {
         let bytes = serde_json::to_vec_pretty(&sign).expect("a document has string keys");
         // The next observation writes it again, and the important files of the state directory are checked where they
         // are written.
-        let _ = self.state.write(layout::HEARTBEAT, &bytes);
+        let _ = state.write(layout::HEARTBEAT, &bytes);
     }
 
     /// Reads the configuration again later, even if it does not change.
@@ -266,7 +301,7 @@ impl Keeper<'_> {
         if !are_removed(&mut known, missing.collect(), Instant::now()) {
             return Ok(None);
         }
-        systems::prepare_systems(self.cx, found, &state_dir::read_history(self.state)?)?;
+        systems::prepare_systems(self.cx, found, &state_dir::read_history(&self.state)?)?;
         let taken = (Arc::clone(found), fleet.policy);
         *self.fleet.lock().unwrap_or_else(PoisonError::into_inner) = fleet;
         Ok(Some(taken))

@@ -100,8 +100,9 @@ fn a_loop_keeps_a_cluster_as_configured_and_applies_changes() {
     assert!(metrics.contains("role=\"worker\",stage=\"ready\"} 2"), "{metrics}");
     let (status, page) = kept.get("/");
     assert!(status == 200 && page.contains("prod-w1"), "{page}");
-    // Another process that plans at the same time is refused.
-    assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 4);
+    // A second service is refused, and so is a command that the service would undo.
+    assert_eq!(project.run(&["run", "--simulate", "--pace", "1"]).code, 4);
+    assert_eq!(project.run(&["destroy", "prod", "--simulate", "--confirm", "prod"]).code, 4);
 
     // A configuration with errors is reported, and the previous one is kept.
     project.write("nix8s.yaml", SMALL.replace("'1.34'", "'one'").as_bytes());
@@ -176,7 +177,7 @@ fn a_unit_names_the_link_by_which_nix8s_was_started() {
 #[test]
 fn idle_connections_foreign_host_names_and_wrong_passwords_do_not_get_far() {
     let project = Project::new(SMALL);
-    let mut service = Loop::begin(&project);
+    let service = Loop::begin(&project);
     let idle: Vec<TcpStream> = (0..300).map(|_| TcpStream::connect(&service.at).unwrap()).collect();
     assert_eq!(service.get("/healthz").0, 200);
     let descriptors = std::fs::read_dir(format!("/proc/{}/fd", service.child.id())).unwrap().count();
@@ -187,4 +188,23 @@ fn idle_connections_foreign_host_names_and_wrong_passwords_do_not_get_far() {
     let login = "POST /login HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 10\r\n\r\npassword=x";
     assert_eq!(service.send_request(login).0, 403);
     assert!(service.end().1.contains("failed login to the web page from 127.0.0.1"));
+}
+
+#[test]
+fn the_service_steps_aside_for_other_commands_and_continues() {
+    let project = Project::new(SMALL);
+    let mut service = Loop::begin(&project);
+    service.rests("converged");
+    for command in [&["apply", "--yes"][..], &["node", "drain", "w2"]] {
+        let Loop { stdout, stderr, .. } = &mut service;
+        let mut child = project.command(&[command, &["--simulate", "--quiet"]].concat()).spawn().unwrap();
+        // The service must not block on a full pipe before it has stepped aside.
+        while child.try_wait().unwrap().is_none() {
+            stdout.read_line(&mut String::new()).unwrap();
+        }
+        assert!(child.wait().unwrap().success(), "{command:?}");
+        read_until(stderr, "The other command has ended");
+    }
+    assert!(project.run(&["status", "--simulate"]).stdout.contains("ready, cordoned"));
+    assert_eq!(service.end().0, Some(0));
 }
