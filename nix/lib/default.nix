@@ -64,7 +64,9 @@ in
     {
       nix8s = package pkgs.stdenv.hostPlatform.system;
       config-yaml = pkgs.writeText "nix8s.yaml" (
-        builtins.toJSON (ofClusterConfig null clusterConfig).nix8s
+        builtins.toJSON (
+          import ./without-credentials.nix { inherit lib; } (ofClusterConfig null clusterConfig).nix8s
+        )
       );
     };
   # The configuration is generated from `clusterConfig` each time, and written to the current directory.

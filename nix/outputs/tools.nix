@@ -16,7 +16,11 @@ in
     let
       nix8s = package system;
       # JSON is YAML, too.
-      config-yaml = pkgs.writeText "nix8s.yaml" (builtins.toJSON (nix8sLib.plain cfg.document));
+      config-yaml = pkgs.writeText "nix8s.yaml" (
+        builtins.toJSON (
+          import ../lib/without-credentials.nix { inherit lib; } (nix8sLib.plain cfg.document)
+        )
+      );
     in
     {
       # Not named `nix8s`, because `nix eval .#nix8s` would then return this package instead of the

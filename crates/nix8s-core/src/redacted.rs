@@ -1,5 +1,7 @@
 //! A string that is never shown by accident: printing, logging and serialising it show only that it exists.
 
+pub mod credential;
+pub mod redactor;
 pub mod word;
 
 use std::fmt;

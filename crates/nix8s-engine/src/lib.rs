@@ -13,6 +13,7 @@ pub mod port;
 pub mod procedure;
 pub mod progress;
 pub mod real;
+pub mod redaction;
 pub mod sharing;
 pub mod source;
 pub mod state;

@@ -9,8 +9,11 @@ use jiff::Timestamp;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
+use nix8s_core::redacted::redactor::redact_strings_of;
 use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
+
+use crate::redaction::redact;
 
 /// The objects that a cluster should contain, by set.
 #[derive(Default)]
@@ -54,6 +57,17 @@ pub struct WantedObject {
     pub generated: Vec<String>,
     /// Whether it was made from an encrypted file.
     pub was_encrypted: bool,
+}
+
+impl WantedObject {
+    /// Redacts a message of the API server about this object. Such messages quote invalid values.
+    pub fn redact_message(&self, message: &str) -> String {
+        if self.was_encrypted || self.id.kind.is("", "Secret") {
+            redact_strings_of(&self.object, message)
+        } else {
+            redact(message).into_owned()
+        }
+    }
 }
 
 impl WantedObject {

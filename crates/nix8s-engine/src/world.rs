@@ -26,6 +26,7 @@ use nix8s_core::tool::lima;
 use crate::port::ExecError;
 use crate::port::KubeError;
 use crate::port::Ports;
+use crate::redaction::redact_in_place;
 use crate::state::created;
 use crate::state::export;
 use crate::supplies::Supplies;
@@ -133,7 +134,11 @@ impl World {
         let run = pin!(self.ports.exec.run(command));
         let late = pin!(self.ports.clock.sleep(command.timeout));
         match select(run, late).await {
-            Either::Left((result, _)) => result,
+            // Messages are shortened later, and half of a secret would not be recognised.
+            Either::Left((result, _)) => result.map(|mut output| {
+                redact_in_place(&mut output.stderr);
+                output
+            }),
             Either::Right(((), _)) => Err(ExecError::TimedOut),
         }
     }

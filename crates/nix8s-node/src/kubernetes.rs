@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
+use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
@@ -36,7 +37,13 @@ pub fn gates(asked: &Asked) -> Result<(), NodeError> {
     for HttpGate { url, expect } in &asked.http {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--max-time", "10", "--output", "/dev/null"]);
-        let reported = says(curl.args(["--write-out", "%{http_code}", "--", url]));
+        // The URL may have a password, so it is no argument. It is short enough for the buffer of a pipe.
+        let settings = std::io::pipe().and_then(|(reader, mut writer)| {
+            writeln!(writer, "url = {}", nix8s_core::tool::curl::quoted(url)).map(|()| reader)
+        });
+        let settings =
+            settings.map_err(|error| crate::failed("could not create a pipe for curl").because(error))?;
+        let reported = says(curl.args(["--write-out", "%{http_code}", "--config", "-"]).stdin(settings));
         if reported != expect.to_string() {
             failed.insert(url.clone(), format!("it returned {reported} instead of {expect}"));
         }

@@ -8,6 +8,8 @@ use std::io::Write;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 
 use clap::ValueEnum;
 use clap::builder::styling::AnsiColor;
@@ -15,6 +17,7 @@ use clap::builder::styling::Style;
 use indicatif::MultiProgress;
 use nix8s_core::syntax::json::is_control;
 use nix8s_core::syntax::json::printable;
+use nix8s_engine::redaction::redact;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -132,6 +135,8 @@ pub struct Output {
     /// Whether machines are simulated: suggested commands then include `--simulate`.
     pub simulate: bool,
     failed: Mutex<Option<io::Error>>,
+    /// Whether data is printed without redaction.
+    reveals: AtomicBool,
     /// The messages so far, if they are collected instead of printed.
     reported: Option<Mutex<Vec<String>>>,
     /// The progress bars that draw live lines.
@@ -153,6 +158,7 @@ impl Output {
             paint_err,
             simulate: false,
             failed: Mutex::new(None),
+            reveals: AtomicBool::new(false),
             reported: None,
             bars: Mutex::default(),
         }
@@ -163,14 +169,24 @@ impl Output {
         Self { simulate, ..self }
     }
 
+    /// Stops redacting data, for a command whose purpose is to print secrets. Messages are still redacted.
+    pub fn reveal_secrets(&self) {
+        self.reveals.store(true, Ordering::Relaxed);
+    }
+
     /// Writes data. The first failure is kept for [`Self::failure`] and stops all further output: a reader that has
     /// closed the pipe (`| head`) must not stop a run that changes machines.
     pub fn data(&self, text: &str) {
+        self.write_stdout(&if self.reveals.load(Ordering::Relaxed) { text.into() } else { redact(text) });
+    }
+
+    fn write_stdout(&self, text: &str) {
         let mut failed = self.failed();
         if failed.is_some() {
             return;
         }
         let text = if self.simulate && self.format == Format::Text { simulated(text) } else { text.into() };
+
         let mut out = io::stdout().lock();
         *failed = out.write_all(text.as_bytes()).and_then(|()| out.flush()).err();
     }
@@ -204,13 +220,18 @@ impl Output {
 
     fn write_json(&self, text: serde_json::Result<String>) {
         let text = text.expect("documents have text keys and cannot fail to serialise");
-        self.data(&format!("{}\n", printable(&text)));
+        let text = if self.reveals.load(Ordering::Relaxed) {
+            text
+        } else {
+            nix8s_engine::redaction::redact_json(text)
+        };
+        self.write_stdout(&format!("{}\n", printable(&text)));
     }
 
     /// Prints a message that is not data. A failure is ignored, because there is nowhere left to report it.
     pub fn say(&self, text: &str) {
         let text = if self.simulate { simulated(text) } else { text.into() };
-        let text = &*text;
+        let text = &*redact(&text);
         if let Some(reported) = &self.reported {
             reported.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
             return;
@@ -235,7 +256,8 @@ impl Output {
 
     /// An output with the same settings that collects its messages instead of printing them.
     pub fn kept(&self) -> Self {
-        let Self { format, detail, paint, paint_err, simulate, failed: _, reported: _, bars: _ } = *self;
+        let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, reported: _, bars: _ } =
+            *self;
         Self {
             format,
             detail,
@@ -243,6 +265,7 @@ impl Output {
             paint_err,
             simulate,
             failed: Mutex::default(),
+            reveals: AtomicBool::new(false),
             reported: Some(Mutex::default()),
             bars: Mutex::default(),
         }
@@ -270,6 +293,11 @@ impl Output {
     pub fn failure(&self) -> Option<io::Error> {
         self.failed().take().filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
     }
+}
+
+/// Prints a line of the operator's log.
+pub fn log_line(text: &str) {
+    println!("{}", redact(text));
 }
 
 /// Makes external text safe for a terminal: control characters are shown instead of sent.

@@ -26,6 +26,8 @@ const ALLOWED: &[Allowed] = &[
             "granit-parser",
             "ipnet",
             "jiff",
+            "base64",
+            "percent-encoding",
             "regex-lite",
             "schemars",
             "serde",

@@ -90,10 +90,17 @@ pub fn of_systems(resolved: &Json, cluster: &str) -> Json {
         }
     };
     drop(&mut all, NOT_OF_SYSTEMS[0]);
+    // These settings may have credentials, and Nix copies the document to its store.
+    all.pointer_mut("/provisioning/terraform")
+        .into_iter()
+        .for_each(|terraform| drop(terraform, &["backend", "defaults"]));
     if let Some(clusters) = all["clusters"].as_object_mut() {
         clusters.retain(|name, _| name == cluster);
         for cluster in clusters.values_mut() {
             drop(cluster, NOT_OF_SYSTEMS[1]);
+            for (table, key) in [("cozystack", "values"), ("secrets", "files")] {
+                cluster.get_mut(table).into_iter().for_each(|table| drop(table, &[key]));
+            }
             let members = cluster["members"].as_object_mut().into_iter().flatten();
             members.for_each(|(_, member)| drop(member, NOT_OF_SYSTEMS[2]));
         }

@@ -3,7 +3,10 @@
 use serde_json::Value;
 
 use crate::redacted::MARK;
+use crate::redacted::credential::find_credentials;
+use crate::redacted::credential::replace_ranges;
 use crate::redacted::word::is_secret;
+use crate::syntax::report::Path;
 
 /// Redacts them in a resolved cluster before it is printed.
 pub fn hide(cluster: &mut Value) {
@@ -18,6 +21,57 @@ pub fn hide(cluster: &mut Value) {
     });
     cluster.pointer_mut("/cozystack/values").into_iter().for_each(values);
 }
+
+/// Replaces every credential in any part of a document, and returns the paths of the changed values.
+pub fn replace_credentials(document: &mut Value, replacement: &str) -> Vec<String> {
+    let mut paths = Vec::new();
+    replace_below(document, "", &Path::Root, replacement, &mut paths);
+    paths
+}
+
+fn replace_below(value: &mut Value, name: &str, path: &Path<'_>, replacement: &str, paths: &mut Vec<String>) {
+    match value {
+        Value::String(text) => {
+            let found = find_credentials(name, text);
+            if !found.is_empty() {
+                *text = replace_ranges(text, &found, replacement).into_owned();
+                paths.push(path.to_string());
+            }
+        }
+        Value::Array(items) => {
+            // In a list of arguments, a flag names the next item.
+            let mut flag = None;
+            for (index, item) in items.iter_mut().enumerate() {
+                let next = item.as_str().filter(|text| text.starts_with("--")).map(str::to_owned);
+                replace_below(
+                    item,
+                    flag.as_deref().filter(|_| next.is_none()).unwrap_or(name),
+                    &path.item(index),
+                    replacement,
+                    paths,
+                );
+                flag = next;
+            }
+        }
+        Value::Object(entries) => {
+            let variable = entries.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
+            let is_secret = entries.get("kind").is_some_and(|kind| kind == "Secret");
+            for (key, value) in entries {
+                let name = match key.as_str() {
+                    _ if name == SECRET_DATA => SECRET_DATA,
+                    "data" | "stringData" if is_secret => SECRET_DATA,
+                    "value" => &variable,
+                    other => other,
+                };
+                replace_below(value, name, &path.key(key), replacement, paths);
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+/// The name under which all data of a Secret counts as credentials.
+const SECRET_DATA: &str = "data of a Secret: credentials";
 
 /// Redacts the data of Secrets at any depth: in lists of objects, in a `List`, or among the values of a chart.
 fn objects(content: &mut Value) {

@@ -16,6 +16,8 @@ pub mod source_document;
 pub mod table;
 
 use crate::model::Fleet;
+use crate::redacted::MARK;
+use crate::redacted::Redacted;
 use crate::syntax::Diagnostic;
 use crate::syntax::code;
 use crate::syntax::json;
@@ -61,6 +63,8 @@ pub struct Loaded {
     pub fleet: Option<Fleet>,
     /// Every problem, by place.
     pub diagnostics: Vec<Diagnostic>,
+    /// The credentials that the document has in plain text.
+    pub credentials: Vec<Redacted>,
 }
 
 /// Reads a document from its sources.
@@ -82,8 +86,9 @@ fn load_and(sources: &[Source], check: impl FnOnce(&Tree, &Templates, &mut Repor
     let templates = Templates::of(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
     check(&document, &templates, &mut report);
+    let credentials = check::credential::collect_credentials(&document, &mut report);
     let fleet = if report.is_clean() { Some(fleet) } else { None };
-    Loaded { fleet, diagnostics: report.into_diagnostics() }
+    Loaded { fleet, diagnostics: report.into_diagnostics(), credentials }
 }
 
 /// Merges, checks and rewrites the document: the result has no deprecated keys.
@@ -126,11 +131,20 @@ fn file(source: &Source) -> Option<String> {
     }
 }
 
-/// The resolved document for output and for Nix: each member has all settings of its template and the defaults of
+/// The resolved document for output: each member has all settings of its template and the defaults of
 /// nix8s; secrets are redacted. `None` when there is at least one error.
 ///
 /// Separate from [`load`], because the result is several times as large as the fleet.
 pub fn resolved_document(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Diagnostic>) {
+    let (mut document, diagnostics) = resolve_sources(sources);
+    if let Some(document) = &mut document {
+        hide::replace_credentials(document, MARK);
+    }
+    (document, diagnostics)
+}
+
+/// The resolved document with the credentials that users have written into NixOS options and flags, which the systems need.
+pub fn resolve_sources(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Diagnostic>) {
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
@@ -141,7 +155,7 @@ pub fn resolved_document(sources: &[Source]) -> (Option<serde_json::Value>, Vec<
 /// The part of the resolved document that the NixOS systems of a cluster are built from, without secrets. `None` when
 /// there is at least one error.
 pub fn systems_document(sources: &[Source], cluster: &str) -> Option<serde_json::Value> {
-    resolved_document(sources).0.map(|resolved| document::of_systems(&resolved, cluster))
+    resolve_sources(sources).0.map(|resolved| document::of_systems(&resolved, cluster))
 }
 
 /// The document as it was written, merged from all sources and with current keys. `None` when there is at least one

@@ -10,6 +10,8 @@ use super::FieldChange;
 use super::Part;
 use super::former;
 use super::owner;
+use crate::redacted::credential::find_credentials;
+use crate::redacted::credential::replace_ranges;
 use crate::redacted::word;
 
 /// A field that differs. A map or list that was added or removed as a whole is one difference.
@@ -136,6 +138,7 @@ fn names_secret(part: &Part) -> bool {
 
 fn shown(value: &Value) -> String {
     let text = value.to_string();
+    let text = replace_ranges(&text, &find_credentials("", &text), HIDDEN).into_owned();
     if text.chars().count() <= SHOWN {
         return text;
     }

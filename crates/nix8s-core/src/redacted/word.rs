@@ -6,10 +6,57 @@ const PARTS: &[&str] = &["password", "passwd", "passphrase", "apikey", "privatek
 /// Suffixes of such names.
 const ENDS: &[&str] = &["token", "secret"];
 
-/// Whether a value with this name is a secret: `adminPassword`, `DB_TOKEN`.
+/// Suffixes of names whose value is the credential itself, in lower case without punctuation.
+const CREDENTIAL_ENDS: &[&str] = &[
+    "password",
+    "passwd",
+    "passphrase",
+    "token",
+    "apikey",
+    "privatekey",
+    "secretkey",
+    "accesskey",
+    "accountkey",
+    "authkey",
+    "customerkey",
+    "joinkey",
+    "licensekey",
+    "masterkey",
+    "presharedkey",
+    "encryptionkey",
+    "signingkey",
+    "clientsecret",
+    "credentials",
+    "connstr",
+    "connectionstring",
+    "psk",
+    "secretkeybase",
+    "bindpw",
+    "erlangcookie",
+    "dsn",
+    "authorization",
+];
+
+fn strip_punctuation(name: &str) -> String {
+    name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
+}
+
+/// Whether a value with this name may be a secret or contain secrets: `adminPassword`, `DB_TOKEN`, `passwords`.
 pub fn is_secret(name: &str) -> bool {
-    let name: String = name.chars().filter(|c| c.is_alphanumeric()).collect::<String>().to_lowercase();
-    PARTS.iter().any(|part| name.contains(part)) || ENDS.iter().any(|end| name.ends_with(end))
+    let letters = strip_punctuation(name);
+    PARTS.iter().any(|part| letters.contains(part))
+        || ENDS.iter().any(|end| letters.ends_with(end))
+        || is_credential(name)
+}
+
+/// Whether a string with this name is a credential. Unlike [`is_secret`], this excludes names such as `passwordFile` and `tlsSecret`,
+/// whose values only say where a credential is.
+pub fn is_credential(name: &str) -> bool {
+    let letters = strip_punctuation(name);
+    let last_word = name.rsplit(['_', '.']).next().unwrap_or(name);
+    !letters.contains("existing")
+        && (CREDENTIAL_ENDS.iter().any(|end| letters.ends_with(end))
+            || ["secret", "pass", "pwd"].iter().any(|word| last_word.eq_ignore_ascii_case(word)))
 }
 
 #[cfg(test)]

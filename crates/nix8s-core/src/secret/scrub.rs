@@ -6,15 +6,11 @@ use regex_lite::Captures;
 use regex_lite::Regex;
 
 use crate::redacted::Redacted;
+use crate::redacted::redactor::Redactor;
+use crate::redacted::redactor::VALUE_MIN;
 
 /// The replacement for a secret.
 pub const REMOVED: &str = "(removed)";
-
-/// Known secrets shorter than this are left to the patterns, because they would match everywhere.
-const KNOWN_MIN: usize = 6;
-
-/// A line of a known secret that is shorter than this is not removed on its own.
-const LINE_MIN: usize = 12;
 
 /// Words in names whose values are secret. `key` alone is not one of them: most keys are public, or belong to
 /// a map.
@@ -55,7 +51,7 @@ const PATTERNS: &[&str] = &[
 
 /// Removes secrets from text.
 pub struct Scrubber {
-    known: Vec<Redacted>,
+    known: Redactor,
     patterns: Vec<Regex>,
     private_key: Regex,
     /// A name and the rest of its line in YAML or in a sentence, if nothing marks the end of the value.
@@ -69,12 +65,10 @@ impl Scrubber {
     /// Removes these secrets, in any notation, and whatever looks like one.
     pub fn new<'a>(known: impl IntoIterator<Item = &'a Redacted>) -> Self {
         let regex = |text: &str| Regex::new(text).expect("a test compiles it");
-        let mut forms: Vec<String> = known.into_iter().flat_map(|known| forms(known.expose())).collect();
-        // The longest first: one may contain another.
-        forms.sort_by(|a, b| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
-        forms.dedup();
+        let mut redactor = Redactor::default();
+        redactor.add_secrets(known.into_iter().map(Redacted::expose));
         Self {
-            known: forms.into_iter().map(Redacted::new).collect(),
+            known: redactor,
             patterns: PATTERNS.iter().map(|text| regex(text)).collect(),
             private_key: regex(r"-----BEGIN [A-Z0-9 ]*PRIVATE KEY"),
             rest: regex(&format!(
@@ -94,12 +88,7 @@ impl Scrubber {
 
     /// The text without secrets.
     pub fn scrub(&self, text: &str) -> String {
-        let mut text = text.to_owned();
-        for known in &self.known {
-            if text.contains(known.expose()) {
-                text = text.replace(known.expose(), REMOVED);
-            }
-        }
+        let text = self.known.replace_secrets(text.into(), REMOVED);
         let mut out = self.without_private_keys(&text);
         out = self.without_blocks(&out);
         for pattern in &self.patterns {
@@ -165,50 +154,11 @@ fn instead(value: &str) -> String {
     let quote = ["\\\"", "\"", "'"].into_iter().find(|quote| value.starts_with(quote)).unwrap_or_default();
     let bare = value.strip_prefix(quote).unwrap_or(value);
     let bare = bare.strip_suffix(quote).unwrap_or(bare);
-    let is_number = bare.len() < KNOWN_MIN && bare.parse::<f64>().is_ok();
+    let is_number = bare.len() < VALUE_MIN && bare.parse::<f64>().is_ok();
     if is_number || PLAIN.contains(&bare) || bare.starts_with(['{', '[']) {
         return value.to_owned();
     }
     format!("{quote}{REMOVED}{quote}")
-}
-
-/// The notations in which a known secret may appear: as it is, line by line, in JSON, in a URL, and in
-/// base64.
-fn forms(text: &str) -> Vec<String> {
-    let bare = text.trim();
-    if bare.len() < KNOWN_MIN {
-        return Vec::new();
-    }
-    let json = serde_json::to_string(bare).unwrap_or_default();
-    let percent: String = bare
-        .bytes()
-        .map(|b| {
-            if b.is_ascii_alphanumeric() || b"-._~".contains(&b) {
-                char::from(b).to_string()
-            } else {
-                format!("%{b:02X}")
-            }
-        })
-        .collect();
-    let mut all =
-        vec![bare.to_owned(), json.trim_matches('"').to_owned(), percent, base64(bare), base64(text)];
-    let lines =
-        bare.lines().map(str::trim).filter(|line| line.len() >= LINE_MIN && !line.starts_with("-----"));
-    all.extend(lines.map(str::to_owned));
-    all
-}
-
-/// RFC 4648, without padding, so that it matches with and without it.
-fn base64(text: &str) -> String {
-    const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut out = String::new();
-    for chunk in text.as_bytes().chunks(3) {
-        let bits = chunk.iter().fold(0_u32, |bits, b| bits << 8 | u32::from(*b)) << (8 * (3 - chunk.len()));
-        for digit in 0..=chunk.len() {
-            out.push(char::from(DIGITS[(bits >> (18 - 6 * digit) & 63) as usize]));
-        }
-    }
-    out
 }
 
 #[cfg(test)]
@@ -243,9 +193,6 @@ mod tests {
             "abcdef",
             "too short to be looked for"
         );
-        for (text, coded) in [("", ""), ("f", "Zg"), ("fo", "Zm8"), ("foo", "Zm9v"), ("foobar", "Zm9vYmFy")] {
-            assert_eq!(base64(text), coded);
-        }
     }
 
     #[test]

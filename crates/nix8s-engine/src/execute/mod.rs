@@ -51,6 +51,7 @@ use schedule::Schedule;
 
 use crate::progress::Observer;
 use crate::progress::Progress;
+use crate::redaction::redact_in_place;
 use crate::state::journal::Journal;
 use crate::stop::Level;
 use crate::stop::Stop;
@@ -209,10 +210,16 @@ fn end(
     world: &World,
     journal: &mut Journal,
     schedule: &mut Schedule,
-    ended: Vec<FinishedStep>,
+    mut ended: Vec<FinishedStep>,
     hear: &mut dyn Observer,
     carried: &mut ExecutionResult,
 ) -> io::Result<()> {
+    for end in &mut ended {
+        match &mut end.result {
+            Ok(note) => note.iter_mut().for_each(redact_in_place),
+            Err(failure) => redact_in_place(&mut failure.message),
+        }
+    }
     let at = world.ports.clock.now();
     let took = |end: &FinishedStep| u64::try_from(at.duration_since(end.began).as_millis()).unwrap_or(0);
     journal.record(ended.iter().map(|end| {

@@ -266,7 +266,10 @@ impl Apply<'_> {
     ) -> Result<(ObjectId, Digests), Failure> {
         let (world, id) = (self.world, &wanted.id);
         let objects = world.ports.kube.objects();
-        let doing = |error: KubeError| from_kube(&format!("applying {id}"), &error);
+        let doing = |error: KubeError| {
+            let failure = from_kube(&format!("applying {id}"), &error);
+            Failure { message: wanted.redact_message(&failure.message), ..failure }
+        };
         let mut live = match change.does {
             ObjectAction::Create => None,
             ObjectAction::Change | ObjectAction::Keep | ObjectAction::Replace => {

@@ -36,6 +36,7 @@ use super::AT_ONCE;
 use super::Live;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
+use crate::redaction::redact_in_place;
 use crate::wanted::Wanted;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
@@ -159,9 +160,15 @@ impl Comparison<'_> {
                     if wanted.was_encrypted {
                         hide_values(&mut change.fields);
                     }
+                    change
+                        .fields
+                        .iter_mut()
+                        .flat_map(|field| [&mut field.from, &mut field.to])
+                        .flatten()
+                        .for_each(redact_in_place);
                     seen.changes.push(change);
                 }
-                Found::Refused(why) => seen.problems.push(why),
+                Found::Refused(why) => seen.problems.push(wanted.redact_message(&why)),
                 Found::Lacks(what) => seen.lacks.push(what),
             }
         }

@@ -70,7 +70,10 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     match out {
-        Some(path) if path.as_os_str() == "-" => cx.out.data(&text),
+        Some(path) if path.as_os_str() == "-" => {
+            cx.out.reveal_secrets();
+            cx.out.data(&text);
+        }
         Some(path) => {
             write_kubeconfig(path, &text)?;
             tell(cx, &cluster, path, &[format!("Written to {}.", path.display())]);

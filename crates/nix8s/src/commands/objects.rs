@@ -37,7 +37,9 @@ pub fn run(cx: &Cx<'_>, args: &ObjectsArgs) -> Result<Exit, CliError> {
     let ObjectsArgs { cluster, reveal } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     let mut sets = render_sets(cx, &cluster)?;
-    if !reveal {
+    if *reveal {
+        cx.out.reveal_secrets();
+    } else {
         hide_secrets(&mut sets);
     }
     let failed = sets.iter().any(|set| set.error.is_some());

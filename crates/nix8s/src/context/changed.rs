@@ -8,6 +8,7 @@ use std::sync::PoisonError;
 use nix8s_core::input;
 use nix8s_core::input::Source;
 use nix8s_core::model::ClusterName;
+use nix8s_core::redacted::MARK;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use serde_json::Value;
@@ -27,9 +28,12 @@ pub fn list_config_changes(
     state: &StateDir,
 ) -> Result<Vec<String>, CliError> {
     let kept = state.read(FILE).ok().flatten();
-    let Some(before) = kept.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else {
+    let Some(mut before) = kept.and_then(|bytes| serde_json::from_slice::<Value>(&bytes).ok()) else {
         return Ok(Vec::new());
     };
+    // An older nix8s recognised fewer credentials when it wrote the file.
+    input::hide::hide(&mut before);
+    input::hide::replace_credentials(&mut before, MARK);
     Ok(changed::lines(&before, &resolve_cluster_config(cx, cluster)?))
 }
 

@@ -9,6 +9,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Severity;
+use nix8s_engine::redaction::register_secrets;
 use serde_json::Value;
 
 use crate::context::Cx;
@@ -26,6 +27,9 @@ use crate::report::words::sentence_list;
 pub fn load_fleet(cx: &Cx<'_>) -> Result<Fleet, CliError> {
     let sources = sources::read_and_report(cx)?;
     let loaded = nix8s_core::input::load(&sources);
+    let clusters: Vec<&Cluster> =
+        loaded.fleet.iter().flat_map(|fleet| fleet.clusters.values()).map(Arc::as_ref).collect();
+    register_secrets(&clusters, &loaded.credentials);
     ensure_valid(cx, loaded.fleet, loaded.diagnostics, &sources)
         .map(|fleet| vm_records::add_vm_addresses(cx, fleet))
 }

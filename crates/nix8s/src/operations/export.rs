@@ -49,12 +49,13 @@ pub fn export_configuration(
     cx: &Cx<'_>,
     cluster: Option<&str>,
     to: ExportFormat,
+    is_printed: bool,
 ) -> Result<(Exported, Option<Value>), CliError> {
     let sources = sources::read_sources(cx)?;
     Ok(match to {
-        ExportFormat::Yaml | ExportFormat::Json => export_document(cx, &sources, cluster, to)?,
+        ExportFormat::Yaml | ExportFormat::Json => export_document(cx, &sources, cluster, to, is_printed)?,
         ExportFormat::ClusterNix | ExportFormat::Colmena => {
-            (export_cluster(cx, &sources, cluster, to)?, None)
+            (export_cluster(cx, &sources, cluster, to, is_printed)?, None)
         }
     })
 }
@@ -65,6 +66,7 @@ fn export_document(
     sources: &[Source],
     cluster: Option<&str>,
     to: ExportFormat,
+    is_printed: bool,
 ) -> Result<(Exported, Option<Value>), CliError> {
     let (written, problems) = input::written_document(sources);
     let written = project::ensure_valid(cx, written, problems, sources)?;
@@ -72,6 +74,7 @@ fn export_document(
     if let Some(name) = cluster {
         retain_cluster(&mut document, name)?;
     }
+    let withheld = withhold_credentials(&mut document, is_printed);
     let text = match to {
         ExportFormat::Json => {
             let text = serde_json::to_string_pretty(&document).expect("documents have text keys");
@@ -87,7 +90,7 @@ fn export_document(
         message: "is a secret in the configuration; its value was not exported".to_owned(),
         help: "keep it in the encrypted file of the cluster's secrets".to_owned(),
     };
-    let notes = written.secrets.into_iter().map(note).collect();
+    let notes = written.secrets.into_iter().map(note).chain(withheld).collect();
     Ok((Exported { text, notes }, Some(document)))
 }
 
@@ -96,9 +99,10 @@ fn export_cluster(
     sources: &[Source],
     name: Option<&str>,
     to: ExportFormat,
+    is_printed: bool,
 ) -> Result<Exported, CliError> {
-    let (resolved, problems) = input::resolved_document(sources);
-    let resolved = project::ensure_valid(cx, resolved, problems, sources)?;
+    let (resolved, problems) = input::resolve_sources(sources);
+    let mut resolved = project::ensure_valid(cx, resolved, problems, sources)?;
     let names: Vec<String> =
         resolved["clusters"].as_object().into_iter().flatten().map(|(name, _)| name.clone()).collect();
     let name = match (name, names.as_slice()) {
@@ -119,13 +123,38 @@ fn export_cluster(
             return Err(suggest::add_known_names(error, names));
         }
     };
+    withhold_credentials(&mut resolved, is_printed);
     let cluster = &resolved["clusters"][&name];
-    let written =
+    let mut written =
         input::written_document(sources).0.expect("a document that resolves has no errors").document;
-    Ok(match to {
+    let withheld = withhold_credentials(&mut written, is_printed);
+    let mut exported = match to {
         ExportFormat::Colmena => export::colmena::export(&name, cluster, &written),
         ExportFormat::ClusterNix | ExportFormat::Yaml | ExportFormat::Json => {
             export::cluster_nix::export(&name, cluster, &written)
         }
-    })
+    };
+    if exported.text.contains(NOT_EXPORTED) {
+        exported.notes.extend(withheld);
+    }
+    Ok(exported)
+}
+
+/// The end of a reference to a missing secret. Unlike a placeholder, such a reference can never become a password.
+const NOT_EXPORTED: &str = "{secret:not-exported}";
+
+/// Takes the credentials out of a document that is printed, and returns a note for each credential.
+fn withhold_credentials(document: &mut Value, is_printed: bool) -> Vec<Note> {
+    let paths = if is_printed {
+        input::hide::replace_credentials(document, &format!("${NOT_EXPORTED}"))
+    } else {
+        Vec::new()
+    };
+    let note = |path| Note {
+        path,
+        why: Why::Secret,
+        message: "has a credential, which was not printed".to_owned(),
+        help: "`--write FILE` exports the credential".to_owned(),
+    };
+    paths.into_iter().map(note).collect()
 }

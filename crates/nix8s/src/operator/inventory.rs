@@ -28,6 +28,7 @@ use crate::operator::counts::Counts;
 use crate::operator::workspace;
 use crate::operator::workspace::Workspace;
 use crate::output::Output;
+use crate::output::log_line;
 
 /// Which machines are looked at, and how they are reached.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -80,7 +81,9 @@ impl Inventory {
                             }
                             *lock(&seen) = Some(Seen { at: Timestamp::now(), machines });
                         }
-                        Err(error) => println!("{namespace}: could not check the machines: {error}"),
+                        Err(error) => {
+                            log_line(&format!("{namespace}: could not check the machines: {error}"));
+                        }
                     }
                     if tell.send(namespace.clone()).is_err() {
                         return;

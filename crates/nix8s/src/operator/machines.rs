@@ -30,6 +30,7 @@ use crate::operator::reconcile::Operator;
 use crate::operator::reconcile::standalone;
 use crate::operator::reconcile::to_json;
 use crate::operator::workspace::Workspace;
+use crate::output::log_line;
 
 /// Requests at the same time.
 const REQUESTS: usize = 16;
@@ -101,7 +102,7 @@ impl Operator {
                 }
                 resources.set_status(about, &to_json(&machine.status), &to_json(&after)).await
             };
-            written.await.inspect_err(|error| println!("{namespace}/{name}: {error}")).is_ok()
+            written.await.inspect_err(|error| log_line(&format!("{namespace}/{name}: {error}"))).is_ok()
         });
         !written.buffer_unordered(REQUESTS).collect::<Vec<_>>().await.contains(&false)
     }

@@ -51,6 +51,7 @@ use crate::operator::secrets;
 use crate::operator::secrets::Secrets;
 use crate::operator::worker::Beginning;
 use crate::operator::workspace::Workspace;
+use crate::output::log_line;
 
 /// The namespace and the name of something.
 type Key = (String, String);
@@ -125,7 +126,7 @@ impl Operator {
             let result = self.reconcile_cluster(cluster, claim).await;
             self.counts.count_reconciliation(namespace, &name, result.is_ok(), began.elapsed());
             if let Err(error) = result {
-                println!("{namespace}/{name}: {error}");
+                log_line(&format!("{namespace}/{name}: {error}"));
                 is_well = false;
             }
         }

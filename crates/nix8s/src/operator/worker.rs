@@ -68,6 +68,7 @@ use crate::output::Colour;
 use crate::output::Detail;
 use crate::output::Output;
 use crate::output::Paint;
+use crate::output::log_line;
 use crate::report::lines::Lines;
 use crate::report::lines::Starts;
 use crate::serve::board::Shared;
@@ -438,7 +439,7 @@ impl Worker {
 
     fn say(&self, text: &str) {
         let Metadata { namespace, name, .. } = &self.beginning.owner.1;
-        println!("{namespace}/{name}: {text}");
+        log_line(&format!("{namespace}/{name}: {text}"));
     }
 }
 

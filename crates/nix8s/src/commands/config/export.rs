@@ -42,7 +42,8 @@ pub struct ExportArgs {
 /// Exports the configuration, and lists the settings that were left out.
 pub fn run(cx: &Cx<'_>, args: &ExportArgs) -> Result<Exit, CliError> {
     let ExportArgs { cluster, to, write } = args;
-    let (exported, document) = export_configuration(cx, cluster.as_deref(), *to)?;
+    let (exported, document) =
+        export_configuration(cx, cluster.as_deref(), *to, write.is_none() || cx.out.format == Format::Json)?;
     if let Some(file) = write {
         user_file::create_file(file, exported.text.as_bytes())?;
     }

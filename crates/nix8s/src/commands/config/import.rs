@@ -90,6 +90,8 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
     if let Some(file) = write {
         user_file::create_file(file, text.as_bytes())?;
     }
+    // The output becomes the user's configuration, and the import has already taken out the secrets that it recognises.
+    cx.out.reveal_secrets();
     match (cx.out.format, write) {
         (Format::Json, _) => cx.out.json(&ConfigImportOutput {
             version: VERSION,

@@ -128,6 +128,7 @@ fn as_text(follows: &[Follow]) -> String {
 /// Refuses to print values to a terminal: they are for programs, through a pipe.
 fn for_programs(cx: &Cx<'_>, verb: &str) -> Result<(), CliError> {
     if cx.out.format == Format::Json && !std::io::stdout().is_terminal() {
+        cx.out.reveal_secrets();
         return Ok(());
     }
     let message = format!("`secrets {verb}` is read by programs: it needs `-o json` and a pipe");

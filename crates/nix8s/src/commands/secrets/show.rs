@@ -94,6 +94,9 @@ fn named<'a>(
 /// Prints the secrets.
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { of, only, reveal, public } = args;
+    if *reveal {
+        cx.out.reveal_secrets();
+    }
     let (cluster, vault) = of.open(cx)?;
     let held = vault.read()?;
     let all = held.all();

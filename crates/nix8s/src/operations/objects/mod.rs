@@ -66,10 +66,15 @@ fn hide_all_but_identity(object: &mut Value) {
 
 /// Hides the data of a Secret.
 fn hide_secret_data(object: &mut Value) {
-    let is_secret = ObjectId::of(object).is_ok_and(|id| id.kind.is("", "Secret"));
-    if !is_secret {
+    if object["kind"] != "Secret" {
         return;
     }
+    // `kubectl apply` and kapp copy the whole object into an annotation.
+    let annotations =
+        object.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut).into_iter().flatten();
+    annotations
+        .filter(|(_, value)| value.as_str().is_some_and(|text| text.contains('{')))
+        .for_each(|(_, value)| *value = MARK.into());
     for key in ["data", "stringData"] {
         let values = object.get_mut(key).and_then(Value::as_object_mut).into_iter().flatten();
         values.for_each(|(_, value)| *value = MARK.into());

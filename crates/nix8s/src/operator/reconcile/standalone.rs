@@ -18,6 +18,7 @@ use crate::operator::keeper::Keeper;
 use crate::operator::reconcile::Operator;
 use crate::operator::reconcile::to_json;
 use crate::operator::secrets::SETTLED_AGE;
+use crate::output::log_line;
 
 /// The directory of a configuration's keeper. No cluster has a name like this.
 pub fn format_keeper_directory(configuration: &str) -> String {
@@ -39,7 +40,7 @@ impl Operator {
         let all: Vec<NixosConfiguration> = known.configurations.all.values().cloned().collect();
         for configuration in all.iter().filter(|it| standalone::is_standalone(it)) {
             if let Err(error) = self.reconcile_system(configuration, &all).await {
-                println!("{namespace}/{}: {error}", configuration.metadata.name);
+                log_line(&format!("{namespace}/{}: {error}", configuration.metadata.name));
                 is_well = false;
             }
         }
