@@ -66,14 +66,14 @@ const ALERTS: &[Alert] = &[
         "nix8s_last_backup_timestamp_seconds > 0 and time() - nix8s_last_backup_timestamp_seconds > 2 * nix8s_backup_interval_seconds",
         "5m",
         "critical",
-        "the newest backup is older than twice `backup.schedule`, or than two days without one",
+        "the newest backup is older than twice `backup.schedule`, or than two days if there is no schedule",
     ),
     alert(
         "Nix8sBackupFailed",
         "increase(nix8s_steps_total{kind=\"back-up\",result=\"failed\"}[1d]) > 0",
         "0m",
         "warning",
-        "a backup failed, or did not reach every place: `nix8s backup now`",
+        "a backup failed, or did not reach every destination: `nix8s backup now`",
     ),
     alert(
         "Nix8sBackupUnusable",

@@ -2,6 +2,7 @@
 
 pub mod credential;
 pub mod redactor;
+pub mod reference;
 pub mod word;
 
 use std::fmt;

@@ -60,7 +60,7 @@ fn a_written_document_means_the_same_fleet() {
         let open = |line: &&str| {
             ["token:", "agentToken:", "accessKey:", "secretKey:"]
                 .iter()
-                .any(|key| line.trim().starts_with(key))
+                .any(|key| line.trim().starts_with(key) && !line.contains("${secret:"))
         };
         let text = String::from_utf8(before[0].bytes.clone()).expect("the example is UTF-8");
         let closed: Vec<&str> = text.lines().filter(|line| !open(line)).collect();

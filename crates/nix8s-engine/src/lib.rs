@@ -20,6 +20,7 @@ pub mod state;
 pub mod stop;
 pub mod supplies;
 pub mod user_reconcilers;
+mod user_secrets;
 pub mod wake;
 mod wanted;
 pub mod world;

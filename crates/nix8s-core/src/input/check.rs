@@ -26,6 +26,7 @@ pub mod module;
 pub mod neighbour;
 pub mod pool;
 pub mod provisioning;
+pub mod reference;
 pub mod route;
 pub mod script;
 pub mod size;

@@ -117,6 +117,7 @@ fn read(sources: &[Source]) -> (Tree, Report) {
     schema::validate::check(&document, &schema::DOCUMENT, &Path::Root, &mut report);
     schema::coerce::coerce(&mut document, &schema::DOCUMENT);
     deprecated_keys::rewrite(&mut document, &mut report);
+    check::reference::check_references(&document, &mut report);
     report.finish_value_checks();
     check::level::check(&document, &mut report);
     check::provisioning::check(&document, &mut report);

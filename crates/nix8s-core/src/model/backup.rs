@@ -31,6 +31,12 @@ pub struct Backup {
     pub endpoint: Option<String>,
     /// The region of the S3 service.
     pub region: String,
+    /// The access key of the S3 service, which may refer to a secret.
+    #[serde(rename = "accessKey", alias = "access_key", skip_serializing_if = "Option::is_none")]
+    pub access_key: Option<String>,
+    /// A reference to the secret key of the S3 service.
+    #[serde(rename = "secretKey", alias = "secret_key", skip_serializing_if = "Option::is_none")]
+    pub secret_key: Option<String>,
 }
 
 /// Deserializes one destination, or a list of them.

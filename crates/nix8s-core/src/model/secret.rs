@@ -1,5 +1,7 @@
 //! `secrets` of a cluster: where they are stored and who can read them.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use super::ClusterName;
@@ -22,6 +24,9 @@ pub struct SecretSettings {
     pub ssh_pub_key: Option<String>,
     /// Whether Secrets are encrypted in etcd (default: false).
     pub encryption_at_rest: bool,
+    /// The names of the user's secrets that the configuration refers to.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub references: BTreeSet<String>,
 }
 
 impl SecretSettings {
@@ -35,6 +40,7 @@ impl SecretSettings {
             agent_token: None,
             ssh_pub_key: None,
             encryption_at_rest: false,
+            references: BTreeSet::new(),
         }
     }
 }

@@ -24,7 +24,7 @@ mod nixos_rebuild;
 #[rustfmt::skip]
 pub mod pxe;
 #[rustfmt::skip]
-mod terraform;
+pub mod terraform;
 
 /// How a machine gets its first system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]

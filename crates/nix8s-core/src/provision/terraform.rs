@@ -31,3 +31,25 @@ const SETTINGS: &[Key] = &[
     key("defaults", Kind::AnyMap, "Settings of all machines. Those of one machine are under its `terraform`."),
     key_or("binary", Kind::Words(&["terraform", "tofu"], &[]), "terraform", "The program to run."),
 ];
+
+/// The environment variable for a credential of a backend. Terraform copies every other source of a credential into its working
+/// directory and its plan files (developer.hashicorp.com/terraform/language/backend, "Credentials and Sensitive Data").
+pub fn find_backend_variable(backend: &str, key: &str) -> Option<&'static str> {
+    Some(match (backend, key) {
+        ("s3", "access_key") => "AWS_ACCESS_KEY_ID",
+        ("s3", "secret_key") => "AWS_SECRET_ACCESS_KEY",
+        ("s3", "token") => "AWS_SESSION_TOKEN",
+        ("s3", "sse_customer_key") => "AWS_SSE_CUSTOMER_KEY",
+        ("http", "username") => "TF_HTTP_USERNAME",
+        ("http", "password") => "TF_HTTP_PASSWORD",
+        ("pg", "conn_str") => "PG_CONN_STR",
+        ("consul", "access_token") => "CONSUL_HTTP_TOKEN",
+        ("azurerm", "access_key") => "ARM_ACCESS_KEY",
+        ("azurerm", "sas_token") => "ARM_SAS_TOKEN",
+        ("azurerm", "client_secret") => "ARM_CLIENT_SECRET",
+        ("gcs", "credentials") => "GOOGLE_BACKEND_CREDENTIALS",
+        ("gcs", "encryption_key") => "GOOGLE_ENCRYPTION_KEY",
+        ("kubernetes", "token") => "KUBE_TOKEN",
+        _ => return None,
+    })
+}

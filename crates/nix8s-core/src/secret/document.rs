@@ -15,6 +15,7 @@ use super::key_text;
 use crate::model::ClusterName;
 use crate::model::MachineName;
 use crate::redacted::Redacted;
+use crate::redacted::reference::parse_name;
 use crate::secret::Secret;
 use crate::syntax::parse;
 use crate::syntax::report::Report;
@@ -56,6 +57,10 @@ pub fn write(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted {
             let _ = writeln!(out, "  - until: {until:.0}\n    value: {}", *text);
         }
     }
+    if !kept.user.is_empty() {
+        out.push_str("user:\n");
+        kept.user.iter().for_each(|(name, value)| text(&mut out, "", &quoted(name), value));
+    }
     let mut in_hosts = false;
     for (secret, value) in &kept.values {
         let (key, indent) = match secret {
@@ -83,7 +88,16 @@ pub fn write(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted {
 }
 
 fn quoted(text: &str) -> String {
-    serde_json::to_string(text).expect("a string is JSON")
+    // JSON allows some characters that YAML forbids or takes for line breaks.
+    let json = Zeroizing::new(serde_json::to_string(text).expect("a string is JSON"));
+    let escape = |c: char| {
+        if c.is_control() || "\u{2028}\u{2029}\u{feff}\u{fffe}\u{ffff}".contains(c) {
+            format!("\\u{:04x}", u32::from(c))
+        } else {
+            c.to_string()
+        }
+    };
+    json.chars().map(escape).collect()
 }
 
 /// Writes strings with several lines as literal blocks, others in quotes.
@@ -162,6 +176,7 @@ impl Reader {
                     tree::Value::List(tokens) => tokens.iter().for_each(|token| self.former_token(token)),
                     _ => self.wrong(tree, "this is not a list of former tokens"),
                 },
+                "user" => self.read_user_secrets(tree),
                 "token" => self.secret(Secret::Token, tree),
                 "agentToken" => self.secret(Secret::AgentToken, tree),
                 "deployKey" => self.secret(Secret::DeployKey, tree),
@@ -174,7 +189,7 @@ impl Reader {
                     }
                 }
                 _ => {
-                    let what = "there is no such key here; there are version, cluster, recipients, token, agentToken, deployKey, hostKeys and formerTokens";
+                    let what = "there is no such key here; there are version, cluster, recipients, user, token, agentToken, deployKey, hostKeys and formerTokens";
                     self.wrong.push(Wrong { line: key_span.line, what: what.to_owned() });
                 }
             }
@@ -191,6 +206,22 @@ impl Reader {
         let before = tree.get("before").and_then(|tree| self.value(&secret, tree));
         let made = tree.get("made").and_then(|made| self.time(made));
         self.kept.values.insert(secret, Value { text, made, before });
+    }
+
+    fn read_user_secrets(&mut self, tree: &Tree) {
+        if !matches!(tree.value, tree::Value::Map(_) | tree::Value::Null) {
+            self.wrong(tree, "this is not a map from names to values");
+        }
+        for entry in tree.entries() {
+            match (parse_name(&entry.key), &entry.tree.value) {
+                (Err(rule), _) => self.wrong(&entry.tree, rule),
+                (Ok(name), tree::Value::Text(text)) if !text.is_empty() => {
+                    drop(self.kept.user.insert(name, Redacted::new(&**text)));
+                }
+                (Ok(name), _) => self
+                    .wrong(&entry.tree, format!("{name} is empty or not a string; put a number in quotes")),
+            }
+        }
     }
 
     fn former_token(&mut self, tree: &Tree) {
@@ -351,5 +382,14 @@ mod tests {
         }
         assert!(!all.contains("hunter"), "{all}");
         assert_snapshot!(all);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn every_value_of_a_user_is_read_as_it_was_written(value in "([^\0]|[ \n#:-]){1,12}|([ -~]{0,4}\n){1,3}") {
+            let (cluster, user) = ("prod".parse().unwrap(), [("no".to_owned(), value.into())].into());
+            let secrets = ClusterSecrets { user, ..kept() };
+            proptest::prop_assert_eq!(read(&cluster, &write(&cluster, &secrets)).unwrap(), secrets);
+        }
     }
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use crate::redacted::Redacted;
+use crate::redacted::reference::UserSecrets;
 use crate::secret::Secret;
 
 /// The secrets of a cluster.
@@ -18,6 +19,8 @@ pub struct ClusterSecrets {
     pub values: BTreeMap<Secret, Value>,
     /// Replaced server tokens, the oldest first.
     pub former_tokens: Vec<FormerToken>,
+    /// The user's own secrets.
+    pub user: UserSecrets,
 }
 
 /// A server token that is no longer valid. k3s encrypts the cluster's own keys in its datastore with the

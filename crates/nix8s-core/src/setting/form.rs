@@ -35,6 +35,8 @@ forms! {
     TEXT = "a string of one line", |t| only(!t.chars().any(char::is_control) && t.len() <= 4096);
     /// Any number of lines.
     PROSE = "a string", |t| only(!t.contains('\0'));
+    /// A string that is no secret itself.
+    WITH_SECRET = "a string that refers to a secret, such as ${secret:db-password}", |t| only(crate::redacted::reference::has_reference(t));
     /// RFC 1123.
     LABEL = "a DNS label: 1 to 63 of a-z, 0-9 and -, beginning and ending with a letter or digit", label;
     /// RFC 1123, several labels.

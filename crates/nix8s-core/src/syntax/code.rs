@@ -149,6 +149,8 @@ NETWORK_SIZE "N8S-0078" "a network of pods or services has a size that Kubernete
     "Each machine takes a part of the pod network: a /24 of IPv4, a /64 of IPv6, or what `node-cidr-mask-size` says. Without one it runs no pods. The network of Services has a maximum size."
 SNAPSHOTS_TOGETHER "N8S-0079" "two clusters keep their snapshots in one directory of a bucket"
     "k3s keeps the newest snapshots in the directory and removes the others, also those of another cluster."
+UNUSABLE_SECRET "N8S-0080" "a secret cannot be used here"
+    "nix8s resolves `${secret:NAME}` only where the value stays out of the Nix store and of command lines, and never decrypts the configuration itself."
 SHARED_MAC "N8S-0100" "a MAC address is in a shared template"
     "Several members would have the same MAC address, so it is not used. Set it on the members."
 NO_VIP "N8S-0101" "several control planes without vip"

@@ -2,12 +2,19 @@
 
 use std::time::Duration;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use percent_encoding::percent_decode_str;
 use serde_json::Value;
+use serde_json::json;
 
 use super::Command;
+use super::FILES;
 use super::SHORT;
 use crate::model::Chart;
 use crate::model::Version;
+use crate::redacted::Redacted;
+use crate::secret::delivery::File;
 
 /// Charts are small, but the connection may be slow.
 const FETCH: Duration = Duration::from_secs(300);
@@ -47,6 +54,65 @@ pub fn pull(remote: &Remote<'_>, version: &str, into: &str) -> Command {
     };
     argv.extend(["--version", version, "--destination", into]);
     Command::here(argv, FETCH)
+}
+
+/// Splits a URL into the URL without its login, and the decoded user name and password.
+pub fn split_login(url: &str) -> (String, Option<[String; 2]>) {
+    let split = || {
+        let (scheme, rest) = url.split_once("://")?;
+        let login = rest.split('/').next()?.rsplit_once('@')?.0;
+        let parts: [&str; 2] = login.split_once(':').unwrap_or((login, "")).into();
+        Some((
+            format!("{scheme}://{}", &rest[login.len() + 1..]),
+            Some(parts.map(|part| percent_decode_str(part).decode_utf8_lossy().into_owned())),
+        ))
+    };
+    split().unwrap_or_else(|| (url.to_owned(), None))
+}
+
+/// Like [`pull`], with the repository's URL and login in a private file. The first command downloads the index into `cache`.
+pub fn pull_from_private_repository(
+    url: &Redacted,
+    name: &str,
+    version: &str,
+    into: &str,
+    cache: &str,
+) -> [Command; 2] {
+    let repository = match split_login(url.expose()) {
+        // Helm ignores a `username` without a password.
+        (url, Some([user, password])) if !password.is_empty() => {
+            json!({ "name": "private", "url": url, "username": user, "password": password })
+        }
+        _ => json!({ "name": "private", "url": url.expose() }),
+    };
+    let update = Command::here(["helm", "repo", "update"], FETCH);
+    [update, pull(&Remote::Address(format!("private/{name}")), version, into)].map(|mut command| {
+        command.argv.extend([
+            format!("--repository-config={FILES}/repositories.yaml"),
+            format!("--repository-cache={cache}"),
+        ]);
+        command.files.insert(
+            "repositories.yaml".to_owned(),
+            File::private(json!({ "repositories": [repository] }).to_string()),
+        );
+        command
+    })
+}
+
+/// Like [`pull`], with the login of an OCI registry in a private file.
+pub fn pull_from_private_registry(address: &Redacted, version: &str, into: &str) -> Command {
+    let (address, login) = split_login(address.expose());
+    let host = match address.split('/').nth(2).unwrap_or_default() {
+        // Helm looks for Docker Hub's login under this name (helm/helm#30929).
+        "docker.io" | "registry-1.docker.io" => "https://index.docker.io/v1/",
+        host => host,
+    };
+    let logins =
+        json!({ "auths": { host: { "auth": BASE64_STANDARD.encode(login.unwrap_or_default().join(":")) } } });
+    let mut command = pull(&Remote::Address(address), version, into);
+    command.argv.push(format!("--registry-config={FILES}/registries.json"));
+    command.files.insert("registries.json".to_owned(), File::private(logins.to_string()));
+    command
 }
 
 /// Prints the objects of a chart on this computer. Values may be secret, so they are passed on standard

@@ -19,6 +19,8 @@ use crate::model::ClusterName;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::redacted::Redacted;
+use crate::redacted::reference::USER_PREFIX;
+use crate::redacted::reference::UserSecrets;
 use crate::secret::NoSecret;
 use crate::secret::Secret;
 use crate::secret::delivery::File;
@@ -63,7 +65,7 @@ pub const MISSING: &str = "missing";
 pub fn checked(stdout: &str) -> Result<BTreeSet<Secret>, NotUnderstood> {
     const PROGRAM: &str = "nix8s secrets check";
     let Checked { secrets, .. } = json(PROGRAM, stdout)?;
-    let there = secrets.iter().filter(|(_, state)| *state != MISSING);
+    let there = secrets.iter().filter(|(name, state)| *state != MISSING && !name.starts_with(USER_PREFIX));
     let read = |(name, _): (&String, &String)| {
         name.parse()
             .map_err(|why: NoSecret| NotUnderstood { program: PROGRAM, why: format!("{name}: {why}") })
@@ -109,6 +111,42 @@ pub fn files_printed(stdout: &Redacted) -> Result<BTreeMap<String, File>, NotUnd
         |_| NotUnderstood { program: "nix8s secrets files", why: "it is not a list of files".to_owned() };
     let all: BTreeMap<String, Printed> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
     Ok(all.into_iter().map(|(path, file)| (path, File { text: file.text.into(), mode: file.mode })).collect())
+}
+
+/// The user's own secrets.
+#[derive(Debug)]
+pub struct UserValues {
+    /// The values, by name.
+    pub secrets: UserSecrets,
+    /// A secret that is mixed into digests of the values. Otherwise a weak password could be guessed from the event log.
+    pub salt: Redacted,
+}
+
+/// Prints the user's own secrets.
+pub fn ask_user_values(cluster: &ClusterName) -> Command {
+    Command::here(["nix8s", "-o", "json", "secrets", "values", cluster.as_str()], SHORT)
+}
+
+/// The output of [`ask_user_values`].
+pub fn print_user_values(values: &UserValues) -> Redacted {
+    let secrets: BTreeMap<_, _> = values.secrets.iter().map(|(name, value)| (name, value.expose())).collect();
+    serde_json::json!([secrets, values.salt.expose()]).to_string().into()
+}
+
+/// Parses the output of [`ask_user_values`].
+///
+/// # Errors
+/// If the output has another format. The error does not quote the output.
+pub fn parse_user_values(stdout: &Redacted) -> Result<UserValues, NotUnderstood> {
+    let (secrets, salt): (BTreeMap<String, String>, String) =
+        serde_json::from_str(stdout.expose()).map_err(|_| NotUnderstood {
+            program: "nix8s secrets values",
+            why: "it is not a map of secrets".to_owned(),
+        })?;
+    Ok(UserValues {
+        secrets: secrets.into_iter().map(|(name, value)| (name, value.into())).collect(),
+        salt: salt.into(),
+    })
 }
 
 /// Forgets the host keys that were accepted for a machine before it got its own.

@@ -11,6 +11,8 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Terraform;
 use nix8s_core::model::TerraformFiles;
 use nix8s_core::model::VmSettings;
+use nix8s_core::provision::terraform::find_backend_variable;
+use nix8s_core::redacted::reference;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::error_messages::known;
@@ -29,6 +31,7 @@ use super::failure::transient;
 use super::failure::unknown_output;
 use crate::state::created;
 use crate::state::layout;
+use crate::user_secrets;
 use crate::world::World;
 
 /// What the directory of Terraform is.
@@ -204,8 +207,29 @@ pub(super) fn change(world: &World, change: impl FnOnce(&mut Created)) -> Result
         .map_err(|error| transient(format!("writing {}: {error}", layout::CREATED)))
 }
 
+/// Gives Terraform the secrets that the backend refers to.
+async fn add_backend_secrets(world: &World, mut command: Command) -> Result<Command, String> {
+    let Some(TerraformFiles::Written { backend: Some(backend), .. }) =
+        world.cluster.terraform.as_ref().map(|terraform| &terraform.files)
+    else {
+        return Ok(command);
+    };
+    for (key, value) in backend.as_object().into_iter().flatten() {
+        if let Some(text) = value.as_str().filter(|text| reference::has_reference(text))
+            && let Some(variable) = find_backend_variable(backend["type"].as_str().unwrap_or_default(), key)
+        {
+            let resolved = user_secrets::resolve_with(world, text, reference::resolve_text).await?;
+            command.environment.insert(variable.to_owned(), resolved.expose().to_owned());
+        }
+    }
+    Ok(command)
+}
+
 /// Runs Terraform, whose error is in the middle of what it prints.
 async fn ran(world: &World, doing: &str, command: &Command, good: &[i32]) -> Result<Output, Failure> {
+    let command = &add_backend_secrets(world, command.clone())
+        .await
+        .map_err(|why| transient(format!("{doing}: {why}")))?;
     let output = world.exec(command).await.map_err(|error| no_answer(doing, &error))?;
     if good.contains(&output.status) {
         return Ok(output);

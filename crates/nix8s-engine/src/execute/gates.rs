@@ -17,6 +17,7 @@ use nix8s_core::model::StorePath;
 use nix8s_core::observed;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
+use nix8s_core::redacted::reference;
 use nix8s_core::tool::on_node;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -28,6 +29,7 @@ use super::blocked::ObstacleReporter;
 use super::failure::bad_system;
 use super::failure::hint;
 use super::failure::transient;
+use crate::user_secrets;
 use crate::world::REQUEST;
 use crate::world::World;
 
@@ -172,9 +174,16 @@ async fn built_in(world: &World, machine: &Machine) -> Answer {
 
 /// The failed health checks that the machine runs itself, with their messages; or why they could not run.
 async fn on_machine(world: &World, machine: &Machine) -> Result<BTreeMap<String, String>, String> {
-    match world.exec(&on_node::gates(machine, &world.cluster.gates)).await {
+    let (mut gates, mut written) = (world.cluster.gates.clone(), BTreeMap::new());
+    for http in &mut gates.http {
+        let url =
+            user_secrets::resolve_with(world, &http.url, reference::resolve_url).await?.expose().to_owned();
+        written.insert(url.clone(), std::mem::replace(&mut http.url, url));
+    }
+    match world.exec(&on_node::gates(machine, &gates)).await {
         Ok(output) if output.status == 0 => {
-            on_node::gates_failed(&output.stdout).map_err(|error| error.to_string())
+            let failed = on_node::gates_failed(&output.stdout).map_err(|error| error.to_string())?;
+            Ok(failed.into_iter().map(|(gate, why)| (written.remove(&gate).unwrap_or(gate), why)).collect())
         }
         Ok(output) => Err(format!("exit code {}: {}", output.status, output.stderr.trim())),
         Err(error) => Err(error.to_string()),

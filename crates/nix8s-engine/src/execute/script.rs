@@ -6,6 +6,7 @@ use nix8s_core::model::Body;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::RunsOn;
 use nix8s_core::model::Script;
+use nix8s_core::redacted::reference;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::script;
 use nix8s_core::tool::script::ScriptContext;
@@ -16,6 +17,7 @@ use super::failure::no_answer;
 use super::failure::permanent;
 use super::failure::unknown_output;
 use crate::port::ExecError;
+use crate::user_secrets;
 use crate::world::World;
 use nix8s_core::tool::last_lines;
 
@@ -44,7 +46,12 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
             return Ok(Some(format!("{NOT_NEEDED}{what} exits with {status}")));
         }
     }
-    let command = script::run(script, about).ok_or_else(|| nowhere(script))?;
+    let mut command = script::run(script, about).ok_or_else(|| nowhere(script))?;
+    for file in command.files.values_mut() {
+        file.text = user_secrets::resolve_with(world, file.text.expose(), reference::resolve_script)
+            .await
+            .map_err(super::failure::transient)?;
+    }
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => Ok(says(&output.stderr)),
         Ok(output) => Err(for_good(unknown_output("the script", &output))),

@@ -118,6 +118,9 @@ impl SimExec {
             ["nix8s", "-o", "json", "secrets", "files", _, machine, ..] => {
                 self.shared.with(|w| files(w, machine))
             }
+            ["nix8s", "-o", "json", "secrets", "values", _] => {
+                self.shared.with(|w| prints(secrets::print_user_values(&w.make_user_values()).expose()))
+            }
             ["nix8s", "secrets", "settled", _, _] => prints(""),
             ["nix8s", "-o", "json", "secrets", "first-boot", ..] => prints("{}"),
             ["limactl", "--version"] => prints("limactl version 2.2.0\n"),

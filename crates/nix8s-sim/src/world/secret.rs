@@ -6,6 +6,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::store::Unchanged;
+use nix8s_core::tool::secrets::UserValues;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -34,6 +35,15 @@ pub fn find_values(text: &str) -> impl Iterator<Item = (Secret, u32)> {
 }
 
 impl World {
+    /// Every secret that the configuration refers to exists, with a made-up value.
+    pub fn make_user_values(&self) -> UserValues {
+        let names = self.fleet.secrets.references.iter();
+        UserValues {
+            secrets: names.map(|name| (name.clone(), format!("{name}@0").into())).collect(),
+            salt: "".into(),
+        }
+    }
+
     /// The versions of a secret.
     pub fn versions_of(&self, secret: &Secret) -> Versions {
         self.common.rotated.get(&secret.to_string()).copied().unwrap_or_default()

@@ -22,6 +22,7 @@ use crate::computer::real_time;
 use crate::context::Cx;
 use crate::context::scratch_flake::ScratchFlake;
 use crate::context::systems;
+use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -64,11 +65,15 @@ pub fn check_fleet(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<ValidationCheck>, C
     nix_failure::ensure_nix_can_evaluate()?;
     let charts = tempfile::tempdir()
         .map_err(|error| systems::explain_file_error("could not create a temporary directory", error))?;
-    let places =
-        Places { project: systems::require_project_directory(cx)?, charts: charts.path().to_owned() };
+    let project = systems::require_project_directory(cx)?;
     let mut checks = Vec::new();
     for cluster in fleet.clusters.values() {
         checks.extend(evaluate_systems(cx, cluster)?);
+        let places = Places {
+            project: project.clone(),
+            charts: charts.path().to_owned(),
+            secrets: Resolver::new(cx, cluster),
+        };
         checks.extend(render_objects(cluster, &places));
     }
     Ok(checks)

@@ -97,7 +97,7 @@ pub fn build_cluster(
     let flake = kinds.contains(&Provisioner::NixosRebuild).then(|| read_flake_ref(cx.document)).flatten();
     let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
     Some(Cluster {
-        secrets: read_secret_settings(tree, &name),
+        secrets: read_secret_settings(cx.document, tree, &name),
         backup: read_backup(tree),
         name,
         distribution,
@@ -251,7 +251,7 @@ fn read_backup(tree: &Tree) -> Backup {
     Backup { is_on: configured.is_some(), ..table::read(configured, &schema::BACKUP) }
 }
 
-fn read_secret_settings(tree: &Tree, cluster: &ClusterName) -> SecretSettings {
+fn read_secret_settings(document: &Tree, tree: &Tree, cluster: &ClusterName) -> SecretSettings {
     let at = |key: &'static str| ["secrets", key];
     let providers = [
         ("age", SecretProvider::Age),
@@ -268,6 +268,7 @@ fn read_secret_settings(tree: &Tree, cluster: &ClusterName) -> SecretSettings {
         token: get::text(tree, &at("token")).map(Redacted::new),
         agent_token: get::text(tree, &at("agentToken")).map(Redacted::new),
         ssh_pub_key: get::text(tree, &at("sshPubKey")),
+        references: check::reference::list_referenced_secrets(document, tree),
         encryption_at_rest: [&at("encryptionAtRest")[..], &["k3s", "config", "secrets-encryption"]]
             .into_iter()
             .any(|key| get::flag(tree, key) == Some(true)),

@@ -186,6 +186,14 @@ fn tests(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
 }
 
 fn inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
+    for (key, other) in [("accessKey", "secretKey"), ("secretKey", "accessKey")] {
+        super::content::needs(
+            cx.tree.get("backup").filter(|backup| backup.get(key).is_some()),
+            other,
+            &cx.path.key("backup"),
+            report,
+        );
+    }
     let made = "remove it: nix8s makes secrets and keeps them in an encrypted file";
     let kept = "put it on the control planes: AWS_SECRET_ACCESS_KEY=… in /var/lib/nix8s/secrets/etcd-s3.env";
     let all = [

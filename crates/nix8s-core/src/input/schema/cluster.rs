@@ -173,6 +173,8 @@ pub const BACKUP: Kind = Kind::Table(&[&[
     key("to", Kind::Either(&[Kind::Text(&form::BACKUPS), Kind::List(&Kind::Text(&form::BACKUPS))]), "Where backups are stored, in one place or several: a directory, `ssh://USER@HOST/DIRECTORY` or `s3://BUCKET/PREFIX`. By default a directory next to the cluster's state."),
     key("endpoint", Kind::Text(&form::URL), "The address of the S3 service, if it is not Amazon's."),
     key_or("region", Kind::Text(&form::PLAIN), "us-east-1", "The region of the S3 service."),
+    key("accessKey", Kind::Text(&form::TEXT), "The access key of the S3 service, which may be `${secret:NAME}`. By default the keys come from the `AWS_` variables or ~/.aws/credentials."),
+    key("secretKey", Kind::Text(&form::WITH_SECRET), "The secret key of the S3 service, as `${secret:NAME}`."),
 ]]);
 
 const ETCD: Kind = Kind::Table(&[&[

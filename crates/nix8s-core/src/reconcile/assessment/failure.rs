@@ -11,6 +11,7 @@ use crate::effect::FailureClass;
 use crate::history::Failures;
 use crate::model::MachineName;
 use crate::plan::Reason;
+use crate::secret::user_files::digest_machine;
 
 /// Consecutive failures after which a step is not retried automatically. With the back-off this takes about
 /// 40 minutes: longer than any reboot or network repair that needs no attention.
@@ -56,6 +57,11 @@ pub fn blocked(cx: &Machines<'_>, machine: Option<&MachineName>, kind: EffectKin
     {
         return Some(reason.into());
     }
+    if let (Some(name), EffectKind::Init | EffectKind::Join | EffectKind::Switch) = (machine, kind)
+        && let Some(refusal) = await_secret_files(cx, name, kind)
+    {
+        return Some(refusal);
+    }
     let history = &cx.seen.history;
     let failures = match machine {
         Some(name) => history.machines.get(name)?.failures.get(&kind)?,
@@ -76,6 +82,15 @@ pub fn blocked(cx: &Machines<'_>, machine: Option<&MachineName>, kind: EffectKin
     let until = cx.retry_at(*last, *count, name)?;
     let reason = Reason::IsTriedAgain { step, subject, message, attempt: *count, most: ATTEMPTS_MAX };
     Some(Refusal { reason, until: Some(until) })
+}
+
+/// Services must not start without their secret files. A failed write does not block a switch, which may create the file's owner.
+fn await_secret_files(cx: &Machines<'_>, name: &MachineName, kind: EffectKind) -> Option<Refusal> {
+    match digest_machine(cx.cluster, name, &cx.seen.secret_files) {
+        Err(file) => Some(Reason::SecretOfFileIsMissing { path: file.path.clone() }.into()),
+        Ok(digest) if kind == EffectKind::Switch || digest == cx.of(name)?.probe?.secret_files => None,
+        Ok(_) => blocked(cx, Some(name), EffectKind::WriteSecretFiles),
+    }
 }
 
 /// How far a clock may be off, in seconds. Join tokens of kubeadm are valid for ten minutes, and some

@@ -7,6 +7,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use crate::model::VmSettings;
+use crate::redacted::reference::has_reference;
 
 /// A provider, and how it describes machines.
 #[derive(Debug)]
@@ -135,12 +136,12 @@ const ALWAYS_GIVEN: &[&str] = &["ip", "name", "role"];
 pub const RESERVED: &[&str] =
     &["user_data", "lifecycle", "for_each", "count", "provider", "depends_on", "connection", "provisioner"];
 
-/// The kind of a backend and its settings.
+/// The kind of a backend and its settings. Settings that refer to secrets are passed in the environment instead.
 fn split(backend: &Value) -> Option<(&str, Value)> {
     let settings = backend.as_object()?;
     let rest: Map<String, Value> = settings
         .iter()
-        .filter(|(key, _)| *key != "type")
+        .filter(|(key, value)| *key != "type" && !value.as_str().is_some_and(has_reference))
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect();
     Some((settings.get("type")?.as_str()?, rest.into()))

@@ -4,6 +4,7 @@ use nix8s_core::model::Body;
 use nix8s_core::model::Machine;
 use nix8s_core::model::PromqlGate;
 use nix8s_core::model::ScriptGate;
+use nix8s_core::redacted::reference;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::prometheus;
 use nix8s_core::tool::script;
@@ -11,6 +12,7 @@ use nix8s_core::tool::script::ScriptContext;
 
 use super::Answer;
 use super::HealthCheck;
+use crate::user_secrets;
 use crate::world::World;
 
 /// What env(1) exits with if it cannot start a program, or does not find it. Neither says anything about a machine.
@@ -78,6 +80,10 @@ async fn command(world: &World, machine: &Machine, check: &ScriptGate) -> Answer
 }
 
 async fn query(world: &World, machine: &Machine, check: &PromqlGate) -> Answer {
+    let check = &match user_secrets::resolve_with(world, &check.url, reference::resolve_url).await {
+        Ok(url) => PromqlGate { url: url.expose().to_owned(), ..check.clone() },
+        Err(why) => return Answer::NotAsked(why),
+    };
     let output = match world.exec(&prometheus::ask(check, &machine.name)).await {
         Ok(output) if output.status == 0 => output,
         Ok(output) => return Answer::NotAsked(last_lines(&output.stderr)),

@@ -12,11 +12,13 @@ use std::time::Duration;
 use nix8s_core::model::Backup;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Destination;
+use nix8s_core::redacted::reference::resolve_text;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_node::archive;
+use rusty_s3::Credentials;
 
 use self::directory::Creation;
 use self::directory::Directory;
@@ -25,6 +27,7 @@ use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::sources;
 use crate::context::state_dir;
+use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
@@ -73,12 +76,23 @@ pub fn list_places<'c>(
                 bucket,
                 prefix,
                 (endpoint.as_deref(), region),
-                s3::find_credentials(),
+                read_configured_credentials(cx, cluster)?.or_else(s3::find_credentials),
             )?),
         };
         Ok((place.to_string(), kept))
     };
     to.iter().map(place).collect()
+}
+
+fn read_configured_credentials(cx: &Cx<'_>, cluster: &Cluster) -> Result<Option<Credentials>, CliError> {
+    let Backup { access_key: Some(key), secret_key: Some(secret), .. } = &cluster.backup else {
+        return Ok(None);
+    };
+    let resolver = Resolver::new(cx, cluster);
+    Ok(Some(Credentials::new(
+        resolver.resolve_with(key, resolve_text)?.expose(),
+        resolver.resolve_with(secret, resolve_text)?.expose(),
+    )))
 }
 
 /// Resolves a directory of the configuration, which may be relative to the project or to the user's home.
@@ -88,6 +102,7 @@ fn locate_directory(cx: &Cx<'_>, cluster: &Cluster, configured: &String) -> Resu
     })?;
     let creation = match super::record::read_last_backup(cx, cluster)? {
         Some(last) if last.places.contains(configured) => Creation::Never,
+        Some(last) if last.missed.contains(configured) && last.last_complete.is_some() => Creation::Never,
         _ if configured.starts_with(['/', '~']) => Creation::InPopulatedParent,
         _ => Creation::Always,
     };
@@ -109,7 +124,11 @@ impl BackupPlace<'_> {
                 let size = std::fs::metadata(file).map_err(explain)?.len();
                 self.list()?.contains(&Stored { name: name.to_owned(), size })
             }
-            Err(error) => return Err(error),
+            Err(error) => {
+                // Pruning would count the unverified file as a complete backup.
+                let _ = self.remove(name);
+                return Err(error);
+            }
         };
         if is_intact {
             return Ok(());

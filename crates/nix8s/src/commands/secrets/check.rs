@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use nix8s_core::redacted::reference::USER_PREFIX;
 use nix8s_core::secret::FormerToken;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::wanted;
@@ -35,6 +36,11 @@ pub struct CheckArgs {
     detailed_exitcode: bool,
 }
 
+/// The state of a secret, and its colour.
+type State = (&'static str, fn(Paint, String) -> String);
+const ABSENT: State = (MISSING, Paint::yellow);
+const PRESENT: State = ("there", Paint::green);
+
 /// Lists the secrets and their state.
 pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let CheckArgs { of, detailed_exitcode } = args;
@@ -42,19 +48,27 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let all = vault.read()?.all();
     vault.derive_public_keys(&all)?;
     let wanted = wanted(&cluster);
-    let state = |secret: &Secret| -> (&str, fn(Paint, String) -> String) {
+    let state = |secret: &Secret| -> State {
         match all.values.get(secret) {
-            None => (MISSING, |paint, text| paint.yellow(text)),
+            None => ABSENT,
             Some(value) if value.before.is_some() => ("exists, not on its machines yet", |_, text| text),
             Some(_) if !wanted.contains(secret) => ("exists, but not needed", |_, text| text),
-            Some(_) => ("there", |paint, text| paint.green(text)),
+            Some(_) => PRESENT,
         }
     };
     let every: BTreeSet<&Secret> = wanted.iter().chain(all.values.keys()).collect();
+    let own: BTreeSet<&String> = cluster.secrets.references.iter().chain(all.user.keys()).collect();
+    let own = own.into_iter().map(|name| {
+        (format!("{USER_PREFIX}{name}"), if all.user.contains_key(name) { PRESENT } else { ABSENT })
+    });
+    let states: Vec<_> =
+        every.into_iter().map(|secret| (secret.to_string(), state(secret))).chain(own).collect();
     match cx.out.format {
         // Planning reads this too.
         Format::Json => {
-            let secrets = every.iter().map(|secret| (secret.to_string(), state(secret).0.to_owned()));
+            let secrets = states.iter().map(|(name, state)| (name.clone(), state.0.to_owned()));
+            // No value is printed, and redaction must not change a name that planning needs.
+            cx.out.reveal_secrets();
             cx.out.json_line(&Checked {
                 version: document::VERSION,
                 secrets: secrets.collect(),
@@ -62,19 +76,18 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
             });
         }
         Format::Text => {
-            let row = |secret: &Secret| {
-                let (state, paint) = state(secret);
+            let row = |(name, (state, paint)): &(String, State)| {
                 // Programs know the word `there`.
                 let state = state.replacen("there", "present", 1);
-                vec![Cell::new(secret.to_string()), Cell::painted(state, paint)]
+                vec![Cell::new(name.clone()), Cell::painted(state, *paint)]
             };
             let former = |token: &FormerToken| vec![Cell::new(token.name()), Cell::new(FOR_SNAPSHOTS)];
             let rows: Vec<Vec<Cell>> =
-                every.into_iter().map(row).chain(all.former_tokens.iter().map(former)).collect();
+                states.iter().map(row).chain(all.former_tokens.iter().map(former)).collect();
             let lines = table::render(&["SECRET", "STATE"], &rows, "", cx.out.paint);
             cx.out.data(&format!("{}\n", lines.join("\n")));
         }
     }
-    let is_missing = wanted.iter().any(|secret| !all.values.contains_key(secret));
+    let is_missing = states.iter().any(|(_, state)| state.0 == MISSING);
     Ok(if *detailed_exitcode && is_missing { Exit::Changes } else { Exit::Done })
 }

@@ -10,6 +10,7 @@ mod logins;
 mod rotate;
 mod settled;
 mod show;
+mod user;
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;
@@ -50,6 +51,12 @@ enum Verb {
     Generate(generate::GenerateArgs),
     Check(check::CheckArgs),
     Show(show::ShowArgs),
+    /// Store a secret of your own, for `${secret:NAME}` in the configuration
+    #[command(after_help = user::EXAMPLES)]
+    Set(user::NameArgs),
+    /// Remove a secret of your own
+    #[command(after_help = user::EXAMPLES)]
+    Remove(user::NameArgs),
     Edit(edit::EditArgs),
     Rotate(rotate::RotateArgs),
     Deliver(deliver::DeliverArgs),
@@ -61,6 +68,12 @@ enum Verb {
     Logins(logins::LoginsArgs),
     #[command(hide = true)]
     Settled(settled::SettledArgs),
+    /// Print your own secrets, as JSON, for another program
+    #[command(
+        hide = true,
+        after_help = "Example:\n  nix8s -o json secrets values prod     read by `nix8s apply`"
+    )]
+    Values(Of),
 }
 
 /// Whose secrets.
@@ -86,6 +99,9 @@ pub fn run(cx: &Cx<'_>, args: &SecretsArgs) -> Result<Exit, CliError> {
         Verb::Generate(args) => generate::run(cx, args),
         Verb::Check(args) => check::run(cx, args),
         Verb::Show(args) => show::run(cx, args),
+        Verb::Set(args) => user::set_secret(cx, args),
+        Verb::Remove(args) => user::remove_secret(cx, args),
+        Verb::Values(of) => user::print_values(cx, of),
         Verb::Edit(args) => edit::run(cx, args),
         Verb::Rotate(args) => rotate::run(cx, args),
         Verb::Deliver(args) => deliver::run(cx, args),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use nix8s_core::redacted::Redacted;
+use nix8s_core::redacted::reference::USER_PREFIX;
 use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::FormerToken;
 use nix8s_core::secret::NoSecret;
@@ -15,6 +16,8 @@ use super::FOR_SNAPSHOTS;
 use super::Of;
 use crate::context::Cx;
 use crate::context::suggest;
+use crate::context::vault::Vault;
+use crate::context::vault::VaultContent;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::json::secrets::SecretsShowOutput;
@@ -38,7 +41,7 @@ Examples:
 pub struct ShowArgs {
     #[command(flatten)]
     of: Of,
-    /// Only this one: token, agent-token, deploy-key, host-key/MACHINE or former-token/TIME; may be repeated
+    /// Only this one: token, agent-token, deploy-key, host-key/MACHINE, user/NAME or former-token/TIME; may be repeated
     #[arg(long, value_name = "NAME")]
     only: Vec<Name>,
     /// Print the values
@@ -54,6 +57,7 @@ pub struct ShowArgs {
 enum Name {
     Secret(Secret),
     FormerToken(String),
+    User(String),
 }
 
 impl FromStr for Name {
@@ -63,32 +67,49 @@ impl FromStr for Name {
         if text.starts_with(FORMER_TOKEN) {
             return Ok(Self::FormerToken(text.to_owned()));
         }
+        if text.starts_with(USER_PREFIX) {
+            return Ok(Self::User(text.to_owned()));
+        }
         text.parse().map(Self::Secret)
     }
 }
 
-/// The selected values: current secrets, and former server tokens.
-fn named<'a>(
-    only: &[Name],
-    all: &'a ClusterSecrets,
-) -> Result<(BTreeSet<Secret>, Vec<&'a FormerToken>), CliError> {
+/// The selected secrets, former tokens and secrets of the user.
+type Selection<'a> = (BTreeSet<Secret>, Vec<&'a FormerToken>, Vec<(String, &'a Redacted)>);
+
+fn select_values<'a>(only: &[Name], all: &'a ClusterSecrets) -> Result<Selection<'a>, CliError> {
+    let list_own = || all.user.iter().map(|(name, value)| (format!("{USER_PREFIX}{name}"), value));
     if only.is_empty() {
-        return Ok((all.values.keys().cloned().collect(), all.former_tokens.iter().collect()));
+        return Ok((
+            all.values.keys().cloned().collect(),
+            all.former_tokens.iter().collect(),
+            list_own().collect(),
+        ));
     }
-    let (mut secrets, mut former) = (BTreeSet::new(), Vec::new());
+    let (mut secrets, mut former, mut own) = Selection::default();
     for name in only {
         match name {
             Name::Secret(secret) => secrets.extend(select_secrets(std::slice::from_ref(secret), all)?),
-            Name::FormerToken(name) => match all.former_tokens.iter().find(|token| token.name() == *name) {
-                Some(token) => former.push(token),
-                None => {
-                    let there = all.former_tokens.iter().map(FormerToken::name).collect();
-                    return Err(suggest::explain_unknown_name("secret", name, there));
-                }
-            },
+            Name::FormerToken(name) => {
+                let unknown = || {
+                    suggest::explain_unknown_name(
+                        "secret",
+                        name,
+                        all.former_tokens.iter().map(FormerToken::name).collect(),
+                    )
+                };
+                former
+                    .push(all.former_tokens.iter().find(|token| token.name() == *name).ok_or_else(unknown)?);
+            }
+            Name::User(name) => {
+                let unknown = || {
+                    suggest::explain_unknown_name("secret", name, list_own().map(|(name, _)| name).collect())
+                };
+                own.push(list_own().find(|(other, _)| other == name).ok_or_else(unknown)?);
+            }
         }
     }
-    Ok((secrets, former))
+    Ok((secrets, former, own))
 }
 
 /// Prints the secrets.
@@ -101,7 +122,8 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let held = vault.read()?;
     let all = held.all();
     let publics = vault.derive_public_keys(&all)?;
-    let (chosen, former) = named(only, &all)?;
+    let selection = select_values(only, &all)?;
+    let (chosen, former, own) = &selection;
     let of = |secret: &Secret| publics.get(secret).map(|public| public.now.clone());
     if cx.out.format == Format::Json {
         let one = |secret: &Secret| {
@@ -114,7 +136,14 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
                 value: reveal.then(|| value.text.expose()),
             }
         };
-        let secrets: Vec<_> = chosen.iter().map(one).collect();
+        let own = own.iter().map(|(name, value)| ShownSecret {
+            name: name.clone(),
+            made: None,
+            is_rotating: false,
+            public: None,
+            value: reveal.then(|| value.expose()),
+        });
+        let secrets: Vec<_> = chosen.iter().map(one).chain(own).collect();
         let former_tokens = former
             .iter()
             .map(|token| ShownToken {
@@ -136,7 +165,8 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     if *reveal {
         let secrets = chosen.iter().map(|secret| revealed(&secret.to_string(), &all.values[secret].text));
         let former = former.iter().map(|token| revealed(&token.name(), &token.text));
-        cx.out.data(Redacted::new(secrets.chain(former).collect::<String>()).expose());
+        let own = own.iter().map(|(name, value)| revealed(name, value));
+        cx.out.data(Redacted::new(secrets.chain(own).chain(former).collect::<String>()).expose());
     } else if *public {
         let comment = |secret: &Secret| match secret {
             Secret::HostKey(machine) => machine.to_string(),
@@ -145,30 +175,35 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         let lines = chosen.iter().filter_map(|secret| Some(format!("{} {}\n", of(secret)?, comment(secret))));
         cx.out.data(&lines.collect::<String>());
     } else {
-        let mut text = String::new();
-        if held.form.is_some() {
-            text.push_str(&format!("{}, encrypted for\n", vault.shown));
-            text.extend(all.recipients.iter().map(|recipient| format!("  {recipient}\n")));
-        }
-        let row = |secret: &Secret| {
-            let value = &all.values[secret];
-            let made = value.made.map_or_else(|| "-".to_owned(), |at| format!("{at:.0}"));
-            vec![
-                Cell::new(secret.to_string()),
-                Cell::new(made),
-                Cell::new(note(value, held.fixed.contains_key(secret))),
-            ]
-        };
-        let history =
-            |token: &&FormerToken| vec![Cell::new(token.name()), Cell::new("-"), Cell::new(FOR_SNAPSHOTS)];
-        let rows: Vec<Vec<Cell>> = chosen.iter().map(row).chain(former.iter().map(history)).collect();
-        for line in table::render(&["SECRET", "MADE", "NOTE"], &rows, "", cx.out.paint) {
-            text.push_str(line.trim_end());
-            text.push('\n');
-        }
-        cx.out.data(&text);
+        print_table(cx, &vault, &held, &selection);
     }
     Ok(Exit::Done)
+}
+
+fn print_table(cx: &Cx<'_>, vault: &Vault, held: &VaultContent, (chosen, former, own): &Selection<'_>) {
+    let (all, mut text) = (held.all(), String::new());
+    if held.form.is_some() {
+        text.push_str(&format!("{}, encrypted for\n", vault.shown));
+        text.extend(all.recipients.iter().map(|recipient| format!("  {recipient}\n")));
+    }
+    let row = |secret: &Secret| {
+        let value = &all.values[secret];
+        let made = value.made.map_or_else(|| "-".to_owned(), |at| format!("{at:.0}"));
+        vec![
+            Cell::new(secret.to_string()),
+            Cell::new(made),
+            Cell::new(note(value, held.fixed.contains_key(secret))),
+        ]
+    };
+    let history =
+        |token: &&FormerToken| vec![Cell::new(token.name()), Cell::new("-"), Cell::new(FOR_SNAPSHOTS)];
+    let own = own.iter().map(|(name, _)| vec![Cell::new(name.clone()), Cell::new("-"), Cell::new("")]);
+    let rows: Vec<Vec<Cell>> = chosen.iter().map(row).chain(own).chain(former.iter().map(history)).collect();
+    for line in table::render(&["SECRET", "MADE", "NOTE"], &rows, "", cx.out.paint) {
+        text.push_str(line.trim_end());
+        text.push('\n');
+    }
+    cx.out.data(&text);
 }
 
 fn note(value: &Value, is_fixed: bool) -> &'static str {

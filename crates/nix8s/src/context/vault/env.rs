@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::redacted::reference::USER_PREFIX;
+use nix8s_core::redacted::reference::UserSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::document::token_problem;
 use nix8s_core::secret::is_key;
@@ -15,9 +17,23 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// The environment variable for a secret: `NIX8S_SECRET_PROD_TOKEN`, `NIX8S_SECRET_PROD_HOST_KEY_PROD_CP1`.
-pub fn format_variable_name(cluster: &ClusterName, secret: &Secret) -> String {
+pub fn format_variable_name(cluster: &ClusterName, secret: &impl std::fmt::Display) -> String {
     let name = format!("NIX8S_SECRET_{cluster}_{secret}");
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' }).collect()
+}
+
+/// The user's own secrets: `NIX8S_SECRET_PROD_USER_DB_PASSWORD` is `db-password`.
+pub fn read_user_secrets(cluster: &ClusterName) -> UserSecrets {
+    let prefix = format_variable_name(cluster, &USER_PREFIX);
+    let variables = std::env::vars_os().filter(|(_, value)| !value.is_empty());
+    variables
+        .filter_map(|(name, value)| {
+            Some((
+                name.to_str()?.strip_prefix(&prefix)?.to_lowercase().replace('_', "-"),
+                value.to_str()?.into(),
+            ))
+        })
+        .collect()
 }
 
 /// The secrets whose variables are set.

@@ -5,6 +5,7 @@ pub mod age_keys;
 mod env;
 pub mod key;
 pub mod recipients;
+pub mod references;
 mod sops;
 pub mod supply;
 
@@ -29,6 +30,7 @@ use nix8s_core::secret::document;
 use nix8s_core::secret::known_hosts;
 use nix8s_core::syntax::text::decode_all;
 use nix8s_core::tool::on_node::report::PublicKey;
+use nix8s_engine::redaction::register_secrets;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
@@ -131,12 +133,26 @@ impl Vault {
         self.is_read_only() || self.path.exists()
     }
 
-    /// Reads all secrets.
+    /// Reads all secrets, and keeps the tokens and the user's secrets out of all later output.
     pub fn read(&self) -> Result<VaultContent, CliError> {
+        let content = self.decrypt_content()?;
+        let all = content.all();
+        let tokens = [Secret::Token, Secret::AgentToken]
+            .into_iter()
+            .filter_map(|token| Some(&all.values.get(&token)?.text));
+        register_secrets(&[&self.cluster], tokens.chain(all.user.values()));
+        Ok(content)
+    }
+
+    fn decrypt_content(&self) -> Result<VaultContent, CliError> {
         let mut fixed = self.list_inline_tokens();
         if self.provider() == SecretProvider::Env {
             fixed.extend(env::read_secrets(&self.cluster)?);
-            return Ok(VaultContent { kept: ClusterSecrets::default(), fixed, form: None });
+            let kept = ClusterSecrets {
+                user: env::read_user_secrets(&self.cluster.name),
+                ..ClusterSecrets::default()
+            };
+            return Ok(VaultContent { kept, fixed, form: None });
         }
         let Some(text) = self.read_file()? else {
             return Ok(VaultContent { kept: ClusterSecrets::default(), fixed, form: None });

@@ -4,7 +4,6 @@ mod read;
 pub mod source;
 
 use nix8s_core::model::Cluster;
-use nix8s_core::objects::ObjectId;
 use nix8s_core::redacted::MARK;
 use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
@@ -12,6 +11,7 @@ use serde_json::Value;
 use crate::context::Cx;
 use crate::context::sources;
 use crate::context::state_dir;
+use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::objects::source::Places;
@@ -24,7 +24,7 @@ pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<PrintedSet>, Cl
     let project = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unfound)?;
     // Next to the clusters' state directories: no cluster can have this name.
     let charts = state_dir::find_state_base(cx.global)?.join("charts.d");
-    Ok(render_each_set(cluster, &Places { project, charts }))
+    Ok(render_each_set(cluster, &Places { project, charts, secrets: Resolver::new(cx, cluster) }))
 }
 
 /// Hides the data of Secrets, and all objects from encrypted files.
@@ -40,7 +40,7 @@ fn render_each_set(cluster: &Cluster, places: &Places) -> Vec<PrintedSet> {
     for set in &cluster.objects {
         let (all, error) = match source::render_set(set, cluster, places) {
             Ok(all) => (all, None),
-            Err(why) => (Vec::new(), Some(why.message)),
+            Err(why) => (Vec::new(), Some(nix8s_engine::redaction::redact(&why.message).into_owned())),
         };
         let generated = all.iter().map(|made| made.generated.clone()).enumerate();
         sets.push(PrintedSet {

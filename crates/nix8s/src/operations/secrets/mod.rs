@@ -6,3 +6,4 @@ pub mod first_boot;
 pub mod generate;
 pub mod rotate;
 pub mod select;
+pub mod user;

@@ -119,6 +119,7 @@ fn list_known_secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
             for value in all.values.into_values() {
                 known.extend([Some(value.text), value.before].into_iter().flatten());
             }
+            known.extend(all.user.into_values());
             known.extend(all.former_tokens.into_iter().map(|token| token.text));
         }
         Err(error) => {

@@ -1,23 +1,25 @@
 //! Objects of charts: downloaded once for each version, and rendered by Helm.
 
 use std::fs;
-use std::path::Path;
-use std::path::PathBuf;
 
-use nix8s_core::digest;
 use nix8s_core::model::Chart;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::generated;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::redacted::credential::find_credentials;
+use nix8s_core::redacted::redactor::redact_strings_of;
 use nix8s_core::syntax::json::lay;
 use nix8s_core::syntax::parse::manifest_limits;
 use nix8s_core::tool::helm;
 use nix8s_core::tool::helm::Remote;
+use nix8s_engine::redaction::register_secrets;
 use serde_json::Value;
 use serde_json::json;
 
+use super::chart_download::fetch_chart;
 use crate::operations::objects::read;
 use crate::operations::objects::source::Made;
 use crate::operations::objects::source::Places;
@@ -25,7 +27,6 @@ use crate::operations::objects::source::SetError;
 use crate::operations::objects::source::explain_parse_error;
 use crate::operations::objects::source::explain_read_error;
 use crate::operations::objects::source::read_and_decrypt;
-use crate::operations::objects::source::run_download;
 use crate::operations::objects::source::run_for_stdout;
 use crate::operations::objects::source::verify_digest;
 
@@ -37,7 +38,7 @@ pub fn render_chart(
     places: &Places,
 ) -> Result<Vec<Made>, SetError> {
     let path = match Remote::of(chart) {
-        Some(remote) => fetch_chart(chart, &remote, &places.charts)?,
+        Some(remote) => fetch_chart(chart, &remote, places)?,
         None => places.at(&chart.chart),
     };
     if !path.exists() {
@@ -60,7 +61,12 @@ pub fn render_chart(
     let command = helm::template(&laid, &path, namespace, &cluster.version, values.as_deref());
     let render = || -> Result<Vec<Value>, SetError> {
         // Helm accepts a key twice, too, and takes the last one.
-        let printed = run_for_stdout(&command)?;
+        let printed = run_for_stdout(&command).map_err(|error| match &laid.values {
+            Some(values) if was_encrypted => {
+                SetError { message: redact_strings_of(values, &error.message), ..error }
+            }
+            _ => error,
+        })?;
         let mut all =
             read::parse_rendered_objects(&printed).map_err(|why| format!("the output of Helm {why}"))?;
         all.retain(|object| !Hook::is_left_out(object));
@@ -83,10 +89,18 @@ fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetErro
     if let Some(file) = &chart.values_file {
         let path = places.at(file);
         let (content, was_encrypted) = read_and_decrypt(&path)?;
-        if chart.usual.is_none() && !was_encrypted {
+        if chart.usual.is_none() && !was_encrypted && !content.expose().contains("${secret:") {
             manifest_limits::ensure_within_limits(content.expose())
                 .map_err(|limit| format!("{} {limit}", path.display()))?;
-            return Ok((chart.clone(), false));
+            let lines = content.expose().lines().filter(|line| !line.trim_start().starts_with('#'));
+            let credentials = lines.flat_map(|line| {
+                find_credentials("", line).into_iter().map(|range| Redacted::new(&line[range]))
+            });
+            register_secrets(&[], &credentials.collect::<Vec<_>>());
+            let mut chart = chart.clone();
+            let has_secret =
+                chart.values.as_mut().map_or(Ok(false), |values| places.resolve_references(values))?;
+            return Ok((chart, has_secret));
         }
         is_secret = was_encrypted;
         let own = read::parse_objects(content.expose())
@@ -96,6 +110,7 @@ fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetErro
     if let Some(own) = &chart.values {
         lay(&mut values, own.clone());
     }
+    is_secret |= places.resolve_references(&mut values)?;
     Ok((Chart { values: Some(values), values_file: None, ..chart.clone() }, is_secret))
 }
 
@@ -114,47 +129,18 @@ fn mark_generated_values(one: Vec<Value>, other: &[Value]) -> Result<Vec<Made>, 
     Ok(one.into_iter().zip(other).map(with).collect())
 }
 
-/// The archive of a chart, downloaded if it does not exist yet. The content of a version never changes.
-fn fetch_chart(chart: &Chart, remote: &Remote<'_>, charts: &Path) -> Result<PathBuf, SetError> {
-    let Some(version) = &chart.version else {
-        return Err("it has no version, and the newest one can change at any time: set `version`"
-            .to_owned()
-            .into());
-    };
-    let command = |into: &Path| helm::pull(remote, version, &into.display().to_string());
-    let key = digest::of(command(Path::new("")).argv.join("\n").as_bytes());
-    let directory = charts.join(format!("{}-{version}-{key}", chart.release));
-    if let Some(archive) = find_archive(&directory) {
-        return Ok(archive);
-    }
-    // The archive only appears under its final name when it is complete.
-    let new = directory.with_extension(format!("{}", std::process::id()));
-    let failed =
-        |why: std::io::Error| SetError::from(format!("could not write {}: {why}", directory.display()));
-    fs::create_dir_all(&new).map_err(failed)?;
-    let pulled = run_download(&command(&new));
-    let moved = pulled.and_then(|_| match fs::rename(&new, &directory) {
-        Err(_) if find_archive(&directory).is_some() => Ok(()),
-        moved => moved.map_err(failed),
-    });
-    if new.exists() {
-        fs::remove_dir_all(&new).map_err(failed)?;
-    }
-    moved?;
-    find_archive(&directory).ok_or_else(|| "helm pull did not download an archive".to_owned().into())
-}
-
-fn find_archive(directory: &Path) -> Option<PathBuf> {
-    let mut files = fs::read_dir(directory).ok()?.filter_map(|entry| Some(entry.ok()?.path()));
-    files.find(|file| file.extension().is_some_and(|extension| extension == "tgz"))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
 
     fn places(directory: &Path) -> Places {
-        Places { project: directory.to_owned(), charts: directory.to_owned() }
+        Places {
+            project: directory.to_owned(),
+            charts: directory.to_owned(),
+            secrets: crate::context::vault::references::Resolver::default(),
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The sources of objects: files, directories, URLs, kustomizations, the configuration itself.
 
 mod chart;
+mod chart_download;
 mod cipher_text;
 mod kustomization;
 
@@ -16,6 +17,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::model::ObjectSource;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::redacted::reference;
 use nix8s_core::syntax::parse::manifest_limits;
 use nix8s_core::syntax::text::decode;
 use nix8s_core::syntax::text::is_blank;
@@ -30,17 +32,22 @@ use super::read::ParseError;
 use crate::computer::real_time;
 use crate::computer::user_file;
 use crate::context::vault;
+use crate::context::vault::references::Resolver;
+use crate::error::CliError;
+use crate::error::ErrorKind;
 use crate::operations::objects::read;
 
 /// How long downloading a file may take.
 const FETCH: Duration = Duration::from_secs(60);
 
-/// The directories that objects are read from.
+/// The directories and secrets that objects are made from.
 pub struct Places {
     /// The directory of the configuration, which paths are relative to.
     pub project: PathBuf,
     /// The directory for downloaded charts.
     pub charts: PathBuf,
+    /// The user's secrets.
+    pub secrets: Resolver,
 }
 
 /// An object, as its source has it.
@@ -50,7 +57,7 @@ pub struct Made {
     pub object: Value,
     /// The paths of values that differ every time it is rendered.
     pub generated: Vec<String>,
-    /// Whether it was made from an encrypted file.
+    /// Whether the object was made from an encrypted file or from a secret.
     pub was_encrypted: bool,
 }
 
@@ -88,14 +95,28 @@ impl From<String> for SetError {
     }
 }
 
+impl From<CliError> for SetError {
+    fn from(error: CliError) -> Self {
+        let cause = if matches!(error.kind, ErrorKind::Secrets) {
+            SetErrorCause::Encrypted
+        } else {
+            SetErrorCause::Invalid
+        };
+        Self { cause, message: error.message }
+    }
+}
+
 /// The objects of a set.
 pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, SetError> {
     let plain = |objects: Vec<Value>| objects.into_iter().map(Made::from).collect();
-    let all: Vec<Made> = match &set.source {
+    let mut all: Vec<Made> = match &set.source {
         ObjectSource::File(path) => read_manifest(&places.at(path))?,
         ObjectSource::Directory(path) => read_directory(&places.at(path))?,
         ObjectSource::Url { url, sha256 } => {
-            let content = fetch_url(url)?;
+            let content = run_download(&build_download(
+                places.secrets.resolve_with(url, reference::resolve_url)?.expose(),
+                &[],
+            ))?;
             sha256.iter().try_for_each(|wanted| verify_digest(url, content.as_bytes(), wanted))?;
             plain(parse_text(url, &content)?)
         }
@@ -115,11 +136,42 @@ pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result
         ObjectSource::Text(content) => plain(parse_text("content", content)?),
         ObjectSource::Chart(chart) => chart::render_chart(chart, set, cluster, places)?,
     };
+    for made in &mut all {
+        match set.source {
+            ObjectSource::File(_)
+            | ObjectSource::Directory(_)
+            | ObjectSource::Objects(_)
+            | ObjectSource::Text(_) => made.was_encrypted |= places.resolve_references(&mut made.object)?,
+            // The author of a download or of a remote base must not be able to ask for a secret.
+            ObjectSource::Kustomization(_)
+                if reference::list_strings_to_resolve(&mut made.object)
+                    .iter()
+                    .any(|text| reference::has_reference(text)) =>
+            {
+                return Err(
+                    "a kustomization cannot refer to a secret: move that object into a `file` or a `dir`"
+                        .to_owned()
+                        .into(),
+                );
+            }
+            ObjectSource::Kustomization(_) | ObjectSource::Url { .. } | ObjectSource::Chart(_) => {}
+        }
+    }
     all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object))?;
     if all.is_empty() { Err("it contains no objects".to_owned().into()) } else { Ok(all) }
 }
 
 impl Places {
+    /// Resolves the references in a document, and returns whether the document now has a secret.
+    fn resolve_references(&self, document: &mut Value) -> Result<bool, SetError> {
+        let mut has_secret = false;
+        for text in reference::list_strings_to_resolve(document) {
+            has_secret |= reference::has_reference(text);
+            self.secrets.resolve_with(text, reference::resolve_text)?.expose().clone_into(text);
+        }
+        Ok(has_secret)
+    }
+
     /// The absolute form of a path in a configuration.
     pub fn at(&self, path: &str) -> PathBuf {
         user_file::resolve_in_project(&self.project, path)
@@ -173,7 +225,10 @@ pub fn read_and_decrypt(path: &Path) -> Result<(Redacted, bool), SetError> {
             }
             plain => Ok((plain, true)),
         },
-        None if is_blank(&stored) => Err(explain_emptied_file(path).into()),
+        // jq and yq print `null` for a missing key.
+        None if is_blank(&stored) || ["null", "---"].contains(&stored.trim()) => {
+            Err(explain_emptied_file(path).into())
+        }
         Some(Err(why)) => {
             let message =
                 format!("{} could not be decrypted: {why}. {}", path.display(), why.hints.join(" "));
@@ -245,14 +300,14 @@ fn parse_text(name: &str, content: &str) -> Result<Vec<Value>, String> {
     read::parse_objects(content).map_err(|why| format!("{name} {why}"))
 }
 
-fn fetch_url(url: &str) -> Result<String, SetError> {
+fn build_download(url: &str, options: &[&str]) -> Command {
     // The URL may have a password, so it is no argument.
     let settings = format!(
         "url = {}\nfail\nsilent\nshow-error\nlocation\nproto = \"=http,https\"\nmax-time = {}\n",
         nix8s_core::tool::curl::quoted(url),
         FETCH.as_secs()
     );
-    run_download(&Command::here(["curl", "--config", "-"], FETCH).reading(settings))
+    Command::here([&["curl", "--config", "-"], options].concat(), FETCH).reading(settings)
 }
 
 /// Runs a program that downloads something, and returns its output.
@@ -271,6 +326,10 @@ pub fn run_for_stdout(command: &Command) -> Result<String, SetError> {
         real_time::block_on(real_time::open_local_exec().run(command)).map_err(|error| error.to_string())?;
     match ran {
         Ok(output) if output.status == 0 => Ok(output.stdout),
+        // `helm repo update` prints the server's answer on stdout.
+        Ok(output) if command.argv[1] == "repo" => {
+            Err(format!("{program}: {}", last_lines(&(output.stdout + &output.stderr))).into())
+        }
         Ok(output) => Err(format!("{program}: {}", last_lines(&output.stderr)).into()),
         Err(ExecError::Missing { .. }) => Err(SetError {
             cause: SetErrorCause::NoProgram,

@@ -1,0 +1,35 @@
+//! Resolves references to the user's secrets when a step needs the values.
+
+use nix8s_core::redacted::Redacted;
+use nix8s_core::redacted::reference::MissingSecret;
+use nix8s_core::redacted::reference::UserSecrets;
+use nix8s_core::redacted::reference::has_reference;
+use nix8s_core::tool::secrets;
+use nix8s_core::tool::secrets::UserValues;
+
+use crate::redaction::register_secrets;
+use crate::world::World;
+
+/// Decrypts the user's secrets. Nothing is cached, so `nix8s run` notices a changed secret.
+pub async fn load_values(world: &World) -> Result<UserValues, String> {
+    let output = world
+        .exec(&secrets::ask_user_values(&world.cluster.name))
+        .await
+        .map_err(|error| error.to_string())?;
+    if output.status != 0 {
+        return Err(format!("the secrets could not be decrypted: {}", output.stderr.trim()));
+    }
+    let values = secrets::parse_user_values(&output.stdout.into()).map_err(|error| error.to_string())?;
+    register_secrets(&[&world.cluster], values.secrets.values());
+    Ok(values)
+}
+
+/// Resolves a text with a function of `reference`. A text without references needs no key.
+pub async fn resolve_with(
+    world: &World,
+    text: &str,
+    resolve: fn(&str, &UserSecrets) -> Result<Redacted, MissingSecret>,
+) -> Result<Redacted, String> {
+    let secrets = if has_reference(text) { load_values(world).await?.secrets } else { UserSecrets::new() };
+    resolve(text, &secrets).map_err(|missing| missing.to_string())
+}

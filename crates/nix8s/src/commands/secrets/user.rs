@@ -1,0 +1,77 @@
+//! `nix8s secrets set`, `remove` and `values`: the user's own secrets.
+
+use clap::Args;
+use nix8s_core::digest;
+use nix8s_core::redacted::reference::USER_PREFIX;
+use nix8s_core::redacted::reference::parse_name;
+use nix8s_core::secret::Secret;
+use nix8s_core::tool::secrets;
+
+use super::Of;
+use crate::context::Cx;
+use crate::context::project;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::operations::secrets::user;
+use crate::output::Detail;
+
+/// The examples of `set` and `remove`.
+pub const EXAMPLES: &str = "\
+Examples:
+  nix8s secrets set db-password           asks for the value
+  nix8s secrets set tls-key < key.pem     reads the value from a file
+  nix8s secrets remove db-password";
+
+#[derive(Debug, Args)]
+pub struct NameArgs {
+    /// The name of the secret, as in `${secret:NAME}`
+    #[arg(value_parser = |name: &str| parse_name(name.strip_prefix(USER_PREFIX).unwrap_or(name)))]
+    name: String,
+    #[command(flatten)]
+    of: Of,
+}
+
+/// Stores a secret.
+pub fn set_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit, CliError> {
+    if let Some(given) = &of.cluster
+        && !project::load_fleet(cx)?.clusters.keys().any(|cluster| cluster.as_str() == given)
+    {
+        let hint = "The value is not an argument: type it at the prompt, or pass it on standard input.";
+        return Err(
+            CliError::new(ErrorKind::Usage, "the second argument is not the name of a cluster").hint(hint)
+        );
+    }
+    let (cluster, mut vault) = of.open(cx)?;
+    user::store_secret(cx, &cluster, &mut vault, name, user::read_value(name)?)?;
+    if cx.out.detail != Detail::Quiet {
+        let next = if cluster.secrets.references.contains(name) {
+            "Run `nix8s apply` to use the value.".to_owned()
+        } else {
+            format!("Refer to it as \"${{secret:{name}}}\".")
+        };
+        cx.out.say(&format!("Stored {name} in {}. {next}", vault.shown));
+    }
+    Ok(Exit::Done)
+}
+
+/// Removes a secret.
+pub fn remove_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit, CliError> {
+    let (cluster, vault) = of.open(cx)?;
+    user::remove_secret(&cluster, &vault, name)?;
+    if cx.out.detail != Detail::Quiet {
+        cx.out.say(&format!("Removed {name} from {}.", vault.shown));
+    }
+    Ok(Exit::Done)
+}
+
+/// Prints the values for the engine.
+pub(super) fn print_values(cx: &Cx<'_>, of: &Of) -> Result<Exit, CliError> {
+    super::for_programs(cx, "values")?;
+    let all = of.open(cx)?.1.read()?.all();
+    let salt =
+        digest::sha256(all.values.get(&Secret::DeployKey).map_or("", |key| key.text.expose()).as_bytes())
+            .into();
+    cx.out.data(secrets::print_user_values(&secrets::UserValues { secrets: all.user, salt }).expose());
+    Ok(Exit::Done)
+}
