@@ -146,6 +146,13 @@ pub enum Effect {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         server: Option<MachineName>,
     },
+    /// Writes the user's secret files, and deletes the files that are no longer configured.
+    WriteSecretFiles {
+        /// The machine that gets the files.
+        machine: MachineName,
+        /// The salted digest of the files; `None` if no file is left.
+        digest: Option<String>,
+    },
     /// Initialises the cluster on its first server.
     Init {
         /// The first server.
@@ -255,6 +262,13 @@ pub enum Effect {
         /// Whether its certificates are renewed as well.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         renew: bool,
+    },
+    /// Restarts the units whose secret files have changed, and waits for the health checks.
+    RestartUnits {
+        /// The machine whose units are restarted.
+        machine: MachineName,
+        /// The systemd units.
+        units: Vec<String>,
     },
     /// Removes a member from etcd.
     LeaveEtcd {

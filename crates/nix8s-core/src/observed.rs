@@ -85,6 +85,8 @@ pub struct Observed {
     pub build_platforms: Known<BuildPlatforms>,
     /// Secrets that exist.
     pub secrets: Known<BTreeSet<Secret>>,
+    /// The digests of the user's secret files.
+    pub secret_files: crate::secret::user_files::FileDigests,
     /// Whether the stored kubeconfig works for this cluster.
     pub kubeconfig: Known<KubeconfigSeen>,
     /// Machines that Terraform or Lima created.
@@ -194,6 +196,12 @@ pub struct Probe {
     pub shared_record: Option<String>,
     /// The digest of the membership data in /var/lib/nix8s.
     pub membership: Option<String>,
+    /// The digest of the user's secret files; empty if a file was changed or a delivery is unfinished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_files: Option<String>,
+    /// The systemd units that still run with the previous content of a secret file.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_units: Vec<String>,
     /// k3s: its role file, which says whether it initialises a cluster or which server it joins, if it has no data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
@@ -274,6 +282,8 @@ impl Probe {
             procedure: None,
             shared_record: None,
             membership: None,
+            secret_files: None,
+            stale_units: Vec::new(),
             role: None,
             components: None,
             certificates_end: None,

@@ -4,6 +4,7 @@ use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::reference::MissingSecret;
 use nix8s_core::redacted::reference::UserSecrets;
 use nix8s_core::redacted::reference::has_reference;
+use nix8s_core::secret::user_files;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::secrets::UserValues;
 
@@ -24,7 +25,18 @@ pub async fn load_values(world: &World) -> Result<UserValues, String> {
     Ok(values)
 }
 
-/// Resolves a text with a function of `reference`. A text without references needs no key.
+/// The digests of the secret files that can be rendered. `secrets check` reports why the secrets cannot be decrypted.
+pub async fn digest_files(world: &World) -> user_files::FileDigests {
+    if world.cluster.secrets.files.is_empty() {
+        return user_files::FileDigests::new();
+    }
+    load_values(world)
+        .await
+        .map(|values| user_files::digest_files(&world.cluster, &values.secrets, &values.salt))
+        .unwrap_or_default()
+}
+
+/// Resolves a string with a function of `reference`. A string without references needs no key.
 pub async fn resolve_with(
     world: &World,
     text: &str,

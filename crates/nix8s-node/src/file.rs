@@ -20,9 +20,18 @@ pub fn make_directory(path: &Path) -> io::Result<()> {
 
 /// Replaces a file atomically. The file has this mode as soon as it appears, and is durable when the call returns.
 pub fn replace(path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+    replace_with_owner(path, mode, None, bytes)
+}
+
+/// Like [`replace`], with a user id and a group id.
+pub fn replace_with_owner(path: &Path, mode: u32, owner: Option<(u32, u32)>, bytes: &[u8]) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
     make_directory(directory)?;
-    write_temporary(directory, mode, bytes)?.persist(path)?;
+    let temporary = write_temporary(directory, mode, bytes)?;
+    if let Some((user, group)) = owner {
+        std::os::unix::fs::fchown(temporary.as_file(), Some(user), Some(group))?;
+    }
+    temporary.persist(path)?;
     File::open(directory)?.sync_all()
 }
 

@@ -21,6 +21,7 @@ mod record;
 mod report;
 mod restore;
 mod rollback;
+mod secret_files;
 mod switch;
 pub mod tls;
 
@@ -81,6 +82,16 @@ enum Verb {
     /// Writes the files that hold this machine's secrets, from stdin
     #[command(after_help = EXAMPLES)]
     Deliver,
+    /// Replaces the user's secret files, from stdin
+    #[command(after_help = EXAMPLES)]
+    SecretFiles,
+    /// Restarts the units whose secret files have changed
+    #[command(after_help = EXAMPLES)]
+    StaleUnits {
+        /// Only delete the list of these units
+        #[arg(long)]
+        forget: bool,
+    },
     /// Whether this is the machine on stdin
     #[command(after_help = EXAMPLES)]
     Confirm,
@@ -260,6 +271,8 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::Read { path } => files::read(&machine, path),
         Verb::Adopt => files::adopt(&machine, &from_stdin::<Mark>("an identity mark")?),
         Verb::Deliver => files::deliver(&machine, &stdin()?.into()),
+        Verb::SecretFiles => secret_files::write_parcel(&machine, &from_stdin("a list of files")?),
+        Verb::StaleUnits { forget } => secret_files::settle_units(&machine, *forget),
         Verb::Confirm => confirm(&machine),
         Verb::Switch(args) => switch::switch(&machine, args),
         Verb::ConfirmSwitch { nonce } => switch::confirm(&machine, nonce),

@@ -14,6 +14,7 @@ use crate::world::host::Content;
 use crate::world::host::Installed;
 use crate::world::host::KubeState;
 use crate::world::host::Running;
+use crate::world::host::SecretFiles;
 use crate::world::node::Node;
 
 /// Cuts a machine's power.
@@ -103,6 +104,7 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
     }
     host.store.insert(path.clone(), now);
     host.installed = Some(Installed {
+        secret_files: SecretFiles::default(),
         running: path.clone(),
         default: path,
         once: None,

@@ -11,7 +11,8 @@ let
   path = "clusters.${cluster.name}.etcd.snapshot";
   every = import ../interval.nix { inherit lib; };
   s3 = if snapshot.s3 == null then { } else snapshot.s3;
-  keys = builtins.filter (key: (s3.${key} or null) != null) [
+  isDelivered = lib.hasInfix "\${secret:" (toString (s3.secretKey or null));
+  keys = builtins.filter (key: !isDelivered && (s3.${key} or null) != null) [
     "accessKey"
     "secretKey"
   ];
@@ -57,5 +58,5 @@ lib.mkIf isServer {
   ];
   warnings =
     lib.optional (keys != [ ])
-      "${path}.s3: ${lib.concatStringsSep " and " keys} would be in the Nix store, which every user on the machine can read, so they are ignored. Put them on the control planes in /var/lib/nix8s/secrets/etcd-s3.env, as AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=….";
+      "${path}.s3: ${lib.concatStringsSep " and " keys} would be in the Nix store, which every user on the machine can read, so they are ignored. Store the secret key with `nix8s secrets set NAME` and refer to it as \${secret:NAME}: nix8s then delivers /var/lib/nix8s/secrets/etcd-s3.env.";
 }

@@ -53,7 +53,9 @@ impl Effect {
             Self::CheckGates { .. } => EffectKind::CheckGates,
             Self::Rollback { .. } => EffectKind::Rollback,
             Self::Uncordon { .. } => EffectKind::Uncordon,
-            Self::Restart { .. } => EffectKind::Restart,
+            // A unit may be k3s itself, so every rule that protects etcd from restarts applies.
+            Self::RestartUnits { .. } | Self::Restart { .. } => EffectKind::Restart,
+            Self::WriteSecretFiles { .. } => EffectKind::WriteSecretFiles,
             Self::LeaveEtcd { .. } => EffectKind::LeaveEtcd,
             Self::Clean { .. } => EffectKind::Clean,
             Self::DeleteNode { .. } => EffectKind::DeleteNode,
@@ -89,6 +91,7 @@ impl Effect {
             | Self::Install { machine, .. }
             | Self::Adopt { machine, .. }
             | Self::WriteMembership { machine, .. }
+            | Self::WriteSecretFiles { machine, .. }
             | Self::Init { machine }
             | Self::Join { machine, .. }
             | Self::Build { machine, .. }
@@ -102,6 +105,7 @@ impl Effect {
             | Self::Rollback { machine, .. }
             | Self::Uncordon { machine }
             | Self::Restart { machine, .. }
+            | Self::RestartUnits { machine, .. }
             | Self::LeaveEtcd { machine, .. }
             | Self::Clean { machine, .. }
             | Self::DeleteNode { machine, .. }
@@ -127,6 +131,7 @@ impl Effect {
             | EffectKind::ElectFirstServer
             | EffectKind::Adopt
             | EffectKind::WriteMembership
+            | EffectKind::WriteSecretFiles
             | EffectKind::Cordon
             | EffectKind::Drain
             | EffectKind::UpgradeComponents
@@ -178,6 +183,7 @@ impl Effect {
             | EffectKind::Install
             | EffectKind::Adopt
             | EffectKind::WriteMembership
+            | EffectKind::WriteSecretFiles
             | EffectKind::Init
             | EffectKind::Join
             | EffectKind::Build

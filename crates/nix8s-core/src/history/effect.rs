@@ -109,6 +109,7 @@ impl History {
             | Effect::ElectFirstServer { .. }
             | Effect::Adopt { .. }
             | Effect::WriteMembership { .. }
+            | Effect::WriteSecretFiles { .. }
             | Effect::Build { .. }
             | Effect::Copy { .. }
             | Effect::Cordon { .. }
@@ -118,6 +119,7 @@ impl History {
             | Effect::Rollback { .. }
             | Effect::Uncordon { .. }
             | Effect::Restart { .. }
+            | Effect::RestartUnits { .. }
             | Effect::LeaveEtcd { .. }
             | Effect::Clean { .. }
             | Effect::DeleteNode { .. }
@@ -198,6 +200,10 @@ impl History {
                 self.last_roll_step = Some(at);
                 self.machine(machine).drains += 1;
             }
+            // A corrected secret deserves new attempts.
+            Effect::WriteSecretFiles { machine, .. } => {
+                drop(self.machine(machine).failures.remove(&EffectKind::Restart));
+            }
             Effect::Restart { machine, renew, .. } => {
                 self.restarted(machine, at);
                 if *renew {
@@ -257,6 +263,7 @@ impl History {
             | Effect::StartMachine { .. }
             | Effect::DeleteMachine { .. }
             | Effect::WriteMembership { .. }
+            | Effect::RestartUnits { .. }
             | Effect::Build { .. }
             | Effect::Copy { .. }
             | Effect::Cordon { .. }

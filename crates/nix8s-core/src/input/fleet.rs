@@ -17,5 +17,6 @@ pub mod parts;
 pub mod pxe;
 mod requirements;
 pub mod script;
+pub mod secret_files;
 pub mod settings;
 pub mod terraform;

@@ -4,6 +4,7 @@ use serde_json::Map;
 use serde_json::Value as Json;
 
 use super::schema::DOCUMENT;
+use crate::redacted::reference::has_reference;
 use crate::setting::Kind;
 use crate::setting::Note;
 use crate::syntax::report::Path;
@@ -45,7 +46,10 @@ fn plain(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &mut Vec<St
             let mut map = Map::new();
             for entry in entries {
                 let path = path.key(&entry.key);
-                if kind.is_some_and(|kind| is_secret(kind, &entry.key)) && entry.tree.value != Value::Null {
+                if kind.is_some_and(|kind| is_secret(kind, &entry.key))
+                    && entry.tree.value != Value::Null
+                    && !refers_to_secret(tree)
+                {
                     secrets.push(path.to_string());
                     continue;
                 }
@@ -55,6 +59,11 @@ fn plain(tree: &Tree, kind: Option<&Kind>, path: &Path<'_>, secrets: &mut Vec<St
             Json::Object(map)
         }
     }
+}
+
+/// An access key stays next to a secret key that is only a reference.
+fn refers_to_secret(table: &Tree) -> bool {
+    table.get("secretKey").and_then(Tree::text).is_some_and(|text| has_reference(&text))
 }
 
 fn is_secret(kind: &Kind, key: &str) -> bool {

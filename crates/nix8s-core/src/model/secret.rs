@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::ClusterName;
+use super::MachineName;
 use crate::redacted::Redacted;
 
 /// Where a cluster's secrets are stored: `secrets`.
@@ -27,6 +28,30 @@ pub struct SecretSettings {
     /// The names of the user's secrets that the configuration refers to.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub references: BTreeSet<String>,
+    /// The files with the user's secrets on machines.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<SecretFile>,
+}
+
+/// An entry of `secrets.files`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, serde::Deserialize)]
+pub struct SecretFile {
+    /// The absolute path on the machines.
+    pub path: String,
+    /// The content, with unresolved references.
+    #[serde(skip)]
+    pub content: String,
+    /// The user who owns the file.
+    pub owner: String,
+    /// The group of the file.
+    pub group: String,
+    /// The permissions of the file.
+    pub mode: u32,
+    /// The systemd units that read the file only when they start.
+    pub units: Vec<String>,
+    /// The machines that get the file.
+    #[serde(skip)]
+    pub machines: BTreeSet<MachineName>,
 }
 
 impl SecretSettings {
@@ -41,6 +66,7 @@ impl SecretSettings {
             ssh_pub_key: None,
             encryption_at_rest: false,
             references: BTreeSet::new(),
+            files: Vec::new(),
         }
     }
 }

@@ -148,6 +148,7 @@ impl<'a> Check<'a> {
             | EffectKind::ElectFirstServer
             | EffectKind::Adopt
             | EffectKind::WriteMembership
+            | EffectKind::WriteSecretFiles
             | EffectKind::Join
             | EffectKind::Build
             | EffectKind::Copy

@@ -42,6 +42,8 @@ sentences! {
     KubernetesIsGone "it has lost its Kubernetes data and joins again";
     LeftoversOfMembership "it is not a member, and has files of an earlier membership";
     NoMembershipData "it has none yet";
+    SecretFilesDiffer "the files differ from `secrets.files`";
+    SecretFileChanged "a secret file has changed";
     MembersChanged "the cluster's members changed";
     JoinsWithoutData { server: MachineName } "if it loses its data, it joins via {server}";
 

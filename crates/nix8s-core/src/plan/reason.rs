@@ -212,6 +212,7 @@ sentences! {
     // What is not known.
     [Unknown] SecretsAreLost { file: String }
         "there are no secrets in {file}, and machines of the cluster use them: restore the file from Git or from a copy";
+    [GivenUp] SecretOfFileIsMissing { path: String } "the secret file {path} needs a secret that is not available: run `nix8s secrets check`";
     [Unknown] SecretsAreUnknown "the list of existing secrets could not be read";
     [Unknown] KubeconfigIsUnchecked "the kubeconfig on this computer could not be checked";
     [Unknown] IsNotEvaluated { name: MachineName } "{name} waits until its system is evaluated";
@@ -301,6 +302,7 @@ sentences! {
         "{name} runs {runs}: its other changes follow once every machine has reached {step}";
     [Earlier] ComesAfterRenewal { name: MachineName, other: MachineName }
         "{name} waits until {other} has passed its health checks with renewed certificates";
+    [Halted] SecretFailsElsewhere { name: MachineName, other: MachineName } "{name} is not restarted, because the changed secret file fails on {other}";
     [Earlier] ComesAfterChecks { name: MachineName, other: MachineName } "{name} waits until {other} has passed its health checks";
     [Earlier] OtherComesBack { name: MachineName, other: MachineName } "{name} waits until {other} is back in the cluster";
     [Earlier] OneControlPlane { name: MachineName, other: MachineName }

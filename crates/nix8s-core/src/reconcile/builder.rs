@@ -153,6 +153,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
             }
             let mut after = std::mem::take(&mut before);
             after.extend(self.must_follow(&effect));
+            after.extend(self.find_secret_files(&effect));
             before.extend(links.peek().map(|_| id.clone()));
             let is_script = effect.kind() == EffectKind::RunScript;
             let by = if is_script { "script" } else { self.by };
@@ -230,6 +231,18 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
             _ => return None,
         };
         self.keys.get(&StepKey { kind, machine, of: None }).map(StepKey::id)
+    }
+
+    /// The step that writes a machine's secret files, if this effect starts services there.
+    fn find_secret_files(&self, effect: &Effect) -> Option<StepId> {
+        let (Effect::Join { machine, .. } | Effect::Init { machine } | Effect::Switch { machine, .. }) =
+            effect
+        else {
+            return None;
+        };
+        self.keys
+            .get(&StepKey { kind: EffectKind::WriteSecretFiles, machine: Some(machine.clone()), of: None })
+            .map(StepKey::id)
     }
 
     /// Reports why something is not done, if time alone does not resolve it.

@@ -189,6 +189,12 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
             probe.boots = Some(system.clone());
         }),
         Effect::Rollback { machine, to: _ } => change_probe(seen, machine, |probe| probe.running = None),
+        Effect::WriteSecretFiles { machine, digest } => {
+            change_probe(seen, machine, |probe| expect_secret_files(cluster, machine, digest.clone(), probe));
+        }
+        Effect::RestartUnits { machine, .. } => {
+            change_probe(seen, machine, |probe| probe.stale_units.clear());
+        }
         Effect::Restart { machine, renew, .. } => {
             change_node(seen, machine, |node| node.ready = true);
             if *renew {
@@ -268,6 +274,14 @@ fn mark(cluster: &Cluster, machine: &MachineName, installation: &str) -> Mark {
         installation: installation.to_owned(),
         booted: true,
     }
+}
+
+/// Only the machine knows which of its files differ, so the forecast lists every restart that may follow.
+fn expect_secret_files(cluster: &Cluster, machine: &MachineName, digest: Option<String>, probe: &mut Probe) {
+    let files = cluster.secrets.files.iter().filter(|file| probe.kubelet && file.machines.contains(machine));
+    let units: BTreeSet<String> =
+        files.flat_map(|file| &file.units).chain(&probe.stale_units).cloned().collect();
+    (probe.secret_files, probe.stale_units) = (digest, units.into_iter().collect());
 }
 
 fn change_probe(seen: &mut Observed, machine: &MachineName, change: impl FnOnce(&mut Probe)) {

@@ -123,9 +123,9 @@ fn heal(view: &MachineView<'_>, since: Timestamp, now: Timestamp) -> Heal {
     }
 }
 
-/// Reports that certificates will expire if renewing them was given up.
+/// Reports that renewing certificates or restarting units was given up.
 pub fn renewal_given_up(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    if upkeep::certificates_are_due(cx, view)
+    if (upkeep::certificates_are_due(cx, view) || upkeep::has_failed_units(view))
         && let Some(reason) = upkeep::why_not(cx, view)
     {
         out.wait(Some(view.name), reason);

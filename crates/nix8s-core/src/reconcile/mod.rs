@@ -22,6 +22,7 @@ mod objects;
 mod platform;
 mod removal;
 mod script;
+mod secret_files;
 mod secrets;
 mod system;
 mod version;
@@ -53,6 +54,7 @@ pub enum Kind {
     VirtualMachines,
     Machines,
     MembershipData,
+    SecretFiles,
     ControlPlane,
     Workers,
     Members,
@@ -117,6 +119,14 @@ pub const RECONCILERS: &[Reconciler] = &[
         plan: membership_data::plan,
     },
     Reconciler {
+        name: "secret-files",
+        does: "your own secrets as files on the machines",
+        reads: &[Kind::Machines],
+        writes: Kind::SecretFiles,
+        phase: Some(phase_name::KUBERNETES),
+        plan: secret_files::plan,
+    },
+    Reconciler {
         name: "removal",
         does: "cordon, drain, leave etcd, clean, delete the node",
         reads: &[Kind::Machines],
@@ -127,7 +137,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     Reconciler {
         name: "control-plane",
         does: "initialises once, joins further control planes one at a time",
-        reads: &[Kind::Machines, Kind::MembershipData, Kind::Secrets, Kind::Members],
+        reads: &[Kind::Machines, Kind::MembershipData, Kind::SecretFiles, Kind::Secrets, Kind::Members],
         writes: Kind::ControlPlane,
         phase: Some(phase_name::KUBERNETES),
         plan: control_plane::plan,
@@ -135,7 +145,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     Reconciler {
         name: "worker",
         does: "joins workers in parallel",
-        reads: &[Kind::Machines, Kind::MembershipData, Kind::ControlPlane],
+        reads: &[Kind::Machines, Kind::MembershipData, Kind::SecretFiles, Kind::ControlPlane],
         writes: Kind::Workers,
         phase: Some(phase_name::KUBERNETES),
         plan: worker::plan,

@@ -237,6 +237,11 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
             }
         }
         (Some(Disruption::Renew | Disruption::Components), _) => super::heal::upkeep(cx, view, out),
+        (Some(Disruption::Units), _) => {
+            if let Some((effect, purpose)) = super::assessment::upkeep::restart_stale_units(cx, view) {
+                out.step(Risk::Interrupts, effect, purpose);
+            }
+        }
         (Some(Disruption::Version | Disruption::Leave), _) => {}
         (Some(Disruption::System(_)), None) | (None, _) => {
             let pointless = cx.disruptions.refused.get(view.name).is_some_and(|refusal| {

@@ -9,6 +9,7 @@ mod name;
 pub mod rotation_plan;
 pub mod scrub;
 pub mod store;
+pub mod user_files;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -37,6 +37,10 @@ forms! {
     PROSE = "a string", |t| only(!t.contains('\0'));
     /// A string that is no secret itself.
     WITH_SECRET = "a string that refers to a secret, such as ${secret:db-password}", |t| only(crate::redacted::reference::has_reference(t));
+    /// Permissions in octal digits.
+    MODE = "a file mode such as \"0440\"", |t| only(matches!(t.as_bytes(), [b'0', digits @ ..] | digits if digits.len() == 3 && digits.iter().all(|digit| (b'0'..=b'7').contains(digit))));
+    /// A path that survives a reboot, and that neither Nix nor nix8s manages.
+    SECRET_PATH = "the path of a file below /etc, /var/lib, /srv, /opt or /root, outside of /var/lib/nix8s and /etc/ssh", secret_path;
     /// RFC 1123.
     LABEL = "a DNS label: 1 to 63 of a-z, 0-9 and -, beginning and ending with a letter or digit", label;
     /// RFC 1123, several labels.
@@ -285,6 +289,19 @@ fn url(text: &str) -> Result<(), Option<String>> {
     let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
     let good = rest.is_some_and(|rest| !rest.is_empty() && !rest.starts_with('/'));
     only(good && text.bytes().all(|b| b.is_ascii_graphic() && !b"\"'`\\<>".contains(&b)))
+}
+
+fn secret_path(text: &str) -> Result<(), Option<String>> {
+    let is_below = |directories: &[&str]| directories.iter().any(|directory| text.starts_with(directory));
+    let is_plain = |name: &str| {
+        !["", ".", ".."].contains(&name)
+            && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.@:+".contains(&b))
+    };
+    only(
+        is_below(&["/etc/", "/var/lib/", "/srv/", "/opt/", "/root/"])
+            && !is_below(&["/var/lib/nix8s/", "/etc/ssh/"])
+            && text.split('/').skip(1).all(is_plain),
+    )
 }
 
 fn interface(text: &str) -> Result<(), Option<String>> {

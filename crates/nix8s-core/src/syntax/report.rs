@@ -21,8 +21,8 @@ pub struct Report {
     kept: Vec<(Span, Diagnostic)>,
     errors: usize,
     dropped: usize,
-    /// Whether a value has been refused, and is missing from the resolved settings.
-    has_invalid_values: bool,
+    /// The paths of the refused values, which are missing from the resolved settings.
+    invalid_values: Vec<String>,
     /// Tables with an unknown key. If such a table also lacks a key, the unknown one may be a misspelling of it.
     misspelt: BTreeSet<String>,
     /// Characters that look like others, by place, with the correction: the likely cause of a problem reported earlier
@@ -75,8 +75,10 @@ impl<'a> Path<'a> {
 /// Whether the value of this key is a secret, so that neither it nor its line may be shown.
 pub fn is_secret_path(path: &str) -> bool {
     let mut keys = path.split('.').peekable();
-    let below_secrets =
-        |key: &str| !matches!(key, "provider" | "file" | "recipients" | "sshPubKey" | "encryptionAtRest");
+    let below_secrets = |key: &str| {
+        !matches!(key, "provider" | "file" | "recipients" | "sshPubKey" | "encryptionAtRest")
+            && (key != "files" || path.ends_with(".content"))
+    };
     while let Some(key) = keys.next() {
         let names_file = key.to_lowercase().ends_with("file");
         if is_secret(key) && !names_file || key == "secrets" && keys.peek().copied().is_none_or(below_secrets)
@@ -171,17 +173,26 @@ impl Report {
         }
     }
 
-    /// Ends the check of single values. If that check has failed, later warnings would be about the defaults that stand in for the invalid
+    /// Ends the check of single values. If that check has failed, later warnings would be about the defaults that replace the invalid
     /// values, so they are left out.
     pub fn finish_value_checks(&mut self) {
-        self.has_invalid_values = self.kept.iter().any(|(_, problem)| {
+        let problems = self.kept.iter().map(|(_, problem)| problem);
+        let invalid = problems.filter(|problem| {
             problem.severity == Severity::Error && problem.code != super::code::UNKNOWN_KEY
         });
+        self.invalid_values = invalid.map(|problem| problem.path.clone()).collect();
     }
 
     /// Reports a warning.
     pub fn warning(&mut self, problem: Problem<'_>) {
-        if !self.has_invalid_values {
+        let may_cause = |invalid: &String| {
+            let path = problem.path.to_string();
+            match [invalid, &path].map(|path| path.strip_prefix("clusters.")?.split('.').next()) {
+                [Some(cluster), Some(other)] => cluster == other,
+                _ => !(invalid.starts_with("nodes.") && path.ends_with(".version")),
+            }
+        };
+        if !self.invalid_values.iter().any(may_cause) {
             self.keep(Severity::Warning, problem);
         }
     }

@@ -9,6 +9,7 @@ use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K0s;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::Distribution::Kubeadm;
+use nix8s_core::model::SecretFile;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::Space;
 use nix8s_core::plan::Reason;
@@ -162,4 +163,43 @@ fn a_full_disk_is_named_and_nothing_is_restarted() {
     world.history("w1").not_ready_since = Some(now() - SignedDuration::from_hours(1));
     assert_eq!(reasons(&world), [reason("cp2", "/var/lib/etcd"), reason("w1", "/var/lib")]);
     assert!(world.plan().steps.is_empty(), "{}", world.planned());
+}
+
+#[test]
+fn a_machine_does_not_join_without_its_secret_files() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    world.not_joined("w1");
+    let file =
+        serde_json::json!({ "path": "/etc/a", "owner": "root", "group": "root", "mode": 0o400, "units": [] });
+    world
+        .cluster
+        .secrets
+        .files
+        .push(SecretFile { machines: [name("w1")].into(), ..serde_json::from_value(file).unwrap() });
+    let find_join = |world: &World| world.plan().steps.into_iter().find(|step| step.id == "join:w1");
+    assert!(
+        find_join(&world).is_none() && world.planned().contains("/etc/a needs a secret"),
+        "{}",
+        world.planned()
+    );
+    world.seen.secret_files.insert(0, "digest".to_owned());
+    assert!(find_join(&world).unwrap().after.contains(&"write-secret-files:w1".to_owned()));
+}
+
+#[test]
+fn stale_units_do_not_cost_etcd_its_quorum() {
+    let mut world = ready(K3s, &["cp1", "cp2", "cp3"]);
+    world.probe("cp1").stale_units = vec!["k3s.service".to_owned()];
+    assert!(world.planned().contains("restart:cp1"), "{}", world.planned());
+    world.unhealthy("cp3");
+    assert!(!world.planned().contains("restart:cp1"), "{}", world.planned());
+}
+
+#[test]
+fn a_changed_secret_is_tried_on_a_worker_first() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    for name in ["cp1", "w1"] {
+        world.probe(name).stale_units = vec!["app.service".to_owned()];
+    }
+    assert_eq!(world.plan().steps.iter().map(|step| &step.id).collect::<Vec<_>>(), ["restart:w1"]);
 }

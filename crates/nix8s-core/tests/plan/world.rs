@@ -50,6 +50,7 @@ pub fn blank(distribution: Distribution, names: &[&str]) -> World {
             wanted: Known::Unknown,
             wanted_version: version,
             no_systems: None,
+            secret_files: BTreeMap::new(),
             build_platforms: Known::Unknown,
             secrets: Known::Known(BTreeSet::new()),
             kubeconfig: Known::Known(KubeconfigSeen::Missing),

@@ -123,7 +123,7 @@ pub async fn check(
 }
 
 /// One try: repeats the checks until all pass or the time for one try is over.
-async fn one_try(world: &World, machine: &Machine, hold: &mut ObstacleReporter) -> Answer {
+pub(super) async fn one_try(world: &World, machine: &Machine, hold: &mut ObstacleReporter) -> Answer {
     let gates = &world.cluster.gates;
     let deadline = world.ports.clock.now() + gates.timeout;
     loop {

@@ -19,6 +19,7 @@ mod procedure;
 mod running;
 mod schedule;
 mod script;
+mod secret_files;
 mod system;
 #[cfg(test)]
 mod tests;
@@ -328,6 +329,10 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::Rollback { machine, to } => system::rollback(world, machine, to).await,
         Effect::Uncordon { machine } => pods::uncordon(world, machine).await,
         Effect::Restart { machine, voted, renew } => system::restart(world, machine, *voted, *renew).await,
+        Effect::WriteSecretFiles { machine, digest } => {
+            secret_files::write_files(world, machine, digest.as_ref()).await
+        }
+        Effect::RestartUnits { machine, .. } => secret_files::restart_units(world, machine, hold).await,
         Effect::LeaveEtcd { machine, via, there } => leave::leave_etcd(world, machine, via, *there).await,
         Effect::Clean { machine, orphan: _ } => leave::clean(world, machine).await,
         Effect::DeleteNode { machine, uid } => leave::delete_node(world, machine, uid).await,

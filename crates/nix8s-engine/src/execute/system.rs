@@ -187,17 +187,28 @@ pub async fn upgrade_components(
 /// restarted, nor is one whose vote is, or may be, needed now.
 pub async fn restart(world: &World, name: &MachineName, voted: bool, renew: bool) -> StepResult {
     let machine = machine(world, name)?;
+    match check_restart(world, machine, voted).await? {
+        // A node that was not Ready may have recovered; expired certificates have not.
+        (_, Some(why)) if renew => Err(transient(why)),
+        (_, Some(why)) => Ok(Some(why)),
+        (probe, None) => restart_kubernetes(world, machine, &probe, renew).await,
+    }
+}
+
+/// Probes a machine, and says why etcd cannot do without the machine now, if that is so.
+pub(super) async fn check_restart(
+    world: &World,
+    machine: &Machine,
+    voted: bool,
+) -> Result<(Probe, Option<String>), Failure> {
     let asked = run(world, "checking its etcd", &on_node::probe(machine)).await?;
     let probe = on_node::probed(&asked.stdout).map_err(|e| transient(e.to_string()))?;
-    if probe.datastore
-        && !probe.sqlite
-        && let Some(why) = why_not(world, name, voted, probe.etcd.clone()).await
-    {
-        // A node that was not Ready may have recovered; expired certificates have not.
-        let why = format!("not restarted: {why}");
-        return if renew { Err(transient(why)) } else { Ok(Some(why)) };
-    }
-    restart_kubernetes(world, machine, &probe, renew).await
+    let why = if probe.datastore && !probe.sqlite {
+        why_not(world, &machine.name, voted, probe.etcd.clone()).await
+    } else {
+        None
+    };
+    Ok((probe, why.map(|why| format!("not restarted: {why}"))))
 }
 
 /// Restarts Kubernetes on a machine whose vote in etcd is not needed.

@@ -49,6 +49,7 @@ use crate::state::created;
 use crate::state::journal::Journal;
 use crate::state::last_observation::LastObservation;
 use crate::state::layout;
+use crate::user_secrets;
 use crate::world::REQUEST;
 use crate::world::World;
 
@@ -117,8 +118,15 @@ pub async fn inspect(world: &World, history: &History) -> (Observed, Vec<String>
     }
     let outside = Outside { at, machines, api, kubeconfig };
     let seen = together(outside, systems, secrets, history, &mut warnings);
+    let secret_files = user_secrets::digest_files(world).await;
     (
-        Observed { backup: Times::of(last_backup(world).as_ref(), at), created, build_platforms, ..seen },
+        Observed {
+            backup: Times::of(last_backup(world).as_ref(), at),
+            created,
+            secret_files,
+            build_platforms,
+            ..seen
+        },
         warnings,
     )
 }
@@ -156,8 +164,9 @@ pub async fn recall(
     let mut warnings = Vec::new();
     let outside = Outside { at, machines, api, kubeconfig };
     let seen = together(outside, systems, secrets, history, &mut warnings);
+    let secret_files = user_secrets::digest_files(world).await;
     let backup = Times::of(last_backup(world).as_ref(), world.ports.clock.now());
-    (Observed { backup, created: created(world), build_platforms, ..seen }, warnings)
+    (Observed { backup, created: created(world), secret_files, build_platforms, ..seen }, warnings)
 }
 
 /// The record of the newest backup. An unreadable record counts as no backup: making another one does no harm.
@@ -199,6 +208,7 @@ fn together(
         wanted,
         wanted_version,
         no_systems,
+        secret_files: BTreeMap::new(),
         build_platforms: Known::Unknown,
         secrets,
         kubeconfig,
@@ -230,6 +240,7 @@ fn unasked(world: &World, history: &History, at: Timestamp) -> Observed {
         wanted: Known::Unknown,
         wanted_version: world.cluster.version.clone(),
         no_systems: None,
+        secret_files: BTreeMap::new(),
         build_platforms: Known::Unknown,
         secrets: Known::Unknown,
         kubeconfig: Known::Unknown,

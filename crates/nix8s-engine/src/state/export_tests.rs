@@ -66,6 +66,7 @@ fn seen(cluster: &Cluster) -> Observed {
         wanted: Known::Known(cluster.machines.keys().map(|n| (n.clone(), wanted(n))).collect()),
         wanted_version: cluster.version.clone(),
         no_systems: None,
+        secret_files: BTreeMap::new(),
         build_platforms: Known::Unknown,
         secrets: Known::Known(BTreeSet::new()),
         created: Default::default(),

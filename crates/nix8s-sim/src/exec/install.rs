@@ -26,6 +26,7 @@ use crate::world::host::Content;
 use crate::world::host::Installed;
 use crate::world::host::KubeState;
 use crate::world::host::Running;
+use crate::world::host::SecretFiles;
 use crate::world::host::SimDisk;
 use crate::world::system::BuiltSystem;
 
@@ -224,6 +225,7 @@ fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
     let Some(host) = world.host_mut(name) else { return };
     host.store.insert(path.clone(), now);
     host.installed = Some(Installed {
+        secret_files: SecretFiles::default(),
         running: path.clone(),
         default: path,
         once: None,

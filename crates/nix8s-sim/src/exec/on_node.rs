@@ -192,6 +192,8 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         shared_record: (host.installed.as_ref().filter(|_| nixos))
             .and_then(|installed| Some(nix8s_core::digest::of(installed.shared_record.as_ref()?.as_bytes()))),
         membership: if nixos { host.membership.clone() } else { None },
+        secret_files: host.installed.as_ref().and_then(|installed| installed.secret_files.digest.clone()),
+        stale_units: host.installed.iter().flat_map(|it| it.secret_files.stale_units.clone()).collect(),
         role: kube
             .role_file
             .filter(|_| runs == Some(Distribution::K3s))

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use nix8s_core::model::MachineName;
 use nix8s_core::secret::is_key;
+use nix8s_core::secret::user_files::Parcel;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::secrets;
@@ -29,6 +30,12 @@ impl SimExec {
         let input = stdin(command);
         Some(match words(command).as_slice() {
             ["nix8s", "on-node", "deliver"] => self.effect(to, (0, 1), |w, m| write_files(w, m, input)).await,
+            ["nix8s", "on-node", "secret-files"] => {
+                self.effect(to, (0, 1), |w, m| write_parcel(w, m, input)).await
+            }
+            ["nix8s", "on-node", "stale-units", forget @ ..] => {
+                self.effect(to, (1, 3), |w, m| settle_units(w, m, !forget.is_empty())).await
+            }
             ["curl", "--config", "-"] => {
                 self.effect(to, (0, 2), |w, m| answer_token_request(w, m, input)).await
             }
@@ -44,6 +51,36 @@ impl SimExec {
             _ => return None,
         })
     }
+}
+
+fn write_parcel(world: &mut World, name: &MachineName, input: &str) -> Output {
+    let (Ok(parcel), Some(host)) = (serde_json::from_str::<Parcel>(input), world.host_mut(name)) else {
+        return complained(64, "error: stdin is not a list of files");
+    };
+    if let Some(installed) = &mut host.installed {
+        installed.secret_files.digest = parcel.digest;
+        installed.secret_files.stale_units =
+            parcel.files.into_iter().filter(|_| host.kube.active).flat_map(|(file, _)| file.units).collect();
+    }
+    prints("")
+}
+
+fn settle_units(world: &mut World, name: &MachineName, forget: bool) -> Output {
+    let Some(installed) = world.host_mut(name).and_then(|host| host.installed.as_mut()) else {
+        return prints("");
+    };
+    if forget {
+        installed.secret_files.stale_units.clear();
+    } else if installed
+        .secret_files
+        .stale_units
+        .iter()
+        .any(|unit| unit.starts_with("k3s") || unit.starts_with("k0s"))
+    {
+        world.check_control_plane_down(name, "a restart");
+        world.start_kubernetes(name);
+    }
+    prints("")
 }
 
 fn write_files(world: &mut World, name: &MachineName, input: &str) -> Output {

@@ -40,6 +40,7 @@ use crate::world::host::Health;
 use crate::world::host::Host;
 use crate::world::host::Installed;
 use crate::world::host::Running;
+use crate::world::host::SecretFiles;
 use crate::world::node::Node;
 use crate::world::system::BuiltSystem;
 use crate::world::system::evaluate;
@@ -241,6 +242,7 @@ impl Maker<'_> {
             disk.content = Content::Managed(installation.to_owned());
         }
         host.installed = Some(Installed {
+            secret_files: SecretFiles::default(),
             running: path.clone(),
             default: path.clone(),
             once: None,

@@ -138,6 +138,9 @@ pub struct Installed {
     /// The versions of the rotated secrets in its files, by name. A secret without an entry has its current version.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, BTreeSet<u32>>,
+    /// The user's secret files.
+    #[serde(default, skip_serializing_if = "SecretFiles::is_empty")]
+    pub secret_files: SecretFiles,
     /// The name of the backup that was copied to the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
@@ -275,5 +278,20 @@ impl Host {
             (None, true) => Running::Installer,
             (None, false) => Running::Nothing,
         }
+    }
+}
+
+/// The user's secret files on a machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SecretFiles {
+    /// The digest of all files.
+    pub digest: Option<String>,
+    /// The units that have not been restarted since the files changed.
+    pub stale_units: BTreeSet<String>,
+}
+
+impl SecretFiles {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
     }
 }

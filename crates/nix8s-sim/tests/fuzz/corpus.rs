@@ -81,6 +81,7 @@ fn observed(random: &mut Random, cluster: &Cluster) -> Observed {
         wanted: if known(random) { Known::Known(systems) } else { Known::Unknown },
         wanted_version: cluster.version.clone(),
         no_systems: None,
+        secret_files: BTreeMap::new(),
         build_platforms: Known::Unknown,
         secrets: if known(random) { Known::Known(BTreeSet::new()) } else { Known::Unknown },
         kubeconfig: if known(random) { Known::Known(KubeconfigSeen::Stale) } else { Known::Unknown },
@@ -125,6 +126,8 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
     let content = if random.chance(500) { DiskContent::Empty } else { DiskContent::Foreign };
     let disk = Disk { paths: vec![path], serial: "S1".to_owned(), size: 1 << 40, content };
     Probe {
+        secret_files: None,
+        stale_units: Vec::new(),
         os,
         hardware: Hardware { uuid: "u".to_owned(), macs: Vec::new(), disks: vec![disk] },
         equipment: None,

@@ -65,7 +65,12 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
     words.extend(counted("joins", EffectKind::Join));
     words.extend(counted("updates", EffectKind::Switch));
     words.extend(counted("rolls back", EffectKind::Rollback));
-    words.extend(counted("restarts Kubernetes on", EffectKind::Restart));
+    words.extend(counted("updates secret files on", EffectKind::WriteSecretFiles));
+    let has_units = steps.iter().any(|step| matches!(step.effect, Effect::RestartUnits { .. }));
+    words.extend(counted(
+        if has_units { "restarts services on" } else { "restarts Kubernetes on" },
+        EffectKind::Restart,
+    ));
     words.extend(counted("removes", EffectKind::Forget));
     let scripts: BTreeSet<&str> = steps
         .iter()

@@ -64,6 +64,7 @@ pub fn of(view: View<'_>) -> Impact<'_> {
         match effect {
             Effect::Cordon { machine }
             | Effect::Restart { machine, .. }
+            | Effect::RestartUnits { machine, .. }
             | Effect::UpgradeComponents { machine, .. }
                 if few && control_planes.contains(machine) =>
             {

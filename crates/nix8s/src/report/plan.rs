@@ -248,6 +248,17 @@ fn alone(run: &Run<'_>, cluster: &Cluster) -> String {
             let names = names::machines(machines, cluster, Detail::Normal);
             format!("{} for {names}", words::effect(&step.effect))
         }
+        (machines, [step, ..])
+            if matches!(step.effect, Effect::RestartUnits { .. } | Effect::WriteSecretFiles { .. }) =>
+        {
+            let effects: BTreeSet<String> =
+                run.steps.iter().map(|step| words::effect(&step.effect)).collect();
+            format!(
+                "{} on {}",
+                Vec::from_iter(effects).join(" or "),
+                names::machines(machines, cluster, Detail::Normal)
+            )
+        }
         (machines, _) => {
             format!("{} {}", words::verb(run.kind), names::machines(machines, cluster, Detail::Normal))
         }

@@ -83,6 +83,9 @@ pub fn effect(effect: &Effect) -> String {
         Effect::CheckGates { .. } => "run health checks".to_owned(),
         Effect::Rollback { .. } => "roll back to the previous system".to_owned(),
         Effect::Uncordon { .. } => "uncordon".to_owned(),
+        Effect::WriteSecretFiles { digest: Some(_), .. } => "write secret files".to_owned(),
+        Effect::WriteSecretFiles { digest: None, .. } => "delete secret files".to_owned(),
+        Effect::RestartUnits { units, .. } => format!("restart {}", units.join(", ")),
         Effect::Restart { renew: true, .. } => "renew its certificates".to_owned(),
         Effect::Restart { .. } => "restart Kubernetes".to_owned(),
         Effect::LeaveEtcd { via, .. } => format!("leave etcd via {via}"),
@@ -174,6 +177,7 @@ pub fn system(effect: &Effect) -> Option<&str> {
         | Effect::ElectFirstServer { .. }
         | Effect::Adopt { .. }
         | Effect::WriteMembership { .. }
+        | Effect::WriteSecretFiles { .. }
         | Effect::Init { .. }
         | Effect::Join { .. }
         | Effect::Cordon { .. }
@@ -181,6 +185,7 @@ pub fn system(effect: &Effect) -> Option<&str> {
         | Effect::UpgradeComponents { .. }
         | Effect::Uncordon { .. }
         | Effect::Restart { .. }
+        | Effect::RestartUnits { .. }
         | Effect::LeaveEtcd { .. }
         | Effect::Clean { .. }
         | Effect::DeleteNode { .. }

@@ -23,6 +23,7 @@ use crate::input::fleet::monitoring;
 use crate::input::fleet::network;
 use crate::input::fleet::objects;
 use crate::input::fleet::script;
+use crate::input::fleet::secret_files::read_secret_files;
 use crate::input::fleet::terraform;
 use crate::input::get;
 use crate::input::get::Table;
@@ -83,6 +84,7 @@ pub fn build_cluster(
     let machines: Vec<&Machine> = members.all.iter().map(|member| &member.machine).collect();
     let facts = cni::Facts::of(tree, distribution, &addresses, &ha, &machines);
     check::cni::check(&cluster, &facts, report);
+    let files = read_secret_files(tree, &machines, path, report);
     let mut objects = objects::read(tree, cni::chart(tree, distribution, &facts));
     objects.extend(metallb::read(tree, &objects));
     objects.extend(linstor::read(tree, &members.all, &objects));
@@ -97,7 +99,7 @@ pub fn build_cluster(
     let flake = kinds.contains(&Provisioner::NixosRebuild).then(|| read_flake_ref(cx.document)).flatten();
     let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
     Some(Cluster {
-        secrets: read_secret_settings(cx.document, tree, &name),
+        secrets: SecretSettings { files, ..read_secret_settings(cx.document, tree, &name) },
         backup: read_backup(tree),
         name,
         distribution,
@@ -268,6 +270,7 @@ fn read_secret_settings(document: &Tree, tree: &Tree, cluster: &ClusterName) -> 
         token: get::text(tree, &at("token")).map(Redacted::new),
         agent_token: get::text(tree, &at("agentToken")).map(Redacted::new),
         ssh_pub_key: get::text(tree, &at("sshPubKey")),
+        files: Vec::new(),
         references: check::reference::list_referenced_secrets(document, tree),
         encryption_at_rest: [&at("encryptionAtRest")[..], &["k3s", "config", "secrets-encryption"]]
             .into_iter()

@@ -13,6 +13,7 @@ use crate::model::Ha;
 use crate::model::HaMode;
 use crate::model::Provisioner;
 use crate::model::Role;
+use crate::redacted::reference::has_reference;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -195,14 +196,25 @@ fn inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
         );
     }
     let made = "remove it: nix8s makes secrets and keeps them in an encrypted file";
-    let kept = "put it on the control planes: AWS_SECRET_ACCESS_KEY=… in /var/lib/nix8s/secrets/etcd-s3.env";
+    let kept = "store the value with `nix8s secrets set NAME`, and write `${secret:NAME}` here, in quotes";
+    let refers = |tree: &&Tree| tree.text().is_some_and(|text| has_reference(&text));
+    let bucket = cx
+        .tree
+        .at(&["etcd", "snapshot", "s3"])
+        .filter(|bucket| bucket.get("secretKey").as_ref().is_some_and(refers));
+    super::content::needs(
+        bucket,
+        "accessKey",
+        &Path::Printed(&format!("{}.etcd.snapshot.s3", cx.path)),
+        report,
+    );
     let all = [
         (["secrets", "token"].as_slice(), made),
         (&["secrets", "agentToken"], made),
         (&["etcd", "snapshot", "s3", "secretKey"], kept),
     ];
     for (keys, help) in all {
-        if let Some(tree) = cx.tree.at(keys) {
+        if let Some(tree) = cx.tree.at(keys).filter(|tree| !refers(tree)) {
             let message = "is in plain text in the configuration".to_owned();
             let path = format!("{}.{}", cx.path, keys.join("."));
             let (span, path, help) = (tree.span, &Path::Printed(&path), Some(help.to_owned()));

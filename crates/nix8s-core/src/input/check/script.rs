@@ -32,6 +32,7 @@ pub const RECONCILERS: &[&str] = &[
     "version",
     "removal",
     "membership-data",
+    "secret-files",
     "kubeconfig",
     "platform",
     "objects",

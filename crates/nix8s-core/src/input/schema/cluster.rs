@@ -111,6 +111,18 @@ const SECRETS: Kind = Kind::Table(&[&[
     secret("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),
     key("sshPubKey", Kind::Text(&form::PUBLIC_KEY), "An SSH public key that may log in to the machines, in addition to the deploy key."),
     key_or("encryptionAtRest", Kind::Flag, "false", "Encrypt Secrets in etcd. Only with k3s."),
+    key("files", Kind::Named(&form::LABEL, &SECRET_FILE), "Files with your own secrets, which nix8s delivers to machines outside of the Nix store."),
+]]);
+
+/// The keys of an entry of `secrets.files`.
+pub const SECRET_FILE: Kind = Kind::Table(&[&[
+    key("content", Kind::Text(&form::WITH_SECRET), "The content of the file, with at least one `${secret:NAME}`."),
+    key("path", Kind::Text(&form::SECRET_PATH), "The path on the machines. By default /var/lib/nix8s-secrets/NAME."),
+    key_or("owner", Kind::Text(&form::USER), "root", "The user who owns the file."),
+    key_or("group", Kind::Text(&form::USER), "root", "The group of the file."),
+    key_or("mode", Kind::Text(&form::MODE), "0400", "The permissions of the file."),
+    key("restartUnits", WORDS, "systemd units that are restarted after the file has changed, as in a rolling update."),
+    key("nodes", TEXTS, "The members or roles that get the file. By default all machines."),
 ]]);
 
 const PKI: Kind = Kind::Table(&[&[
@@ -193,7 +205,7 @@ const S3: Kind = Kind::Table(&[&[
     key("bucket", Kind::Text(&form::NAME), "The bucket."),
     key("region", Kind::Text(&form::PLAIN), "The region of the bucket."),
     key("folder", Kind::Text(&form::NAME), "The directory in the bucket."),
-    secret("accessKey", Kind::Text(&form::TEXT), "The access key; better in /var/lib/nix8s/secrets/etcd-s3.env on the control planes."),
-    secret("secretKey", Kind::Text(&form::TEXT), "The secret key; better in /var/lib/nix8s/secrets/etcd-s3.env on the control planes."),
+    secret("accessKey", Kind::Text(&form::TEXT), "The access key. nix8s delivers both keys to the control planes if `secretKey` is `${secret:NAME}`."),
+    secret("secretKey", Kind::Text(&form::TEXT), "The secret key. nix8s delivers both keys to the control planes if `secretKey` is `${secret:NAME}`."),
     key("insecure", Kind::Flag, "Use HTTP instead of HTTPS."),
 ]]);

@@ -76,6 +76,7 @@ fn phase_of(kind: EffectKind) -> Option<&'static str> {
         | EffectKind::Adopt => Some(phase_name::PROVISIONING),
         EffectKind::ElectFirstServer
         | EffectKind::WriteMembership
+        | EffectKind::WriteSecretFiles
         | EffectKind::Init
         | EffectKind::Join
         | EffectKind::Build

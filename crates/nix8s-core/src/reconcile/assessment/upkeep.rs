@@ -1,4 +1,4 @@
-//! Work that a machine needs even if its system is the wanted one: renewing certificates, and finishing an
+//! Work that a machine needs even if its system is the wanted one: renewing certificates, restarting units, and finishing an
 //! interrupted upgrade by kubeadm.
 
 use jiff::SignedDuration;
@@ -9,9 +9,12 @@ use super::machines::Machines;
 use super::view::MachineView;
 use crate::authority::certificate::RENEWAL;
 use crate::effect::Cause;
+use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::plan::PlannedEffect;
+use crate::plan::Purpose;
 use crate::plan::Reason;
+use crate::secret::user_files::digest_machine;
 
 /// A renewal that did not help is not repeated earlier than this.
 const AGAIN: SignedDuration = SignedDuration::from_hours(24);
@@ -44,6 +47,24 @@ pub fn certificates_are_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let left = end.duration_since(cx.now);
     let is_over = |at| cx.now >= at + AGAIN && left <= end.duration_since(at) / 3;
     left < RENEWAL && view.history.renewed.is_none_or(is_over)
+}
+
+/// The restart of the units whose secret files have changed, once all files of the machine are current.
+pub fn restart_stale_units(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
+    let probe = view.probe.filter(|probe| !probe.stale_units.is_empty())?;
+    let is_current = digest_machine(cx.cluster, view.name, &cx.seen.secret_files).ok()? == probe.secret_files;
+    is_current.then(|| {
+        (
+            Effect::RestartUnits { machine: view.name.clone(), units: probe.stale_units.clone() },
+            Purpose::SecretFileChanged,
+        )
+    })
+}
+
+/// Whether the units of a machine have failed with a changed secret.
+pub fn has_failed_units(view: &MachineView<'_>) -> bool {
+    view.probe.is_some_and(|probe| !probe.stale_units.is_empty())
+        && view.history.failures.contains_key(&EffectKind::Restart)
 }
 
 /// The unfinished part of a `kubeadm upgrade` on a machine that runs its wanted system.

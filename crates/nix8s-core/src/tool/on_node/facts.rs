@@ -79,6 +79,8 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
             .map_err(|error| wrong(format!("{RECORD_FILE}: {error}")))?,
         membership: facts.lines("membership").next().and_then(|line| line.get(..16)).map(str::to_owned),
         shared_record: facts.lines("shared").next().and_then(|line| line.get(..16)).map(str::to_owned),
+        secret_files: facts.has("secret-files").then(|| facts.lines("secret-files").collect()),
+        stale_units: facts.lines("stale-units").map(str::to_owned).collect(),
         role: facts.whole("role"),
         // The lines of kubeadm are last: if it is installed, an unused k3s on the machine does not matter.
         components: facts.lines("components").filter_map(component).last(),

@@ -27,6 +27,7 @@ use crate::model::StorePath;
 use crate::observed::Mark;
 use crate::observed::Probe;
 use crate::secret::delivery::File;
+use crate::secret::user_files::Parcel;
 use crate::shared_record::SHARED_FILE;
 pub use confirm::Expected;
 
@@ -90,6 +91,22 @@ pub fn adopt(machine: &Machine, mark: &Mark) -> Command {
 /// Writes the files of a machine that contain secrets, each atomically.
 pub fn deliver(machine: &Machine, files: &BTreeMap<String, File>) -> Command {
     Command::on(machine, ["nix8s", "on-node", "deliver"], SHORT).reading(secrets::print_files(files))
+}
+
+/// Replaces the user's secret files, and notes the units that need a restart.
+pub fn write_secret_files(machine: &Machine, parcel: &Parcel) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "secret-files"], SHORT)
+        .reading(serde_json::to_string(parcel).expect("plain data"))
+}
+
+/// Restarts the units that [`write_secret_files`] has noted.
+pub fn restart_stale_units(machine: &Machine) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "stale-units"], Duration::from_secs(600))
+}
+
+/// Deletes the note of [`write_secret_files`].
+pub fn forget_stale_units(machine: &Machine) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "stale-units", "--forget"], SHORT)
 }
 
 /// Asks the machine to confirm that it is the planned one. Exit status 0: it is, and stdout has the host key

@@ -186,6 +186,11 @@ if [ -r "$root/var/lib/nix8s/shared.json" ]; then
   section shared
   sha256sum "$root/var/lib/nix8s/shared.json" | lines
 fi
+if [ -r "$root/var/lib/nix8s/secret-files/files.json" ]; then
+  section secret-files
+  (cd "$root/" && sha256sum -c var/lib/nix8s/secret-files/sums >/dev/null && cat var/lib/nix8s/secret-files/digest) 2>/dev/null | lines
+fi
+[ ! -r "$root/run/nix8s-stale-units" ] || show stale-units "$root/run/nix8s-stale-units"
 # One certificate of each kind that expires separately. The first file exists while a renewal is running
 # (renew.sh).
 for f in run/nix8s/renewed etc/kubernetes/pki/apiserver etc/kubernetes/pki/apiserver-etcd-client \

@@ -22,6 +22,7 @@ pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
         | EffectKind::DeleteMachine
         | EffectKind::ElectFirstServer
         | EffectKind::WriteMembership
+        | EffectKind::WriteSecretFiles
         | EffectKind::Build
         | EffectKind::Copy
         | EffectKind::Confirm
@@ -63,6 +64,7 @@ pub(super) fn done(effect: &Effect) -> Option<Stage> {
         | EffectKind::DeleteMachine
         | EffectKind::ElectFirstServer
         | EffectKind::WriteMembership
+        | EffectKind::WriteSecretFiles
         | EffectKind::Build
         | EffectKind::Copy
         | EffectKind::Cordon

@@ -65,6 +65,7 @@ fn colour(kind: EffectKind) -> &'static str {
         EffectKind::GenerateSecrets
         | EffectKind::ElectFirstServer
         | EffectKind::WriteMembership
+        | EffectKind::WriteSecretFiles
         | EffectKind::Restart
         | EffectKind::SetMetadata
         | EffectKind::FetchKubeconfig

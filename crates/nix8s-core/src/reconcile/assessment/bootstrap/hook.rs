@@ -64,6 +64,7 @@ fn stops(kind: EffectKind) -> &'static [Moment] {
         | EffectKind::DeleteMachine
         | EffectKind::ElectFirstServer
         | EffectKind::WriteMembership
+        | EffectKind::WriteSecretFiles
         | EffectKind::Build
         | EffectKind::Copy
         | EffectKind::UpgradeComponents

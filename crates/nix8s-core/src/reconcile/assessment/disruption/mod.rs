@@ -47,6 +47,8 @@ pub enum Disruption {
     Leave,
     /// Its certificates expire soon.
     Renew,
+    /// A secret file of its units has changed.
+    Units,
     /// An upgrade by kubeadm was not finished.
     Components,
     /// It gets another Kubernetes version.
@@ -58,12 +60,12 @@ pub enum Disruption {
 impl Disruption {
     /// Whether its pods keep running meanwhile.
     fn leaves_pods(self) -> bool {
-        matches!(self, Self::Renew | Self::System(Class::InPlace))
+        matches!(self, Self::Renew | Self::Units | Self::System(Class::InPlace))
     }
 
     /// Whether it does not need the wanted system.
     fn needs_no_system(self) -> bool {
-        matches!(self, Self::Leave | Self::Renew | Self::Components)
+        matches!(self, Self::Leave | Self::Renew | Self::Units | Self::Components)
     }
 }
 
@@ -105,6 +107,7 @@ pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
             .or_else(|| rollout::system_refusal(cx, c, halted.as_ref()))
             .or_else(|| order.refusal(cx, c))
             .or_else(|| unproven.refusal(cx, c))
+            .or_else(|| rollout::await_other_units(cx, c, &disruptions))
             .map(Refusal::from)
             .or_else(|| rollout::not_ready_for_it(cx, c))
             .or_else(|| rollout::foreseen_later(cx, c, order.rank(cx, c), &mut foreseen))
@@ -194,8 +197,11 @@ fn upkeep_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
     } else if upkeep::upgrade(cx, view).is_some() {
         Some(Disruption::Components)
     } else {
-        (upkeep::certificates_are_due(cx, view) && upkeep::why_not(cx, view).is_none())
+        let units = || view.node_seen().and(upkeep::restart_stale_units(cx, view)).map(|_| Disruption::Units);
+        upkeep::certificates_are_due(cx, view)
             .then_some(Disruption::Renew)
+            .or_else(units)
+            .filter(|_| upkeep::why_not(cx, view).is_none())
     }
 }
 

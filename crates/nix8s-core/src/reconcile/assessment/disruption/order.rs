@@ -76,6 +76,7 @@ impl<'a> Order<'a> {
         let first = c.view.name == cx.first_server();
         match (c.kind, c.control_plane) {
             (Disruption::Leave | Disruption::Renew | Disruption::Components, _) => 0,
+            (Disruption::Units, is_control_plane) => is_control_plane.into(),
             (Disruption::Version, true) if first => 1,
             (Disruption::Version, true) => 2,
             (Disruption::Version, false) => 3,
@@ -95,7 +96,7 @@ impl<'a> Order<'a> {
     fn by_kind(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
         let name = c.view.name.clone();
         match (c.kind, c.control_plane) {
-            (Disruption::Leave | Disruption::Renew | Disruption::Components, _) => None,
+            (Disruption::Leave | Disruption::Renew | Disruption::Units | Disruption::Components, _) => None,
             (Disruption::Version, true) => {
                 let first = self.first_to_upgrade.filter(|first| *first != c.view.name && !c.begun)?;
                 Some(Reason::FirstServerFirst { name, other: first.clone() })

@@ -3,6 +3,7 @@
 use super::Candidate;
 use super::Class;
 use super::Disruption;
+use super::Disruptions;
 use super::MachineView;
 use super::Machines;
 use super::Refusal;
@@ -17,6 +18,7 @@ use crate::plan::Reason;
 use crate::plan::Several;
 use crate::plan::rule::Rule;
 use crate::reconcile::assessment::failure::blocked;
+use crate::reconcile::assessment::upkeep::has_failed_units;
 
 /// Why the rollout of a new system stops: too many machines failed their health checks with the currently
 /// wanted systems.
@@ -61,7 +63,7 @@ pub(super) fn not_ready_for_it(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opti
     }
     let name = c.view.name;
     let kinds: &[EffectKind] = match c.kind {
-        Disruption::Renew => &[EffectKind::Restart],
+        Disruption::Renew | Disruption::Units => &[EffectKind::Restart],
         Disruption::Components => &[EffectKind::UpgradeComponents],
         Disruption::Leave | Disruption::Version | Disruption::System(_) => {
             &[EffectKind::Cordon, EffectKind::Drain, EffectKind::UpgradeComponents, EffectKind::Switch]
@@ -126,6 +128,19 @@ pub(super) fn system_refusal(
     halted.cloned()
 }
 
+/// A control plane restarts its units after the workers, so that a wrong secret fails on a worker first.
+pub(super) fn await_other_units(
+    cx: &Machines<'_>,
+    c: &Candidate<'_, '_>,
+    so_far: &Disruptions<'_>,
+) -> Option<Reason> {
+    if c.kind != Disruption::Units || !c.control_plane || cx.foresee {
+        return None;
+    }
+    let (other, _) = so_far.granted.iter().find(|(_, kind)| **kind == Disruption::Units)?;
+    Some(Reason::ComesAfterChecks { name: c.view.name.clone(), other: (*other).clone() })
+}
+
 /// Machines that run a new system which has not passed its health checks yet. They block the next ones: among
 /// workers, as many as may be down at once; among control planes, one.
 pub(super) struct Unproven<'a> {
@@ -133,6 +148,8 @@ pub(super) struct Unproven<'a> {
     waiting: Vec<&'a MachineName>,
     /// Those of them that are control planes.
     control_planes: Vec<&'a MachineName>,
+    /// A machine whose units have failed with a changed secret.
+    failed_units: Option<&'a MachineName>,
 }
 
 impl<'a> Unproven<'a> {
@@ -154,6 +171,11 @@ impl<'a> Unproven<'a> {
         Self {
             control_planes: waiting.iter().filter(is_control_plane).map(|v| v.name).collect(),
             waiting: waiting.into_iter().map(|v| v.name).collect(),
+            failed_units: cx
+                .views
+                .values()
+                .find(|v| has_failed_units(v) && !is_leaving(v) && v.situation != Situation::Paused)
+                .map(|v| v.name),
         }
     }
 
@@ -162,6 +184,11 @@ impl<'a> Unproven<'a> {
             return None;
         }
         let (name, other) = (c.view.name.clone(), |who: &&&MachineName| **who != c.view.name);
+        if let Some(who) =
+            self.failed_units.filter(|_| c.kind == Disruption::Units && !has_failed_units(c.view))
+        {
+            return Rule::RollHalts.refuses(Some(Reason::SecretFailsElsewhere { name, other: who.clone() }));
+        }
         // Certificates would expire while other machines wait to be fixed: a renewal waits only for machines
         // that have not recovered from their own renewal.
         if c.kind == Disruption::Renew {

@@ -1,0 +1,48 @@
+//! secret-files: the user's own secrets as files on the machines. Units of Kubernetes nodes are restarted as upkeep, in `system`.
+
+use super::assessment::context::PlanContext;
+use super::assessment::situation::Situation;
+use super::assessment::upkeep;
+use super::builder::PlanBuilder;
+use crate::approval::Risk;
+use crate::effect::Effect;
+use crate::model::Role;
+use crate::plan::Purpose;
+use crate::plan::Reason;
+use crate::secret::user_files::digest_machine;
+
+/// Plans writing the files to machines on which they differ.
+pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    for view in cx.views.values().filter(|view| cx.other_cluster.is_none() && cx.is_named(view.name)) {
+        let stays = matches!(
+            view.situation,
+            Situation::Orphan
+                | Situation::Join
+                | Situation::NotReady
+                | Situation::Update
+                | Situation::Same
+                | Situation::Unknown
+        );
+        let (Some(probe), Some(machine)) =
+            (view.probe.filter(|_| stays && view.is_provisioned(cx.cluster)), view.machine)
+        else {
+            continue;
+        };
+        match digest_machine(cx.cluster, view.name, &cx.seen.secret_files) {
+            Err(file) => out.wait(None, Reason::SecretOfFileIsMissing { path: file.path.clone() }),
+            Ok(digest) if digest != probe.secret_files => {
+                out.step(
+                    Risk::None,
+                    Effect::WriteSecretFiles { machine: view.name.clone(), digest },
+                    Purpose::SecretFilesDiffer,
+                );
+            }
+            Ok(_) if machine.role == Role::None && !probe.kubelet && !probe.datastore => {
+                if let Some((effect, purpose)) = upkeep::restart_stale_units(cx, view) {
+                    out.step(Risk::None, effect, purpose);
+                }
+            }
+            Ok(_) => {}
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Delivers the user's secret files, and restarts the units that read them.
+
+use nix8s_core::model::MachineName;
+use nix8s_core::secret::user_files::render_parcel;
+use nix8s_core::tool::on_node;
+
+use super::StepResult;
+use super::access::machine;
+use super::blocked::ObstacleReporter;
+use super::failure::run;
+use super::failure::transient;
+use super::gates;
+use super::gates::Answer;
+use super::system;
+use crate::user_secrets;
+use crate::world::World;
+
+/// Writes the files, if they are still the planned files.
+pub async fn write_files(world: &World, name: &MachineName, digest: Option<&String>) -> StepResult {
+    let values = user_secrets::load_values(world).await.map_err(transient)?;
+    let parcel = render_parcel(&world.cluster, name, &values.secrets, &values.salt)
+        .map_err(|missing| transient(missing.to_string()))?;
+    if parcel.digest.as_ref() != digest {
+        return Err(transient("a secret has changed since the plan was made"));
+    }
+    run(world, "writing secret files", &on_node::write_secret_files(machine(world, name)?, &parcel)).await?;
+    Ok(None)
+}
+
+/// Restarts the units. They count as stale until the health checks pass, so a wrong secret stops at the first machine. A failure
+/// does not count against the system, because a rollback would not bring the previous secret back.
+pub async fn restart_units(world: &World, name: &MachineName, hold: &mut ObstacleReporter) -> StepResult {
+    let machine = machine(world, name)?;
+    if let (_, Some(why)) = system::check_restart(world, machine, true).await? {
+        return Err(transient(why));
+    }
+    run(world, "restarting the units", &on_node::restart_stale_units(machine)).await?;
+    if let Answer::No(why) | Answer::NotAsked(why) = gates::one_try(world, machine, hold).await {
+        return Err(transient(format!("the health checks fail with the changed secret: {why}")));
+    }
+    run(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
+    Ok(None)
+}
