@@ -125,6 +125,15 @@ clusters:
       agentToken: inline-secrets-are-a-warning
       sshPubKey: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExample ops
       encryptionAtRest: true
+      files:
+        proxy:
+          content: "HTTPS_PROXY=http://k3s:${secret:proxy}@proxy.example.com:3128"
+          path: /etc/rancher/k3s/proxy.env
+          owner: root
+          group: wheel
+          mode: "0440"
+          restartUnits: [k3s.service]
+          nodes: [control-plane]
     pki: { external: false, caCert: null, caKey: null }
     provisioner: nixos-anywhere
     build: auto
@@ -168,6 +177,8 @@ clusters:
       to: [/srv/backups, ssh://backup@nas.example.com/srv/nix8s, s3://backups/full]
       endpoint: https://s3.example.com
       region: eu-1
+      accessKey: "${secret:backup-access-key}"
+      secretKey: "${secret:backup-secret-key}"
     cozystack:
       enable: true
       version: latest

@@ -55,6 +55,8 @@ macro_rules! cases {
 
 cases! {
     add_ons_fit_the_cluster
+    secrets_are_only_where_they_stay_secret
+    an_invalid_value_causes_one_message
     linstor_has_what_it_needs
     what_connects_pods_fits_the_cluster
     common_mistakes_are_answered_with_what_to_write

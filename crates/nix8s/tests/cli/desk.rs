@@ -50,6 +50,20 @@ impl Desk {
         ran
     }
 
+    /// Stores a secret of the user.
+    pub fn set_secret(&self, name: &str, value: &str) {
+        let file = self.home.path().join("value");
+        std::fs::write(&file, value).unwrap();
+        let ran = Ran::from(
+            self.command(&["secrets", "set", name])
+                .stdin(std::fs::File::open(&file).unwrap())
+                .output()
+                .unwrap(),
+        );
+        assert_eq!(ran.code, 0, "{}", ran.all());
+        std::fs::remove_file(file).unwrap();
+    }
+
     pub fn file(&self) -> PathBuf {
         self.project.path().join(FILE)
     }

@@ -33,6 +33,7 @@ mod recovery;
 mod removal;
 mod small;
 mod speed;
+mod team;
 mod unseen;
 mod virtual_machine;
 mod whole;

@@ -93,3 +93,25 @@ fn a_planted_secret_is_found() {
     assert!(found.iter().any(|place| place.starts_with("planted-first: ")), "{found:#?}");
     assert!(found.iter().any(|place| place.ends_with(".drv")), "{found:#?}");
 }
+
+#[test]
+fn the_configuration_in_the_store_has_no_credentials() {
+    let document = json!({
+        "provisioning": { "terraform": { "backend": { "type": "s3", "secret_key": "MARKER" } } },
+        "clusters": { "prod": {
+            "secrets": { "token": "MARKER", "agentToken": "MARKER", "provider": "age" },
+            "manifests": { "resources": { "db": { "content": { "kind": "Secret", "stringData": { "a": "MARKER" } } } } },
+            "helm": {
+                "repos": { "own": "https://me:MARKER@example.com" },
+                "charts": { "web": { "values": { "password": "${secret:db}", "env": [{ "name": "DB_PASSWORD", "value": "MARKER" }] } } },
+            },
+        } },
+    });
+    let expression = r#"import (root + "/nix/lib/without-credentials.nix") { inherit lib; } given"#;
+    let Some(stored) = super::evaluate(&document, expression) else { return };
+    assert!(
+        !stored.to_string().contains("MARKER") && stored.to_string().contains("${secret:db}"),
+        "{stored}"
+    );
+    assert_eq!(stored["clusters"]["prod"]["secrets"], json!({ "provider": "age" }));
+}
