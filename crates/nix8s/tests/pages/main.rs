@@ -38,6 +38,8 @@ pages! {
     restore "docs/restore.md"
     run "docs/run.md"
     secrets "docs/secrets.md"
+    ssh "docs/ssh.md"
+    team "docs/team.md"
     troubleshooting "docs/troubleshooting.md"
     tutorial "docs/tutorial.md"
     update "docs/update.md"
