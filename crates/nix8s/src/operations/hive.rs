@@ -31,7 +31,6 @@ use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
-use crate::procedures;
 
 /// The machines that colmena may connect to: those that `--on` names, or all if it has patterns or tags.
 fn select_deployed_machines<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'c Machine> {
@@ -122,7 +121,7 @@ pub fn run_colmena(
     };
     let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, cluster, &state)).transpose()?;
     if verb == "apply" {
-        procedures::ensure_none_is_unfinished(cx, cluster, &state)?;
+        super::refusal::ensure_none_is_unfinished(cx, cluster, &state)?;
     }
     let version =
         real_time::block_on(real_time::open_local_exec().run(&colmena::version()))?.map_err(missing)?.stdout;

@@ -18,6 +18,7 @@ pub mod migrate;
 pub mod objects;
 pub mod pause;
 pub mod plan;
+pub mod refusal;
 pub mod rehearse;
 pub mod requests;
 pub mod reset;

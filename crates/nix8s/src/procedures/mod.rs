@@ -14,4 +14,3 @@ pub use inputs::open_delivery_supplies;
 pub use inputs::open_restore_supplies;
 pub use inputs::resolve_restart;
 pub use order::Order;
-pub use order::ensure_none_is_unfinished;

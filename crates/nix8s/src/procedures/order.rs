@@ -6,13 +6,10 @@ use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::authority::Goal;
 use nix8s_core::model::Cluster;
-use nix8s_core::model::ClusterName;
 use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure_plan::ProcedurePlan;
-use nix8s_core::procedure_plan::Refusal;
 use nix8s_core::procedure_plan::returns_to_earlier_release;
 use nix8s_core::value::List;
-use nix8s_engine::observe::survey::find_unfinished_procedure;
 use nix8s_engine::procedure;
 use nix8s_engine::procedure::Prepared;
 use nix8s_engine::procedure::ProcedureError;
@@ -36,6 +33,7 @@ use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::apply;
 use crate::operations::kubeconfig;
+use crate::operations::refusal::explain_refusal;
 use crate::output::Format;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
@@ -207,22 +205,6 @@ impl<'o> Order<'o> {
     }
 }
 
-/// Fails while a procedure is unfinished, for commands that change machines without a plan.
-pub fn ensure_none_is_unfinished(
-    cx: &Cx<'_>,
-    cluster: &Arc<Cluster>,
-    state: &Arc<StateDir>,
-) -> Result<(), CliError> {
-    environment::build_runtime(cx.global)?.block_on(async {
-        let record =
-            find_unfinished_procedure(&environment::open_read_only(cx, cluster, state, Approval::default())?)
-                .await;
-        record.map_or(Ok(()), |record| {
-            Err(explain_refusal(&cluster.name, &Refusal::Unfinished(Box::new(record))))
-        })
-    })
-}
-
 pub(super) fn ensure_nothing_is_postponed(done: &ProcedurePlan) -> Result<(), CliError> {
     if done.postponed.is_empty() {
         return Ok(());
@@ -232,10 +214,4 @@ pub(super) fn ensure_nothing_is_postponed(done: &ProcedurePlan) -> Result<(), Cl
     Err(CliError::new(ErrorKind::MachineFailed, message)
         .with_output(causes)
         .hint("When the machines work, run the same command again to continue."))
-}
-
-fn explain_refusal(cluster: &ClusterName, refusal: &Refusal) -> CliError {
-    let kind =
-        if refusal.is_machine_failure() { ErrorKind::MachineFailed } else { ErrorKind::MachineRefused };
-    CliError::new(kind, refusal.to_string()).with_output(refusal.list_causes()).hint(refusal.advise(cluster))
 }
