@@ -151,7 +151,6 @@ const ALLOWED: &[Allowed] = &[
             "sd-notify",
             "schemars",
             "serde",
-            "serde-saphyr",
             "serde_json",
             "signal-hook",
             "ssh-key",

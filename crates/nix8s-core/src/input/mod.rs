@@ -8,6 +8,7 @@ pub mod document;
 pub mod fleet;
 pub mod get;
 pub mod hide;
+mod inline_objects;
 pub mod manifest;
 pub mod merge;
 pub mod resolve;
@@ -118,6 +119,7 @@ fn read(sources: &[Source]) -> (Tree, Report) {
     schema::coerce::coerce(&mut document, &schema::DOCUMENT);
     deprecated_keys::rewrite(&mut document, &mut report);
     check::reference::check_references(&document, &mut report);
+    inline_objects::reinterpret_objects(&mut document, &report.ambiguous_scalars);
     report.finish_value_checks();
     check::level::check(&document, &mut report);
     check::provisioning::check(&document, &mut report);

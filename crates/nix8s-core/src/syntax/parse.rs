@@ -1,6 +1,7 @@
 //! Parses YAML 1.2, which includes JSON, into a tree with places. Limits stop hostile input early.
 
 mod cause;
+pub mod kubernetes;
 pub mod manifest_limits;
 pub mod scalar;
 mod size;
@@ -263,6 +264,9 @@ impl<'r> Builder<'r> {
             let help = "no machine can hold it in a setting".to_owned();
             return self.refuse(code::NUL, at, "contains a NUL character".to_owned(), Some(help));
         }
+        if style == ScalarStyle::Plain && tag.is_none() && kubernetes::is_read_differently(text) {
+            self.report.ambiguous_scalars.insert(at, text.to_owned());
+        }
         if let Some(Frame { open: Open::Map(_, pending @ None), .. }) = self.frames.last_mut() {
             *pending = Some((self.interner.intern(text), at));
             return Some(());
@@ -301,6 +305,11 @@ impl<'r> Builder<'r> {
                 format!("is nested deeper than {DEPTH_MAX} levels"),
                 None,
             );
+        }
+        if !matches!(tree.value, Value::Map(_) | Value::List(_))
+            && let Some(text) = self.report.ambiguous_scalars.get(&tree.span).cloned()
+        {
+            self.report.ambiguous_scalars.insert(at, text);
         }
         tree.span = at;
         self.values += size - 1;

@@ -1,5 +1,6 @@
 //! Collects problems, so that all of them are reported at once.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -25,6 +26,8 @@ pub struct Report {
     invalid_values: Vec<String>,
     /// Tables with an unknown key. If such a table also lacks a key, the unknown one may be a misspelling of it.
     misspelt: BTreeSet<String>,
+    /// The unquoted keys and values that Helm and kubectl may read differently from YAML 1.2, by place.
+    pub ambiguous_scalars: BTreeMap<Span, String>,
     /// Characters that look like others, by place, with the correction: the likely cause of a problem reported earlier
     /// in the same line.
     odd: Vec<(Span, String)>,

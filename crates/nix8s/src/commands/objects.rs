@@ -63,6 +63,6 @@ fn print(cx: &Cx<'_>, set: &PrintedSet) {
         cx.out.say(&format!("{} {}: {error}", cx.out.paint_err.red("error:"), set.name));
     }
     for object in &set.objects {
-        cx.out.data(&format!("---\n# {}\n{}", set.name, yaml::render(object)));
+        cx.out.data(&format!("---\n# {}\n{}", set.name, yaml::render_object(object)));
     }
 }

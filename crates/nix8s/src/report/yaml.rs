@@ -6,32 +6,41 @@ use nix8s_core::input::schema::DOCUMENT;
 use nix8s_core::setting::Kind;
 use nix8s_core::syntax::json::is_control;
 use nix8s_core::syntax::json::printable;
+use nix8s_core::syntax::parse::kubernetes;
 use serde_json::Value;
 
 /// A resolved document as block-style YAML. `null` is left out: it removes an inherited value, and a resolved document
 /// inherits nothing.
 pub fn render(value: &Value) -> String {
+    let mut value = value.clone();
+    remove_nulls(&mut value);
+    render_object(&value)
+}
+
+fn remove_nulls(value: &mut Value) {
+    value.as_array_mut().into_iter().flatten().for_each(remove_nulls);
+    if let Value::Object(entries) = value {
+        entries.retain(|_, value| !value.is_null());
+        entries.values_mut().for_each(remove_nulls);
+    }
+}
+
+/// A Kubernetes object as block-style YAML that kubectl reads back unchanged.
+pub fn render_object(value: &Value) -> String {
     let mut out = String::new();
-    Writer { out: &mut out, nulls: Nulls::Leave }.whole(value, None);
+    Writer { out: &mut out }.whole(value, None);
     out
 }
 
 /// A document as users write it: keys in the order of the reference, `null` kept.
 pub fn render_document(value: &Value) -> String {
     let mut out = String::new();
-    Writer { out: &mut out, nulls: Nulls::Keep }.whole(value, Some(&DOCUMENT));
+    Writer { out: &mut out }.whole(value, Some(&DOCUMENT));
     out
-}
-
-#[derive(PartialEq)]
-enum Nulls {
-    Keep,
-    Leave,
 }
 
 struct Writer<'o> {
     out: &'o mut String,
-    nulls: Nulls,
 }
 
 impl Writer<'_> {
@@ -50,9 +59,6 @@ impl Writer<'_> {
                 let mut entries: Vec<(&String, &Value)> = map.iter().collect();
                 entries.sort_by_key(|(key, _)| kind.map_or(usize::MAX, |kind| kind.place_of(key)));
                 for (key, value) in entries {
-                    if value.is_null() && self.nulls == Nulls::Leave {
-                        continue;
-                    }
                     let _ = write!(self.out, "{indent}{}:", text(key));
                     self.below(value, kind.and_then(|kind| kind.below(key)), depth);
                 }
@@ -153,7 +159,10 @@ fn is_like_a_number(text: &str) -> bool {
     let digits = |c: char| c.is_ascii_digit() || matches!(c, '-' | '_' | '.' | '+');
     let based = text.starts_with("0x") || text.starts_with("0o") || text.starts_with("0b");
     let dotted = text.chars().filter(|c| *c == '.').count() > 1;
-    based || text.parse::<f64>().is_ok() || (!dotted && text.chars().all(digits))
+    based
+        || text.parse::<f64>().is_ok()
+        || kubernetes::resolve_scalar(text).is_some()
+        || (!dotted && text.chars().all(digits))
 }
 
 #[cfg(test)]
@@ -224,5 +233,29 @@ mod tests {
         provisioning:
           manual: {}
         "#);
+    }
+
+    fn generate_values() -> impl proptest::strategy::Strategy<Value = Value> {
+        use proptest::prelude::*;
+
+        const STRING: &str = r"(yes|N|null|<<|---|0X|[0-9_e.:#' \t\n-]){0,5}|(?s).{0,4}";
+        let scalar = prop_oneof![
+            any::<Option<bool>>().prop_map(Value::from),
+            any::<i64>().prop_map(Value::from),
+            STRING.prop_map(Value::from)
+        ];
+        scalar.prop_recursive(4, 24, 4, |inner| {
+            prop::collection::vec(inner.clone(), 0..4)
+                .prop_map(Value::from)
+                .boxed()
+                .prop_union(prop::collection::vec((STRING, inner), 0..4).prop_map(Value::from_iter).boxed())
+        })
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_printed_object_reads_back_unchanged(value in generate_values()) {
+            proptest::prop_assert_eq!(kubernetes::parse_documents(&render_object(&value)).unwrap(), [value]);
+        }
     }
 }

@@ -56,3 +56,4 @@ mod user_secrets;
 mod validate;
 mod virtual_machines;
 mod watch;
+mod yaml;

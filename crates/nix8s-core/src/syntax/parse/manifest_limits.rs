@@ -50,6 +50,7 @@ pub fn ensure_within_limits(text: &str) -> Result<(), Exceeded> {
     // The parser numbers anchors from 1, and uses 0 for a node without an anchor.
     let (mut anchors, mut open, mut total) =
         (Vec::<Size>::new(), Vec::<(usize, Size)>::new(), Size::default());
+    let mut copied = Size::default();
     for next in Parser::new_from_str_with_options(text, options) {
         let (anchor, node) = match next {
             Ok((Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _), _)) => {
@@ -81,14 +82,20 @@ pub fn ensure_within_limits(text: &str) -> Result<(), Exceeded> {
         };
         anchors.resize(anchors.len().max(anchor + 1), Size::default());
         anchors[anchor] = node;
+        // The parser of objects keeps a copy of each anchored node.
+        copied = Size {
+            bytes: copied.bytes + node.bytes * anchor.min(1),
+            values: copied.values + node.values * anchor.min(1),
+            depth: 0,
+        };
         total = Size {
             bytes: total.bytes + node.bytes,
             values: total.values + node.values,
             depth: total.depth.max(node.depth),
         };
         match total {
-            Size { bytes, .. } if bytes > BYTES_MAX => return Err(Exceeded::Bytes),
-            Size { values, .. } if values > VALUES_MAX => return Err(Exceeded::Values),
+            Size { bytes, .. } if bytes.max(copied.bytes) > BYTES_MAX => return Err(Exceeded::Bytes),
+            Size { values, .. } if values.max(copied.values) > VALUES_MAX => return Err(Exceeded::Values),
             Size { depth, .. } if depth + open.len() > DEPTH_MAX => return Err(Exceeded::Depth),
             Size { .. } => {}
         }

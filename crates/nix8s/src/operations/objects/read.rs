@@ -1,42 +1,16 @@
 //! Parses objects as users and programs write them: YAML documents, JSON, lists of objects.
 
-use nix8s_core::syntax::parse::manifest_limits;
+use nix8s_core::syntax::parse::kubernetes::ParseError;
+use nix8s_core::syntax::parse::kubernetes::parse_documents;
 use serde_json::Value;
-use serde_saphyr::DuplicateKeyPolicy;
-
-/// Why a string has no objects, as the rest of a sentence about the text.
-#[derive(Debug, thiserror::Error)]
-pub enum ParseError {
-    /// The parser's message may quote the text.
-    #[error("is not YAML: {0}")]
-    Syntax(String),
-    #[error("{0}, counted with its aliases expanded")]
-    Limit(#[from] manifest_limits::Exceeded),
-}
 
 /// Every object in a string.
 ///
 /// # Errors
 /// When it is not valid YAML.
 pub fn parse_objects(text: &str) -> Result<Vec<Value>, ParseError> {
-    parse_documents(text, DuplicateKeyPolicy::Error)
-}
-
-/// Every object in what a program rendered: of a key that is there twice, the last one counts.
-///
-/// # Errors
-/// When it is not valid YAML.
-pub fn parse_rendered_objects(text: &str) -> Result<Vec<Value>, ParseError> {
-    parse_documents(text, DuplicateKeyPolicy::LastWins)
-}
-
-fn parse_documents(text: &str, duplicate_keys: DuplicateKeyPolicy) -> Result<Vec<Value>, ParseError> {
-    manifest_limits::ensure_within_limits(text)?;
-    // As in kubectl, `defaultMode: 0644` is octal. The parser's own budget is too small for charts with thousands of objects.
-    let options =
-        serde_saphyr::options! { legacy_octal_numbers: true, budget: None, duplicate_keys: duplicate_keys };
-    let documents: Vec<Value> = serde_saphyr::from_multiple_with_options(text, options)
-        .map_err(|why| ParseError::Syntax(take_first_line(&why.to_string())))?;
+    // Concatenated files keep their byte-order marks.
+    let documents = parse_documents(&text.replace("\n\u{feff}", "\n"))?;
     let mut objects = Vec::new();
     documents.into_iter().for_each(|document| add_objects(document, &mut objects));
     Ok(objects)
@@ -68,10 +42,6 @@ pub fn add_objects(document: Value, objects: &mut Vec<Value>) {
     }
 }
 
-fn take_first_line(text: &str) -> String {
-    text.lines().next().unwrap_or_default().trim().to_owned()
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -90,11 +60,8 @@ mod tests {
         assert_eq!(parse_objects("").unwrap(), [Value::Null; 0]);
         assert!(parse_objects("a: [").is_err());
         let twice = "kind: A\nlabels: { app: one, app: two }\n";
-        assert!(parse_objects(twice).is_err());
-        assert_eq!(
-            parse_rendered_objects(twice).unwrap(),
-            [json!({ "kind": "A", "labels": { "app": "two" } })]
-        );
+
+        assert_eq!(parse_objects(twice).unwrap(), [json!({ "kind": "A", "labels": { "app": "two" } })]);
     }
 
     #[test]

@@ -60,15 +60,13 @@ pub fn render_chart(
     let values = laid.values_file.as_ref().map(|file| places.at(file).display().to_string());
     let command = helm::template(&laid, &path, namespace, &cluster.version, values.as_deref());
     let render = || -> Result<Vec<Value>, SetError> {
-        // Helm accepts a key twice, too, and takes the last one.
         let printed = run_for_stdout(&command).map_err(|error| match &laid.values {
             Some(values) if was_encrypted => {
                 SetError { message: redact_strings_of(values, &error.message), ..error }
             }
             _ => error,
         })?;
-        let mut all =
-            read::parse_rendered_objects(&printed).map_err(|why| format!("the output of Helm {why}"))?;
+        let mut all = read::parse_objects(&printed).map_err(|why| format!("the output of Helm {why}"))?;
         all.retain(|object| !Hook::is_left_out(object));
         Ok(all)
     };

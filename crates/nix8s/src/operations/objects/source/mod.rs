@@ -18,6 +18,7 @@ use nix8s_core::model::ObjectSet;
 use nix8s_core::model::ObjectSource;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::reference;
+use nix8s_core::syntax::parse::kubernetes::ParseError;
 use nix8s_core::syntax::parse::manifest_limits;
 use nix8s_core::syntax::text::decode;
 use nix8s_core::syntax::text::is_blank;
@@ -28,7 +29,6 @@ use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use serde_json::Value;
 
-use super::read::ParseError;
 use crate::computer::real_time;
 use crate::computer::user_file;
 use crate::context::vault;
@@ -327,7 +327,7 @@ pub fn run_for_stdout(command: &Command) -> Result<String, SetError> {
     match ran {
         Ok(output) if output.status == 0 => Ok(output.stdout),
         // `helm repo update` prints the server's answer on stdout.
-        Ok(output) if command.argv[1] == "repo" => {
+        Ok(output) if command.argv.get(1).is_some_and(|verb| verb == "repo") => {
             Err(format!("{program}: {}", last_lines(&(output.stdout + &output.stderr))).into())
         }
         Ok(output) => Err(format!("{program}: {}", last_lines(&output.stderr)).into()),
