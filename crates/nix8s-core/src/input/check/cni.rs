@@ -29,7 +29,8 @@ pub fn check(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
         let message = format!("{cni} needs kube-proxy, which is switched off");
         return unfit(message, "leave kube-proxy on, or use cilium or calico, which do not need it");
     }
-    if !facts.has_kube_proxy && facts.api.is_none() {
+    let api = if cni == "calico" { facts.endpoint } else { facts.api };
+    if !facts.has_kube_proxy && api.is_none() {
         let message = format!("without kube-proxy, {cni} needs the address of the API");
         return unfit(message, "set ha.vip, or the address of the first control plane (ip)");
     }

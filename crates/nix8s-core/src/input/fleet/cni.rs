@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 
+use ipnet::IpNet;
 use serde_json::Value as Json;
 use serde_json::json;
 
@@ -201,6 +202,10 @@ fn cilium(facts: &Facts<'_>) -> Json {
         "hubble": { "enabled": false },
         "kubeProxyReplacement": !facts.has_kube_proxy,
     });
+    if !has(true) {
+        // Cilium's tunnel uses IPv4 by default, also on machines without an IPv4 address.
+        values["underlayProtocol"] = "ipv6".into();
+    }
     if let Some(api) = facts.api.filter(|_| !facts.has_kube_proxy) {
         values["k8sServiceHost"] = api.ip().to_string().into();
         values["k8sServicePort"] = api.port().into();
@@ -208,13 +213,38 @@ fn cilium(facts: &Facts<'_>) -> Json {
     values
 }
 
+/// A pool with all defaults of Calico's operator (`pkg/controller/ippool/defaults.go`). The list of pools has one owner as a whole, so
+/// nix8s would keep removing the fields that the operator adds.
+fn describe_calico_pool(network: IpNet) -> Json {
+    let (name, block_size, nat) = match network {
+        IpNet::V4(_) => ("default-ipv4-ippool", 26, "Enabled"),
+        IpNet::V6(_) => ("default-ipv6-ippool", 122, "Disabled"),
+    };
+    json!({
+        "name": name,
+        "cidr": network.to_string(),
+        "encapsulation": "VXLAN",
+        "blockSize": block_size,
+        "natOutgoing": nat,
+        "nodeSelector": "all()",
+        "allowedUses": ["Workload", "Tunnel"],
+        "disableBGPExport": false,
+        "disableNewAllocations": false,
+        "assignmentMode": "Automatic",
+    })
+}
+
+/// The gateway of a kube-ovn subnet. With IPv6, the first host is the network's own address, which kube-ovn refuses.
+pub fn choose_gateway(network: IpNet) -> String {
+    network.hosts().find(|host| *host != network.network()).unwrap_or(network.network()).to_string()
+}
+
 fn calico(facts: &Facts<'_>) -> Json {
-    let pool = |net: ipnet::IpNet| json!({ "cidr": net.to_string(), "encapsulation": "VXLAN" });
     // On machines with several cards, use the address that Kubernetes has for the node.
     let by_node = json!({ "kubernetes": "NodeInternalIP" });
     let mut network = json!({
         "bgp": "Disabled",
-        "ipPools": facts.network.pod_cidr.iter().map(pool).collect::<Vec<_>>(),
+        "ipPools": facts.network.pod_cidr.iter().map(describe_calico_pool).collect::<Vec<_>>(),
     });
     for (is_v4, key) in [(true, "nodeAddressAutodetectionV4"), (false, "nodeAddressAutodetectionV6")] {
         if of_version(facts.network.pod_cidr, is_v4).is_some() {
@@ -222,7 +252,8 @@ fn calico(facts: &Facts<'_>) -> Json {
         }
     }
     let mut values = json!({ "installation": { "calicoNetwork": network } });
-    if let Some(api) = facts.api.filter(|_| !facts.has_kube_proxy) {
+    // Calico also gives this address to pods outside of the host's network, so a loopback address cannot work.
+    if let Some(api) = facts.endpoint.filter(|_| !facts.has_kube_proxy) {
         values["installation"]["calicoNetwork"]["linuxDataplane"] = "BPF".into();
         values["kubernetesServiceEndpoint"] =
             json!({ "host": api.ip().to_string(), "port": api.port().to_string() });
@@ -247,11 +278,7 @@ fn kube_ovn(facts: &Facts<'_>) -> Json {
     for (is_v4, key) in [(true, "v4"), (false, "v6")] {
         if let Some(net) = pods.iter().find(|net| net.addr().is_ipv4() == is_v4) {
             networking["pods"]["cidr"][key] = net.to_string().into();
-            networking["pods"]["gateways"][key] = net
-                .hosts()
-                .next()
-                .map_or_else(|| net.network().to_string(), |first| first.to_string())
-                .into();
+            networking["pods"]["gateways"][key] = choose_gateway(net).into();
         }
         if let Some(net) = of_version(services, is_v4) {
             networking["services"]["cidr"][key] = net.into();
@@ -277,5 +304,28 @@ mod tests {
     fn every_chart_is_known_as_a_pod_network() {
         let names: Vec<&str> = ALL.iter().map(|row| row.chart.name).collect();
         assert_eq!(names, crate::model::NETWORK_CHARTS);
+    }
+
+    #[test]
+    fn the_values_of_an_ipv6_cluster_without_kube_proxy_have_usable_addresses() {
+        let mut network = super::super::network::read(
+            &Tree::empty(crate::syntax::tree::Span::default()),
+            Distribution::K3s,
+        );
+        network.pod_cidr = "fd00:42::/56".parse().unwrap();
+        let endpoint = "[2001:db8::10]:6443".parse().ok();
+        let facts = Facts {
+            network: &network,
+            api: Some(K3S_API),
+            endpoint,
+            has_kube_proxy: false,
+            control_planes: None,
+            nodes: 1,
+            domain: String::new(),
+        };
+        assert_eq!(cilium(&facts)["underlayProtocol"], "ipv6");
+        assert_eq!(kube_ovn(&facts)["networking"]["pods"]["gateways"]["v6"], "fd00:42::1");
+        assert_eq!(calico(&facts)["kubernetesServiceEndpoint"]["host"], "2001:db8::10");
+        assert_eq!(calico(&facts)["installation"]["calicoNetwork"]["ipPools"][0]["blockSize"], 122);
     }
 }

@@ -55,7 +55,7 @@ pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
     let networking = json!({
         "clusterDomain": facts.domain,
         "podCIDR": pods.to_string(),
-        "podGateway": pods.hosts().next().map(|first| first.to_string()),
+        "podGateway": super::cni::choose_gateway(pods),
         "serviceCIDR": services.to_string(),
         "joinCIDR": join_network(cozystack).to_string(),
         "kubeovn": { "MASTER_NODES": masters.join(",") },
