@@ -10,6 +10,7 @@ use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure_plan::ProcedurePlan;
 use nix8s_core::procedure_plan::returns_to_earlier_release;
 use nix8s_core::value::List;
+use nix8s_engine::ending::Ending;
 use nix8s_engine::procedure;
 use nix8s_engine::procedure::Prepared;
 use nix8s_engine::procedure::ProcedureError;
@@ -96,7 +97,10 @@ impl<'o> Order<'o> {
             Approver::Policy,
             Some(Risk::Interrupts),
         )?;
-        apply::choose_exit_code(&report, Approver::Policy, &cluster)
+        apply::choose_exit_code(&report, Approver::Policy, &cluster).map_err(|error| match report.ending {
+Ending::NeedsApproval { .. } => error.hint("This command removes and erases no machine, whatever the policy allows. Run `nix8s apply` for the remaining steps."),
+_ => error,
+})
     }
 
     /// Plans the procedure without changing anything, and describes the plan for the user.

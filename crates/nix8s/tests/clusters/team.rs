@@ -55,7 +55,12 @@ fn two_state_directories_take_turns_in_an_upgrade_a_removal_and_a_restore() {
     run_as(&lab, "second", "apply --yes");
     is_well(&lab, &nodes[..3], &to);
 
-    run_as(&lab, "second", "restore prod --from newest --confirm prod");
+    let second = format!("--state-dir={}", lab.home().join("second").display());
+    let restored = nix8s(&lab, &[&second, "restore", "prod", "--from", "newest", "--confirm", "prod"], 4);
+    assert!(
+        restored.contains("prod-w1 would be removed") && restored.contains("Run `nix8s apply`"),
+        "{restored}"
+    );
     nix8s(&lab, &["apply", "--yes"], 0);
     kubectl(&lab, &["get", "configmap", "restored"]);
     is_well(&lab, &nodes[..3], &to);
