@@ -122,8 +122,12 @@ fn depart(
     let gone = view.history.lost;
     // Its system disk was replaced, for example: there is no Kubernetes to restart.
     let runs_installer = view.probe.is_some_and(|probe| probe.os == Os::Installer);
+    // A restore brings back the Node of a machine that was cleaned after the backup. No pod runs there.
+    let is_cleaned =
+        view.history.removed && view.probe.is_some_and(|probe| !probe.kubelet && !probe.distribution_state);
     if let Some(node) = view.node_seen()
         && !gone
+        && !is_cleaned
     {
         if node.ready {
             links.extend(super::system::drain(cx, view, why.clone()));

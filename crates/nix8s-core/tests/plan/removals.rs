@@ -91,6 +91,16 @@ fn a_removed_member_does_not_join_until_the_user_undeletes_it() {
 }
 
 #[test]
+fn the_restored_node_of_a_removed_machine_is_deleted_without_a_restart() {
+    let mut world = ready(K3s, &["cp1", "w1"]);
+    world.history("w1").removed = true;
+    world.node("w1").ready = false;
+    world.probe("w1").kubelet = false;
+    world.probe("w1").distribution_state = false;
+    assert!(world.planned().contains("delete-node:w1"), "{}", world.planned());
+}
+
+#[test]
 fn a_role_changes_only_when_named() {
     let mut world = ready(K3s, &["cp1", "cp2", "cp3", "w1"]);
     world.machine("cp3").role = Role::Worker;
