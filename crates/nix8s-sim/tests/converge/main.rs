@@ -38,6 +38,14 @@ fn a_team_converges_in_spite_of_lost_and_swapped_state_directories() {
     explore_seeds(Settings { scope: Scope::Team, ..Settings::default() });
 }
 
+/// In seed 101, one computer is killed while a control plane reboots, and the other computer cannot reach that control plane.
+#[test]
+fn an_upgrade_waits_for_the_unconfirmed_switch_of_another_computer() {
+    if let Err(finding) = explore::run(101, Settings { scope: Scope::Team, ..Settings::default() }) {
+        panic!("{finding}");
+    }
+}
+
 /// Seed 5077 loses the end of a record, 5679 sees a learner that has just been promoted, and in 9472 a lost control plane returns
 /// with another CA while a worker needs a certificate.
 #[test]

@@ -13,6 +13,7 @@ use crate::effect::EffectKind;
 use crate::model::List;
 use crate::model::MachineName;
 use crate::model::Role;
+use crate::observed::Cordon;
 use crate::plan::Fault;
 use crate::plan::Reason;
 use crate::plan::Several;
@@ -163,7 +164,16 @@ impl<'a> Unproven<'a> {
             };
             let ill = v.is_our_cordon() || v.node_seen().is_some_and(|n| !n.ready);
             let bad = v.running().is_some_and(|r| v.history.bad.contains_key(&r.path));
-            let waits = bad || v.has_unconfirmed_switch() || (v.class == Class::Same && ill && !proven);
+            // Another computer may have been killed during the switch, and the machine may still roll back.
+            // The quorum budget already counts an unhealthy member as down.
+            let may_be_switching = v.probe.is_none()
+                && cx.member(v.name).is_some_and(|member| member.healthy)
+                && v.history.updating.is_none()
+                && v.node_seen().is_some_and(|n| n.control_plane && n.ready && n.cordon != Cordon::None);
+            let waits = bad
+                || may_be_switching
+                || v.has_unconfirmed_switch()
+                || (v.class == Class::Same && ill && !proven);
             waits && !is_leaving(v) && v.situation != Situation::Paused && v.machine.is_some_and(|m| !m.skip)
         };
         let waiting: Vec<&MachineView<'a>> = cx.views.values().filter(waits_for_gates).collect();
