@@ -130,7 +130,10 @@ pub fn open_backup(
     }
     let names = if past.is_empty() { future } else { past }.into_iter().map(|one| one.name.as_str());
     let wanted = if from == NEWEST {
-        backup::newest(&cluster.name, last.map(|last| last.name.as_str()), names)
+        let (last, all) = (last.map(|last| last.name.as_str()), found.iter().map(|one| one.name.as_str()));
+        // The backups with a future date may be those of the cluster that the user means.
+        backup::newest(&cluster.name, last, all)
+            .and_then(|_| backup::newest(&cluster.name, last, names))
             .map_err(|newest| explain_several_clusters(cluster, &newest))?
     } else {
         Some(from)
