@@ -85,3 +85,18 @@ fn files_arrive_before_kubernetes_starts_and_control_planes_restart_one_at_a_tim
     assert_eq!(list_steps(&project.run(&apply), &["\"id\":\"restart"]), one_step.repeat(3));
     assert_eq!(project.run(&["plan", "--simulate", "--detailed-exitcode"]).code, 0);
 }
+
+#[test]
+fn references_in_manifest_files_and_values_files_count() {
+    let sets = "    manifests: { resources: { a: { dir: ./a } } }\n    helm: { charts: { b: { chart: ./a, valuesFile: ./b.yaml } } }\n    members:";
+    let desk = Desk::new("");
+    desk.project.write("nix8s.yaml", SMALL.replace("    members:", sets).as_bytes());
+    desk.project
+        .write("a/secret.yaml", b"stringData: { key: '${secret:in-manifest}' } # ${secret:in-comment}\n");
+    desk.project.write("b.yaml", b"password: ${secret:in-values}\n");
+    desk.set_secret("in-manifest", "value");
+    assert_eq!(desk.run(&["secrets", "remove", "in-manifest"]).code, 64);
+    assert_eq!(desk.run(&["secrets", "check", "--detailed-exitcode"]).code, 2);
+    desk.set_secret("in-values", "value");
+    desk.well(&["secrets", "check", "--detailed-exitcode"]);
+}

@@ -14,6 +14,7 @@ use super::Of;
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::operations::objects::list_used_secrets;
 use crate::output::Format;
 use crate::output::Paint;
 use crate::report::json as document;
@@ -57,7 +58,8 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
         }
     };
     let every: BTreeSet<&Secret> = wanted.iter().chain(all.values.keys()).collect();
-    let own: BTreeSet<&String> = cluster.secrets.references.iter().chain(all.user.keys()).collect();
+    let used = list_used_secrets(cx, &cluster)?;
+    let own: BTreeSet<&String> = used.iter().chain(all.user.keys()).collect();
     let own = own.into_iter().map(|name| {
         (format!("{USER_PREFIX}{name}"), if all.user.contains_key(name) { PRESENT } else { ABSENT })
     });

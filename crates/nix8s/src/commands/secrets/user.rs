@@ -13,6 +13,7 @@ use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::objects::list_used_secrets;
 use crate::operations::secrets::user;
 use crate::output::Detail;
 
@@ -45,7 +46,7 @@ pub fn set_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit,
     let (cluster, mut vault) = of.open(cx)?;
     user::store_secret(cx, &cluster, &mut vault, name, user::read_value(name)?)?;
     if cx.out.detail != Detail::Quiet {
-        let next = if cluster.secrets.references.contains(name) {
+        let next = if list_used_secrets(cx, &cluster)?.contains(name) {
             "Run `nix8s apply` to use the value.".to_owned()
         } else {
             format!("Refer to it as \"${{secret:{name}}}\".")
@@ -58,7 +59,7 @@ pub fn set_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit,
 /// Removes a secret.
 pub fn remove_secret(cx: &Cx<'_>, NameArgs { name, of }: &NameArgs) -> Result<Exit, CliError> {
     let (cluster, vault) = of.open(cx)?;
-    user::remove_secret(&cluster, &vault, name)?;
+    user::remove_secret(cx, &cluster, &vault, name)?;
     if cx.out.detail != Detail::Quiet {
         cx.out.say(&format!("Removed {name} from {}.", vault.shown));
     }

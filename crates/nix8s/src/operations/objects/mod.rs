@@ -3,6 +3,9 @@
 mod read;
 pub mod source;
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
 use nix8s_core::model::Cluster;
 use nix8s_core::redacted::MARK;
 use nix8s_core::tool::objects::PrintedSet;
@@ -18,13 +21,22 @@ use crate::operations::objects::source::Places;
 
 /// Renders every set of objects. A set that fails has an error instead of objects.
 pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<PrintedSet>, CliError> {
-    let unfound = |error| {
-        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
-    };
-    let project = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unfound)?;
+    let project = find_project(cx)?;
     // Next to the clusters' state directories: no cluster can have this name.
     let charts = state_dir::find_state_base(cx.global)?.join("charts.d");
     Ok(render_each_set(cluster, &Places { project, charts, secrets: Resolver::new(cx, cluster) }))
+}
+
+/// The names of all secrets that a cluster refers to, also in files.
+pub fn list_used_secrets(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeSet<String>, CliError> {
+    Ok(source::list_referenced_secrets(cluster, &find_project(cx)?))
+}
+
+fn find_project(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
+    let project = sources::find_project_directory(cx).and_then(std::path::absolute);
+    project.map_err(|error| {
+        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
+    })
 }
 
 /// Hides the data of Secrets, and all objects from encrypted files.

@@ -16,6 +16,7 @@ use crate::context::vault::Vault;
 use crate::context::vault::age;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::operations::objects::list_used_secrets;
 
 const VALUE_MAX: u64 = 64 << 10;
 
@@ -73,8 +74,8 @@ pub fn store_secret(
 }
 
 /// Removes a secret that the configuration no longer refers to.
-pub fn remove_secret(cluster: &Cluster, vault: &Vault, name: &str) -> Result<(), CliError> {
-    if cluster.secrets.references.contains(name) {
+pub fn remove_secret(cx: &Cx<'_>, cluster: &Cluster, vault: &Vault, name: &str) -> Result<(), CliError> {
+    if list_used_secrets(cx, cluster)?.contains(name) {
         let message = format!("the configuration of {} still refers to the secret {name}", cluster.name);
         return Err(CliError::new(ErrorKind::Usage, message).hint("Remove the reference first."));
     }

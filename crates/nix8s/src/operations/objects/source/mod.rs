@@ -5,6 +5,7 @@ mod chart_download;
 mod cipher_text;
 mod kustomization;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::io::Read;
@@ -13,6 +14,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nix8s_core::digest;
+use nix8s_core::model::Chart;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::model::ObjectSource;
@@ -159,6 +161,27 @@ pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result
     }
     all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object))?;
     if all.is_empty() { Err("it contains no objects".to_owned().into()) } else { Ok(all) }
+}
+
+/// The secrets that the configuration, its manifest files and its values files refer to. Rendering reports unreadable files.
+pub fn list_referenced_secrets(cluster: &Cluster, project: &Path) -> BTreeSet<String> {
+    let locate = |path: &str| user_file::resolve_in_project(project, path);
+    let mut names = cluster.secrets.references.clone();
+    for set in &cluster.objects {
+        let documents = match &set.source {
+            ObjectSource::File(path) | ObjectSource::Chart(Chart { values_file: Some(path), .. }) => {
+                read_manifest(&locate(path))
+            }
+            ObjectSource::Directory(path) => read_directory(&locate(path)),
+            _ => continue,
+        };
+        for mut made in documents.unwrap_or_default() {
+            for text in reference::list_strings_to_resolve(&mut made.object) {
+                names.extend(reference::list_names(text).map(str::to_owned));
+            }
+        }
+    }
+    names
 }
 
 impl Places {
