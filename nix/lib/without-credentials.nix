@@ -4,13 +4,19 @@
 let
   missing = "\${secret:not-exported}";
   isLiteral = value: builtins.isString value && value != "" && !lib.hasInfix "\${secret:" value;
+  # A test in redacted/word.rs keeps this list equal to the list that hides credentials in output.
+  endings = "password|passwd|passphrase|token|apikey|privatekey|secretkey|accesskey|accountkey|authkey|customerkey|joinkey|licensekey|masterkey|presharedkey|encryptionkey|signingkey|clientsecret|credentials|connstr|connectionstring|psk|secretkeybase|bindpw|erlangcookie|dsn|authorization";
   isCredential =
     name:
-    !lib.hasInfix "existing" name
-    &&
-      builtins.match ".*(password|passwd|passphrase|token|(api|private|secret|access|auth|encryption)[-_]?key|(client|_)secret|credentials|conn_str)|secret|(.*_)?pass" (
-        lib.toLower name
-      ) != null;
+    let
+      lower = lib.toLower name;
+      letters = lib.replaceStrings [ "-" "_" "." ] [ "" "" "" ] lower;
+    in
+    !lib.hasInfix "existing" lower
+    && (
+      builtins.match ".*(${endings})" letters != null
+      || builtins.match "(.*[_.])?(secret|pass|pwd)" lower != null
+    );
   withoutLogins =
     text:
     lib.concatMapStrings (

@@ -68,4 +68,10 @@ mod tests {
         assert!(["adminPassword", "DB_TOKEN", "api-key", "clientSecret"].into_iter().all(is_secret));
         assert!(!["secretName", "tokens", "imagePullSecrets", "user"].into_iter().any(is_secret));
     }
+
+    #[test]
+    fn nix_recognises_the_same_credentials() {
+        let nix = include_str!("../../../../nix/lib/without-credentials.nix");
+        assert!(nix.contains(&format!("endings = \"{}\";", CREDENTIAL_ENDS.join("|"))));
+    }
 }
