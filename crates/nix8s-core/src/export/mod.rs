@@ -3,6 +3,7 @@
 pub mod cluster_nix;
 pub mod colmena;
 pub mod nix;
+pub mod yaml;
 
 use serde_json::Value;
 

@@ -1,12 +1,12 @@
 //! `nix8s monitoring`: alerts for Prometheus and a dashboard for Grafana, for the metrics of `nix8s run` and of the operator.
 
+use nix8s_core::export::yaml;
 use nix8s_core::monitoring;
 
 use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::output::Format;
-use crate::report::yaml;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -1,6 +1,7 @@
 //! `nix8s objects`: prints the Kubernetes objects of the configuration.
 
 use clap_complete::engine::ArgValueCandidates;
+use nix8s_core::export::yaml;
 use nix8s_core::tool::objects::Printed;
 use nix8s_core::tool::objects::PrintedSet;
 
@@ -13,7 +14,6 @@ use crate::operations::objects::hide_secrets;
 use crate::operations::objects::render_sets;
 use crate::output::Format;
 use crate::report::json as document;
-use crate::report::yaml;
 
 const EXAMPLES: &str = "\
 Examples:

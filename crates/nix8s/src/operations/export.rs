@@ -3,6 +3,7 @@
 use clap::ValueEnum;
 use nix8s_core::export;
 use nix8s_core::export::Exported;
+use nix8s_core::export::yaml;
 use nix8s_core::import::Note;
 use nix8s_core::import::Why;
 use nix8s_core::input;
@@ -17,7 +18,6 @@ use crate::context::sources;
 use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::report::yaml;
 
 /// The formats that `--to` accepts.
 #[derive(Debug, Clone, Copy, PartialEq, ValueEnum)]

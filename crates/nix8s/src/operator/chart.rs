@@ -1,11 +1,11 @@
 //! The operator's manifests as a Helm chart.
 
+use nix8s_core::export::yaml;
 use nix8s_core::operator::manifests;
 use nix8s_core::operator::manifests::Settings;
 use serde_json::Value;
 
 use crate::operator::names::choose_default_image;
-use crate::report::yaml;
 
 /// The placeholder for each of the watched namespaces.
 const EACH: &str = "{{ . }}";

@@ -33,4 +33,3 @@ pub mod table;
 pub mod view;
 pub mod waits;
 pub mod words;
-pub mod yaml;

@@ -1,5 +1,7 @@
 //! `nix8s backup show`: shows what is in a backup.
 
+use nix8s_core::export::yaml;
+
 use super::Of;
 use crate::backups;
 use crate::context::Cx;
@@ -10,7 +12,6 @@ use crate::json::backups::BackupShowOutput;
 use crate::output::Format;
 use crate::report::json::VERSION;
 use crate::report::status::date;
-use crate::report::yaml;
 
 const EXAMPLES: &str = "\
 Examples:

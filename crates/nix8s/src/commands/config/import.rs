@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::ValueEnum;
+use nix8s_core::export::yaml;
 use nix8s_core::import;
 use nix8s_core::import::Design;
 use nix8s_core::import::Imported;
@@ -21,7 +22,6 @@ use crate::report::diagnostic;
 use crate::report::json::VERSION;
 use crate::report::names::count;
 use crate::report::note;
-use crate::report::yaml;
 
 const EXAMPLES: &str = "\
 Examples:

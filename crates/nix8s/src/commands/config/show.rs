@@ -1,6 +1,7 @@
 //! `nix8s config show`: prints the resolved configuration.
 
 use clap_complete::engine::ArgValueCandidates;
+use nix8s_core::export::yaml;
 use nix8s_core::input;
 
 use crate::context::Cx;
@@ -13,7 +14,6 @@ use crate::error::Exit;
 use crate::json::project::ConfigShowOutput;
 use crate::output::Format;
 use crate::report::json::VERSION;
-use crate::report::yaml;
 
 const EXAMPLES: &str = "\
 Examples:

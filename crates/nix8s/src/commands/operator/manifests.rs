@@ -1,5 +1,6 @@
 //! `nix8s operator manifests`: prints the manifests that install the operator.
 
+use nix8s_core::export::yaml;
 use nix8s_core::operator::manifests;
 use nix8s_core::operator::manifests::Settings;
 use nix8s_core::setting::form;
@@ -12,7 +13,6 @@ use crate::operator::names::choose_default_image;
 use crate::operator::names::explain_local_image;
 use crate::operator::names::parse_resource_name;
 use crate::output::Format;
-use crate::report::yaml;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use nix8s_core::approval::Approval;
 use nix8s_core::doctor::Facts;
 use nix8s_core::doctor::ProgramSeen;
+use nix8s_core::export::yaml;
 use nix8s_core::input;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::Reach;
@@ -29,7 +30,6 @@ use crate::operations::plan;
 use crate::operations::support::Piece;
 use crate::report::findings;
 use crate::report::json as document;
-use crate::report::yaml;
 
 /// Of a longer file only the end is included, with the latest events.
 const FILE_MAX: usize = 4 << 20;

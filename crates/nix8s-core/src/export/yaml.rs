@@ -2,12 +2,13 @@
 
 use std::fmt::Write;
 
-use nix8s_core::input::schema::DOCUMENT;
-use nix8s_core::setting::Kind;
-use nix8s_core::syntax::json::is_control;
-use nix8s_core::syntax::json::printable;
-use nix8s_core::syntax::parse::kubernetes;
 use serde_json::Value;
+
+use crate::input::schema::DOCUMENT;
+use crate::setting::Kind;
+use crate::syntax::json::is_control;
+use crate::syntax::json::printable;
+use crate::syntax::parse::kubernetes;
 
 /// A resolved document as block-style YAML. `null` is left out: it removes an inherited value, and a resolved document
 /// inherits nothing.
