@@ -211,6 +211,9 @@ clusters:
           values: { replicas: 2 }
           valuesFile: ./values/web.yaml
           apiVersions: [monitoring.coreos.com/v1]
+          crds: create
+          handOver: false
+          ignoreFields: [{ kind: Deployment, name: web, paths: [spec.replicas] }]
           forceConflicts: false
           replace: true
           wait: true
@@ -220,7 +223,7 @@ clusters:
     manifests:
       resources:
         one: { file: ./manifests/one.yaml, namespace: web, serverSide: true, forceConflicts: false, prune: false, replace: true, wait: true, rollback: false, timeout: 5m }
-        two: { dir: ./manifests/two }
+        two: { dir: ./manifests/two, handOver: true, ignoreFields: [{ kind: ConfigMap, name: two, paths: [data.colour] }] }
         three: { url: "https://example.com/three.yaml", sha256: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08 }
         four: { content: { apiVersion: v1, kind: Namespace, metadata: { name: four } } }
         five: { kustomize: ./manifests/five }

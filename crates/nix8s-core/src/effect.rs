@@ -31,6 +31,7 @@ use crate::model::RunsOn;
 use crate::model::StorePath;
 use crate::model::Version;
 use crate::model::VmSettings;
+use crate::objects::ApplyMethod;
 use crate::objects::ObjectChange;
 use crate::objects::ObjectId;
 use crate::procedure::ProcedureAction;
@@ -330,6 +331,9 @@ pub enum Effect {
         changes: Vec<ObjectChange>,
         /// How long to wait until the whole set is ready; `None`: not at all.
         wait: Option<Duration>,
+        /// How the changes are made.
+        #[serde(default, skip_serializing_if = "ApplyMethod::is_direct")]
+        method: ApplyMethod,
     },
     /// Deletes objects that were applied and are no longer configured.
     DeleteObjects {

@@ -3,13 +3,22 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
+use nix8s_core::digest;
+use nix8s_core::objects::ApplyMethod;
+use nix8s_core::objects::FieldManager;
+use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
+use nix8s_core::objects::keep_generated;
+use nix8s_core::objects::keep_ignored_fields;
+use nix8s_core::objects::keep_injected_bundles;
+use nix8s_core::objects::leave_to_autoscaler;
+use nix8s_core::objects::release::ReleaseId;
+use nix8s_core::objects::release::Revision;
 use nix8s_core::redacted::redactor::redact_strings_of;
+use nix8s_core::tool::objects::ChartInput;
 use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
 
@@ -24,6 +33,8 @@ pub struct Wanted {
     pub printed: Option<(Timestamp, Vec<PrintedSet>)>,
     /// The set of each object, by its [`name`].
     pub owners: BTreeMap<String, String>,
+    /// The [`name`] of every object that nix8s has applied for any set.
+    pub applied: BTreeSet<String>,
 }
 
 /// What an object is called in every version of its API.
@@ -32,6 +43,7 @@ pub fn name(id: &ObjectId) -> String {
 }
 
 /// A set of objects.
+#[derive(Default)]
 pub struct WantedSet {
     /// Its name.
     pub name: String,
@@ -41,11 +53,36 @@ pub struct WantedSet {
     pub objects: Vec<WantedObject>,
     /// Why it cannot be applied.
     pub problems: Vec<String>,
-    /// Kinds that the API server does not have yet.
-    pub lacks: BTreeSet<ObjectKind>,
+    /// The kinds that the API server does not serve yet.
+    pub unserved: BTreeSet<ObjectKind>,
+    /// How the set would be changed.
+    pub method: ApplyMethod,
+    /// The Helm release of a chart.
+    pub release: Option<WantedRelease>,
+}
+
+/// What Helm needs to deploy a set, besides the objects.
+pub struct WantedRelease {
+    /// The release.
+    pub id: ReleaseId,
+    /// The chart and its values.
+    pub input: ChartInput,
+    /// The number of the newest revision when the chart was rendered, or 0.
+    pub last_revision: u32,
+    /// The objects of the deployed revision, if the release is upgraded.
+    pub deployed: Vec<WantedObject>,
+    /// The result of Helm's dry run.
+    pub rendered: Revision,
+    /// The hooks of that dry run.
+    pub hooks: Vec<Value>,
+    /// Whether an adoption records other objects than the configuration describes, so that an upgrade has to follow.
+    pub is_outdated: bool,
+    /// Helm's error, if the chart may render once its CRDs exist.
+    pub render_error: Option<String>,
 }
 
 /// An object that the cluster should contain.
+#[derive(Clone)]
 pub struct WantedObject {
     /// Its identity.
     pub id: ObjectId,
@@ -57,6 +94,10 @@ pub struct WantedObject {
     pub generated: Vec<String>,
     /// Whether it was made from an encrypted file.
     pub was_encrypted: bool,
+    /// The paths of the fields that are left to other controllers.
+    pub ignored: Vec<String>,
+    /// Whether the object belongs to the manifest of a Helm release.
+    pub is_in_release: bool,
 }
 
 impl WantedObject {
@@ -68,17 +109,31 @@ impl WantedObject {
             redact(message).into_owned()
         }
     }
-}
+    /// Computes the digest again, after the object has changed.
+    pub fn update_digest(&mut self) {
+        let mut lasting = self.object.clone();
+        for at in &self.generated {
+            lasting.pointer_mut(at).into_iter().for_each(|value| *value = Value::Null);
+        }
+        self.digest = digest::of((lasting.to_string() + &self.ignored.join("\n")).as_bytes());
+    }
 
-impl WantedObject {
-    /// Whether each rendering makes another certificate. It fits only what was made with it, such as its authority.
-    pub fn makes_certificate(&self) -> bool {
-        let is_certificate = |at: &String| {
-            let text = self.object.pointer(at).and_then(Value::as_str).unwrap_or_default();
-            let decoded = STANDARD.decode(text).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-            decoded.as_deref().unwrap_or(text).contains("-----BEGIN ")
-        };
-        self.generated.iter().any(is_certificate)
+    /// The object to apply over the live object, without undoing what other controllers may set.
+    pub fn fit_to(&self, live: Option<&Value>) -> Value {
+        let mut object = self.object.clone();
+        if let Some(live) = live {
+            keep_generated(&mut object, live, &self.generated);
+            keep_ignored_fields(&mut object, live, &self.ignored);
+            leave_to_autoscaler(&mut object, live);
+        }
+        keep_injected_bundles(&mut object, live);
+        // A failed Job that is deleted at once would look like a Job that has succeeded.
+        if let Some(seconds) =
+            object.pointer_mut("/spec/ttlSecondsAfterFinished").filter(|_| Hook::is(&self.object))
+        {
+            *seconds = seconds.as_u64().map(|seconds| seconds.max(60)).into();
+        }
+        object
     }
 }
 
@@ -88,11 +143,45 @@ impl WantedSet {
         self.objects.iter().map(|wanted| (wanted.id.key(), wanted)).collect()
     }
 
-    /// Whether the generated certificates of a set are all replaced, because some of its objects with one do not exist.
-    pub fn renews_certificates(&self, exists: impl Fn(&WantedObject) -> bool) -> bool {
-        let mut there = self.objects.iter().filter(|wanted| wanted.makes_certificate()).map(exists);
-        let first = there.next();
-        there.any(|is_there| Some(is_there) != first)
+    /// The name under which an object of this set is owned now.
+    pub fn choose_manager(&self, wanted: &WantedObject) -> FieldManager {
+        if wanted.is_in_release && self.method != ApplyMethod::Adopt {
+            FieldManager::Helm
+        } else {
+            FieldManager::Nix8s
+        }
+    }
+
+    /// Whether `objects` has all objects of the set.
+    pub fn is_complete(&self) -> bool {
+        self.problems.is_empty()
+            && self.unserved.is_empty()
+            && !matches!(
+                self.method,
+                ApplyMethod::Foundation
+                    | ApplyMethod::DropRemovedApis
+                    | ApplyMethod::Unlock
+                    | ApplyMethod::Adopt
+            )
+    }
+
+    /// Redacts a message that may quote any object or value of this set.
+    pub fn redact_message(&self, message: &str) -> String {
+        let values = self
+            .release
+            .iter()
+            .filter(|release| release.input.is_secret)
+            .map(|release| &release.input.values);
+        let hooks = self.release.iter().flat_map(|release| &release.hooks);
+        let secrets = self
+            .objects
+            .iter()
+            .map(|wanted| &wanted.object)
+            .chain(hooks)
+            .filter(|object| object["kind"] == "Secret");
+        let documents = values.chain(secrets.map(|secret| &secret["data"]));
+        documents
+            .fold(redact(message).into_owned(), |message, document| redact_strings_of(document, &message))
     }
 }
 

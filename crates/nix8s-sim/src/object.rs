@@ -1,7 +1,6 @@
 //! Kubernetes objects of any kind in the simulated API server, and the output of `nix8s objects`.
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use nix8s_core::digest;
@@ -53,13 +52,7 @@ pub fn printed(world: &World) -> Printed {
                 "data": { "from": digest::of(format!("{:?}", set.source).as_bytes()) },
             })],
         };
-        PrintedSet {
-            name: set.name.clone(),
-            objects,
-            generated: BTreeMap::new(),
-            encrypted: BTreeSet::new(),
-            error: None,
-        }
+        PrintedSet { name: set.name.clone(), objects, ..PrintedSet::default() }
     };
     Printed { version: 1, sets: world.fleet.objects.iter().map(set).collect() }
 }

@@ -46,6 +46,7 @@ const ALLOWED: &[Allowed] = &[
         others: &[
             "async-trait",
             "base64",
+            "bcrypt",
             "flate2",
             "futures-util",
             "getrandom",

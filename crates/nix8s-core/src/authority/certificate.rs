@@ -3,7 +3,9 @@
 use jiff::SignedDuration;
 use jiff::Timestamp;
 use x509_cert::Certificate;
+use x509_cert::der::DecodePem;
 use x509_cert::der::Encode;
+use x509_cert::ext::pkix::SubjectAltName;
 
 /// How long before they expire certificates are renewed. k3s itself renews them at a start within 90 days
 /// before that.
@@ -19,6 +21,30 @@ pub fn ends(pem: &str) -> Option<Timestamp> {
     let all = if pem.is_empty() { return None } else { Certificate::load_pem_chain(pem.as_bytes()).ok()? };
     let ends = all.first()?.tbs_certificate.validity.not_after.to_unix_duration();
     Timestamp::from_second(i64::try_from(ends.as_secs()).ok()?).ok()
+}
+
+/// Whether a certificate has the same names as a new certificate, and more than half of its lifetime left.
+pub fn is_still_suitable(pem: &str, new_pem: &str, now: Timestamp) -> bool {
+    let parse = |pem: &str| {
+        let chain =
+            Certificate::load_pem_chain(Some(pem).filter(|pem| pem.contains("-----END "))?.as_bytes())
+                .ok()?;
+        let certificate = chain.into_iter().next()?.tbs_certificate;
+        let names = certificate.get::<SubjectAltName>().ok()?;
+        Some(((certificate.subject, names), certificate.validity))
+    };
+    let (Some((names, validity)), Some((new_names, _))) = (parse(pem), parse(new_pem)) else { return false };
+    let middle = (validity.not_before.to_unix_duration() + validity.not_after.to_unix_duration()) / 2;
+    names == new_names && now.as_duration().unsigned_abs() < middle
+}
+
+/// Whether a private key belongs to a certificate. RSA and ECDSA key files contain their public key; for other keys the answer is `None`.
+pub fn has_key(pem: &str, key_pem: &str) -> Option<bool> {
+    let certificate = Certificate::from_pem(pem).ok()?;
+    let sample =
+        certificate.tbs_certificate.subject_public_key_info.subject_public_key.raw_bytes().get(16..48)?;
+    let (_, key) = x509_cert::der::pem::decode_vec(key_pem.as_bytes()).ok()?;
+    Some(key.windows(sample.len()).any(|window| window == sample))
 }
 
 /// Digests of the public keys in these PEM certificates, in order. Two certificates of one authority have the

@@ -114,8 +114,8 @@ impl Program {
             Self::Helm => ProgramRow {
                 name: "helm",
                 argv: &["helm", "version", "--short"],
-                least: Some((&[3, 8], "charts from `oci://` addresses")),
-                purpose: "renders charts",
+                least: Some((crate::tool::helm::release::OLDEST, "`--take-ownership`")),
+                purpose: "installs charts",
                 advice: "`nix --extra-experimental-features 'nix-command flakes' profile install nixpkgs#kubernetes-helm`.",
             },
             Self::Kubectl => ProgramRow {

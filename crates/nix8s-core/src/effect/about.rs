@@ -5,6 +5,7 @@ use super::Lane;
 use crate::created::ResourceAction;
 use crate::effect::EffectKind;
 use crate::model::MachineName;
+use crate::objects::ApplyMethod;
 use crate::objects::ObjectChange;
 
 /// What tells a step from the others of a plan: cheaper to make and to compare than its id.
@@ -160,8 +161,8 @@ impl Effect {
 
     /// Whether it interrupts something that runs: the machines of such effects count as affected (rule 17).
     pub fn interrupts(&self) -> bool {
-        if let Self::ApplyObjects { changes, .. } = self {
-            return changes.iter().any(ObjectChange::interrupts);
+        if let Self::ApplyObjects { changes, method, .. } = self {
+            return changes.iter().any(ObjectChange::interrupts) || !method.list_deletions().is_empty();
         }
         if let Self::ApplyMachines { changes, .. } = self {
             return changes.iter().any(|change| change.does != ResourceAction::Create);
@@ -215,6 +216,8 @@ impl Effect {
     /// What its id is made of.
     pub(crate) fn key(&self) -> StepKey {
         let of = match self {
+            // The rest of the set follows in another step.
+            Self::ApplyObjects { set, method: ApplyMethod::Foundation, .. } => Some(format!("{set}/crds")),
             Self::RunScript { script: name, .. }
             | Self::ApplyObjects { set: name, .. }
             | Self::DeleteObjects { set: name, .. } => Some(name.clone()),

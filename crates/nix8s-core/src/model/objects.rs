@@ -29,6 +29,44 @@ pub struct ObjectSet {
     pub rollback: bool,
     /// The set that must be applied first.
     pub after: Option<String>,
+    /// Whether the set is installed once, and then left to another tool.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub hand_over: bool,
+    /// The fields that other controllers manage.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignore_fields: Vec<IgnoredFields>,
+    /// What happens to the files in a chart's `crds/` directory.
+    #[serde(skip_serializing_if = "CrdPolicy::is_default")]
+    pub crds: CrdPolicy,
+}
+
+/// One entry of `ignoreFields`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct IgnoredFields {
+    /// The kind of the objects.
+    pub kind: String,
+    /// The name of the object. Without a name, the entry applies to all objects of the kind.
+    pub name: Option<String>,
+    /// The fields, written as plans print them.
+    pub paths: Vec<String>,
+}
+
+/// What happens to the files in a chart's `crds/` directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum CrdPolicy {
+    /// Missing CRDs are created, and the CRDs that nix8s has created follow the chart.
+    Upgrade,
+    /// Missing CRDs are created and never changed, as with Helm.
+    Create,
+    /// The directory is ignored.
+    Skip,
+}
+
+impl CrdPolicy {
+    fn is_default(&self) -> bool {
+        *self == Self::Upgrade
+    }
 }
 
 impl ObjectSet {
@@ -44,7 +82,24 @@ impl ObjectSet {
             wait: None,
             rollback: false,
             after: None,
+            hand_over: false,
+            ignore_fields: Vec::new(),
+            crds: CrdPolicy::Upgrade,
         }
+    }
+
+    /// The chart of this set, if the set is a chart.
+    pub fn as_chart(&self) -> Option<&Chart> {
+        if let ObjectSource::Chart(chart) = &self.source { Some(chart) } else { None }
+    }
+
+    /// The paths of the fields that are left to other controllers in one object.
+    pub fn list_ignored_paths(&self, kind: &str, name: &str) -> Vec<String> {
+        let entries = self
+            .ignore_fields
+            .iter()
+            .filter(|entry| entry.kind == kind && entry.name.as_ref().is_none_or(|only| only == name));
+        entries.flat_map(|entry| entry.paths.clone()).collect()
     }
 }
 

@@ -10,6 +10,8 @@ use super::FieldChange;
 use super::Part;
 use super::former;
 use super::owner;
+use super::path::format_path;
+use super::path::list_item_names;
 use crate::redacted::credential::find_credentials;
 use crate::redacted::credential::replace_ranges;
 use crate::redacted::word;
@@ -58,34 +60,30 @@ fn walk<'v>(
                 path.pop();
             }
         }
-        (Some(Value::Array(before)), Some(Value::Array(after))) => match (names(before), names(after)) {
-            (Some(old), Some(new)) => {
-                let added = new.iter().filter(|name| !old.contains(name));
-                for name in old.iter().chain(added) {
-                    let item = |list: &'v [Value], names: &[&str]| {
-                        names.iter().position(|other| other == name).map(|index| &list[index])
-                    };
-                    path.push(Part::Named((*name).to_owned()));
-                    walk(path, item(before, &old), item(after, &new), found);
-                    path.pop();
+        (Some(Value::Array(before)), Some(Value::Array(after))) => {
+            match (list_item_names(before), list_item_names(after)) {
+                (Some(old), Some(new)) => {
+                    let added = new.iter().filter(|name| !old.contains(name));
+                    for name in old.iter().chain(added) {
+                        let item = |list: &'v [Value], names: &[&str]| {
+                            names.iter().position(|other| other == name).map(|index| &list[index])
+                        };
+                        path.push(Part::Named((*name).to_owned()));
+                        walk(path, item(before, &old), item(after, &new), found);
+                        path.pop();
+                    }
+                }
+                _ => {
+                    for index in 0..before.len().max(after.len()) {
+                        path.push(Part::Item(index));
+                        walk(path, before.get(index), after.get(index), found);
+                        path.pop();
+                    }
                 }
             }
-            _ => {
-                for index in 0..before.len().max(after.len()) {
-                    path.push(Part::Item(index));
-                    walk(path, before.get(index), after.get(index), found);
-                    path.pop();
-                }
-            }
-        },
+        }
         (from, to) => found.push(Difference { path: path.clone(), from, to }),
     }
-}
-
-/// The names of a list's items, if every item has a unique name.
-fn names(list: &[Value]) -> Option<Vec<&str>> {
-    let names: Option<Vec<&str>> = list.iter().map(|item| item.get("name")?.as_str()).collect();
-    names.filter(|names| names.iter().collect::<BTreeSet<_>>().len() == names.len())
 }
 
 /// The maximum length of a value in output, in characters.
@@ -100,8 +98,32 @@ const OF_KUBECTL: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The fields that applying `wanted` changes, with the program that set each, for display. `after` is the
 /// object afterwards. Of the data of Secrets only the keys are shown.
 pub fn fields(live: &Value, after: &Value, wanted: &Value) -> Vec<FieldChange> {
+    describe_changes(live, after, former::left_over(live, wanted))
+}
+
+/// Like [`fields`], for an object of a Helm release. A server-side dry run does not show the fields that Helm 3 removes, so these
+/// fields come from the object in the `deployed` revision.
+pub fn diff_release_object(
+    live: &Value,
+    after: &Value,
+    wanted: &Value,
+    deployed: Option<&Value>,
+) -> Vec<FieldChange> {
+    let since_deployed = deployed
+        .filter(|_| owner::is_client_side_applied(live))
+        .map(|deployed| differences(deployed, wanted));
+    let removed = since_deployed.into_iter().flatten().filter(|field| field.to.is_none());
+    let mut changes =
+        describe_changes(live, after, removed.filter_map(|field| Some((field.path, field.from?))).collect());
+    for change in &mut changes {
+        change.by.take_if(|by| by == owner::FieldManager::Helm.as_str());
+    }
+    changes
+}
+
+fn describe_changes(live: &Value, after: &Value, removed: BTreeMap<Vec<Part>, &Value>) -> Vec<FieldChange> {
     let mut all: BTreeMap<Vec<Part>, (Option<&Value>, Option<&Value>)> =
-        former::left_over(live, wanted).into_iter().map(|(path, from)| (path, (Some(from), None))).collect();
+        removed.into_iter().map(|(path, from)| (path, (Some(from), None))).collect();
     for Difference { path, from, to } in differences(live, after) {
         all.insert(path, (from, to));
     }
@@ -113,7 +135,7 @@ pub fn fields(live: &Value, after: &Value, wanted: &Value) -> Vec<FieldChange> {
             || path.iter().any(names_secret);
         let show = |value: &Value| if hides { HIDDEN.to_owned() } else { shown(value) };
         FieldChange {
-            path: written(&path),
+            path: format_path(&path),
             from: from.map(show),
             to: to.map(show),
             by: from.and_then(|_| owner::of(live, &path)),
@@ -145,7 +167,7 @@ fn shown(value: &Value) -> String {
     let what = match value {
         Value::Object(map) => return format!("{{{}}}", keys(map)),
         Value::Array(items) => return format!("a list of {}", items.len()),
-        other => other.to_string(),
+        _ => text,
     };
     what.chars().take(SHOWN - 1).chain(['…']).collect()
 }
@@ -153,21 +175,6 @@ fn shown(value: &Value) -> String {
 fn keys(map: &Map<String, Value>) -> String {
     let all = map.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
     if all.chars().count() <= SHOWN { all } else { format!("{} keys", map.len()) }
-}
-
-/// Formats a path: `spec.template.spec.containers[web].image`.
-fn written(path: &[Part]) -> String {
-    let mut text = String::new();
-    for part in path {
-        match part {
-            Part::Key(key) if key.contains(['.', '/', '[']) => text.push_str(&format!("[{key}]")),
-            Part::Key(key) if text.is_empty() => text.push_str(key),
-            Part::Key(key) => text.push_str(&format!(".{key}")),
-            Part::Named(name) => text.push_str(&format!("[{name}]")),
-            Part::Item(index) => text.push_str(&format!("[{index}]")),
-        }
-    }
-    text
 }
 
 #[cfg(test)]

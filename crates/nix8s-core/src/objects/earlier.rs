@@ -6,9 +6,9 @@ use serde_json::Map;
 use serde_json::Value;
 use serde_json::json;
 
-use super::FIELD_MANAGER;
 use super::ObjectId;
 use super::former::position;
+use super::owner::FieldManager;
 
 /// An object before an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +25,10 @@ pub struct EarlierObject {
 /// `None` if it owns none.
 pub fn as_applied(live: &Value) -> Option<Value> {
     let entries = live["metadata"]["managedFields"].as_array()?;
-    let is_managed = |entry: &&Value| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply";
-    let managed = entries.iter().find(is_managed)?;
+    let find_entry = |manager: FieldManager| {
+        entries.iter().find(|entry| entry["manager"] == manager.as_str() && entry["operation"] == "Apply")
+    };
+    let managed = find_entry(FieldManager::Nix8s).or_else(|| find_entry(FieldManager::Helm))?;
     let mut object = part(&managed["fieldsV1"], live);
     object["apiVersion"] = managed["apiVersion"].clone();
     object["kind"] = live["kind"].clone();

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::FIELD_MANAGER;
 use super::Part;
+use super::owner::FieldManager;
 
 /// Field managers of programs that install objects, and lose their fields when nix8s takes over.
 const INSTALLERS: &[&str] = &["helm", "kubectl", "kubectl-client-side-apply", "kubectl-create"];
@@ -21,10 +22,30 @@ fn is_former(entry: &Value) -> bool {
 /// The owners of an object's fields (`metadata.managedFields`) after nix8s has taken over from the program
 /// that installed it; `None` if no such program owns any.
 pub fn taken_over(live: &Value) -> Option<Vec<Value>> {
+    transfer_fields(live, is_former, FIELD_MANAGER, "Apply")
+}
+
+/// The owners of an object's fields after a Helm release has taken the object over from nix8s.
+pub fn transfer_to_helm(live: &Value) -> Option<Vec<Value>> {
+    transfer_fields(live, |entry| entry["manager"] == FIELD_MANAGER, FieldManager::Helm.as_str(), "Apply")
+}
+
+/// The owners of an object's fields after a handover. Flux and Argo CD take over the fields of this manager, whereas they could never
+/// remove a field that nix8s still owns.
+pub fn transfer_to_kubectl(live: &Value) -> Option<Vec<Value>> {
+    transfer_fields(live, |entry| entry["manager"] == FIELD_MANAGER, "kubectl-client-side-apply", "Update")
+}
+
+fn transfer_fields(
+    live: &Value,
+    is_former: fn(&Value) -> bool,
+    manager: &str,
+    operation: &str,
+) -> Option<Vec<Value>> {
     let entries = live["metadata"]["managedFields"].as_array()?;
     let mut all: Vec<Value> = entries.iter().filter(|entry| !is_former(entry)).cloned().collect();
     let version = &entries.iter().find(|entry| is_former(entry))?["apiVersion"];
-    let is_managed = |entry: &&mut Value| entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply";
+    let is_managed = |entry: &&mut Value| entry["manager"] == manager && entry["operation"] == operation;
     let mut fields = Value::Object(Map::new());
     for entry in entries.iter().filter(|entry| is_former(entry) && entry["apiVersion"] == *version) {
         unite(&mut fields, &entry["fieldsV1"]);
@@ -34,8 +55,8 @@ pub fn taken_over(live: &Value) -> Option<Vec<Value>> {
         return Some(all);
     }
     let mut managed = entries.iter().find(|entry| is_former(entry))?.clone();
-    managed["manager"] = FIELD_MANAGER.into();
-    managed["operation"] = "Apply".into();
+    managed["manager"] = manager.into();
+    managed["operation"] = operation.into();
     managed["fieldsV1"] = fields;
     all.push(managed);
     Some(all)

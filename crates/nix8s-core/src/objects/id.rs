@@ -43,6 +43,23 @@ impl ObjectKind {
         self.is("apiextensions.k8s.io", "CustomResourceDefinition")
     }
 
+    /// Whether the API server refuses other objects until an object of this kind exists.
+    pub fn is_foundation(&self) -> bool {
+        self.is_definition() || self.is("", "Namespace")
+    }
+
+    /// Whether deleting an object of this kind may end a service. A custom resource may be a database, unless its group is known.
+    pub fn is_workload(&self) -> bool {
+        match self.group() {
+            "" => matches!(self.kind.as_str(), "Pod" | "ReplicationController"),
+            "apps" => true,
+            "batch" => self.kind == "CronJob",
+            "metallb.io" => false,
+            "monitoring.coreos.com" => !self.kind.ends_with("Monitor") && self.kind != "PrometheusRule",
+            _ => self.is_added(),
+        }
+    }
+
     /// Whether it is this kind, in any version.
     pub fn is(&self, group: &str, kind: &str) -> bool {
         self.group() == group && self.kind == kind

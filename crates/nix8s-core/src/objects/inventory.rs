@@ -12,6 +12,8 @@ use super::EarlierObject;
 use super::ObjectId;
 use super::ObjectKey;
 use super::ObjectKind;
+use super::contested::Repairs;
+use super::release::ReleaseId;
 
 /// The namespace of inventories.
 pub const INVENTORY_NAMESPACE: &str = "kube-system";
@@ -37,6 +39,40 @@ pub struct Inventory {
     /// What its objects were before an upgrade that is not ready yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierObject>,
+    /// The Helm release of a chart. The charts that earlier versions of nix8s installed have no release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<ReleaseLog>,
+    /// Whether another tool has taken the set over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub handed_over: bool,
+    /// The recent repairs of drift.
+    #[serde(default, skip_serializing_if = "Repairs::is_empty")]
+    pub repairs: Repairs,
+}
+
+/// The revisions of a Helm release that nix8s has started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseLog {
+    /// The release.
+    pub id: ReleaseId,
+    /// The digest of the chart and its values, by revision. An entry is written before Helm starts, so that a revision which Helm
+    /// finishes after nix8s was killed is not repeated.
+    pub inputs: BTreeMap<u32, String>,
+    /// Whether the release is still being created from the objects of an earlier nix8s.
+    pub is_adopting: bool,
+    /// How to undo an upgrade that has not become ready yet.
+    pub fallback: Option<Fallback>,
+}
+
+/// The revision before an upgrade, and what a rollback has to delete.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fallback {
+    /// The last revision that was ready.
+    pub revision: u32,
+    /// The objects that did not exist before.
+    pub created: BTreeSet<ObjectId>,
+    /// The objects whose immutable fields have changed.
+    pub replaced: BTreeSet<ObjectId>,
 }
 
 /// An object that was applied.
@@ -55,6 +91,13 @@ impl Inventory {
     /// Whether applying the set installs it or upgrades it. Inventories of earlier versions only say whether it is settled.
     pub fn during(&self) -> During {
         if self.installed || self.settled { During::Upgrade } else { During::Install }
+    }
+
+    /// Whether an earlier nix8s has installed this chart, and no Helm release has the objects yet.
+    pub fn awaits_adoption(&self) -> bool {
+        self.during() == During::Upgrade
+            && !self.handed_over
+            && self.release.as_ref().is_none_or(|log| log.is_adopting)
     }
 
     /// The entries, by the identity of their objects.

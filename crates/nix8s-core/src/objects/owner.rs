@@ -6,10 +6,41 @@ use serde_json::json;
 
 use super::ObjectId;
 use super::Part;
+use super::path::list_parts;
 use crate::digest;
 
 /// The field manager of nix8s.
 pub const FIELD_MANAGER: &str = "nix8s";
+
+/// The name under which an object is applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FieldManager {
+    /// For manifests, and for the CRDs and the namespace of a chart.
+    Nix8s,
+    /// For the objects of a Helm release. With a second owner, Helm could not remove a field that nix8s has repaired.
+    Helm,
+}
+
+impl FieldManager {
+    /// The name in `metadata.managedFields`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Nix8s => FIELD_MANAGER,
+            Self::Helm => "helm",
+        }
+    }
+}
+
+/// Whether nix8s has applied the object under its own name.
+pub fn is_applied_by_nix8s(object: &Value) -> bool {
+    entries(object).any(is_managed)
+}
+
+/// Whether Helm has written the object without server-side apply, as Helm 3 does.
+pub fn is_client_side_applied(object: &Value) -> bool {
+    entries(object)
+        .any(|entry| entry["manager"] == FieldManager::Helm.as_str() && entry["operation"] == "Update")
+}
 
 /// The entries of all field managers.
 fn entries(object: &Value) -> impl Iterator<Item = &Value> {
@@ -20,13 +51,17 @@ fn is_managed(entry: &Value) -> bool {
     entry["manager"] == FIELD_MANAGER && entry["operation"] == "Apply"
 }
 
-/// A digest of the fields that nix8s has applied to an object and still owns; `None` if it owns none.
+/// A digest of the fields that nix8s, or else Helm, has applied to an object and still owns; `None` if neither owns a field.
 ///
 /// A program that changes or removes a field takes it from its owners. So as long as this digest is the same
 /// as after nix8s applied the object, no other program has changed these fields.
 pub fn owned(object: &Value) -> Option<String> {
-    let managed = entries(object).find(|entry| is_managed(entry))?;
-    Some(digest::of(managed["fieldsV1"].to_string().as_bytes()))
+    let is_own = is_applied_by_nix8s(object);
+    let owners = entries(object).filter(|entry| {
+        if is_own { is_managed(entry) } else { entry["manager"] == FieldManager::Helm.as_str() }
+    });
+    let fields: String = owners.map(|entry| entry["fieldsV1"].to_string()).collect();
+    (!fields.is_empty()).then(|| digest::of(fields.as_bytes()))
 }
 
 /// Adds an annotation to an object that has only a name, such as many a ServiceAccount. An API server records no owner for it,
@@ -72,6 +107,38 @@ fn has(fields: &Value, path: &[Part]) -> bool {
         }
     }
     true
+}
+
+/// Keeps the CA bundles that a controller has injected into webhooks, CRDs and APIServices. Manifests ship placeholders there, and
+/// MetalLB's placeholder is even a real certificate.
+pub fn keep_injected_bundles(object: &mut Value, live: Option<&Value>) {
+    let keys = |path: &str| path.split('.').map(|key| Part::Key(key.to_owned())).collect::<Vec<_>>();
+    let webhooks = list_parts(&object["webhooks"])
+        .into_iter()
+        .map(|hook| [keys("webhooks"), vec![hook], keys("clientConfig")].concat());
+    let parents: Vec<_> = match object["kind"].as_str() {
+        Some("CustomResourceDefinition") => vec![keys("spec.conversion.webhook.clientConfig")],
+        Some("APIService") => vec![keys("spec")],
+        _ => webhooks.collect(),
+    };
+    for parent in parents {
+        let own = parent
+            .iter()
+            .try_fold(&mut *object, |value, part| part.find_mut_in(value))
+            .and_then(Value::as_object_mut);
+        let Some(own) = own.filter(|own| own.contains_key("caBundle")) else { continue };
+        let path = [parent, keys("caBundle")].concat();
+        let injected =
+            live.filter(|live| of(live, &path).is_some_and(|by| by != "helm" && !by.starts_with("kubectl")));
+        if let Some(bundle) =
+            injected.and_then(|live| path.iter().try_fold(live, |value, part| part.find_in(value)))
+        {
+            own["caBundle"] = bundle.clone();
+        } else if own["caBundle"] == "Cg==" {
+            // Since Kubernetes 1.31, a CRD with kubebuilder's placeholder is not served.
+            own.remove("caBundle");
+        }
+    }
 }
 
 /// Removes the number of replicas from an object that will be applied, if an autoscaler has set it. A number

@@ -1,10 +1,13 @@
 //! The state of an object set: what applying it would change, and which objects would be deleted.
 
+use std::collections::BTreeSet;
+
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
 use super::ObjectId;
+use super::id::ObjectKind;
 
 /// What applying an object does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -78,4 +81,67 @@ pub struct SetSeen {
     /// The set that is applied before this one, and deleted after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
+    /// How the changes are made.
+    #[serde(default, skip_serializing_if = "ApplyMethod::is_direct")]
+    pub method: ApplyMethod,
+    /// The objects of `gone` that stay in the cluster: Secrets whose volumes still exist, and objects with Helm's resource policy `keep`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<ObjectId>,
+    /// The kinds that the API server does not serve, and that no set defines.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_kinds: Vec<ObjectKind>,
+    /// The other sets that have to create a CRD or a namespace first.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub needs: BTreeSet<String>,
+    /// The other sets that define the kinds of the changed objects.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub providers: BTreeSet<String>,
+}
+
+/// How the changes of a set are made.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub enum ApplyMethod {
+    /// nix8s applies the objects itself: a manifest, or the repair of a Helm release that has drifted.
+    #[default]
+    Direct,
+    /// nix8s applies only the CRDs and namespaces. The other objects follow in a later step.
+    Foundation,
+    /// nix8s stops managing the objects, and deletes nothing.
+    HandOver,
+    /// Helm records the objects that an earlier nix8s has installed as a release. No hook runs.
+    Adopt,
+    /// nix8s marks an interrupted revision as failed, because Helm refuses to upgrade a pending release.
+    Unlock,
+    /// nix8s drops the objects of removed APIs from the deployed manifest, because Helm refuses to upgrade from such a manifest.
+    DropRemovedApis,
+    /// Helm installs the release.
+    Install {
+        /// The Jobs and Pods that run as hooks.
+        hooks: Vec<String>,
+    },
+    /// Helm upgrades the release.
+    Upgrade {
+        /// The Jobs and Pods that run as hooks.
+        hooks: Vec<String>,
+        /// The objects that have left the chart.
+        deletes: Vec<ObjectId>,
+    },
+}
+
+impl ApplyMethod {
+    /// Whether nix8s applies all objects itself.
+    pub fn is_direct(&self) -> bool {
+        *self == Self::Direct
+    }
+
+    /// The objects that an upgrade deletes.
+    pub fn list_deletions(&self) -> &[ObjectId] {
+        if let Self::Upgrade { deletes, .. } = self { deletes } else { &[] }
+    }
+
+    /// The Jobs and Pods that Helm runs.
+    pub fn list_hooks(&self) -> &[String] {
+        if let Self::Install { hooks } | Self::Upgrade { hooks, .. } = self { hooks } else { &[] }
+    }
 }

@@ -118,6 +118,12 @@ sentences! {
     ReleaseRuns { version: String } "release {version} runs";
     ObjectsAreForeseen "the changes are known once the cluster exists";
     ObjectsAreNotNoted "it is not recorded yet that all of it exists";
+    ChartHasChanged "the release differs from the configured chart and values";
+    ChartHasNoRelease "an earlier nix8s installed the chart without a Helm release";
+    ReleaseIsPending "Helm was interrupted";
+    ReleaseHasRemovedApis "Helm cannot upgrade the release otherwise";
+    FoundationComesFirst "other objects need them first";
+    ObjectsAreHandedOver "`handOver` is set";
     ObjectsAreMissing "they do not exist";
     ObjectsDiffer "they differ from the configuration";
     ObjectsAreNotInIt "they are no longer part of it";

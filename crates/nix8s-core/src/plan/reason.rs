@@ -443,6 +443,10 @@ sentences! {
     [Unknown] PlatformIsNotReady { platform: String, why: String } "{platform} is not ready yet: {why}";
     [Unknown] ObjectsAreUnseen { set: String } "{set}: the API server did not report which of its objects exist";
     [Unknown] ObjectsNeed { set: String, what: String } "{set}: {what}";
+    [Refused] KindIsNotProvided { set: String, name: String, api: String }
+        "{set} needs the kind {name} of {api}, which neither the cluster nor the configuration provides: add the chart or manifest with that CRD";
+    [NeedsApproval] ObjectsNeedApproval { set: String, effect: &'static str, key: &'static str }
+        "{set} would {effect}, which policy does not approve: set `policy.{key}: true`, or run `nix8s apply` on a terminal without --yes";
     [Refused] ObjectsAreRefused { set: String, why: String } "{set}: {why}";
     [NoSystem] CannotBeEvaluated { error: String } "the configuration cannot be evaluated: {error}";
     [OtherCluster] FoundationDiffers { cluster: String, key: &'static str, wanted: String, is: String }

@@ -27,7 +27,6 @@ use crate::model::Cluster;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::StorePath;
-use crate::objects::SetSeen;
 use crate::observed::ApiSeen;
 use crate::observed::Cordon;
 use crate::observed::EtcdMember;
@@ -222,12 +221,10 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
                 api.platforms.insert(platform.clone(), version.clone());
             }
         }
-        Effect::ApplyObjects { set, digest, .. } => {
+        Effect::ApplyObjects { set, digest, method, .. } => {
             if let Known::Known(api) = &mut seen.api {
-                let gone = api.objects.remove(set).map(|seen| (seen.gone, seen.prune)).unwrap_or_default();
-                let applied = SetSeen { digest: Some(digest.clone()), settled: true, ..SetSeen::default() };
-                api.objects.insert(set.clone(), SetSeen { gone: gone.0, prune: gone.1, ..applied });
-                if cluster.network.cni_set.as_ref() == Some(set) {
+                super::objects::assume_applied(api, set, digest, method);
+                if cluster.network.cni_set.as_ref() == Some(set) && api.objects[set].settled {
                     api.nodes.values_mut().for_each(|node| (node.ready, node.lacks_network) = (true, false));
                 }
             }

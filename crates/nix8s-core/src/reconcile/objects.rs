@@ -1,6 +1,10 @@
 //! objects: manifests and other objects of the cluster: applied if they differ, deleted when they are no
 //! longer configured.
 
+mod order;
+
+use self::order::Order;
+use self::order::PendingSet;
 use super::assessment::context::PlanContext;
 use super::assessment::failure::ATTEMPTS_MAX;
 use super::assessment::failure::Refusal;
@@ -16,8 +20,11 @@ use crate::effect::EffectKind;
 use crate::history::SetFailed;
 use crate::model::ObjectSet;
 use crate::model::Role;
+use crate::objects::ApplyMethod;
 use crate::objects::ObjectAction;
 use crate::objects::ObjectChange;
+use crate::objects::ObjectId;
+use crate::objects::ObjectKind;
 use crate::objects::SetSeen;
 use crate::observed::ApiSeen;
 use crate::plan::Purpose;
@@ -27,19 +34,33 @@ use crate::plan::Reason;
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     // What is configured for another cluster is not for this one: its pod network, for example.
     let Some(api) = cx.api.filter(|_| cx.other_cluster.is_none()) else { return };
-    let configured = &cx.cluster.objects;
+    let unseen = SetSeen::default();
+    let pending: Vec<_> =
+        cx.cluster.objects.iter().filter_map(|set| assess_set(cx, api, set, &unseen, out)).collect();
+    let order = Order::for_applying(&pending, cx.cluster.network.cni_set.as_deref());
     let mut all = Vec::new();
-    for set in configured {
-        all.extend(wanted(cx, api, set, out));
-    }
-    let is_configured = |name: &String| configured.iter().any(|set| set.name == *name);
-    for (name, seen) in &api.objects {
-        // An operator goes after the resources that it cleans up.
-        let comes_first =
-            |(other, seen): (&String, &SetSeen)| seen.after.as_ref() == Some(name) && !is_configured(other);
-        if is_configured(name) || !api.objects.iter().any(comes_first) {
-            all.extend(unwanted(name, seen, is_configured(name)));
+    for PendingSet { set, seen, .. } in &pending {
+        let is_needed = pending
+            .iter()
+            .any(|other| other.seen.needs.contains(&set.name) && other.set.after.as_ref() != Some(&set.name));
+        let unsettled = set.after.as_deref().filter(|first| {
+            !api.objects.get(*first).is_some_and(|seen| seen.settled && seen.problems.is_empty())
+        });
+        let first =
+            unsettled.or(order.find_predecessor(&set.name)).or(seen.needs.first().map(String::as_str));
+        if is_needed || (seen.method == ApplyMethod::Foundation && first.is_none() && !is_blocked(seen)) {
+            all.extend(plan_foundation(set, seen));
+        } else if let Some(first) = first {
+            out.wait_each(Reason::ObjectsComeAfter { set: set.name.clone(), before: first.to_owned() });
+        } else if !is_blocked(seen) {
+            all.push(plan_changes(cx, api, set, seen));
         }
+    }
+    let is_configured = |name: &String| cx.cluster.objects.iter().any(|set| set.name == *name);
+    let removals =
+        Order::for_removing(&api.objects.iter().filter(|(name, _)| !is_configured(name)).collect::<Vec<_>>());
+    for (name, seen) in api.objects.iter().filter(|(name, _)| removals.find_predecessor(name).is_none()) {
+        all.extend(plan_deletions(name, seen, is_configured(name)));
     }
     if all.is_empty() {
         return;
@@ -52,13 +73,14 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     if let Some(network) = cx.cluster.network.cni_set.as_ref().filter(|_| connects_no_pods(api)) {
         let count = all.len();
-        all.retain(|(_, effect, _)| matches!(effect, Effect::ApplyObjects { set, .. } if set == network));
+        all.retain(|(_, effect, _)| matches!(effect, Effect::ApplyObjects { set, method, .. } if order.depends_on(network, set) || *method == ApplyMethod::Foundation));
         if all.len() < count {
             out.wait_each(Reason::ObjectsNeedNetwork { network: cx.cluster.network.cni.clone() });
         }
     }
     for (risk, effect, purpose) in all {
-        match failed_before(cx, &effect) {
+        match failed_before(cx, &effect).or_else(|| require_approval(cx, risk, &effect)) {
+            Some(Refusal { reason, until: None }) => out.wait_each(reason),
             Some(refusal) => out.refuse(None, refusal),
             None => {
                 out.step(risk, effect, purpose);
@@ -69,18 +91,16 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 type Planned = (Risk, Effect, Purpose);
 
-/// Plans applying a configured set, if any of its objects differ.
-fn wanted(
+/// Reports what blocks a configured set, and returns the set unless it is as configured.
+fn assess_set<'s>(
     cx: &PlanContext<'_>,
-    api: &ApiSeen,
-    set: &ObjectSet,
+    api: &'s ApiSeen,
+    set: &'s ObjectSet,
+    unseen: &'s SetSeen,
     out: &mut PlanBuilder<'_, '_>,
-) -> Option<Planned> {
+) -> Option<PendingSet<'s>> {
     let name = &set.name;
-    let Some(seen) = api.objects.get(name) else {
-        if cx.foresee {
-            return after(api, set, out).then(|| apply(cx, api, set, &SetSeen::default()));
-        }
+    let Some(seen) = api.objects.get(name).or(cx.foresee.then_some(unseen)) else {
         out.wait_each(Reason::ObjectsAreUnseen { set: name.clone() });
         return None;
     };
@@ -90,64 +110,129 @@ fn wanted(
     for lack in &seen.lacks {
         out.wait_each(Reason::ObjectsNeed { set: name.clone(), what: lack.clone() });
     }
-    if !seen.problems.is_empty()
-        || !seen.lacks.is_empty()
-        || (seen.settled && seen.changes.iter().all(is_kept))
-    {
+    // Cozystack defines the kinds of nix8s's own sets while it starts.
+    let awaits_platform = cx.cluster.platform.is_some() && !name.contains('.');
+    for ObjectKind { api_version: api, kind } in seen.missing_kinds.iter().cloned() {
+        out.wait_each(match awaits_platform {
+            true => Reason::ObjectsNeed {
+                set: name.clone(),
+                what: format!("the API server has no {kind} of {api} yet"),
+            },
+            false => Reason::KindIsNotProvided { set: name.clone(), name: kind, api },
+        });
+    }
+    if !is_blocked(seen) && seen.settled && seen.changes.iter().all(is_kept) {
         return None;
     }
-    after(api, set, out).then(|| apply(cx, api, set, seen))
+    let (risk, effect, _) = plan_changes(cx, api, set, seen);
+    let needs_user =
+        !seen.problems.is_empty() || (is_blocked(seen) && !awaits_platform) || !cx.approval.allows(risk);
+    Some(PendingSet { set, seen, is_stuck: needs_user || failed_before(cx, &effect).is_some() })
+}
+
+fn is_blocked(seen: &SetSeen) -> bool {
+    !(seen.problems.is_empty() && seen.lacks.is_empty() && seen.missing_kinds.is_empty())
 }
 
 fn is_kept(change: &ObjectChange) -> bool {
     change.does == ObjectAction::Keep
 }
 
-/// Whether the set that must be applied first has been applied.
-fn after(api: &ApiSeen, set: &ObjectSet, out: &mut PlanBuilder<'_, '_>) -> bool {
-    let Some(before) = &set.after else { return true };
-    let is_there = api.objects.get(before).is_some_and(|seen| seen.settled && seen.problems.is_empty());
-    if !is_there {
-        out.wait_each(Reason::ObjectsComeAfter { set: set.name.clone(), before: before.clone() });
-    }
-    is_there
+/// Plans the CRDs and namespaces of a set. They need no pods, so they break every cycle between sets.
+fn plan_foundation(set: &ObjectSet, seen: &SetSeen) -> Option<Planned> {
+    let changes: Vec<_> =
+        seen.changes.iter().filter(|change| change.object.kind.is_foundation()).cloned().collect();
+    let digest = seen.digest.clone().filter(|_| seen.problems.is_empty() && !changes.is_empty())?;
+    let effect = Effect::ApplyObjects {
+        set: set.name.clone(),
+        digest,
+        changes,
+        wait: None,
+        method: ApplyMethod::Foundation,
+    };
+    Some((Risk::None, effect, Purpose::FoundationComesFirst))
 }
 
-fn apply(cx: &PlanContext<'_>, api: &ApiSeen, set: &ObjectSet, seen: &SetSeen) -> Planned {
-    let has_nodes = api.nodes.values().any(|node| node.ready);
+fn plan_changes(cx: &PlanContext<'_>, api: &ApiSeen, set: &ObjectSet, seen: &SetSeen) -> Planned {
+    let mut method = seen.method.clone();
+    if let ApplyMethod::Upgrade { deletes, .. } = &mut method {
+        *deletes = split_leftovers(seen).0;
+    }
+    let purpose = match method {
+        ApplyMethod::HandOver => Purpose::ObjectsAreHandedOver,
+        ApplyMethod::Adopt => Purpose::ChartHasNoRelease,
+        ApplyMethod::Unlock => Purpose::ReleaseIsPending,
+        ApplyMethod::DropRemovedApis => Purpose::ReleaseHasRemovedApis,
+        ApplyMethod::Foundation => Purpose::FoundationComesFirst,
+        ApplyMethod::Install { .. } => Purpose::NotInstalled,
+        ApplyMethod::Upgrade { .. } => Purpose::ChartHasChanged,
+        ApplyMethod::Direct if cx.foresee && seen.digest.is_none() => Purpose::ObjectsAreForeseen,
+        ApplyMethod::Direct if seen.changes.iter().all(is_kept) => Purpose::ObjectsAreNotNoted,
+        ApplyMethod::Direct if seen.changes.iter().all(|change| change.does == ObjectAction::Create) => {
+            Purpose::ObjectsAreMissing
+        }
+        ApplyMethod::Direct => Purpose::ObjectsDiffer,
+    };
+    let restarts =
+        if seen.changes.iter().any(ObjectChange::interrupts) { Risk::Interrupts } else { Risk::None };
+    let risk = restarts.max(rate_deletions(method.list_deletions()));
     let effect = Effect::ApplyObjects {
         set: set.name.clone(),
         digest: seen.digest.clone().unwrap_or_default(),
         changes: seen.changes.clone(),
         // Nothing becomes ready without nodes that run pods, for example before there is a pod network.
-        wait: set.wait.filter(|_| has_nodes),
+        wait: set.wait.filter(|_| api.nodes.values().any(|node| node.ready)),
+        method,
     };
-    let interrupts = seen.changes.iter().any(ObjectChange::interrupts);
-    let purpose = if cx.foresee && seen.digest.is_none() {
-        Purpose::ObjectsAreForeseen
-    } else if seen.changes.iter().all(is_kept) {
-        Purpose::ObjectsAreNotNoted
-    } else if seen.changes.iter().all(|change| change.does == ObjectAction::Create) {
-        Purpose::ObjectsAreMissing
-    } else {
-        Purpose::ObjectsDiffer
-    };
-    (if interrupts { Risk::Interrupts } else { Risk::None }, effect, purpose)
+    (risk, effect, purpose)
+}
+
+/// Changes an observation as a successful step would, for the forecast.
+pub(super) fn assume_applied(api: &mut ApiSeen, set: &str, digest: &str, method: &ApplyMethod) {
+    api.objects.values_mut().for_each(|other| other.needs.retain(|needed| needed != set));
+    let seen = api.objects.entry(set.to_owned()).or_default();
+    seen.digest = Some(digest.to_owned());
+    seen.settled = *method != ApplyMethod::Foundation;
+    seen.changes.retain(|change| !seen.settled && !change.object.kind.is_foundation());
+    seen.gone.retain(|id| !method.list_deletions().contains(id));
+    if seen.method == ApplyMethod::Foundation {
+        seen.method = ApplyMethod::Direct;
+    }
+}
+
+/// Splits the objects that have left a set into the objects to delete and the objects that stay.
+fn split_leftovers(seen: &SetSeen) -> (Vec<ObjectId>, Vec<ObjectId>) {
+    seen.gone.iter().cloned().partition(|id| seen.prune && !id.is_precious() && !seen.kept.contains(id))
+}
+
+fn rate_deletions(objects: &[ObjectId]) -> Risk {
+    let risks = objects.iter().map(|id| if id.kind.is_workload() { Risk::Removes } else { Risk::Interrupts });
+    risks.max().unwrap_or(Risk::None)
 }
 
 /// Plans deleting objects of a set that was applied before.
-fn unwanted(name: &str, seen: &SetSeen, is_configured: bool) -> Option<Planned> {
+fn plan_deletions(name: &str, seen: &SetSeen, is_configured: bool) -> Option<Planned> {
     let is_there = seen.settled && seen.changes.iter().all(is_kept) && !seen.gone.is_empty();
     // If the set is no longer configured, its inventory is deleted, too.
     if !seen.problems.is_empty() || (is_configured && !is_there) {
         return None;
     }
-    let (objects, stay): (Vec<_>, Vec<_>) =
-        seen.gone.iter().cloned().partition(|object| seen.prune && !object.is_precious());
-    let risk = if objects.is_empty() { Risk::None } else { Risk::Interrupts };
+    let (objects, stay) = split_leftovers(seen);
+    let uninstalls = !is_configured && name.starts_with("helm.") && !objects.is_empty();
+    let risk = if uninstalls { Risk::Removes } else { rate_deletions(&objects) };
     let effect = Effect::DeleteObjects { set: name.to_owned(), objects, stay, ends: !is_configured };
     let purpose = if is_configured { Purpose::ObjectsAreNotInIt } else { Purpose::ObjectsAreNotConfigured };
     Some((risk, effect, purpose))
+}
+
+fn require_approval(cx: &PlanContext<'_>, risk: Risk, effect: &Effect) -> Option<Refusal> {
+    let (Effect::ApplyObjects { set, .. } | Effect::DeleteObjects { set, .. }) = effect else { return None };
+    let (effect, key) = match (risk, effect) {
+        (Risk::Removes, Effect::DeleteObjects { ends: true, .. }) => ("be uninstalled", "remove"),
+        (Risk::Removes, _) => ("lose a workload", "remove"),
+        _ => ("be interrupted", "interrupt"),
+    };
+    (!cx.approval.allows(risk)).then(|| Reason::ObjectsNeedApproval { set: set.clone(), effect, key }.into())
 }
 
 /// Whether objects have to wait for machines. Machines may in turn be waiting for a pod network, which is

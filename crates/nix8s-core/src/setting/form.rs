@@ -139,6 +139,10 @@ forms! {
     API_VERSION = "an API such as monitoring.coreos.com/v1", |t| only(t.contains('/') && t.split('/').all(|part| part.starts_with(|c: char| c.is_ascii_alphanumeric())) && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"./-".contains(&b)));
     /// A chart: a name in a repository, or an OCI address.
     CHART = "a chart such as repo/chart, oci://ghcr.io/example/chart or ./charts/web", |t| only((NAME.check)(t).is_ok() || (REPO.check)(t).is_ok() || (t.starts_with("./") && (INSIDE.check)(t).is_ok()));
+    /// The kind of a Kubernetes object.
+    KIND = "a kind such as Deployment", |t| only(t.starts_with(|c: char| c.is_ascii_uppercase()) && t.bytes().all(|b| b.is_ascii_alphanumeric()));
+    /// The path of a field in a Kubernetes object.
+    FIELD = "a field such as spec.replicas or spec.template.spec.containers[web].image", |t| only(t.starts_with(|c: char| c.is_ascii_alphabetic()) && !t.contains(['*', '"', '\'', '?']) && t != "metadata" && t.matches('[').count() == t.matches(']').count());
     /// A flake reference.
     FLAKE = "a flake reference such as ../systems or github:owner/name", |t| only(!t.is_empty() && !t.starts_with('-') && word(t).is_ok());
 }

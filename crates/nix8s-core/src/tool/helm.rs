@@ -1,16 +1,18 @@
-//! `helm`: renders charts to objects. It installs nothing: nix8s applies the objects.
+//! `helm`: downloads and renders charts. The commands that need a cluster are in `release`.
+
+pub mod release;
 
 use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use percent_encoding::percent_decode_str;
-use serde_json::Value;
 use serde_json::json;
 
 use super::Command;
 use super::FILES;
 use super::SHORT;
+use super::objects::ChartInput;
 use crate::model::Chart;
 use crate::model::Version;
 use crate::redacted::Redacted;
@@ -115,26 +117,33 @@ pub fn pull_from_private_registry(address: &Redacted, version: &str, into: &str)
     command
 }
 
-/// Prints the objects of a chart on this computer. Values may be secret, so they are passed on standard
-/// input.
-pub fn template(
-    chart: &Chart,
-    path: &str,
-    namespace: &str,
-    kubernetes: &Version,
-    values_file: Option<&str>,
-) -> Command {
+/// Prints the objects of a chart without a cluster, and without the content of `crds/`.
+pub fn template(chart: &Chart, input: &ChartInput, namespace: &str, kubernetes: &Version) -> Command {
     let version =
         format!("{}.{}.{}", kubernetes.major, kubernetes.minor, kubernetes.patch.unwrap_or_default());
-    let mut argv = vec!["helm", "template", &chart.release, path, "--namespace", namespace, "--include-crds"];
+    let mut argv = vec!["helm", "template", &chart.release, &input.path, "--namespace", namespace];
     argv.extend(["--kube-version", &version]);
     argv.extend(chart.api_versions.iter().flat_map(|api| ["--api-versions", api]));
-    if let Some(file) = values_file {
-        argv.extend(["--values", file]);
+    pass_values(Command::here(argv, SHORT), input)
+}
+
+/// Makes [`template`] print the content of `crds/` before the other objects.
+pub fn include_crds(mut command: Command) -> Command {
+    command.argv.push("--include-crds".to_owned());
+    command
+}
+
+/// Prints a part of a chart without rendering the chart: `chart` or `crds`.
+pub fn show_part(part: &str, input: &ChartInput) -> Command {
+    Command::here(["helm", "show", part, &input.path], SHORT)
+}
+
+/// Values may be secret, so they are passed on standard input.
+fn pass_values(mut command: Command, input: &ChartInput) -> Command {
+    for source in input.values_file.as_deref().into_iter().chain(["-"]) {
+        command.argv.extend(["--values", source].map(str::to_owned));
     }
-    argv.extend(["--values", "-"]);
-    let values = chart.values.as_ref().map_or_else(|| "{}".to_owned(), Value::to_string);
-    Command::here(argv, SHORT).reading(values)
+    command.reading(input.values.to_string())
 }
 
 #[cfg(test)]
@@ -175,10 +184,18 @@ mod tests {
     #[test]
     fn values_are_passed_on_standard_input() {
         let version = "v1.34.2+k3s1".parse().unwrap();
-        let command = template(&chart("./web", None), "/web", "shop", &version, Some("/values.yaml"));
+        let input = ChartInput {
+            path: "/web".to_owned(),
+            values_file: Some("/values.yaml".to_owned()),
+            values: json!({ "password": "hunter2" }),
+            is_secret: true,
+            digest: String::new(),
+            prerequisites: Vec::new(),
+        };
+        let command = template(&chart("./web", None), &input, "shop", &version);
         assert_eq!(
             command.argv.join(" "),
-            "helm template web /web --namespace shop --include-crds --kube-version 1.34.2 --api-versions example.com/v1 \
+            "helm template web /web --namespace shop --kube-version 1.34.2 --api-versions example.com/v1 \
              --values /values.yaml --values -"
         );
         assert!(!format!("{command:?}").contains("hunter2"));

@@ -32,7 +32,7 @@ pub struct Printed {
 }
 
 /// A set of objects.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[derive(Default, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct PrintedSet {
     /// Its path in the configuration.
     pub name: String,
@@ -47,6 +47,27 @@ pub struct PrintedSet {
     /// Why its content could not be determined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// What Helm needs to render the chart against the cluster. It is only printed with `--reveal`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chart: Option<ChartInput>,
+}
+
+/// A chart on this computer, with its decrypted values.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ChartInput {
+    /// The chart's directory or archive.
+    pub path: String,
+    /// A values file that Helm reads itself.
+    pub values_file: Option<String>,
+    /// The values, which override the file.
+    pub values: Value,
+    /// Whether the values come from an encrypted file or contain a secret.
+    pub is_secret: bool,
+    /// A digest of the chart's files and all values.
+    pub digest: String,
+    /// The objects that Helm keeps outside of a release: the namespace of `createNamespace`, and the content of `crds/`.
+    pub prerequisites: Vec<Value>,
 }
 
 /// Reads what [`print`] printed.

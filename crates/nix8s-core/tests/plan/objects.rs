@@ -11,7 +11,7 @@ use nix8s_core::event::Failure;
 use nix8s_core::event::What;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::model::ObjectSet;
-use nix8s_core::model::ObjectSource;
+use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
@@ -25,17 +25,7 @@ use crate::world::name;
 use crate::world::ready;
 
 fn set(name: &str) -> ObjectSet {
-    ObjectSet {
-        name: name.to_owned(),
-        source: ObjectSource::File("a.yaml".to_owned()),
-        namespace: None,
-        force_conflicts: false,
-        prune: true,
-        replace: false,
-        wait: Some(Duration::from_secs(60)),
-        rollback: false,
-        after: None,
-    }
+    ObjectSet { wait: Some(Duration::from_secs(60)), ..ObjectSet::of_feature(name, Vec::new()) }
 }
 
 fn id(api: &str, kind: &str) -> ObjectId {
@@ -133,8 +123,8 @@ fn a_problem_blocks_only_its_own_set_and_those_that_depend_on_it() {
     assert_snapshot!(world.planned(), @r"
     apply-objects:c: they do not exist
     - Refused: a: Deployment shop/web: no such field
-    - Earlier: b is applied after a
     - Unknown: d: there is no namespace shop
+    - Earlier: b is applied after a
     ");
 }
 
@@ -242,4 +232,62 @@ fn a_failed_set_is_retried_only_after_a_change_or_a_request() {
     see(&mut world, "a", new("d1"));
     happens(&mut world, What::Retry { machine: name("w1") });
     assert_eq!(steps(&world), ["apply-objects:a", "apply-objects:b"]);
+}
+
+/// A set that creates objects of these kinds.
+fn creating(kinds: &[&str]) -> SetSeen {
+    let api = |kind: &str| if kind == "CustomResourceDefinition" { "apiextensions.k8s.io/v1" } else { "v1" };
+    let changes =
+        kinds.iter().map(|kind| ObjectChange { object: id(api(kind), kind), ..change(ObjectAction::Create) });
+    SetSeen { settled: false, changes: changes.collect(), ..applied() }
+}
+
+#[test]
+fn uninstalling_a_chart_and_pruning_a_workload_need_the_approval_for_removals() {
+    let losing = |api, kind| SetSeen { gone: vec![id(api, kind)], ..applied() };
+    let method = ApplyMethod::Upgrade { hooks: Vec::new(), deletes: Vec::new() };
+    let mut world = world(&[
+        ("manifests.database", losing("postgresql.cnpg.io/v1", "Cluster")),
+        ("manifests.settings", losing("v1", "ConfigMap")),
+        ("helm.upgraded", SetSeen { settled: false, method, ..losing("apps/v1", "StatefulSet") }),
+    ]);
+    see(&mut world, "helm.removed", losing("v1", "ConfigMap"));
+    assert_eq!(world.plan().steps.iter().filter(|step| step.risk == Risk::Removes).count(), 3);
+    world.approval.denied.insert(Risk::Removes);
+    assert_eq!(steps(&world), ["delete-objects:manifests.settings"]);
+    assert_eq!(world.planned().matches("`policy.remove: true`").count(), 3);
+}
+
+#[test]
+fn crds_break_the_cycle_between_storage_and_the_monitoring_that_uses_the_storage() {
+    let needs = || ["monitoring".to_owned()].into();
+    let storage = SetSeen { needs: needs(), providers: needs(), ..creating(&["StorageClass"]) };
+    let mut world = world(&[
+        ("monitoring", creating(&["CustomResourceDefinition", "StatefulSet"])),
+        ("storage", storage),
+    ]);
+    assert_snapshot!(world.planned(), @r"
+    apply-objects:monitoring/crds: other objects need them first
+    - Earlier: storage is applied after monitoring
+    ");
+    assert_eq!(world.foreseen(), ["apply-objects:storage", "apply-objects:monitoring"]);
+    see(&mut world, "monitoring", creating(&["StatefulSet"]));
+    see(&mut world, "storage", SetSeen { providers: needs(), ..creating(&["StorageClass"]) });
+    assert_eq!(steps(&world), ["apply-objects:storage"]);
+    see(&mut world, "storage", SetSeen { problems: vec!["no".to_owned()], ..creating(&["StorageClass"]) });
+    assert_eq!(steps(&world), ["apply-objects:monitoring"], "broken storage blocks nothing else");
+}
+
+#[test]
+fn an_operator_is_removed_after_its_custom_resources() {
+    let crd = ObjectId {
+        name: "shelves.example.com".to_owned(),
+        ..id("apiextensions.k8s.io/v1", "CustomResourceDefinition")
+    };
+    let mut world = world(&[
+        ("operator", SetSeen { gone: vec![crd], ..applied() }),
+        ("shop", SetSeen { gone: vec![id("example.com/v1", "Shelf")], ..applied() }),
+    ]);
+    world.cluster.objects.clear();
+    assert_eq!(steps(&world), ["delete-objects:shop"]);
 }

@@ -441,7 +441,10 @@ impl<'a> Run<'a> {
             self.moved = now;
         }
         let settings = &self.world.cluster.reconciler;
-        let limit = patience(&plan.waits, settings.interval, self.patience);
+        let mut limit = patience(&plan.waits, settings.interval, self.patience);
+        if self.report.done > 0 {
+            limit = limit.allow_for_new_kinds(&plan.waits);
+        }
         match limit {
             Patience::NoneLeft => {
                 let waits = plan.waits.iter().filter(|wait| wait.cause == Cause::NotNamed).cloned();

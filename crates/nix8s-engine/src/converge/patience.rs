@@ -35,6 +35,18 @@ pub(super) enum Patience {
     UntilTimeout,
 }
 
+impl Patience {
+    /// Waits a little for a kind that no chart defines, because an operator that has just started may still create its CRDs.
+    pub(super) fn allow_for_new_kinds(self, waits: &[Wait]) -> Self {
+        let lacks_kind =
+            waits.iter().any(|wait| matches!(wait.reason, Some(Reason::KindIsNotProvided { .. })));
+        match self {
+            Self::For(limit) if lacks_kind => Self::For(limit.max(Duration::from_secs(60))),
+            Self::For(_) | Self::NoneLeft | Self::UntilTimeout => self,
+        }
+    }
+}
+
 /// How long these waits are worth waiting for.
 pub(super) fn patience(waits: &[Wait], interval: Duration, patience: Duration) -> Patience {
     // What concerns the whole cluster blocks everything else.

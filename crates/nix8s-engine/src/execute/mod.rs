@@ -339,8 +339,8 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::SetMetadata { machine, patch } => cluster::set_metadata(world, machine, patch).await,
         Effect::FetchKubeconfig { via } => kubeconfig::fetch_kubeconfig(world, via).await,
         Effect::InstallPlatform { platform, version } => platform::install(world, platform, version).await,
-        Effect::ApplyObjects { set, digest, changes, wait } => {
-            let planned = objects::Changes { digest, changes, wait: *wait };
+        Effect::ApplyObjects { set, digest, changes, wait, method } => {
+            let planned = objects::Changes { digest, changes, wait: *wait, method };
             objects::apply(world, set, planned, hold).await
         }
         Effect::DeleteObjects { set, objects, stay, ends } => {

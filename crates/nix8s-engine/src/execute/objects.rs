@@ -4,11 +4,13 @@
 //! next run can finish an apply that was killed at any point.
 
 mod delete;
+mod hand_over;
 mod ready;
+mod release;
+mod release_rollback;
 mod rollback;
 
 use std::collections::BTreeMap;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -16,17 +18,18 @@ use futures_util::stream;
 use nix8s_core::event::Failure;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::Applied;
+use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::During;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
-use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::Stage;
 use nix8s_core::objects::has_failed;
 use nix8s_core::objects::owned;
 use nix8s_core::objects::taken_over;
+use nix8s_core::objects::transfer_to_helm;
 use nix8s_core::objects::why_not_ready;
 use serde_json::Value;
 
@@ -36,7 +39,6 @@ use super::failure::from_kube;
 use super::failure::transient;
 use crate::objects::AT_ONCE;
 use crate::objects::Live;
-use crate::objects::fitted;
 use crate::objects::inventory;
 use crate::objects::is_taken_over;
 use crate::objects::keep_inventory;
@@ -63,6 +65,8 @@ pub struct Changes<'p> {
     pub changes: &'p [ObjectChange],
     /// How long to wait until all objects are ready.
     pub wait: Option<Duration>,
+    /// How the changes are made.
+    pub method: &'p ApplyMethod,
 }
 
 /// Applies the changes of a set, and waits until all its objects are ready.
@@ -78,20 +82,58 @@ pub async fn apply(
     let (Some(set), Some(settings)) = (set, settings) else {
         return Err(transient(format!("{name} has changed since the plan was made")));
     };
-    let noted = |error: KubeError| from_kube(&format!("recording what {name} applies"), &error);
-    let before = inventory(world, name).await.map_err(noted)?.unwrap_or_default();
+    let before = inventory(world, name)
+        .await
+        .map_err(|error| from_kube(&format!("reading what {name} has applied"), &error))?
+        .unwrap_or_default();
     let mut kept = with(&before, &wanted, set, settings);
     kept.doubt(planned.changes.iter().map(|change| &change.object));
-    if settings.rollback && planned.wait.is_some() && before.during() == During::Upgrade {
-        kept.earlier = rollback::earlier(world, &before, set, planned.changes).await?;
+    let apply = Apply { world, set, settings, during: before.during(), wanted: &wanted };
+    match planned.method {
+        ApplyMethod::Direct if set.release.is_some() => {
+            apply.apply_and_record(planned.changes, &mut kept, hold).await?;
+            kept.repairs.record_changes(&set.digest, planned.changes, world.ports.clock.now());
+            release_rollback::settle_or_roll_back(&apply, planned.wait, kept, hold).await
+        }
+        ApplyMethod::Direct => apply_directly(&apply, &planned, &before, kept, hold).await,
+        ApplyMethod::HandOver => hand_over::hand_over_set(world, name, &before).await,
+        ApplyMethod::Foundation => {
+            // The other objects may come from a rendering that is never applied.
+            kept.objects.retain(|entry| {
+                entry.digests.is_some()
+                    || entry.id.kind.is_foundation()
+                    || before.objects.iter().any(|known| known.id.is_same(&entry.id))
+            });
+            apply.apply_and_record(planned.changes, &mut kept, hold).await.map(|()| None)
+        }
+        ApplyMethod::Adopt
+        | ApplyMethod::Unlock
+        | ApplyMethod::DropRemovedApis
+        | ApplyMethod::Install { .. }
+        | ApplyMethod::Upgrade { .. } => release::change_release(&apply, &planned, kept, hold).await,
     }
-    keep_inventory(world, name, Some(&kept)).await.map_err(noted)?;
+}
 
+async fn save_inventory(world: &World, set: &str, inventory: &Inventory) -> Result<(), Failure> {
+    keep_inventory(world, set, Some(inventory))
+        .await
+        .map_err(|error| from_kube(&format!("recording what {set} applies"), &error))
+}
+
+async fn apply_directly(
+    apply: &Apply<'_>,
+    planned: &Changes<'_>,
+    before: &Inventory,
+    mut kept: Inventory,
+    hold: &mut ObstacleReporter,
+) -> StepResult {
+    let Apply { world, set, settings, .. } = *apply;
+
+    if settings.rollback && planned.wait.is_some() && before.during() == During::Upgrade {
+        kept.earlier = rollback::earlier(world, before, set, planned.changes).await?;
+    }
+    save_inventory(world, &set.name, &kept).await?;
     let mut digests = BTreeMap::new();
-    let created = planned.changes.iter().filter(|change| change.does == ObjectAction::Create);
-    let created: BTreeSet<_> = created.map(|change| change.object.key()).collect();
-    let renews = set.renews_certificates(|wanted| !created.contains(&wanted.id.key()));
-    let apply = Apply { world, set, settings, during: before.during(), before: before.by_key(), renews };
     let applied = apply.stages(planned.changes, &mut digests, hold).await;
     let during = kept.during();
     for entry in &mut kept.objects {
@@ -110,23 +152,24 @@ pub async fn apply(
     }
     let mut ready = applied;
     if let (Ok(()), Some(limit)) = (&ready, planned.wait) {
-        keep_inventory(world, name, Some(&kept)).await.map_err(noted)?;
+        save_inventory(world, &set.name, &kept).await?;
         ready = ready::until_ready(world, &ready::telling(set), limit, hold).await;
     }
     let result = match ready {
         Ok(()) => {
             (kept.settled, kept.installed, kept.earlier) = (true, true, Vec::new());
+            kept.repairs.record_changes(&set.digest, planned.changes, world.ports.clock.now());
             Ok(None)
         }
         Err(Unready::Late(why)) if !kept.earlier.is_empty() => {
             let returning: Vec<ObjectId> = kept.earlier.iter().map(|earlier| earlier.id.clone()).collect();
             kept.doubt(returning.iter());
-            keep_inventory(world, name, Some(&kept)).await.map_err(noted)?;
+            save_inventory(world, &set.name, &kept).await?;
             Err(rollback::roll_back(world, &mut kept, &why).await)
         }
         Err(unready) => Err(unready.into()),
     };
-    keep_inventory(world, name, Some(&kept)).await.map_err(noted)?;
+    save_inventory(world, &set.name, &kept).await?;
     result
 }
 
@@ -143,9 +186,12 @@ fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectS
         objects: now.chain(gone).collect(),
         settled: false,
         prune: settings.prune,
-        installed: before.during() == During::Upgrade,
+        installed: before.during() == During::Upgrade && !(before.handed_over && set.release.is_some()),
         after: settings.after.clone(),
         earlier: before.earlier.clone(),
+        release: before.release.clone(),
+        handed_over: false,
+        repairs: before.repairs.clone(),
     }
 }
 
@@ -159,13 +205,26 @@ struct Apply<'w> {
     settings: &'w ObjectSet,
     /// Whether the set is installed or upgraded.
     during: During,
-    /// The inventory of the last apply.
-    before: BTreeMap<ObjectKey<'w>, &'w Applied>,
-    /// Whether generated certificates are replaced.
-    renews: bool,
+    wanted: &'w Wanted,
 }
 
 impl Apply<'_> {
+    /// Applies a part of the set's changes.
+    async fn apply_and_record(
+        &self,
+        changes: &[ObjectChange],
+        kept: &mut Inventory,
+        hold: &mut ObstacleReporter,
+    ) -> Result<(), Failure> {
+        save_inventory(self.world, &self.set.name, kept).await?;
+        let mut digests = BTreeMap::new();
+        self.stages(changes, &mut digests, hold).await?;
+        for entry in &mut kept.objects {
+            entry.digests = digests.remove(&entry.id).or(entry.digests.take());
+        }
+        save_inventory(self.world, &self.set.name, kept).await
+    }
+
     async fn stages(
         &self,
         changes: &[ObjectChange],
@@ -279,16 +338,16 @@ impl Apply<'_> {
         if let Some(there) = live.take_if(|_| change.does == ObjectAction::Replace) {
             replace(world, id, &there).await?;
         }
-        let applied = self.before.get(&id.key()).copied();
-        let takes_over = live.as_ref().map(|live| is_taken_over(self.settings, applied, id, live));
+
+        let takes_over = live.as_ref().map(|live| is_taken_over(self.wanted, self.settings, id, live));
         let takes_over = takes_over.unwrap_or(Ok(self.settings.force_conflicts)).map_err(transient)?;
-        let how = ApplyOptions { is_dry_run: false, takes_over };
+        let how = ApplyOptions { is_dry_run: false, takes_over, manager: self.set.choose_manager(wanted) };
         if let Some(live) = &live
-            && let Some(owners) = taken_over(live)
+            && let Some(owners) = if wanted.is_in_release { transfer_to_helm(live) } else { taken_over(live) }
         {
             world.kube(REQUEST, objects.set_owners(id, live, &owners)).await.map_err(doing)?;
         }
-        let object = fitted(wanted, live.as_ref(), self.renews);
+        let object = wanted.fit_to(live.as_ref());
         let after = world.kube(REQUEST, objects.apply(&object, how)).await.map_err(doing)?;
         Ok((id.clone(), (wanted.digest.clone(), owned(&after).unwrap_or_default())))
     }

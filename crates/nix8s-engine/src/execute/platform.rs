@@ -1,5 +1,6 @@
 //! Installs a platform's operator, or changes it to another release.
 
+use nix8s_core::objects::FieldManager;
 use nix8s_core::platform::Releases;
 use nix8s_core::platform::operator_id;
 use nix8s_core::platform::version;
@@ -29,7 +30,7 @@ pub async fn install(world: &World, name: &str, wanted: &str) -> StepResult {
     {
         return Err(transient(format!("its packages are no longer ready: {why}")));
     }
-    let how = ApplyOptions { is_dry_run: false, takes_over: true };
+    let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
     for object in &platform.objects {
         world.kube(REQUEST, objects.apply(object, how)).await.map_err(doing)?;
     }

@@ -10,8 +10,9 @@ use futures_util::StreamExt;
 use futures_util::TryStreamExt;
 use futures_util::stream;
 use nix8s_core::model::ObjectSet;
-use nix8s_core::model::ObjectSource;
 use nix8s_core::objects::Applied;
+use nix8s_core::objects::ApplyMethod;
+use nix8s_core::objects::FieldChange;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectAction;
@@ -20,102 +21,40 @@ use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::SetSeen;
+use nix8s_core::objects::defined_kinds;
+use nix8s_core::objects::diff_release_object;
 use nix8s_core::objects::fields;
 use nix8s_core::objects::hide_values;
+use nix8s_core::objects::is_applied_by_nix8s;
+use nix8s_core::objects::is_client_side_applied;
 use nix8s_core::objects::is_immutable;
 use nix8s_core::objects::is_passing;
 use nix8s_core::objects::is_untried;
-use nix8s_core::objects::keep_generated;
-use nix8s_core::objects::leave_to_autoscaler;
-use nix8s_core::objects::owned;
 use nix8s_core::objects::release_of;
 use nix8s_core::objects::vanishes;
 use serde_json::Value;
 
 use super::AT_ONCE;
 use super::Live;
+use super::place::read_object;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::redaction::redact_in_place;
 use crate::wanted::Wanted;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
+use crate::wanted::name;
 use crate::world::REQUEST;
 use crate::world::World;
 
-/// The state of every set: those that are configured, and those that were applied before.
-pub async fn compare(
-    world: &World,
-    wanted: &Wanted,
-    inventories: &BTreeMap<String, Inventory>,
-) -> Result<BTreeMap<String, SetSeen>, KubeError> {
-    let mut all = BTreeMap::new();
-    let none = Inventory::default();
-    // A set whose objects are unknown may contain an object that another set no longer has.
-    let is_known = wanted.sets.iter().all(|set| set.problems.is_empty() && set.lacks.is_empty());
-    let gone = |inventory: &Inventory| -> Vec<ObjectId> {
-        let ids = inventory.objects.iter().map(|applied| &applied.id).filter(|id| !wanted.has(id));
-        ids.filter(|_| is_known).cloned().collect()
-    };
-    for set in &wanted.sets {
-        let Some(settings) = world.cluster.objects.iter().find(|known| known.name == set.name) else {
-            continue;
-        };
-        let inventory = inventories.get(&set.name).unwrap_or(&none);
-        let mut seen = SetSeen {
-            digest: Some(set.digest.clone()),
-            gone: gone(inventory),
-            prune: settings.prune,
-            settled: inventory.settled && is_up_to_date(wanted, set, settings, inventory),
-            after: settings.after.clone(),
-            problems: set.problems.clone(),
-            lacks: set.lacks.iter().map(lacks_kind).collect(),
-            changes: Vec::new(),
-        };
-        if seen.problems.is_empty() && seen.lacks.is_empty() {
-            let cx = Comparison { world, wanted, settings, inventory, applied: inventory.by_key() };
-            cx.compare(set, &mut seen).await?;
-        }
-        all.insert(set.name.clone(), seen);
-    }
-    for (name, inventory) in inventories.iter().filter(|(name, _)| wanted.set(name).is_none()) {
-        if is_known {
-            let (gone, prune) = (gone(inventory), inventory.prune);
-            let (settled, after) = (inventory.settled, inventory.after.clone());
-            let seen = SetSeen { gone, prune, settled, after, ..SetSeen::default() };
-            all.insert(name.clone(), seen);
-        }
-    }
-    Ok(all)
-}
-
-/// Whether an inventory says what will matter when objects are no longer configured: whether they are deleted, the version of
-/// their API, and which set they belong to.
-fn is_up_to_date(wanted: &Wanted, set: &WantedSet, settings: &ObjectSet, inventory: &Inventory) -> bool {
-    let versions: BTreeMap<_, _> =
-        set.objects.iter().map(|wanted| (wanted.id.key(), &wanted.id.kind.api_version)).collect();
-    let is_current = |applied: &Applied| match versions.get(&applied.id.key()) {
-        Some(version) => **version == applied.id.kind.api_version,
-        None => !wanted.has(&applied.id),
-    };
-    inventory.prune == settings.prune
-        && inventory.after == settings.after
-        && inventory.objects.iter().all(is_current)
-}
-
-fn lacks_kind(kind: &ObjectKind) -> String {
-    format!(
-        "the API server has no {} of {} yet: install what defines that kind first",
-        kind.kind, kind.api_version
-    )
-}
-
-struct Comparison<'w> {
-    world: &'w World,
-    wanted: &'w Wanted,
-    settings: &'w ObjectSet,
-    inventory: &'w Inventory,
-    applied: BTreeMap<ObjectKey<'w>, &'w Applied>,
+/// One set, and what was applied for it.
+pub struct Comparison<'w> {
+    pub world: &'w World,
+    pub wanted: &'w Wanted,
+    pub set: &'w WantedSet,
+    pub settings: &'w ObjectSet,
+    pub inventory: &'w Inventory,
+    pub applied: BTreeMap<ObjectKey<'w>, &'w Applied>,
 }
 
 /// The result of comparing an object.
@@ -124,21 +63,23 @@ enum Found {
     Differs(ObjectChange),
     Refused(String),
     Lacks(String),
+    /// The object's namespace does not exist yet.
+    NoNamespace,
 }
 
 impl Comparison<'_> {
-    async fn compare(&self, set: &WantedSet, seen: &mut SetSeen) -> Result<(), KubeError> {
+    /// The objects that may have changed since they were applied, in the configuration or in the cluster.
+    async fn list_candidates(&self) -> Result<Vec<&WantedObject>, KubeError> {
+        let set = self.set;
         let owned = self.owned(set).await?;
-        let renews = set.renews_certificates(|wanted| owned.contains_key(&wanted.id.key()));
         let is_as_applied = |wanted: &&WantedObject| {
-            if renews && wanted.makes_certificate() {
-                return false;
-            }
             let key = wanted.id.key();
             let before = self.applied.get(&key).and_then(|applied| applied.digests.as_ref());
             // What runs once may have been deleted afterwards.
             let is_left = |managed: &String| match owned.get(&key) {
                 _ if Hook::is(&wanted.object) => true,
+                // A new installation also creates the Jobs again that have deleted themselves.
+                _ if wanted.is_in_release && matches!(set.method, ApplyMethod::Install { .. }) => false,
                 Some(now) => now == managed,
                 None => vanishes(&wanted.object),
             };
@@ -146,10 +87,28 @@ impl Comparison<'_> {
             is_not_for_now
                 || before.is_some_and(|(content, managed)| *content == wanted.digest && is_left(managed))
         };
-        let others: Vec<_> = set.objects.iter().filter(|object| !is_as_applied(object)).collect();
+        let (unchanged, mut others): (Vec<_>, Vec<_>) = set.objects.iter().partition(is_as_applied);
+        // A hook in a manifest needs the service account and the roles of the same event, even if they have not changed.
+        let is_due = |wanted: &&WantedObject| {
+            Hook::of(&wanted.object, self.inventory.during()).is_some_and(|hook| hook != Hook::Never)
+        };
+        if others.iter().any(is_due) {
+            others.extend(
+                unchanged
+                    .into_iter()
+                    .filter(is_due)
+                    .filter(|hook| !matches!(hook.id.kind.kind.as_str(), "Job" | "Pod")),
+            );
+        }
+        Ok(others)
+    }
+
+    /// Adds the changes of the set to `seen`, and the API server's objections.
+    pub async fn compare_objects(&self, seen: &mut SetSeen) -> Result<(), KubeError> {
+        let (set, others) = (self.set, self.list_candidates().await?);
         let live = Live::of(self.world, others.iter().map(|wanted| &wanted.id).collect()).await;
         let found: Vec<Found> = stream::iter(&others)
-            .map(|wanted| self.inspect(wanted, &live, renews))
+            .map(|wanted| self.inspect(wanted, &live))
             .buffered(AT_ONCE)
             .try_collect()
             .await?;
@@ -170,7 +129,21 @@ impl Comparison<'_> {
                 }
                 Found::Refused(why) => seen.problems.push(wanted.redact_message(&why)),
                 Found::Lacks(what) => seen.lacks.push(what),
+                Found::NoNamespace => {
+                    self.require_namespace(wanted.id.namespace.as_deref().unwrap_or_default(), seen);
+                    seen.changes.push(ObjectChange {
+                        object: wanted.id.clone(),
+                        does: ObjectAction::Create,
+                        fields: Vec::new(),
+                    });
+                }
             }
+        }
+        // Helm stores the release in its namespace, even if no object of the chart is there.
+        if let (Some(release), ApplyMethod::Install { .. } | ApplyMethod::Adopt) = (&set.release, &set.method)
+            && read_object(self.world, &identify_namespace(&release.id.namespace)).await?.is_none()
+        {
+            self.require_namespace(&release.id.namespace, seen);
         }
         seen.lacks.sort();
         seen.lacks.dedup();
@@ -202,12 +175,7 @@ impl Comparison<'_> {
         Ok(ids().filter_map(owned).collect())
     }
 
-    async fn inspect(
-        &self,
-        wanted: &WantedObject,
-        live: &Live<'_>,
-        renews: bool,
-    ) -> Result<Found, KubeError> {
+    async fn inspect(&self, wanted: &WantedObject, live: &Live<'_>) -> Result<Found, KubeError> {
         let id = &wanted.id;
         let objects = self.world.ports.kube.objects();
         let live = match live.get(self.world, id).await {
@@ -217,18 +185,18 @@ impl Comparison<'_> {
             Err(KubeError::Refused { message }) => return Ok(Found::Lacks(format!("{id}: {message}"))),
             live => live?,
         };
-        let object = fitted(wanted, live.as_ref(), renews);
+        let object = wanted.fit_to(live.as_ref());
         let applied = self.applied.get(&id.key()).copied();
-        let takes_over = match live.as_ref().map(|live| is_taken_over(self.settings, applied, id, live)) {
+        let takes_over = match live.as_ref().map(|live| is_taken_over(self.wanted, self.settings, id, live)) {
             Some(Err(whose)) => return Ok(Found::Refused(whose)),
             Some(Ok(takes_over)) => takes_over,
             None => true,
         };
-        let how = ApplyOptions { is_dry_run: true, takes_over };
+        let how = ApplyOptions { is_dry_run: true, takes_over, manager: self.set.choose_manager(wanted) };
         match (self.world.kube(REQUEST, objects.apply(&object, how)).await, live) {
             (Ok(_), None) => Ok(created(id)),
             (Ok(after), Some(live)) => {
-                let fields = fields(&live, &after, &object);
+                let fields = self.diff_object(wanted, &live, &after, &object);
                 let does = if fields.is_empty() { ObjectAction::Keep } else { ObjectAction::Change };
                 let noted = applied.and_then(|applied| applied.digests.as_ref());
                 let is_noted = noted.is_some_and(|(content, _)| *content == wanted.digest);
@@ -237,7 +205,7 @@ impl Comparison<'_> {
                 }
                 Ok(Found::Differs(ObjectChange { object: id.clone(), does, fields }))
             }
-            (Err(KubeError::NotFound { .. }), _) => Ok(self.without_namespace(id)),
+            (Err(KubeError::NotFound { .. }), _) => Ok(Found::NoNamespace),
             (Err(KubeError::Refused { message } | KubeError::Forbidden { message }), live) => {
                 Ok(self.refused(wanted, live.as_ref(), &message))
             }
@@ -245,22 +213,68 @@ impl Comparison<'_> {
         }
     }
 
-    /// If the namespace is missing, a set creates it, or else the user has to.
-    fn without_namespace(&self, id: &ObjectId) -> Found {
-        let namespace = id.namespace.clone().unwrap_or_default();
-        let kind = ObjectKind::new("v1", "Namespace");
-        let wanted = ObjectId { kind, namespace: None, name: namespace.clone() };
-        if self.wanted.has(&wanted) {
-            return created(id);
+    fn diff_object(
+        &self,
+        wanted: &WantedObject,
+        live: &Value,
+        after: &Value,
+        object: &Value,
+    ) -> Vec<FieldChange> {
+        let Some(release) = self.set.release.as_ref().filter(|_| wanted.is_in_release) else {
+            return fields(live, after, object);
+        };
+        let deployed = release.deployed.iter().find(|deployed| deployed.id.is_same(&wanted.id));
+        diff_release_object(
+            live,
+            after,
+            object,
+            deployed.map(|deployed| deployed.fit_to(Some(live))).as_ref(),
+        )
+    }
+
+    /// Whether Helm may succeed although the dry run of an object has failed.
+    fn is_dry_run_inconclusive(&self, wanted: &WantedObject, live: Option<&Value>, message: &str) -> bool {
+        if !wanted.is_in_release || self.set.method.is_direct() || message.contains("Apply failed with") {
+            return false;
         }
-        Found::Lacks(format!("there is no namespace {namespace}: add a Namespace to the manifests"))
+        // A hook may delete an immutable object first, and the chart may bring a new schema, a service account or a working webhook.
+        let has_own_kind =
+            self.set.objects.iter().any(|own| defined_kinds(&own.id, &own.object).contains(&wanted.id.kind));
+        match is_immutable(message) {
+            true => {
+                !self.settings.replace
+                    && !wanted.id.is_precious()
+                    && self.set.method.list_hooks().iter().any(|hook| hook.starts_with("pre-"))
+            }
+            false => {
+                has_own_kind
+                    || is_passing(message)
+                    || message.contains("not found")
+                    || self.set.method == ApplyMethod::Foundation
+                    || live.is_some_and(is_client_side_applied)
+            }
+        }
+    }
+
+    /// If the namespace is missing, a set creates it, or else the user has to.
+    fn require_namespace(&self, namespace: &str, seen: &mut SetSeen) {
+        let advice = if self.set.release.is_some() {
+            "set `createNamespace: true`"
+        } else {
+            "add a Namespace to the manifests"
+        };
+        match self.wanted.owners.get(&name(&identify_namespace(namespace))) {
+            Some(set) => seen.needs.extend((*set != self.set.name).then(|| set.clone())),
+            None => seen.lacks.push(format!("there is no namespace {namespace}: {advice}")),
+        }
     }
 
     /// What to do about an object that the API server refuses.
     fn refused(&self, wanted: &WantedObject, live: Option<&Value>, message: &str) -> Found {
         let id = &wanted.id;
-        let Some(live) = live.filter(|_| is_immutable(message) || is_untried(message)) else {
-            return match (is_untried(message), is_passing(message)) {
+        let is_untried = is_untried(message) || self.is_dry_run_inconclusive(wanted, live, message);
+        let Some(live) = live.filter(|_| is_immutable(message) || is_untried) else {
+            return match (is_untried, is_passing(message)) {
                 (true, _) => created(id),
                 (false, true) => Found::Lacks(format!("{id}: {message}")),
                 (false, false) => {
@@ -270,7 +284,7 @@ impl Comparison<'_> {
                 }
             };
         };
-        let is_replaced = is_immutable(message);
+        let is_replaced = !is_untried;
         if is_replaced && id.is_precious() {
             let why = "nix8s never deletes it, because what belongs to it would be deleted, too";
             return Found::Refused(format!("{id} cannot be changed: {message}; {why}"));
@@ -280,7 +294,7 @@ impl Comparison<'_> {
             return Found::Refused(format!("{id} cannot be changed: {message}; {advice}"));
         }
         // Only the wanted fields are known, not those that the API server would add.
-        let mut fields = fields(live, &wanted.object, &wanted.object);
+        let mut fields = self.diff_object(wanted, live, &wanted.object, &wanted.object);
         fields.retain(|field| field.to.is_some());
         let does = if is_replaced { ObjectAction::Replace } else { ObjectAction::Change };
         Found::Differs(ObjectChange { object: id.clone(), does, fields })
@@ -293,20 +307,16 @@ impl Comparison<'_> {
 /// # Errors
 /// If the object belongs to another release, with a message that names it.
 pub fn is_taken_over(
+    wanted: &Wanted,
     settings: &ObjectSet,
-    applied: Option<&Applied>,
     id: &ObjectId,
     live: &Value,
 ) -> Result<bool, String> {
-    let is_noted = applied.is_some_and(|applied| applied.digests.is_some());
-    if settings.force_conflicts || is_noted || owned(live).is_some() {
+    if settings.force_conflicts || wanted.applied.contains(&name(id)) || is_applied_by_nix8s(live) {
         return Ok(true);
     }
     let namespace = settings.namespace.as_deref().unwrap_or("default");
-    let own = match &settings.source {
-        ObjectSource::Chart(chart) => Some((namespace, chart.release.as_str())),
-        _ => None,
-    };
+    let own = settings.as_chart().map(|chart| (namespace, chart.release.as_str()));
     match release_of(live) {
         release @ Some(_) if release == own => Ok(true),
         Some((namespace, name)) => Err(format!(
@@ -316,17 +326,8 @@ pub fn is_taken_over(
     }
 }
 
-/// The object to apply, given the existing one: generated values are kept, unless the set `renews` its certificates, and so is
-/// what an autoscaler has set.
-pub fn fitted(wanted: &WantedObject, live: Option<&Value>, renews: bool) -> Value {
-    let mut object = wanted.object.clone();
-    if let Some(live) = live {
-        if !(renews && wanted.makes_certificate()) {
-            keep_generated(&mut object, live, &wanted.generated);
-        }
-        leave_to_autoscaler(&mut object, live);
-    }
-    object
+fn identify_namespace(name: &str) -> ObjectId {
+    ObjectId { kind: ObjectKind::new("v1", "Namespace"), namespace: None, name: name.to_owned() }
 }
 
 fn created(id: &ObjectId) -> Found {

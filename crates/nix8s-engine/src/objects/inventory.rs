@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::PREFIX;
 use serde_json::Value;
@@ -69,7 +70,7 @@ pub async fn keep(world: &World, set: &str, inventory: Option<&Inventory>) -> Re
         "metadata": { "name": id.name, "namespace": id.namespace },
         "data": { KEY: STANDARD.encode(encoded(inventory)) },
     });
-    let how = ApplyOptions { is_dry_run: false, takes_over: true };
+    let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
     world.kube(REQUEST, objects.apply(&secret, how)).await.map(drop)
 }
 

@@ -1,20 +1,25 @@
 //! The objects that a cluster should contain: their content, which of them were applied, and what applying
 //! them would change.
 
+mod chart;
 mod compare;
 mod inventory;
+mod leftover;
 mod live;
+mod place;
+pub mod release;
 mod render;
+mod sets;
 mod unready;
 
-pub use compare::compare;
-pub use compare::fitted;
 pub use compare::is_taken_over;
 pub use inventory::all as inventories;
 pub use inventory::keep as keep_inventory;
 pub use inventory::read as inventory;
 pub use live::Live;
+pub use place::read_object;
 pub use render::wanted;
+pub use sets::compare_sets;
 pub use unready::explain;
 
 /// How many requests about objects run at once. By default, an API server handles 200 changes at once and refuses more.

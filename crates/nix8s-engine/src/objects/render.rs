@@ -1,31 +1,26 @@
-//! The objects that a cluster should contain: `nix8s objects` prints them, and their namespaces are added here.
+//! Collects the objects that a cluster should contain, and gives each object to exactly one set.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use nix8s_core::digest;
-use nix8s_core::model::ObjectSet;
-use nix8s_core::objects::ObjectId;
-use nix8s_core::objects::ObjectKind;
-use nix8s_core::objects::Scope;
-use nix8s_core::objects::find_unquoted_value;
-use nix8s_core::objects::give_a_field;
+use nix8s_core::objects::ApplyMethod;
+use nix8s_core::objects::During;
+use nix8s_core::objects::Inventory;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::objects;
 use nix8s_core::tool::objects::PrintedSet;
-use serde_json::Map;
-use serde_json::Value;
 
+use super::chart::ChartSet;
+use super::place::bare_namespace;
+use super::place::collect_defined_kinds;
+use super::place::place_set;
 use crate::port::KubeError;
 use crate::wanted::Wanted;
-use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
 use crate::wanted::name;
-use crate::world::REQUEST;
 use crate::world::World;
 
 /// How long the output of `nix8s objects` is reused, because a run that is working observes the cluster every
@@ -44,40 +39,59 @@ pub enum Unknown {
 }
 
 /// The objects that the cluster should contain now.
-pub async fn wanted(world: &World) -> Result<Wanted, Unknown> {
+pub async fn wanted(world: &World, inventories: &BTreeMap<String, Inventory>) -> Result<Wanted, Unknown> {
     if world.cluster.objects.is_empty() {
         return Ok(Wanted::default());
     }
     let now = world.ports.clock.now();
-    let before = world.objects();
     let is_fresh = |at: Timestamp| now.duration_since(at).unsigned_abs() < FRESH;
-    let printed = match &before.printed {
+    let printed = match &world.objects().printed {
         Some((at, sets)) if is_fresh(*at) => (*at, sets.clone()),
         _ => (now, print(world).await?),
     };
-    let defined = defined(&printed.1);
-    let described = printed.1.iter().flat_map(|set| &set.objects);
-    let described =
-        described.filter(|object| object["kind"] == "Namespace" && bare_namespace(object).is_none());
-    let described = described.filter_map(|object| object["metadata"]["name"].as_str()).collect();
-    let mut taken: BTreeMap<String, String> = BTreeMap::new();
-    let mut sets = Vec::new();
+    let prerequisites = printed.1.iter().flat_map(|set| &set.chart).flat_map(|chart| &chart.prerequisites);
+    let defined = &collect_defined_kinds(printed.1.iter().flat_map(|set| &set.objects).chain(prerequisites));
+    let (mut sets, mut handed_over, none) = (Vec::new(), BTreeMap::new(), Inventory::default());
     for set in &printed.1 {
         let Some(settings) = world.cluster.objects.iter().find(|known| known.name == set.name) else {
             continue;
         };
-        sets.push(placed(world, set, settings, (&defined, &described), &mut taken).await?);
+        let inventory = inventories.get(&set.name).unwrap_or(&none);
+        // The next tool can only continue a chart that has a release.
+        let is_installed = inventory.during() == During::Upgrade
+            && !((set.chart.is_some() || (settings.as_chart().is_some() && set.error.is_some()))
+                && inventory.awaits_adoption());
+        if settings.hand_over {
+            // No other set may prune an object that has moved to this set.
+            let objects = place_set(world, set, settings, defined).await?.objects;
+            handed_over.extend(objects.iter().map(|wanted| (name(&wanted.id), set.name.clone())));
+        }
+        sets.push(match &set.chart {
+            _ if settings.hand_over && is_installed => {
+                WantedSet { name: set.name.clone(), method: ApplyMethod::HandOver, ..WantedSet::default() }
+            }
+            Some(input) => {
+                ChartSet { world, printed: set, input, settings, inventory, defined }.resolve().await?
+            }
+            None => place_set(world, set, settings, defined).await?,
+        });
     }
-    // Neither set with the same object is applied: it is not clear which one the user wants.
-    for set in &mut sets {
-        let other = |wanted: &WantedObject| {
-            let other = taken.get(&name(&wanted.id)).filter(|other| **other != set.name)?;
-            Some(format!("{} is also in {other}: an object belongs to one", wanted.id))
-        };
-        let shared = set.objects.iter().find_map(other);
-        set.problems.extend(shared);
+    let owners = handed_over.into_iter().chain(assign_owners(&mut sets, inventories)).collect();
+    for set in sets.iter_mut().filter(|set| set.release.is_none()) {
+        set.digest = digest::of(
+            set.objects.iter().map(|object| object.digest.as_str()).collect::<String>().as_bytes(),
+        );
     }
-    Ok(Wanted { sets, printed: Some(printed), owners: taken })
+    let applied = inventories
+        .values()
+        .flat_map(|inventory| &inventory.objects)
+        .filter(|applied| applied.digests.is_some());
+    Ok(Wanted {
+        sets,
+        printed: Some(printed),
+        owners,
+        applied: applied.map(|applied| name(&applied.id)).collect(),
+    })
 }
 
 async fn print(world: &World) -> Result<Vec<PrintedSet>, Unknown> {
@@ -90,166 +104,62 @@ async fn print(world: &World) -> Result<Vec<PrintedSet>, Unknown> {
     Ok(printed.sets)
 }
 
-/// Kinds that the wanted objects define, and whether objects of these kinds have namespaces.
-fn defined(sets: &[PrintedSet]) -> BTreeMap<(String, String), Scope> {
-    let definitions = sets.iter().flat_map(|set| &set.objects);
-    let definitions = definitions.filter(|object| object["kind"] == "CustomResourceDefinition");
-    let scope = |object: &Value| {
-        let spec = &object["spec"];
-        let text = |value: &Value| value.as_str().map(str::to_owned);
-        let scope = if spec["scope"] == "Cluster" { Scope::Cluster } else { Scope::Namespaced };
-        Some(((text(&spec["group"])?, text(&spec["names"]["kind"])?), scope))
-    };
-    definitions.filter_map(scope).collect()
+/// How strongly a set claims an object, strongest first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Claim {
+    Exclusive,
+    /// The set has applied a bare namespace or a file of `crds/`, which other sets may also have.
+    AppliedFirst,
+    Shared,
 }
 
-/// The name of a Namespace without any settings, as `createNamespace` adds it: several sets may need the same one.
-fn bare_namespace(object: &Value) -> Option<&str> {
-    let is_bare = object["kind"] == "Namespace"
-        && object.as_object().is_some_and(|object| object.len() == 3)
-        && object["metadata"].as_object().is_some_and(|metadata| metadata.len() == 1);
-    object["metadata"]["name"].as_str().filter(|_| is_bare)
-}
-
-/// Adds the namespaces to the objects of a set. `described` are the namespaces that have settings in any set.
-async fn placed(
-    world: &World,
-    set: &PrintedSet,
-    settings: &ObjectSet,
-    (defined, described): (&BTreeMap<(String, String), Scope>, &BTreeSet<&str>),
-    taken: &mut BTreeMap<String, String>,
-) -> Result<WantedSet, KubeError> {
-    let mut problems: Vec<String> = set.error.iter().cloned().collect();
-    let (mut objects, mut lacks) = (Vec::new(), BTreeSet::new());
-    let mut scopes: BTreeMap<ObjectKind, Option<Scope>> = BTreeMap::new();
-    for (index, object) in set.objects.iter().enumerate() {
-        let kind = match ObjectId::of(object) {
-            Ok(id) => id.kind,
-            Err(why) => {
-                problems.push(why.to_string());
-                continue;
-            }
-        };
-        let scope = match scopes.get(&kind) {
-            Some(scope) => *scope,
-            None => {
-                let served = match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {
-                    // The program that answers for this API does not answer.
-                    Err(KubeError::Refused { .. }) => None,
-                    served => served?,
-                };
-                let key = (kind.group().to_owned(), kind.kind.clone());
-                *scopes.entry(kind.clone()).or_insert(served.or_else(|| defined.get(&key).copied()))
-            }
-        };
-        let Some(scope) = scope else {
-            lacks.insert(kind);
-            continue;
-        };
-        problems.extend(find_unquoted_value(object));
-        let bare = bare_namespace(object).map(str::to_owned);
-        let object = place(object.clone(), scope, settings.namespace.as_deref());
-        let object = wanted_object(object, set, index);
-        let id = &object.id;
-        let key = name(id);
-        if bare.is_some_and(|bare| described.contains(bare.as_str()) || taken.contains_key(&key)) {
-            continue;
-        }
-        if let Some(other) = taken.insert(key, set.name.clone()) {
-            problems.push(match other == set.name {
-                true => format!("{id} is in it twice"),
-                false => format!("{id} is also in {other}: an object belongs to one"),
-            });
-        }
-        objects.push(object);
-    }
-    let all: Vec<&str> = objects.iter().map(|object| object.digest.as_str()).collect();
-    let digest = digest::of(all.concat().as_bytes());
-    Ok(WantedSet { name: set.name.clone(), digest, objects, problems, lacks })
-}
-
-/// The object at this index of a set, once it is placed.
-fn wanted_object(object: Value, set: &PrintedSet, index: usize) -> WantedObject {
-    let id = ObjectId::of(&object).expect("it had a kind and a name before");
-    // The API server moves values from `stringData` to `data`.
-    let generated: Vec<String> = set
-        .generated
-        .get(&index)
-        .into_iter()
-        .flatten()
-        .map(|at| at.replacen("/stringData/", "/data/", 1))
-        .collect();
-    let mut lasting = object.clone();
-    for at in &generated {
-        lasting.pointer_mut(at).into_iter().for_each(|value| *value = Value::Null);
-    }
-    WantedObject {
-        id,
-        digest: digest::of(lasting.to_string().as_bytes()),
-        object,
-        generated,
-        was_encrypted: set.encrypted.contains(&index),
-    }
-}
-
-/// The object as it is applied: with its namespace, and without the fields that only an API server writes.
-fn place(mut object: Value, scope: Scope, namespace: Option<&str>) -> Value {
-    const OF_THE_SERVER: &[&str] =
-        &["creationTimestamp", "managedFields", "resourceVersion", "uid", "generation", "selfLink"];
-    if let Some(map) = object.as_object_mut() {
-        map.remove("status");
-    }
-    if let Some(metadata) = object["metadata"].as_object_mut() {
-        metadata.retain(|key, _| !OF_THE_SERVER.contains(&key.as_str()));
-        let is_in_one = metadata.get("namespace").and_then(Value::as_str).is_some_and(|n| !n.is_empty());
-        match scope {
-            Scope::Cluster => drop(metadata.remove("namespace")),
-            Scope::Namespaced if is_in_one => {}
-            Scope::Namespaced => {
-                metadata.insert("namespace".to_owned(), namespace.unwrap_or("default").into());
-            }
+/// Returns the set of each object, and removes shared objects from the other sets.
+fn assign_owners(
+    sets: &mut [WantedSet],
+    inventories: &BTreeMap<String, Inventory>,
+) -> BTreeMap<String, String> {
+    let mut claims: BTreeMap<String, Vec<(Claim, usize, usize)>> = BTreeMap::new();
+    for (index, set) in sets.iter().enumerate() {
+        let applied = inventories.get(&set.name).map(Inventory::by_key).unwrap_or_default();
+        for (position, wanted) in set.objects.iter().enumerate() {
+            let is_shareable =
+                !wanted.is_in_release && (set.release.is_some() || bare_namespace(&wanted.object).is_some());
+            let claim = match is_shareable {
+                // An adoption lists former objects, which the user may have moved since.
+                false if set.method == ApplyMethod::Adopt => Claim::AppliedFirst,
+                false => Claim::Exclusive,
+                true if applied.contains_key(&wanted.id.key()) => Claim::AppliedFirst,
+                true => Claim::Shared,
+            };
+            claims.entry(name(&wanted.id)).or_default().push((claim, index, position));
         }
     }
-    // The program that answers a conversion webhook sets its own certificate authority.
-    if let Some(client) = object.pointer_mut("/spec/conversion/webhook/clientConfig") {
-        client.as_object_mut().map(|client| client.remove("caBundle"));
+    let (mut owners, mut yielded) = (BTreeMap::new(), BTreeSet::new());
+    for (key, mut claims) in claims {
+        claims.sort();
+        let (_, owner, first) = claims[0];
+        for (claim, other, position) in claims.into_iter().skip(1) {
+            let (own, copy) = (&sets[owner].objects[first], &sets[other].objects[position]);
+            let id = own.id.clone();
+            if claim != Claim::Exclusive
+                || (own.digest == copy.digest && (owner == other || id.kind.is_definition()))
+            {
+                yielded.insert((other, position));
+            } else if owner == other {
+                sets[owner].problems.push(format!("{id} is in it twice"));
+            } else {
+                // Neither set is applied: it is not clear which object the user wants.
+                for (one, another) in [(owner, other), (other, owner)] {
+                    let problem =
+                        format!("{id} is also in {}: remove the object from one of them", sets[another].name);
+                    sets[one].problems.push(problem);
+                }
+            }
+        }
+        owners.insert(key, sets[owner].name.clone());
     }
-    if object["kind"] == "Secret" && object["apiVersion"] == "v1" {
-        encode(&mut object);
+    for (index, position) in yielded.into_iter().rev() {
+        sets[index].objects.remove(position);
     }
-    give_a_field(&mut object);
-    object
-}
-
-/// Moves the `stringData` of a Secret to its `data`, as the API server does: only keys that were applied in
-/// `data` can be removed again.
-fn encode(secret: &mut Value) {
-    let Some(Value::Object(texts)) = secret.as_object_mut().and_then(|map| map.remove("stringData")) else {
-        return;
-    };
-    if !secret["data"].is_object() {
-        secret["data"] = Value::Object(Map::new());
-    }
-    for (key, value) in texts {
-        let text = value.as_str().unwrap_or_default();
-        secret["data"][key] = STANDARD.encode(text).into();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn values_of_secrets_are_strings() {
-        let secret = |value: Value| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "a" }, "stringData": { "pin": value } });
-        assert_eq!(
-            find_unquoted_value(&secret(83.into())).unwrap(),
-            "Secret a: stringData.pin is not a string: put its value in quotes"
-        );
-        assert_eq!(find_unquoted_value(&secret(Value::Null)), None);
-        assert_eq!(place(secret(Value::Null), Scope::Namespaced, None)["data"]["pin"], "");
-    }
+    owners
 }

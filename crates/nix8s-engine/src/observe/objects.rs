@@ -8,7 +8,7 @@ use nix8s_core::objects::SetSeen;
 use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
 
-use crate::objects::compare;
+use crate::objects::compare_sets;
 use crate::objects::inventories;
 use crate::objects::wanted;
 use crate::world::World;
@@ -22,9 +22,10 @@ pub async fn inspect(
     if api.known().is_none() || (world.cluster.objects.is_empty() && history.objects.is_empty()) {
         return Ok(BTreeMap::new());
     }
-    let wanted = wanted(world).await.map_err(|error| error.to_string())?;
-    let compared = async { compare(world, &wanted, &inventories(world).await?).await };
-    let compared = compared.await.map_err(|error| format!("comparing objects of the cluster: {error}"));
+    let explain = |error| format!("comparing objects of the cluster: {error}");
+    let inventories = inventories(world).await.map_err(explain)?;
+    let wanted = wanted(world, &inventories).await.map_err(|error| error.to_string())?;
+    let compared = compare_sets(world, &wanted, &inventories).await.map_err(explain);
     world.know_objects(Arc::new(wanted));
     compared
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
@@ -32,6 +33,11 @@ pub trait Objects: Send + Sync {
         labels: &str,
     ) -> Result<Vec<Value>, KubeError>;
 
+    /// The URL of the API server in use, if the server in the kubeconfig has not answered. Helm has to use the same server.
+    fn find_fallback_server(&self) -> Option<String> {
+        None
+    }
+
     /// The current state of an object, if it exists.
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError>;
 
@@ -53,4 +59,6 @@ pub struct ApplyOptions {
     pub is_dry_run: bool,
     /// Takes over fields that others have set. Otherwise such fields are a conflict, and the object is refused.
     pub takes_over: bool,
+    /// The name under which the fields are owned.
+    pub manager: FieldManager,
 }

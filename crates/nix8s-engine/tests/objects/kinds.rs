@@ -38,7 +38,7 @@ fn kinds_come_before_their_objects_and_others_objects_are_not_taken_over() {
     let kind = definition("example.com", "v1", ["Shop", "shops"]);
     let shop = object("example.com/v1", "Shop", "one", json!({ "spec": { "open": true } }));
     let reported = at.round("", std::slice::from_ref(&shop));
-    assert!(reported[0].contains("the API server has no Shop of example.com/v1 yet"), "{reported:?}");
+    assert!(reported[0].contains("manifests.a needs the kind Shop"), "{reported:?}");
     let reported = at.round("", &[shop.clone(), kind.clone()]);
     assert!(reported.len() == 1 && reported[0].contains("apply-objects"), "{reported:?}");
     assert_eq!(at.get("/apis/example.com/v1/shops/one")["spec"]["open"], true);

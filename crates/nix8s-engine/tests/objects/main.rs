@@ -4,14 +4,11 @@
 
 mod kinds;
 
-use std::collections::BTreeMap;
 use std::process::Command;
 use std::process::Stdio;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Effect;
@@ -115,7 +112,7 @@ fn in_the_lab() {
         std::io::read_to_string(std::io::stdin()).unwrap();
         let mut journal = Journal::open(store, ports.clock.clone(), "run".to_owned()).unwrap();
         let window = std::time::Duration::from_secs(300);
-        let limits = Limits { covered: Risk::Interrupts, deadline: now + window, window };
+        let limits = Limits { covered: Risk::Removes, deadline: now + window, window };
         execute(&world, &mut journal, &plan, limits, &mut Stop::never(), &mut Ignore).await.unwrap();
     });
 }
@@ -150,13 +147,7 @@ impl<'lab> Cluster<'lab> {
 
     /// The program that makes such a round, to be run in the lab.
     fn command(&self, set: &str, keys: &str, objects: &[Value]) -> Command {
-        // Charts generate these again at each rendering.
-        let certificates =
-            objects.iter().enumerate().filter(|(_, object)| object["type"] == "kubernetes.io/tls");
-        let generated: BTreeMap<usize, [&str; 1]> =
-            certificates.map(|(at, _)| (at, ["/data/tls.crt"])).collect();
-        let printed =
-            json!({ "version": 1, "sets": [{ "name": set, "objects": objects, "generated": generated }] });
+        let printed = json!({ "version": 1, "sets": [{ "name": set, "objects": objects}] });
         let configuration = format!(
             "clusters: {{ c: {{ version: '1.35', {keys}members: {{ cp1: {{ ip: 127.0.0.1, \
              node: {{ role: control-plane, install: {{ disk: /dev/sda }} }} }} }} }} }}\nprovisioning: {{ manual: {{}} }}\n"
@@ -340,33 +331,6 @@ fn a_change_that_was_killed_can_be_taken_back() {
     assert_eq!(at.get("/api/v1/namespaces/default/configmaps/a")["data"]["colour"], "blue");
 }
 
-/// Charts make certificates with an authority that is another one each time.
-#[test]
-fn certificates_of_one_rendering_stay_together() {
-    let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(at) = Cluster::start_or_skip(&lab) else { return };
-    let certificate = |name: &str, made: &str| {
-        let text = STANDARD.encode(format!("-----BEGIN CERTIFICATE-----\n{made}"));
-        let data = json!({ "tls.crt": text, "tls.key": "" });
-        object("v1", "Secret", name, json!({ "type": "kubernetes.io/tls", "data": data }))
-    };
-    let there = |name: &str| {
-        at.get(&format!("/api/v1/namespaces/default/secrets/{name}"))["data"]["tls.crt"]
-            .as_str()
-            .unwrap()
-            .to_owned()
-    };
-    at.round("", &[certificate("server", "one")]);
-    let first = there("server");
-    assert_eq!(at.round("", &[certificate("server", "two")]), [""; 0], "the existing one is kept");
-    assert_eq!(there("server"), first);
-    let both = |made: &str| [certificate("server", made), certificate("client", made)];
-    let reported = at.round("", &both("three"));
-    assert!(reported[0].contains("create") && reported[0].contains("change"), "{reported:?}");
-    assert_eq!(there("server"), there("client"));
-    assert_eq!(at.round("", &both("four")), [""; 0]);
-}
-
 /// How many requests for a resource the API server has received: those that read, and those that applied one.
 fn requests(at: &Cluster<'_>, resource: &str) -> (u64, u64) {
     let metrics = at.server.ask("GET", "/metrics", "").unwrap();
@@ -394,37 +358,4 @@ fn unchanged_objects_are_read_together() {
     assert_eq!(applied_since, applied);
     // Controllers read some ConfigMaps, too.
     assert!(read_since - read < 20, "{} requests for 300 objects", read_since - read);
-}
-
-#[test]
-fn objects_of_a_helm_release_are_taken_over() {
-    let path = std::env::var_os("PATH").unwrap();
-    let mut helm = std::env::split_paths(&path).map(|directory| directory.join("helm"));
-    let Some(helm) = helm.find(|program| program.is_file()) else {
-        nix8s_lab::skipped("there is no helm on the PATH");
-        return;
-    };
-    let Some(lab) = Lab::start_or_skip(&[]) else { return };
-    let Some(at) = Cluster::start_or_skip(&lab) else { return };
-    let chart = lab.home().join("chart");
-    std::fs::create_dir_all(chart.join("templates")).unwrap();
-    std::fs::write(chart.join("Chart.yaml"), "apiVersion: v2\nname: web\nversion: 1.0.0\n").unwrap();
-    let installed = object("v1", "ConfigMap", "web", json!({ "data": { "colour": "blue", "old": "1" } }));
-    std::fs::write(chart.join("templates/map.yaml"), installed.to_string()).unwrap();
-    let program = lab.home().join("helm");
-    std::fs::copy(&helm, &program).unwrap();
-    let mut install = Command::new(program);
-    install.args(["install", "web"]).arg(&chart).arg("--kubeconfig").arg(at.server.kubeconfig());
-    let output = lab.operator(&install).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-
-    let charts = |name: &str| format!("helm: {{ charts: {{ {name}: {{ chart: ./web, wait: false }} }} }}, ");
-    let wanted = [map("web", "red")];
-    let reported = at.round_of("helm.other", &charts("other"), &wanted);
-    assert!(reported[0].contains("belongs to the Helm release web in default"), "{reported:?}");
-    let reported = at.round_of("helm.web", &charts("web"), &wanted);
-    assert!(reported[0].contains(r#""path":"data.old","from":"\"1\"","by":"helm""#), "{reported:?}");
-    let there = at.get("/api/v1/namespaces/default/configmaps/web");
-    assert_eq!(there["data"], json!({ "colour": "red" }));
-    assert_eq!(at.round_of("helm.web", &charts("web"), &wanted), [""; 0]);
 }

@@ -7,6 +7,7 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::ObjectSet;
+use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::find_unquoted_value;
 use nix8s_core::tool::nix;
@@ -146,7 +147,11 @@ fn render_objects(cluster: &Cluster, places: &Places) -> Vec<ValidationCheck> {
     };
     let check = |set: &ObjectSet| {
         let error = match source::render_set(set, cluster, places) {
-            Ok(objects) => objects.iter().find_map(|made| find_problem(&made.object)).map(SetError::from),
+            Ok(objects) => objects
+                .iter()
+                .filter(|made| set.as_chart().is_none() || !Hook::is(&made.object))
+                .find_map(|made| find_problem(&made.object))
+                .map(SetError::from),
             Err(error) => Some(error),
         };
         let (result, exit) = match error.as_ref().map(|error| error.cause) {

@@ -118,6 +118,12 @@ fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
             words.push(format!("{verb} {}", count(of(risk), "machine")));
         }
     }
+    if steps.iter().any(|step| {
+        step.risk == Risk::Removes
+            && matches!(step.effect.kind(), EffectKind::ApplyObjects | EffectKind::DeleteObjects)
+    }) {
+        words.push("removes workloads".to_owned());
+    }
     if words.is_empty() && steps.iter().any(|step| step.risk > Risk::None) {
         return format!(" {}", paint.yellow("Some pods restart or end."));
     }
@@ -127,7 +133,11 @@ fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
     if words.is_empty() {
         return " Nothing that runs is touched.".to_owned();
     }
-    words.retain(|word| !outcome.contains(word));
+    // The outcome also counts the machines that are only forgotten.
+    let names_removal = |text: &String| text.starts_with("removes ") && text.contains(" machine");
+    words.retain(|word| {
+        !(outcome.contains(word) || (names_removal(word) && outcome.iter().any(names_removal)))
+    });
     if words.is_empty() {
         return String::new();
     }

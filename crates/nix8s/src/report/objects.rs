@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use nix8s_core::effect::Effect;
+use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::FieldChange;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
@@ -13,14 +14,28 @@ use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::clean;
 use crate::report::names::count;
-use crate::report::names::sentence_list;
 use crate::report::names::thousands;
 
 /// How many objects, and fields of one object, are listed before the rest is only counted.
 const LISTED_MAX: usize = 8;
 
+/// The title of a step that applies a set.
+pub fn describe_apply(set: &str, changes: &[ObjectChange], method: &ApplyMethod) -> String {
+    let action = match method {
+        ApplyMethod::Direct | ApplyMethod::Install { .. } | ApplyMethod::Upgrade { .. } => {
+            format!("apply {set}")
+        }
+        ApplyMethod::Foundation => format!("apply the CRDs and namespaces of {set}"),
+        ApplyMethod::HandOver => format!("hand over {set}, and delete nothing"),
+        ApplyMethod::Adopt => format!("record {set} as a Helm release"),
+        ApplyMethod::DropRemovedApis => format!("drop removed APIs from the stored manifest of {set}"),
+        ApplyMethod::Unlock => format!("mark the pending revision of {set} as failed"),
+    };
+    action + &count_changes(changes)
+}
+
 /// `: 2 new, 1 changed`; empty if the changes are not known yet.
-pub fn counted(changes: &[ObjectChange]) -> String {
+fn count_changes(changes: &[ObjectChange]) -> String {
     let number = |does: ObjectAction| changes.iter().filter(|change| change.does == does).count();
     let words = [
         (ObjectAction::Create, "new"),
@@ -34,10 +49,16 @@ pub fn counted(changes: &[ObjectChange]) -> String {
 
 /// The effect of steps, for a headline: `applies manifests.web`, `deletes 3 objects`.
 pub fn outcome(steps: &[&Step]) -> Vec<String> {
-    let (mut applied, mut deleted) = (BTreeSet::new(), 0);
+    let (mut applied, mut deleted, mut forgotten) = (BTreeSet::new(), 0, Vec::new());
     for step in steps {
         match &step.effect {
-            Effect::ApplyObjects { set, .. } => drop(applied.insert(set.as_str())),
+            Effect::ApplyObjects { set, method, .. } => {
+                applied.insert(set.as_str());
+                deleted += method.list_deletions().len();
+            }
+            Effect::DeleteObjects { set, objects, .. } if objects.is_empty() => {
+                forgotten.push(format!("stops managing objects of {set}"));
+            }
             Effect::DeleteObjects { objects, .. } => deleted += objects.len(),
             _ => {}
         }
@@ -50,30 +71,56 @@ pub fn outcome(steps: &[&Step]) -> Vec<String> {
     applies
         .into_iter()
         .chain((deleted > 0).then(|| format!("deletes {}", count(deleted, "object"))))
+        .chain(forgotten)
         .collect()
 }
 
-/// The objects that are deleted, and those that stay although they are no longer configured.
-pub fn gone(set: &str, objects: &[ObjectId], stay: &[ObjectId]) -> String {
-    let named = |ids: &[ObjectId]| {
-        let mut names: Vec<String> = ids.iter().take(LISTED_MAX).map(ToString::to_string).collect();
-        if ids.len() > names.len() {
-            names.push(format!("{} more", ids.len() - names.len()));
-        }
-        sentence_list(&names)
-    };
-    match (objects, stay) {
-        ([], []) => format!("forget {set}"),
-        ([], stay) => format!("leave what {set} had to you: {}", named(stay)),
-        (objects, []) => format!("delete what {set} had: {}", named(objects)),
-        (objects, stay) => format!("delete what {set} had: {}; left to you: {}", named(objects), named(stay)),
+/// The title of a step that deletes objects. `ends` says that the whole set has left the configuration.
+pub fn describe_deletion(set: &str, objects: &[ObjectId], stay: &[ObjectId], ends: bool) -> String {
+    let kept = if stay.is_empty() { String::new() } else { format!(", {} kept", thousands(stay.len())) };
+    match (objects.len(), stay.len()) {
+        (0, 0) => format!("forget {set}"),
+        (0, staying) => format!("stop managing {} of {set}", count(staying, "object")),
+        (deleted, _) => format!(
+            "{} {set}: {} deleted{kept}",
+            if ends { "uninstall" } else { "prune" },
+            thousands(deleted)
+        ),
     }
 }
 
 /// The lines below a step with the objects that change, and their changes.
 pub fn lines(effect: &Effect, detail: Detail, paint: Paint) -> Vec<String> {
-    let Effect::ApplyObjects { changes, .. } = effect else { return Vec::new() };
     let most = if detail == Detail::Verbose { usize::MAX } else { LISTED_MAX };
+    let list_objects = |mark: String, ids: &[ObjectId]| {
+        let mut ids: Vec<_> = ids.iter().collect();
+        ids.sort_by_key(|id| !(id.kind.is_workload() || id.kind.is("", "Secret")));
+        let rest = (ids.len() > most)
+            .then(|| format!("… and {} (-v shows all)", count(ids.len() - most, "more object")));
+        ids.iter()
+            .take(most)
+            .map(|id| format!("{mark} {}", clean(&id.to_string())))
+            .chain(rest)
+            .collect::<Vec<_>>()
+    };
+    match effect {
+        Effect::ApplyObjects { changes, method, .. } => {
+            let hooks = method.list_hooks().iter().map(|hook| format!("hook {}", clean(hook))).collect();
+            [
+                list_changes(changes, most, paint),
+                list_objects(paint.red("deleted"), method.list_deletions()),
+                hooks,
+            ]
+            .concat()
+        }
+        Effect::DeleteObjects { objects, stay, .. } => {
+            [list_objects(paint.red("deleted"), objects), list_objects("kept".to_owned(), stay)].concat()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn list_changes(changes: &[ObjectChange], most: usize, paint: Paint) -> Vec<String> {
     let reported = changes.iter().filter(|change| change.does != ObjectAction::Keep);
     let number = reported.clone().count();
     let mut lines = Vec::new();

@@ -99,8 +99,10 @@ pub fn effect(effect: &Effect) -> String {
         Effect::FetchKubeconfig { via } => format!("fetch an admin kubeconfig from {via}"),
         Effect::InstallPlatform { platform, version } => format!("install {platform} {version}"),
         Effect::RunScript { script, .. } => format!("run the script {script}"),
-        Effect::ApplyObjects { set, changes, .. } => format!("apply {set}{}", objects::counted(changes)),
-        Effect::DeleteObjects { set, objects, stay, .. } => objects::gone(set, objects, stay),
+        Effect::ApplyObjects { set, changes, method, .. } => objects::describe_apply(set, changes, method),
+        Effect::DeleteObjects { set, objects, stay, ends } => {
+            objects::describe_deletion(set, objects, stay, *ends)
+        }
         Effect::Defragment { .. } => "defragment etcd".to_owned(),
         Effect::Procedure { action, .. } => describe_action(action),
         Effect::BackUp { via } => format!("back up the cluster from {via}"),

@@ -76,7 +76,7 @@ fn a_manifest_comes_changes_and_goes() {
 
     project.write("nix8s.yaml", SMALL.as_bytes());
     let ran = well(&project, &["plan", "--simulate"]);
-    assert!(ran.stdout.contains("delete what manifests.a had: ConfigMap default/a"), "{}", ran.all());
+    assert!(ran.stdout.contains("deleted ConfigMap default/a"), "{}", ran.all());
     well(&project, &["apply", "--simulate", "--yes"]);
     let ran = well(&project, &["plan", "--simulate"]);
     assert!(ran.stdout.contains("nothing to do"), "{}", ran.all());
@@ -113,11 +113,7 @@ fn an_object_belongs_to_the_manifest_that_has_it_now() {
     well(&project, &["apply", "--simulate", "--yes"]);
     project.write("nix8s.yaml", manifests(&[("a", "a", "")], "").as_bytes());
     let ran = well(&project, &["plan", "--simulate"]);
-    assert!(
-        ran.stdout.contains("leave what manifests.b had to you: ConfigMap default/kept"),
-        "{}",
-        ran.all()
-    );
+    assert!(ran.stdout.contains("kept ConfigMap default/kept"), "{}", ran.all());
 }
 
 #[test]
@@ -264,6 +260,11 @@ fn cozystack_comes_with_its_network_and_its_pools() {
     );
     let ran = well(&project, &["plan", "--simulate"]);
     assert!(ran.stdout.contains("nothing to do"), "{}", ran.all());
+    let world = std::fs::read_to_string(
+        project.path().join("state/prod.sim").join(nix8s_engine::state::layout::WORLD),
+    )
+    .unwrap();
+    assert!(world.contains("CiliumNode"), "joining control planes are announced to the host firewall");
     let ran = well(&project, &["-o", "json", "objects"]);
     let objects = |set: usize| ran.json()["sets"][set]["objects"][0].clone();
     assert_eq!(objects(0)["metadata"]["namespace"], "cozy-metallb");
@@ -278,7 +279,7 @@ fn cozystack_comes_with_its_network_and_its_pools() {
     );
     project.write("nix8s.yaml", prepared.as_bytes());
     let ran = well(&project, &["plan", "--simulate"]);
-    assert!(ran.stdout.contains("leave what cozystack had to you: Package"), "{}", ran.all());
+    assert!(ran.stdout.contains("kept Package"), "{}", ran.all());
     assert!(!ran.stdout.contains("set-metadata"), "{}", ran.all());
 
     // The pod network stays the same for as long as the cluster exists.

@@ -61,6 +61,13 @@ impl<'lab> Apply<'lab> {
         self.output()
     }
 
+    /// Also kills the programs that nix8s has started, before nix8s can notice their end.
+    pub fn gets_killed_with_children(self) {
+        let script = format!("kill -STOP {0}; pkill -KILL -P {0}", self.running.id());
+        assert!(std::process::Command::new("sh").args(["-c", &script]).status().unwrap().success());
+        self.gets_killed();
+    }
+
     /// Kills it, as a computer does that loses power. Machines that it was switching roll back.
     pub fn gets_killed(mut self) {
         assert_eq!(self.running.try_wait().unwrap(), None, "it has ended: {}", self.output());

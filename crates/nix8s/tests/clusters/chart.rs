@@ -5,6 +5,7 @@
 use nix8s_lab::Lab;
 
 use crate::background::Apply;
+use crate::real::edit;
 use crate::real::eventually;
 use crate::real::nix8s;
 use crate::real::set;
@@ -100,9 +101,11 @@ fn get(lab: &Lab, object: &str, path: &str) -> String {
     sh(lab, &format!("kubectl get --namespace=shop {object} --output='jsonpath={{{path}}}'"))
 }
 
-/// What the hooks have written.
+/// What the hooks have written. Helm runs a hook in each upgrade, so repetitions are left out.
 fn migrations(lab: &Lab) -> String {
-    lab.hosts().map(|host| host.run(&["sh", "-c", "cat /opt/disk/volumes/*/migrations"]).stdout).collect()
+    lab.hosts()
+        .map(|host| host.run(&["sh", "-c", "cat /opt/disk/volumes/*/migrations | uniq"]).stdout)
+        .collect()
 }
 
 /// Kills a run once a pod has this colour, and lets the next one finish.
@@ -181,7 +184,8 @@ pub fn is_broken_and_rolled_back(lab: &Lab) {
     configure(lab, "colour: black, migration: two", "1s");
     let printed = nix8s(lab, &["apply", "--yes"], 1);
     assert!(
-        printed.contains("its container web exits with code 3. Its objects were rolled back"),
+        printed.contains("its container web exits with code 3")
+            && printed.contains("The release was rolled back"),
         "{printed}"
     );
     assert!(get(lab, "deployment/shop", ".spec.template.spec.containers[0].command").contains("echo red"));
@@ -211,6 +215,7 @@ pub fn is_removed(lab: &Lab, volume: &str) {
         )
     };
     finalizers(r#"["example.com/empty-it"]"#);
+    edit(lab, |text| text + "policy: { remove: true }\n");
     set(lab, "manifests", "");
     set(lab, "helm", &format!("{{ {REPOSITORIES} }}"));
     let running = Apply::begin(lab);
@@ -226,8 +231,9 @@ pub fn is_removed(lab: &Lab, volume: &str) {
     Apply::begin(lab).succeeds();
     eventually(
         lab,
-        r#"[ -z "$(kubectl get --namespace=shop --output=name deployments,services,secrets,jobs,shelves,hpa)" ]"#,
+        r#"[ -z "$(kubectl get --namespace=shop --output=name deployments,services,shelves,hpa)" ]"#,
     );
+    assert_eq!(get(lab, "secrets", ".items[*].metadata.name"), "shop", "the volume may need the Secret");
     assert_eq!(get(lab, "pvc/log", ".spec.volumeName"), volume);
     assert_eq!(migrations(lab), "one\ntwo\n");
 }

@@ -15,6 +15,7 @@ mod doctor;
 mod facts;
 mod faults;
 mod five;
+mod helm;
 mod image;
 mod interrupted;
 mod k0s;

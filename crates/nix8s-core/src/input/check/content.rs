@@ -97,6 +97,9 @@ fn charts(cx: &CheckContext<'_>, report: &mut Report) {
     for entry in charts.iter().filter(|entry| !known.contains(&&*entry.key)) {
         needs(Some(&entry.tree), "chart", &above.key("charts").key(&entry.key), report);
     }
+    for entry in charts {
+        check_ignored_fields(&entry.tree, &above.key("charts").key(&entry.key), report);
+    }
     let names: Vec<&str> = charts.iter().map(|entry| &*entry.key).collect();
     ordered(items(cx.tree, &["helm", "order"]), &names, &above.key("order"), report);
 }
@@ -109,12 +112,21 @@ fn manifests(cx: &CheckContext<'_>, report: &mut Report) {
         let resources = above.key("resources");
         let path = &resources.key(&entry.key);
         exactly_one(&entry.tree, &kinds, path, report);
+        check_ignored_fields(&entry.tree, path, report);
         if entry.tree.get("sha256").is_some() {
             needs(Some(&entry.tree), "url", path, report);
         }
     }
     let names: Vec<&str> = resources.iter().map(|entry| &*entry.key).collect();
     ordered(items(cx.tree, &["manifests", "order"]), &names, &above.key("order"), report);
+}
+
+fn check_ignored_fields(set: &Tree, path: &Path<'_>, report: &mut Report) {
+    for (index, entry) in items(set, &["ignoreFields"]).iter().enumerate() {
+        for key in ["kind", "paths"] {
+            needs(Some(entry), key, &path.key("ignoreFields").item(index), report);
+        }
+    }
 }
 
 fn ordered(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Report) {

@@ -11,6 +11,8 @@ use super::linstor;
 use super::metallb;
 use super::monitoring;
 use crate::model::Chart;
+use crate::model::CrdPolicy;
+use crate::model::IgnoredFields;
 use crate::model::ObjectSet;
 use crate::model::ObjectSource;
 use crate::syntax::json;
@@ -81,7 +83,24 @@ fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&FeatureChart>) ->
         wait: table.flag("wait").then(|| table.duration("timeout")),
         rollback: table.flag("rollback"),
         after: None,
+        hand_over: table.flag("handOver"),
+        ignore_fields: read_ignored_fields(tree),
+        crds: table.word(
+            "crds",
+            &[("upgrade", CrdPolicy::Upgrade), ("create", CrdPolicy::Create), ("skip", CrdPolicy::Skip)],
+        ),
     })
+}
+
+fn read_ignored_fields(set: &Tree) -> Vec<IgnoredFields> {
+    let read_entry = |entry: &Tree| {
+        Some(IgnoredFields {
+            kind: get::text(entry, &["kind"])?,
+            name: get::text(entry, &["name"]),
+            paths: get::texts(entry, &["paths"]),
+        })
+    };
+    set.get("ignoreFields").map(Tree::items).unwrap_or_default().iter().filter_map(read_entry).collect()
 }
 
 fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
@@ -104,6 +123,9 @@ fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
             wait: table.flag("wait").then(|| table.duration("timeout")),
             rollback: table.flag("rollback"),
             after: None,
+            hand_over: table.flag("handOver"),
+            ignore_fields: read_ignored_fields(tree),
+            crds: CrdPolicy::Upgrade,
         })
     };
     ordered(cluster, "manifests", "resources", read)

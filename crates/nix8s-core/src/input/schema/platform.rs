@@ -88,12 +88,21 @@ pub const CHART: Kind = Kind::Table(&[&[
     key("createNamespace", Kind::Flag, "Create the namespace."),
     key("values", Kind::AnyMap, "Values for the chart."),
     key("valuesFile", Kind::Text(&form::FILE), "A file with values for the chart. It may be encrypted with sops or age."),
-    key("apiVersions", Kind::List(&Kind::Text(&form::API_VERSION)), "APIs of other charts that this one may use. Some charts only create such objects if they know that the API exists."),
+    key("apiVersions", Kind::List(&Kind::Text(&form::API_VERSION)), "Optional APIs that this chart uses. The chart waits until the cluster serves these APIs."),
+    key_or("crds", Kind::Words(&["upgrade", "create", "skip"], &[]), "upgrade", "What happens to the chart's `crds/` directory: `upgrade` creates and upgrades the CRDs, `create` only creates missing CRDs as Helm does, and `skip` ignores the directory."),
     key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
     key_or("replace", Kind::Flag, "false", "Delete and create objects again if a changed field cannot be changed in place."),
     key_or("wait", Kind::Flag, "true", "Wait until the objects are ready."),
     key_or("timeout", Kind::Text(&form::DURATION), "10m", "How long to wait until the objects are ready."),
     key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
+    key_or("handOver", Kind::Flag, "false", "Install the objects once, and then leave them to another tool such as Flux or Argo CD."),
+    key("ignoreFields", Kind::List(&IGNORED_FIELDS), "Fields that another controller manages. nix8s sets these fields only when it creates the object."),
+]]);
+
+const IGNORED_FIELDS: Kind = Kind::Table(&[&[
+    key("kind", Kind::Text(&form::KIND), "The kind of the objects."),
+    key("name", Kind::Text(&form::WORD), "The name of the object, without its namespace. The default is every object of the kind."),
+    key("paths", Kind::List(&Kind::Text(&form::FIELD)), "The fields, written as plans print them."),
 ]]);
 
 /// The keys of `manifests`: the objects that a cluster gets.
@@ -119,4 +128,6 @@ pub const MANIFEST: Kind = Kind::Table(&[&[
     key_or("wait", Kind::Flag, "false", "Wait until the objects are ready."),
     key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long to wait until the objects are ready."),
     key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
+    key_or("handOver", Kind::Flag, "false", "Install the objects once, and then leave them to another tool such as Flux or Argo CD."),
+    key("ignoreFields", Kind::List(&IGNORED_FIELDS), "Fields that another controller manages. nix8s sets these fields only when it creates the object."),
 ]]);

@@ -8,6 +8,7 @@ use crate::model::Cluster;
 use crate::model::Distribution;
 use crate::model::MachineName;
 use crate::model::NETWORK_CHARTS;
+use crate::objects::ApplyMethod;
 use crate::observed::ApiSeen;
 use crate::observed::Foundation;
 use crate::observed::NodeSeen;
@@ -116,7 +117,10 @@ fn other_network(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
 fn removed_network(cluster: &Cluster, seen: &Observed) -> Option<String> {
     let api = seen.api.known().filter(|api| api.nodes.values().any(|node| node.ready))?;
     let is_configured = |set: &String| cluster.objects.iter().any(|other| other.name == *set);
-    let networks = api.objects.keys().filter(|set| !is_configured(set));
+    let networks = api
+        .objects
+        .keys()
+        .filter(|set| !is_configured(set) && api.objects[*set].method != ApplyMethod::HandOver);
     networks
         .filter_map(|set| set.strip_prefix("helm."))
         .find(|name| NETWORK_CHARTS.contains(name))

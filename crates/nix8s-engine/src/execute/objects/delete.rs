@@ -7,18 +7,30 @@ use futures_util::StreamExt;
 use futures_util::TryStreamExt;
 use futures_util::stream;
 use nix8s_core::event::Failure;
+use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::Stage;
-use nix8s_core::objects::owned;
+use nix8s_core::objects::is_applied_by_nix8s;
+use nix8s_core::objects::release::ReleaseId;
+use nix8s_core::objects::release::runs_at;
+use nix8s_core::objects::release_of;
+use serde_json::Value;
+use serde_json::json;
 
 use super::super::StepResult;
 use super::SOON;
 use super::from_kube;
 use super::transient;
+use crate::execute::failure::hint;
+use crate::execute::failure::run;
 use crate::objects::AT_ONCE;
 use crate::objects::Live;
 use crate::objects::inventory;
 use crate::objects::keep_inventory;
+use crate::objects::read_object;
+use crate::objects::release::forget_release;
+use crate::objects::release::open_helm;
+use crate::objects::release::read_revisions;
 use crate::port::KubeError;
 use crate::world::REQUEST;
 use crate::world::World;
@@ -39,30 +51,87 @@ pub struct LeftoverObjects<'p> {
 
 /// Deletes objects that are no longer configured, in the reverse order of their creation, and stops tracking them.
 pub async fn delete(world: &World, name: &str, gone: LeftoverObjects<'_>) -> StepResult {
-    let mut left = Vec::new();
-    for stage in Stage::ALL.into_iter().rev() {
-        let of_stage = gone.objects.iter().filter(|id| Stage::of_kind(&id.kind) == stage);
-        let live = Live::of(world, of_stage.clone().collect()).await;
-        // The program that cleans up after added kinds may be among the others.
-        let (added, others): (Vec<_>, Vec<_>) = of_stage.partition(|id| id.kind.is_added());
-        for group in [added, others] {
-            let deleted: Vec<_> =
-                stream::iter(&group).map(|id| one(world, id, &live)).buffered(AT_ONCE).try_collect().await?;
-            let ending =
-                group.iter().zip(&deleted).filter(|(id, stays)| id.kind.is_added() && stays.is_none());
-            until_gone(world, ending.map(|(id, _)| *id).collect()).await?;
-            left.extend(deleted.into_iter().flatten());
+    let noted = |error: KubeError| from_kube(&format!("recording what is left of {name}"), &error);
+    let before = inventory(world, name).await.map_err(noted)?;
+    if let Some(Inventory { release: Some(log), objects, .. }) = before.as_ref().filter(|_| gone.ends) {
+        let wanted = world.objects();
+        if gone.objects.is_empty()
+            || objects.iter().any(|applied| wanted.has(&applied.id) && !applied.id.kind.is_foundation())
+        {
+            // The objects live on in another set, and a deletion hook would destroy their data.
+            forget_release(world, &log.id).await.map_err(noted)?;
+        } else {
+            uninstall_release(world, name, &log.id, gone.objects).await?;
         }
     }
-    let noted = |error: KubeError| from_kube(&format!("recording what is left of {name}"), &error);
-    let kept = inventory(world, name).await.map_err(noted)?.filter(|_| !gone.ends);
-    let kept = kept.map(|mut kept| {
+    let left = delete_in_stages(world, name, gone.objects).await?;
+    let kept = before.filter(|_| !gone.ends).map(|mut kept| {
         let goes: BTreeSet<_> = gone.objects.iter().chain(gone.stay).map(ObjectId::key).collect();
         kept.objects.retain(|applied| !goes.contains(&applied.id.key()));
         kept
     });
     keep_inventory(world, name, kept.as_ref()).await.map_err(noted)?;
     Ok((!left.is_empty()).then(|| left.join("; ")))
+}
+
+/// Lets Helm run the deletion hooks and delete these objects, but no others.
+async fn uninstall_release(
+    world: &World,
+    set: &str,
+    release: &ReleaseId,
+    objects: &[ObjectId],
+) -> Result<(), Failure> {
+    let explain = |error: KubeError| from_kube(&format!("uninstalling {set}"), &error);
+    let Some(last) = read_revisions(world, release).await.map_err(explain)?.last else { return Ok(()) };
+
+    let helm = open_helm(world, release).await.map_err(transient)?;
+    if !last.revision.parse_hooks().unwrap_or_default().iter().any(|hook| runs_at(hook, "pre-delete")) {
+        // Helm would delete an operator together with the custom resources whose finalizers the operator has to remove.
+        delete_in_stages(
+            world,
+            set,
+            &objects.iter().filter(|id| id.kind.is_added()).cloned().collect::<Vec<_>>(),
+        )
+        .await?;
+    }
+    let mut existing = Vec::new();
+    for id in objects {
+        if read_object(world, id).await.map_err(explain)?.is_some_and(|live| belongs_to_set(&live, set)) {
+            existing.push(json!({ "apiVersion": id.kind.api_version, "kind": id.kind.kind, "metadata": { "name": id.name, "namespace": id.namespace } }));
+        }
+    }
+    // If a hook fails, the shortened revision must not pass for a complete release.
+    last.mark_failed("Uninstalling").replace_manifest(&existing).save(world).await.map_err(explain)?;
+    let advice = "read the log of the hook that has failed; `helm uninstall --no-hooks` removes the release without its hooks";
+    run(world, "helm uninstall", &helm.uninstall()).await.map(drop).map_err(|failure| hint(failure, advice))
+}
+
+fn belongs_to_set(live: &Value, set: &str) -> bool {
+    is_applied_by_nix8s(live)
+        || release_of(live).is_some_and(|(_, name)| set.strip_prefix("helm.") == Some(name))
+}
+
+/// Returns a sentence for each object that stays.
+async fn delete_in_stages(world: &World, set: &str, objects: &[ObjectId]) -> Result<Vec<String>, Failure> {
+    let mut left = Vec::new();
+    for stage in Stage::ALL.into_iter().rev() {
+        let of_stage = objects.iter().filter(|id| Stage::of_kind(&id.kind) == stage);
+        let live = Live::of(world, of_stage.clone().collect()).await;
+        // The program that cleans up after added kinds may be among the others.
+        let (added, others): (Vec<_>, Vec<_>) = of_stage.partition(|id| id.kind.is_added());
+        for group in [added, others] {
+            let deleted: Vec<_> = stream::iter(&group)
+                .map(|id| delete_object(world, set, id, &live))
+                .buffered(AT_ONCE)
+                .try_collect()
+                .await?;
+            let ending =
+                group.iter().zip(&deleted).filter(|(id, stays)| id.kind.is_added() && stays.is_none());
+            until_gone(world, ending.map(|(id, _)| *id).collect()).await?;
+            left.extend(deleted.into_iter().flatten());
+        }
+    }
+    Ok(left)
 }
 
 /// Waits until objects are gone: their finalizers may take a while.
@@ -90,7 +159,12 @@ async fn until_gone(world: &World, mut ids: Vec<&ObjectId>) -> Result<(), Failur
 }
 
 /// Deletes an object if nix8s still owns it; otherwise returns why it was kept.
-async fn one(world: &World, id: &ObjectId, live: &Live<'_>) -> Result<Option<String>, Failure> {
+async fn delete_object(
+    world: &World,
+    set: &str,
+    id: &ObjectId,
+    live: &Live<'_>,
+) -> Result<Option<String>, Failure> {
     let objects = world.ports.kube.objects();
     let doing = |error: KubeError| from_kube(&format!("deleting {id}"), &error);
     let live = match live.get(world, id).await {
@@ -102,7 +176,7 @@ async fn one(world: &World, id: &ObjectId, live: &Live<'_>) -> Result<Option<Str
     if live["metadata"]["annotations"][KEEP] == "keep" {
         return Ok(Some(format!("{id} stays: its annotation {KEEP} says so")));
     }
-    if owned(&live).is_none() {
+    if !belongs_to_set(&live, set) {
         return Ok(Some(format!("{id} stays: another program has created it again")));
     }
     let uid = live["metadata"]["uid"].as_str().unwrap_or_default();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use nix8s_core::event::Failure;
 use nix8s_core::objects::EarlierObject;
+use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectChange;
@@ -90,7 +91,7 @@ async fn one(world: &World, earlier: &EarlierObject) -> Result<Option<String>, F
         }
         return Ok(None);
     };
-    let how = ApplyOptions { is_dry_run: false, takes_over: true };
+    let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
     let mut applied = world.kube(REQUEST, objects.apply(object, how)).await;
     if let (Err(KubeError::Refused { message }), Some(live)) = (&applied, &live)
         && is_immutable(message)

@@ -60,12 +60,18 @@ const EVICTIONS: usize = 32;
 pub struct Api {
     evictions: Semaphore,
     store: Arc<dyn Store>,
-    /// The client, and the kubeconfig that it was created from.
-    kept: Mutex<Option<(Vec<u8>, Client)>>,
+    kept: Mutex<Option<KeptClient>>,
     /// The API resources of the kinds that were requested.
     kinds: Mutex<BTreeMap<ObjectKind, objects::Served>>,
     /// The cluster's other API servers: each control plane has one.
     servers: BTreeSet<String>,
+}
+
+/// A client, and what the client was created from.
+struct KeptClient {
+    client: Client,
+    kubeconfig: Vec<u8>,
+    server: Option<String>,
 }
 
 impl Api {
@@ -99,7 +105,8 @@ impl Api {
                 return Err(not_reached(format!("reading {KUBECONFIG} in the state directory: {why}")));
             }
         };
-        if let Some((from, client)) = &*self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        if let Some(KeptClient { client, kubeconfig: from, .. }) =
+            &*self.kept.lock().unwrap_or_else(PoisonError::into_inner)
             && *from == text
         {
             return Ok(client.clone());
@@ -107,7 +114,8 @@ impl Api {
         let made = client::from_kubeconfig(&text, None).await;
         let client =
             made.map_err(|why| not_reached(format!("{KUBECONFIG} in the state directory: {why}")))?;
-        *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = Some((text, client.clone()));
+        *self.kept.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(KeptClient { client: client.clone(), kubeconfig: text, server: None });
         Ok(client)
     }
 
@@ -128,11 +136,11 @@ impl Api {
         let ask = async |server: &String| {
             let client = client::from_kubeconfig(&text, Some(server)).await.ok()?;
             let nodes = node::all(&client).await.ok()?;
-            Some((client, nodes))
+            Some((KeptClient { client, kubeconfig: text.clone(), server: Some(server.clone()) }, nodes))
         };
         let all: FuturesUnordered<_> = self.servers.iter().map(ask).collect();
         let (client, nodes) = pin!(all.filter_map(std::future::ready)).next().await?;
-        *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = Some((text.clone(), client));
+        *self.kept.lock().unwrap_or_else(PoisonError::into_inner) = Some(client);
         Some(nodes)
     }
 }

@@ -1,6 +1,7 @@
 //! Objects of any kind: which kinds exist, and how an object is read, applied and deleted.
 
 use std::collections::BTreeMap;
+use std::sync::PoisonError;
 
 use async_trait::async_trait;
 use kube::Api;
@@ -25,7 +26,6 @@ use nix8s_core::objects::owned;
 use serde_json::Value;
 use serde_json::json;
 
-use super::FIELD_MANAGER;
 use super::PAGE;
 use super::failure;
 use crate::port::ApplyOptions;
@@ -147,6 +147,10 @@ impl Objects for super::Api {
         Ok(all)
     }
 
+    fn find_fallback_server(&self) -> Option<String> {
+        self.kept.lock().unwrap_or_else(PoisonError::into_inner).as_ref()?.server.clone()
+    }
+
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError> {
         let api = self.of_kind(&id.kind, id.namespace.as_deref()).await?;
         let found = api.get_opt(&id.name).await.map_err(|why| failure::of(&id.to_string(), &why))?;
@@ -159,7 +163,7 @@ impl Objects for super::Api {
         let parameters = PatchParams {
             dry_run: how.is_dry_run,
             force: how.takes_over,
-            field_manager: Some(FIELD_MANAGER.to_owned()),
+            field_manager: Some(how.manager.as_str().to_owned()),
             ..PatchParams::default()
         };
         let applied = api.patch(&id.name, &parameters, &Patch::Apply(object)).await;

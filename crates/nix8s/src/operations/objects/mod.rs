@@ -1,6 +1,5 @@
 //! Renders the Kubernetes objects of a cluster: manifests, kustomizations and charts.
 
-mod read;
 pub mod source;
 
 use std::collections::BTreeSet;
@@ -42,6 +41,7 @@ fn find_project(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
 /// Hides the data of Secrets, and all objects from encrypted files.
 pub fn hide_secrets(sets: &mut [PrintedSet]) {
     for set in sets {
+        set.chart = None;
         set.objects.iter_mut().for_each(hide_secret_data);
         set.encrypted.iter().for_each(|index| hide_all_but_identity(&mut set.objects[*index]));
     }
@@ -50,7 +50,8 @@ pub fn hide_secrets(sets: &mut [PrintedSet]) {
 fn render_each_set(cluster: &Cluster, places: &Places) -> Vec<PrintedSet> {
     let mut sets = Vec::new();
     for set in &cluster.objects {
-        let (all, error) = match source::render_set(set, cluster, places) {
+        let mut chart = None;
+        let (all, error) = match source::render_with_input(set, cluster, places, &mut chart) {
             Ok(all) => (all, None),
             Err(why) => (Vec::new(), Some(nix8s_engine::redaction::redact(&why.message).into_owned())),
         };
@@ -61,6 +62,7 @@ fn render_each_set(cluster: &Cluster, places: &Places) -> Vec<PrintedSet> {
             encrypted: (0..all.len()).filter(|index| all[*index].was_encrypted).collect(),
             objects: all.into_iter().map(|made| made.object).collect(),
             error,
+            chart,
         });
     }
     sets

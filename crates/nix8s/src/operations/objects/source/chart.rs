@@ -1,26 +1,31 @@
 //! Objects of charts: downloaded once for each version, and rendered by Helm.
 
 use std::fs;
+use std::io;
+use std::path::Path;
 
+use nix8s_core::digest;
 use nix8s_core::model::Chart;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::CrdPolicy;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::Hook;
-use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::generated;
+use nix8s_core::objects::read;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::credential::find_credentials;
 use nix8s_core::redacted::redactor::redact_strings_of;
 use nix8s_core::syntax::json::lay;
 use nix8s_core::syntax::parse::manifest_limits;
+use nix8s_core::tool::Command;
 use nix8s_core::tool::helm;
 use nix8s_core::tool::helm::Remote;
+use nix8s_core::tool::objects::ChartInput;
 use nix8s_engine::redaction::register_secrets;
 use serde_json::Value;
 use serde_json::json;
 
 use super::chart_download::fetch_chart;
-use crate::operations::objects::read;
 use crate::operations::objects::source::Made;
 use crate::operations::objects::source::Places;
 use crate::operations::objects::source::SetError;
@@ -30,13 +35,8 @@ use crate::operations::objects::source::read_and_decrypt;
 use crate::operations::objects::source::run_for_stdout;
 use crate::operations::objects::source::verify_digest;
 
-/// Renders the objects of a chart.
-pub fn render_chart(
-    chart: &Chart,
-    set: &ObjectSet,
-    cluster: &Cluster,
-    places: &Places,
-) -> Result<Vec<Made>, SetError> {
+/// Downloads and verifies a chart, and decrypts its values.
+pub fn prepare_input(chart: &Chart, places: &Places) -> Result<ChartInput, SetError> {
     let path = match Remote::of(chart) {
         Some(remote) => fetch_chart(chart, &remote, places)?,
         None => places.at(&chart.chart),
@@ -54,29 +54,80 @@ pub fn render_chart(
             .map_err(|why| format!("`sha256` needs an archive, and {}", explain_read_error(&path, &why)))?;
         verify_digest(&path.display().to_string(), &archive, wanted)?;
     }
-    let namespace = set.namespace.as_deref().unwrap_or("default");
-    let path = path.display().to_string();
-    let (laid, was_encrypted) = merge_values(chart, places)?;
-    let values = laid.values_file.as_ref().map(|file| places.at(file).display().to_string());
-    let command = helm::template(&laid, &path, namespace, &cluster.version, values.as_deref());
-    let render = || -> Result<Vec<Value>, SetError> {
-        let printed = run_for_stdout(&command).map_err(|error| match &laid.values {
-            Some(values) if was_encrypted => {
-                SetError { message: redact_strings_of(values, &error.message), ..error }
-            }
-            _ => error,
-        })?;
-        let mut all = read::parse_objects(&printed).map_err(|why| format!("the output of Helm {why}"))?;
-        all.retain(|object| !Hook::is_left_out(object));
-        Ok(all)
-    };
-    let mut all = mark_generated_values(render()?, &render()?)?;
-    all.iter_mut().for_each(|made| made.was_encrypted = was_encrypted);
-    if chart.create_namespace {
-        let object = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } });
-        all.insert(0, object.into());
+    let (merged, is_secret) = merge_values(chart, places)?;
+    let (values, values_file) =
+        (merged.values.unwrap_or_else(|| json!({})), merged.values_file.map(|file| places.at(&file)));
+    let in_file = values_file.as_deref().map(read_and_decrypt).transpose()?;
+    // A changed comment is no reason for an upgrade.
+    let in_file = in_file
+        .map(|(text, _)| read::parse_objects(text.expose()).unwrap_or_else(|_| vec![text.expose().into()]));
+    let files = digest_files(&path).map_err(|why| explain_read_error(&path, &why))?;
+    Ok(ChartInput {
+        digest: digest::of(json!([files, in_file, values, chart.api_versions]).to_string().as_bytes()),
+        path: path.display().to_string(),
+        values_file: values_file.map(|file| file.display().to_string()),
+        values,
+        is_secret,
+        prerequisites: Vec::new(),
+    })
+}
+
+/// A digest of an archive or a directory. Hidden files and editors' backups differ between the clones of a project, and do not count.
+fn digest_files(path: &Path) -> io::Result<String> {
+    if path.is_file() {
+        return digest::sha256_of(fs::File::open(path)?);
     }
-    Ok(all)
+    let mut lines = Vec::new();
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name == ".helmignore" || !(name.starts_with('.') || name.ends_with('~')) {
+            lines.push(format!("{name} {}\n", digest_files(&entry.path())?));
+        }
+    }
+    lines.sort();
+    Ok(digest::sha256(lines.concat().as_bytes()))
+}
+
+/// Renders a chart without a cluster. The result begins with the chart's prerequisites, which are also added to `input`.
+pub fn render_chart(
+    chart: &Chart,
+    set: &ObjectSet,
+    cluster: &Cluster,
+    input: &mut ChartInput,
+) -> Result<Vec<Made>, SetError> {
+    let namespace = set.namespace.as_deref().unwrap_or("default");
+    let command = helm::template(chart, input, namespace, &cluster.version);
+    let rendered = run_helm(&command, input)
+        .and_then(|second| Ok((run_helm(&helm::include_crds(command), input)?, second)));
+    let (mut crds, templates) = match rendered {
+        Ok((mut crds, second)) => {
+            let first = crds.split_off(crds.len().saturating_sub(second.len()));
+            (crds, Ok(first.into_iter().zip(second)))
+        }
+        // Unlike a rendering, this also lists the CRDs of disabled subcharts.
+        Err(error) => (run_helm(&helm::show_part("crds", input), input).unwrap_or_default(), Err(error)),
+    };
+    crds.retain(|_| set.crds != CrdPolicy::Skip);
+    let created = chart
+        .create_namespace
+        .then(|| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } }));
+    input.prerequisites = created.into_iter().chain(crds).collect();
+    let mark_generated = |(object, second)| Made {
+        generated: generated(&object, &second),
+        was_encrypted: input.is_secret,
+        object,
+    };
+    let templates = templates?.filter(|(object, _)| !Hook::is_left_out(object)).map(mark_generated);
+    Ok(input.prerequisites.iter().cloned().map(Made::from).chain(templates).collect())
+}
+
+fn run_helm(command: &Command, input: &ChartInput) -> Result<Vec<Value>, SetError> {
+    let printed = run_for_stdout(command).map_err(|error| match input.is_secret {
+        true => SetError { message: redact_strings_of(&input.values, &error.message), ..error },
+        false => error,
+    })?;
+    Ok(read::parse_objects(&printed).map_err(|why| format!("the output of Helm {why}"))?)
 }
 
 /// Helm gets one document of nix8s's default values, the user's file and the user's values, if there are defaults or the file is
@@ -110,21 +161,6 @@ fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetErro
     }
     is_secret |= places.resolve_references(&mut values)?;
     Ok((Chart { values: Some(values), values_file: None, ..chart.clone() }, is_secret))
-}
-
-/// Objects with the paths of values that differ in another rendering, for example generated passwords.
-fn mark_generated_values(one: Vec<Value>, other: &[Value]) -> Result<Vec<Made>, String> {
-    let id = |object: &Value| ObjectId::of(object).ok();
-    if !one.iter().map(id).eq(other.iter().map(id)) {
-        return Err(
-            "it generates different object names each time, so the objects cannot be managed".to_owned()
-        );
-    }
-    let with = |(object, other): (Value, &Value)| {
-        let made = generated(&object, other);
-        Made { generated: made, ..object.into() }
-    };
-    Ok(one.into_iter().zip(other).map(with).collect())
 }
 
 #[cfg(test)]

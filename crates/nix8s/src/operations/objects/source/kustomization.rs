@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use nix8s_core::objects::read::parse_objects;
 use nix8s_core::syntax::text::decode_all;
 use nix8s_core::syntax::text::is_blank;
 use serde_json::Value;
 
 use super::explain_emptied_file;
 use super::read_bounded;
-use crate::operations::objects::read::parse_objects;
 
 /// Fails if the kustomization in this directory, or one of its bases, names an empty file. Other mistakes are left to kustomize.
 pub fn refuse_emptied_files(directory: &Path) -> Result<(), String> {

@@ -18,6 +18,7 @@ use nix8s_core::model::Chart;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::model::ObjectSource;
+use nix8s_core::objects::read;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::reference;
 use nix8s_core::syntax::parse::kubernetes::ParseError;
@@ -27,6 +28,7 @@ use nix8s_core::syntax::text::is_blank;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::kustomize;
 use nix8s_core::tool::last_lines;
+use nix8s_core::tool::objects::ChartInput;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use serde_json::Value;
@@ -37,7 +39,6 @@ use crate::context::vault;
 use crate::context::vault::references::Resolver;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::operations::objects::read;
 
 /// How long downloading a file may take.
 const FETCH: Duration = Duration::from_secs(60);
@@ -110,6 +111,16 @@ impl From<CliError> for SetError {
 
 /// The objects of a set.
 pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, SetError> {
+    render_with_input(set, cluster, places, &mut None)
+}
+
+/// Like [`render_set`], but also fills in a chart's `input`, even if the chart only renders with a cluster.
+pub fn render_with_input(
+    set: &ObjectSet,
+    cluster: &Cluster,
+    places: &Places,
+    input: &mut Option<ChartInput>,
+) -> Result<Vec<Made>, SetError> {
     let plain = |objects: Vec<Value>| objects.into_iter().map(Made::from).collect();
     let mut all: Vec<Made> = match &set.source {
         ObjectSource::File(path) => read_manifest(&places.at(path))?,
@@ -136,7 +147,9 @@ pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result
             plain(all)
         }
         ObjectSource::Text(content) => plain(parse_text("content", content)?),
-        ObjectSource::Chart(chart) => chart::render_chart(chart, set, cluster, places)?,
+        ObjectSource::Chart(chart) => {
+            chart::render_chart(chart, set, cluster, input.insert(chart::prepare_input(chart, places)?))?
+        }
     };
     for made in &mut all {
         match set.source {
@@ -159,8 +172,14 @@ pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result
             ObjectSource::Kustomization(_) | ObjectSource::Url { .. } | ObjectSource::Chart(_) => {}
         }
     }
-    all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object))?;
-    if all.is_empty() { Err("it contains no objects".to_owned().into()) } else { Ok(all) }
+    let checked = match all.is_empty() {
+        true => Err("it contains no objects".to_owned()),
+        false => all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object)),
+    };
+    // A cluster would not change these mistakes, so Helm must not get the chart.
+    input.take_if(|_| checked.is_err());
+    checked?;
+    Ok(all)
 }
 
 /// The secrets that the configuration, its manifest files and its values files refer to. Rendering reports unreadable files.

@@ -1,8 +1,9 @@
 //! Parses objects as users and programs write them: YAML documents, JSON, lists of objects.
 
-use nix8s_core::syntax::parse::kubernetes::ParseError;
-use nix8s_core::syntax::parse::kubernetes::parse_documents;
 use serde_json::Value;
+
+use crate::syntax::parse::kubernetes::ParseError;
+use crate::syntax::parse::kubernetes::parse_documents;
 
 /// Every object in a string.
 ///

@@ -1,0 +1,138 @@
+//! Waits until a Helm release is ready, and rolls a failed upgrade back. The inventory has all that a later run needs for that.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nix8s_core::event::Failure;
+use nix8s_core::objects::Hook;
+use nix8s_core::objects::Inventory;
+use nix8s_core::objects::ObjectId;
+use nix8s_core::objects::ReleaseLog;
+use nix8s_core::tool::helm::release::extract_error;
+use serde_json::Value;
+
+use super::Apply;
+use super::ready;
+use super::ready::Unready;
+use super::replace;
+use super::save_inventory;
+use crate::execute::StepResult;
+use crate::execute::blocked::ObstacleReporter;
+use crate::execute::failure::from_kube;
+use crate::execute::failure::permanent;
+use crate::execute::failure::transient;
+use crate::objects::read_object;
+use crate::objects::release::StoredRevision;
+use crate::objects::release::open_helm;
+use crate::objects::release::read_revision;
+use crate::objects::release::read_revisions;
+
+/// Records the release as settled once its objects are ready.
+pub async fn settle_or_roll_back(
+    apply: &Apply<'_>,
+    wait: Option<Duration>,
+    mut kept: Inventory,
+    hold: &mut ObstacleReporter,
+) -> StepResult {
+    if let Some(limit) = wait {
+        match ready::until_ready(apply.world, &ready::telling(apply.set), limit, hold).await {
+            Ok(()) => {}
+            Err(Unready::Late(why)) => return Err(fail_release(apply, kept, why).await),
+            Err(Unready::Other(failure)) => return Err(failure),
+        }
+    }
+    kept.release.iter_mut().for_each(|log| log.fallback = None);
+    // Until now, a rollback could have brought back the objects that Helm has deleted.
+    let leftovers: Vec<_> =
+        kept.objects.iter().map(|entry| entry.id.clone()).filter(|id| !apply.wanted.has(id)).collect();
+    for id in leftovers {
+        let live = read_object(apply.world, &id)
+            .await
+            .map_err(|error| from_kube(&format!("reading {id}"), &error))?;
+        if live.is_none_or(|live| Hook::is(&live) || live["metadata"]["deletionTimestamp"].is_string()) {
+            kept.objects.retain(|entry| entry.id != id);
+        }
+    }
+    save_inventory(apply.world, &apply.set.name, &Inventory { settled: true, installed: true, ..kept })
+        .await
+        .map(|()| None)
+}
+
+/// Rolls back if that is possible, and returns the failure to report.
+pub async fn fail_release(apply: &Apply<'_>, kept: Inventory, why: String) -> Failure {
+    match roll_back(apply, kept).await {
+        Ok(Some(revision)) => permanent(format!("{why}. The release was rolled back to revision {revision}")),
+        Ok(None) => transient(why),
+        Err(failure) => permanent(format!("{why}; rolling back failed: {}", failure.message)),
+    }
+}
+
+/// The objects of a revision, by an identity that holds whether or not a manifest names the default namespace.
+fn index_objects(stored: &StoredRevision, namespace: &str) -> Result<BTreeMap<String, Value>, Failure> {
+    let objects = stored.revision.parse_objects().map_err(|_| {
+        permanent(format!("the manifest of revision {} is not YAML", stored.revision.number()))
+    })?;
+    let with_key = |object| {
+        let mut id = ObjectId::of(&object).ok()?;
+        id.namespace.take_if(|own| own == namespace);
+        Some((crate::wanted::name(&id), object))
+    };
+    Ok(objects.into_iter().filter_map(with_key).collect())
+}
+
+/// Returns the revision that was restored, or `None` if there is nothing to roll back.
+async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>, Failure> {
+    let Apply { world, set, settings, .. } = *apply;
+    let explain = |error| from_kube("preparing the rollback", &error);
+    let Some(ReleaseLog { id, fallback: Some(fallback), mut inputs, .. }) =
+        kept.release.clone().filter(|_| settings.rollback)
+    else {
+        return Ok(None);
+    };
+    let failed = read_revisions(world, &id)
+        .await
+        .map_err(explain)?
+        .last
+        .filter(|last| last.revision.number() > fallback.revision);
+    let (Some(failed), Some(target)) =
+        (failed, read_revision(world, &id, fallback.revision).await.map_err(explain)?)
+    else {
+        return Ok(None);
+    };
+    let helm = open_helm(world, &id).await.map_err(transient)?;
+    inputs.insert(failed.revision.number() + 1, inputs.get(&fallback.revision).cloned().unwrap_or_default());
+    kept.release.iter_mut().for_each(|log| log.inputs.clone_from(&inputs));
+    kept.doubt(set.objects.iter().map(|wanted| &wanted.id));
+    save_inventory(world, &set.name, &kept).await?;
+    // Helm deletes what only the failed manifest has, and before 4.2 it stops at an object that only the target has.
+    let (mut manifest, mut deleted) = (index_objects(&target, &id.namespace)?, Vec::new());
+    for (key, object) in index_objects(&failed, &id.namespace)? {
+        let new = ObjectId::of(&object)
+            .ok()
+            .filter(|id| fallback.created.contains(id) && !id.is_precious() && !manifest.contains_key(&key));
+        if new.is_some() || manifest.contains_key(&key) {
+            manifest.insert(key, object);
+        }
+        deleted.extend(new);
+    }
+    failed
+        .mark_failed("Not ready in time")
+        .replace_manifest(manifest.values())
+        .save(world)
+        .await
+        .map_err(explain)?;
+    for id in &fallback.replaced {
+        if let Some(live) = read_object(world, id).await.map_err(explain)? {
+            replace(world, id, &live).await?;
+        }
+    }
+    let output =
+        world.exec(&helm.roll_back(fallback.revision)).await.map_err(|error| transient(error.to_string()))?;
+    if output.status != 0 {
+        return Err(transient(extract_error(&set.redact_message(&output.stderr))));
+    }
+    kept.objects.retain(|entry| !deleted.contains(&entry.id));
+
+    kept.release.iter_mut().for_each(|log| log.fallback = None);
+    save_inventory(world, &set.name, &kept).await.map(|()| Some(fallback.revision))
+}

@@ -1,0 +1,154 @@
+//! Puts together the state of each set: its changes, its leftovers, and the other sets that it depends on.
+
+use std::collections::BTreeMap;
+
+use nix8s_core::model::ObjectSet;
+use nix8s_core::objects::Applied;
+use nix8s_core::objects::ApplyMethod;
+use nix8s_core::objects::Inventory;
+use nix8s_core::objects::ObjectAction;
+use nix8s_core::objects::ObjectId;
+use nix8s_core::objects::ObjectKind;
+use nix8s_core::objects::SetSeen;
+use nix8s_core::objects::defined_kinds;
+
+use super::compare::Comparison;
+use super::leftover::list_kept_objects;
+use crate::port::KubeError;
+use crate::wanted::Wanted;
+use crate::wanted::WantedSet;
+use crate::world::World;
+
+/// The state of every set: those that are configured, and those that were applied before.
+pub async fn compare_sets(
+    world: &World,
+    wanted: &Wanted,
+    inventories: &BTreeMap<String, Inventory>,
+) -> Result<BTreeMap<String, SetSeen>, KubeError> {
+    let (mut all, none) = (BTreeMap::new(), Inventory::default());
+    let mut providers = BTreeMap::new();
+    for set in &wanted.sets {
+        providers.extend(
+            set.objects
+                .iter()
+                .flat_map(|wanted| defined_kinds(&wanted.id, &wanted.object))
+                .map(|kind| (kind, &set.name)),
+        );
+    }
+    for settings in &world.cluster.objects {
+        let Some(set) = wanted.set(&settings.name) else { continue };
+        let inventory = inventories.get(&set.name).unwrap_or(&none);
+        let comparison = Comparison { world, wanted, set, settings, inventory, applied: inventory.by_key() };
+        all.insert(set.name.clone(), compare_set(&comparison, &providers).await?);
+    }
+    // A set whose objects are unknown may contain an object that another set no longer has.
+    if !wanted.sets.iter().all(WantedSet::is_complete) {
+        return Ok(all);
+    }
+    for (name, inventory) in inventories.iter().filter(|(name, _)| wanted.set(name).is_none()) {
+        let method = if inventory.handed_over { ApplyMethod::HandOver } else { ApplyMethod::Direct };
+        all.insert(
+            name.clone(),
+            SetSeen {
+                prune: inventory.prune,
+                settled: inventory.settled,
+                after: inventory.after.clone(),
+                method,
+                ..SetSeen::default()
+            },
+        );
+    }
+    for (set, seen) in all.iter_mut().filter(|(_, seen)| seen.method != ApplyMethod::HandOver) {
+        let inventory = inventories.get(set).unwrap_or(&none);
+        let deployed = wanted
+            .set(set)
+            .and_then(|set| set.release.as_ref())
+            .into_iter()
+            .flat_map(|release| &release.deployed);
+        let applied = inventory.by_key();
+        let unrecorded = deployed.map(|object| &object.id).filter(|id| !applied.contains_key(&id.key()));
+        seen.gone = inventory
+            .objects
+            .iter()
+            .map(|applied| &applied.id)
+            .chain(unrecorded)
+            .filter(|id| !wanted.has(id))
+            .cloned()
+            .collect();
+        seen.kept = list_kept_objects(world, set, inventory, &seen.gone).await?;
+    }
+    Ok(all)
+}
+
+async fn compare_set(
+    comparison: &Comparison<'_>,
+    providers: &BTreeMap<ObjectKind, &String>,
+) -> Result<SetSeen, KubeError> {
+    let Comparison { world, wanted, set, settings, inventory, .. } = comparison;
+    let find_provider =
+        |kind: &ObjectKind| providers.get(kind).copied().filter(|provider| **provider != set.name).cloned();
+    let mut seen = SetSeen {
+        digest: Some(set.digest.clone()),
+        prune: settings.prune,
+        settled: match set.method {
+            ApplyMethod::HandOver => inventory.handed_over,
+            _ => {
+                set.method.is_direct()
+                    && inventory.settled
+                    && !inventory.handed_over
+                    && is_up_to_date(wanted, set, settings, inventory)
+            }
+        },
+        after: settings.after.clone(),
+        problems: set.problems.clone(),
+        method: set.method.clone(),
+        missing_kinds: set.unserved.iter().filter(|kind| !providers.contains_key(kind)).cloned().collect(),
+        needs: set.unserved.iter().filter_map(find_provider).collect(),
+        ..SetSeen::default()
+    };
+    if !seen.problems.is_empty() {
+        return Ok(seen);
+    }
+    comparison.compare_objects(&mut seen).await?;
+    seen.providers = seen.changes.iter().filter_map(|change| find_provider(&change.object.kind)).collect();
+    if set.method.is_direct() {
+        seen.problems.extend(inventory.repairs.explain_contested_fields(
+            &set.digest,
+            &seen.changes,
+            world.ports.clock.now(),
+        ));
+    }
+    let Some(release) = &set.release else { return Ok(seen) };
+    let objects = set.by_key();
+    let is_in_crds_directory = |id: &ObjectId| id.kind.is_definition() && !objects[&id.key()].is_in_release;
+    if !set.method.is_direct()
+        && seen
+            .changes
+            .iter()
+            .any(|change| change.does == ObjectAction::Create && is_in_crds_directory(&change.object))
+    {
+        // Helm installs these CRDs before it renders the templates, which see them in `.Capabilities`.
+        seen.method = ApplyMethod::Foundation;
+    } else if seen.needs.is_empty()
+        && seen.missing_kinds.is_empty()
+        && (set.unserved.is_empty() || !seen.changes.iter().any(|change| change.object.kind.is_definition()))
+        && let Some(error) = &release.render_error
+    {
+        seen.problems = vec![error.clone()];
+    }
+    Ok(seen)
+}
+
+/// Whether an inventory says what will matter when objects are no longer configured: whether they are deleted, the version of
+/// their API, and which set they belong to.
+fn is_up_to_date(wanted: &Wanted, set: &WantedSet, settings: &ObjectSet, inventory: &Inventory) -> bool {
+    let versions: BTreeMap<_, _> =
+        set.objects.iter().map(|wanted| (wanted.id.key(), &wanted.id.kind.api_version)).collect();
+    let is_current = |applied: &Applied| match versions.get(&applied.id.key()) {
+        Some(version) => **version == applied.id.kind.api_version,
+        None => !wanted.has(&applied.id),
+    };
+    inventory.prune == settings.prune
+        && inventory.after == settings.after
+        && inventory.objects.iter().all(is_current)
+}
