@@ -101,10 +101,12 @@ pub fn renew_k3s(machine: &Machine) -> Result<(), NodeError> {
     rotated
 }
 
+const K3S_AGENT: &str = "/var/lib/rancher/k3s/agent";
+
 /// Files that a distribution leaves behind. Data of workloads is in other directories, and stays.
 const K3S: [&str; 7] = [
     STAYS_OUT,
-    "/var/lib/rancher/k3s/agent",
+    K3S_AGENT,
     "/var/lib/rancher/k3s/server",
     "/etc/rancher/node",
     "/etc/rancher/k3s/k3s.yaml",
@@ -122,6 +124,19 @@ const NETWORKS: &str = "/etc/cni/net.d";
 
 /// Stops the distribution and removes its state.
 pub fn clean(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
+    remove_state(machine, distribution, &[])
+}
+
+/// Like [`clean`], but keeps k3s's container images, because their registry may run in the cluster that is being restored.
+pub fn clean_for_rejoining(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
+    remove_state(machine, distribution, &["containerd", "images"])
+}
+
+fn remove_state(
+    machine: &Machine,
+    distribution: Distribution,
+    kept_of_agent: &[&str],
+) -> Result<(), NodeError> {
     let (stops, leaves): (&[&[&str]], &[&str]) = match distribution {
         // Without its role the unit does not start again; k3s's own script stops the processes that it left running.
         Distribution::K3s => (&[&["systemctl", "stop", "k3s.service"], &["k3s-killall.sh"]], &K3S),
@@ -152,7 +167,8 @@ pub fn clean(machine: &Machine, distribution: Distribution) -> Result<(), NodeEr
     for path in leaves {
         let at = machine.at(path);
         let removed = match at.is_dir() {
-            true if *path == NETWORKS => empty(&at),
+            true if *path == NETWORKS => empty(&at, &[]),
+            true if *path == K3S_AGENT && !kept_of_agent.is_empty() => empty(&at, kept_of_agent),
             true => remove(&at),
             false => fs::remove_file(&at),
         };
@@ -170,16 +186,17 @@ pub fn clean(machine: &Machine, distribution: Distribution) -> Result<(), NodeEr
 /// Removes a directory. A disk that is mounted in it, such as etcd's own, stays mounted and is emptied.
 fn remove(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => empty(directory),
+        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => empty(directory, &[]),
         removed => removed,
     }
 }
 
-/// Removes the content of a directory.
-fn empty(directory: &Path) -> io::Result<()> {
+/// Removes the content of a directory, except for the entries with these names.
+fn empty(directory: &Path, kept: &[&str]) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         match entry.file_type()?.is_dir() {
+            _ if kept.iter().any(|name| entry.file_name() == *name) => {}
             true => remove(&entry.path())?,
             false => fs::remove_file(entry.path())?,
         }

@@ -243,6 +243,8 @@ async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>)
             let failure = transient(format!("it did not appear within 10 minutes: {seen}{last}"));
             return Err(hint(failure, format!("`nix8s logs {name}` shows what its kubelet says")));
         }
-        world.sleep(POLL).await;
+        // Control planes join one at a time, so every second between two checks prolongs a restore.
+        let is_control_plane = world.machine(name).is_some_and(|machine| machine.role == Role::ControlPlane);
+        world.sleep(if is_control_plane && first.is_none() { Duration::from_secs(1) } else { POLL }).await;
     }
 }

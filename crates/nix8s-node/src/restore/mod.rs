@@ -176,7 +176,7 @@ pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<(), No
     let data = machine.at(distribution.row().etcd_data).join("member");
     let kept = keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::copies(machine));
     keep(machine, &kept.collect::<Vec<_>>())?;
-    kubernetes::clean(machine, distribution)?;
+    kubernetes::clean_for_rejoining(machine, distribution)?;
     if distribution == Distribution::K3s { k3s::undo_killed_reset(machine) } else { Ok(()) }
 }
 

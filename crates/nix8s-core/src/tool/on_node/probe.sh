@@ -170,7 +170,8 @@ done
 # k3s renames the file after it has migrated the data to etcd.
 [ ! -e "$root$db/state.db" ] || [ -e "$root$db/etcd/member" ] || [ -e "$root/var/lib/etcd/member" ] || section sqlite
 # server/ may exist only as a mount point, and `kubeadm reset` leaves its directories empty.
-for d in /var/lib/rancher/k3s/agent /var/lib/rancher/k3s/server/tls /etc/rancher/node/password /etc/kubernetes/pki \
+# Container images do not belong to a cluster.
+for d in /var/lib/rancher/k3s/agent/server-ca.crt /var/lib/rancher/k3s/agent/client-kubelet.crt /var/lib/rancher/k3s/server/tls /etc/rancher/node/password /etc/kubernetes/pki \
   /etc/kubernetes/kubelet.conf /var/lib/kubelet/pki /var/lib/k0s/pki; do
   if [ -n "$(ls -A "$root$d" 2>/dev/null)" ]; then section distribution && break; fi
 done
