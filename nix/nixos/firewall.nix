@@ -21,6 +21,9 @@ in
     # The traffic from this cluster's pods.
     trustedInterfaces = row.interfaces;
     # Answers may take another route than requests: because of the vip, a pod network, or a second interface.
-    checkReversePath = needed "loose";
+    # Cilium routes packets for its proxy through a table with only a local route, which fails even the loose check.
+    checkReversePath = needed (
+      if cluster.network.cni == "cilium" || cluster.cozystack.enable then false else "loose"
+    );
   };
 }

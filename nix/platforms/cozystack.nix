@@ -156,8 +156,9 @@ in
             6642
             6643
             6644
-            # MetalLB.
+            # MetalLB, and the webhook of its FRR.
             7946
+            19443
             # Metrics of the machine, of DRBD, of Kubernetes' controllers and of Kube-OVN, for monitoring.
             9100
             9942

@@ -7,11 +7,15 @@
 }:
 let
   inherit (cluster) metallb;
+  addresses = metallb.addresses or [ ] ++ map (peer: peer.address or "") (metallb.peers or [ ]);
+  # BGP over IPv6 needs frr-k8s, whose webhook listens in the host's network.
+  hasFrr =
+    metallb.mode or "l2" == "bgp" && lib.any (address: lib.hasInfix ":" (toString address)) addresses;
 in
 lib.mkIf metallb.enable {
   networking.firewall = {
     # Speakers notice through this port that another one has failed.
-    allowedTCPPorts = [ 7946 ];
+    allowedTCPPorts = [ 7946 ] ++ lib.optional hasFrr 19443;
     allowedUDPPorts = [ 7946 ];
   };
 

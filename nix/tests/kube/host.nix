@@ -163,6 +163,8 @@ in
         "drbd"
       ]) [ ])
       (t.equal config.services.openiscsi.enable true)
+      (t.equal config.networking.firewall.checkReversePath false)
+      (t.holds "the webhook of FRR" (builtins.elem 19443 config.networking.firewall.allowedTCPPorts))
       (t.holds "too few inotify instances" (
         config.boot.kernel.sysctl."fs.inotify.max_user_instances" >= 8192
       ))
