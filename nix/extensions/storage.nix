@@ -34,6 +34,12 @@ lib.mkMerge [
 
     # Only the user knows which paths lead to the same disk: `services.multipath` under nixos starts the
     # daemon.
-    environment.systemPackages = [ pkgs.multipath-tools ];
+    environment.systemPackages = [
+      pkgs.cryptsetup
+      pkgs.multipath-tools
+    ];
+
+    # Longhorn enters the host's mount namespace, and then looks for iscsiadm, mount and cryptsetup in its container's PATH.
+    systemd.tmpfiles.settings.nix8s-storage."/usr/local/sbin".L.argument = "/run/current-system/sw/bin";
   })
 ]

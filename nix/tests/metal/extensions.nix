@@ -234,6 +234,9 @@ in
       (t.equal config.services.openiscsi.enable true)
       (t.equal config.services.lvm.boot.thin.enable true)
       (t.holds "NFS" config.boot.supportedFilesystems.nfs)
+      (t.holds "the tools for Longhorn" (
+        config.systemd.tmpfiles.settings.nix8s-storage ? "/usr/local/sbin"
+      ))
       (t.holds "multipath" (builtins.elem "dm_multipath" config.boot.kernelModules))
     ];
   "extensions/multipathd starts where multipath is on" =
