@@ -244,7 +244,7 @@ let
         given.ha.mode or (
           if vip == null then
             "none"
-          else if distribution == "kubeadm" then
+          else if distribution == "kubeadm" || (distribution == "k3s" && hasCozystack) then
             "kube-vip"
           else
             "keepalived"

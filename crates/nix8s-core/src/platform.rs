@@ -2,6 +2,7 @@
 //!
 //! The operator installs everything else, including Flux and a pod network.
 
+use std::net::IpAddr;
 use std::net::SocketAddr;
 
 use serde_json::Value;
@@ -141,6 +142,14 @@ fn operator(release: &Release, api: Option<SocketAddr>) -> Value {
             "template": { "metadata": { "labels": labels }, "spec": pod },
         },
     })
+}
+
+/// A CiliumNode for a control plane that is about to join. Cozystack's host policy closes etcd's ports to every address that Cilium
+/// does not know as a node, and a control plane joins etcd before its kubelet starts. The machine's Cilium agent later takes the object
+/// over. If the machine never joins, Cilium's operator deletes the object.
+pub fn build_cilium_node(name: &str, address: IpAddr) -> Value {
+    let spec = json!({ "addresses": [{ "type": "InternalIP", "ip": address }] });
+    json!({ "apiVersion": "cilium.io/v2", "kind": "CiliumNode", "metadata": { "name": name }, "spec": spec })
 }
 
 /// Identifies the operator's Deployment.

@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod cni;
 pub mod content;
 pub mod context;
+pub mod cozystack;
 pub mod credential;
 pub mod distribution;
 pub mod exposure;

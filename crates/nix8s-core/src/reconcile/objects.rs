@@ -243,7 +243,13 @@ fn is_too_early(cx: &PlanContext<'_>, api: &ApiSeen, out: &PlanBuilder<'_, '_>) 
     let joins = out.has(EffectKind::Join)
         || out.has(EffectKind::Init)
         || cx.views.values().any(|view| is_about_to_join(cx, view));
-    !lacks_network && (joins || !is_ready)
+    // A platform's host firewall could cut off a control plane in the middle of its join.
+    let mut control_planes = cx
+        .views
+        .values()
+        .filter(|view| view.machine.is_some_and(|machine| machine.role == Role::ControlPlane));
+    let awaits_etcd = cx.cluster.platform.is_some() && control_planes.any(|view| is_about_to_join(cx, view));
+    awaits_etcd || (!lacks_network && (joins || !is_ready))
 }
 
 /// Whether only the pods of the pod network itself can run yet.

@@ -199,4 +199,6 @@ OPEN_POD_NETWORK "N8S-0122" "the pod network is open to the internet"
     "Machines exchange the packets of pods through a tunnel that has neither encryption nor authentication. Anyone who can send packets to its port can reach every pod."
 VIP_INTERFACE "N8S-0123" "kube-vip would use the wrong interface"
     "With k3s, kube-vip announces the vip on the interface of the default route, unless `ha.interface` names another. Machines in the cluster's network would not notice when the vip moves."
+COZYSTACK_UNFIT "N8S-0124" "Cozystack cannot come up with this setting"
+    "Cozystack needs a fixed IPv4 API endpoint that does not depend on keepalived, and a variant that works outside of Talos Linux."
 }

@@ -114,6 +114,9 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
 /// Joins a machine. Join tokens of kubeadm and k0s are created, used and dropped in this function (rule 13).
 pub async fn join(world: &World, name: &MachineName, role: Role, via: &MachineName) -> StepResult {
     let (machine, via) = (machine(world, name)?, machine(world, via)?);
+    if role == Role::ControlPlane {
+        super::platform::admit_control_plane(world, machine).await?;
+    }
     match world.cluster.distribution {
         Distribution::K3s => {
             let command = k3s::join(machine, &api(via)?);

@@ -1,7 +1,10 @@
 //! Installs a platform's operator, or changes it to another release.
 
+use nix8s_core::event::Failure;
+use nix8s_core::model::Machine;
 use nix8s_core::objects::FieldManager;
 use nix8s_core::platform::Releases;
+use nix8s_core::platform::build_cilium_node;
 use nix8s_core::platform::operator_id;
 use nix8s_core::platform::version;
 
@@ -35,4 +38,16 @@ pub async fn install(world: &World, name: &str, wanted: &str) -> StepResult {
         world.kube(REQUEST, objects.apply(object, how)).await.map_err(doing)?;
     }
     Ok(None)
+}
+
+/// Lets a joining control plane reach etcd through the platform's host firewall.
+pub async fn admit_control_plane(world: &World, machine: &Machine) -> Result<(), Failure> {
+    let Some(address) = machine.ip.filter(|_| world.cluster.platform.is_some()) else { return Ok(()) };
+    let object = build_cilium_node(machine.name.as_str(), address);
+    let how = ApplyOptions { is_dry_run: false, takes_over: true, manager: FieldManager::Nix8s };
+    match world.kube(REQUEST, world.ports.kube.objects().apply(&object, how)).await {
+        // Without Cilium's CRDs there is no host firewall yet.
+        Ok(_) | Err(KubeError::NotFound { .. }) => Ok(()),
+        Err(error) => Err(from_kube("creating the machine's CiliumNode", &error)),
+    }
 }

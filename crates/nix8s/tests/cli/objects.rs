@@ -260,11 +260,7 @@ fn cozystack_comes_with_its_network_and_its_pools() {
     );
     let ran = well(&project, &["plan", "--simulate"]);
     assert!(ran.stdout.contains("nothing to do"), "{}", ran.all());
-    let world = std::fs::read_to_string(
-        project.path().join("state/prod.sim").join(nix8s_engine::state::layout::WORLD),
-    )
-    .unwrap();
-    assert!(world.contains("CiliumNode"), "joining control planes are announced to the host firewall");
+
     let ran = well(&project, &["-o", "json", "objects"]);
     let objects = |set: usize| ran.json()["sets"][set]["objects"][0].clone();
     assert_eq!(objects(0)["metadata"]["namespace"], "cozy-metallb");
@@ -337,4 +333,18 @@ fn a_chart_with_another_digest_is_refused() {
     project.write("web.tgz", b"test");
     let ran = project.run(&["objects"]);
     assert!(ran.stderr.contains("web.tgz has the SHA-256 9f86d081884c7d65"), "{}", ran.all());
+}
+
+#[test]
+fn control_planes_join_before_cozystack_and_are_announced_to_its_firewall() {
+    let yaml = SMALL.replace("role: worker", "role: control-plane");
+    let project =
+        Project::new(&yaml.replace("    members:", "    cozystack: { enable: true }\n    members:"));
+    let printed = well(&project, &["apply", "--simulate", "--yes"]).stdout;
+    assert!(
+        printed.rfind("join as control plane").unwrap() < printed.rfind("apply cozystack").unwrap(),
+        "{printed}"
+    );
+    let world = project.path().join("state/prod.sim").join(nix8s_engine::state::layout::WORLD);
+    assert!(std::fs::read_to_string(world).unwrap().contains("CiliumNode"));
 }

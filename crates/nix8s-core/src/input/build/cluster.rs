@@ -84,6 +84,7 @@ pub fn build_cluster(
     let machines: Vec<&Machine> = members.all.iter().map(|member| &member.machine).collect();
     let facts = cni::Facts::of(tree, distribution, &addresses, &ha, &machines);
     check::cni::check(&cluster, &facts, report);
+    check::cozystack::check_requirements(&cluster, &facts, &ha, report);
     let files = read_secret_files(tree, &machines, path, report);
     let mut objects = objects::read(tree, cni::chart(tree, distribution, &facts));
     objects.extend(metallb::read(tree, &objects));
@@ -197,6 +198,10 @@ fn read_ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, membe
     let by_default = match (vip, distribution) {
         (None, _) => HaMode::None,
         (Some(_), Distribution::Kubeadm) => HaMode::KubeVip,
+        // Cozystack enables Cilium's host firewall, which drops keepalived's VRRP (cilium/cilium#18347).
+        (Some(_), Distribution::K3s) if tree.get("cozystack").is_some_and(get::is_asked_for) => {
+            HaMode::KubeVip
+        }
         (Some(_), Distribution::K3s | Distribution::K0s) => HaMode::Keepalived,
     };
     let mode = get::word(tree, &["ha", "mode"], &modes).unwrap_or(by_default);

@@ -87,7 +87,7 @@ const KUBERNETES: Kind = Kind::Table(&[&[
 
 const HA: Kind = Kind::Table(&[&[
     key("vip", Kind::Text(&form::IP), "A free address for the API, which moves between the control planes."),
-    key("mode", Kind::Words(&["keepalived", "kube-vip", "haproxy", "external", "none"], &[]), "What provides the address: keepalived, kube-vip, HAProxy with keepalived, or your own load balancer (`external`). By default keepalived, with kubeadm kube-vip."),
+    key("mode", Kind::Words(&["keepalived", "kube-vip", "haproxy", "external", "none"], &[]), "What provides the address: keepalived, kube-vip, HAProxy with keepalived, or your own load balancer (`external`). The default is kube-vip with kubeadm or Cozystack, and otherwise keepalived."),
     key("interface", Kind::Text(&form::INTERFACE), "The network interface with the address of the API, if it is not the one with the machine's address."),
     key("port", Kind::Int(1, 65_535), "The port of the API at `vip`. With HAProxy, the default is 8443."),
     key("vrrpId", Kind::Int(1, 255), "The virtual router id of keepalived. It must be different for each cluster in a network. By default computed from the cluster's name."),
