@@ -170,6 +170,7 @@ cases! {
     tags_of_other_programs_are_refused
     templates_that_extend_each_other_are_refused
     the_join_network_of_cozystack_overlaps_with_nothing
+    platforms_that_cannot_come_up_are_reported
     two_machines_of_different_clusters_with_one_name_are_refused
     two_machines_with_one_address_are_refused
     two_machines_with_one_name_are_refused

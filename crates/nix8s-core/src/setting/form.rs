@@ -138,7 +138,7 @@ forms! {
     /// An API of Kubernetes.
     API_VERSION = "an API such as monitoring.coreos.com/v1", |t| only(t.contains('/') && t.split('/').all(|part| part.starts_with(|c: char| c.is_ascii_alphanumeric())) && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"./-".contains(&b)));
     /// A chart: a name in a repository, or an OCI address.
-    CHART = "a chart such as repo/chart, oci://ghcr.io/example/chart or ./charts/web", |t| only((NAME.check)(t).is_ok() || (REPO.check)(t).is_ok() || (t.starts_with("./") && (INSIDE.check)(t).is_ok()));
+    CHART = "a chart such as repo/chart, oci://ghcr.io/example/chart or ./charts/web", |t| only((NAME.check)(t).is_ok() || (REPO.check)(t).is_ok() || ((t.starts_with("./") || t.starts_with("../")) && file(t).is_ok()));
     /// The kind of a Kubernetes object.
     KIND = "a kind such as Deployment", |t| only(t.starts_with(|c: char| c.is_ascii_uppercase()) && t.bytes().all(|b| b.is_ascii_alphanumeric()));
     /// The path of a field in a Kubernetes object.

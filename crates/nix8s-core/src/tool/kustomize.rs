@@ -9,5 +9,5 @@ const LONG: Duration = Duration::from_secs(300);
 
 /// Prints the objects of a kustomization.
 pub fn build(directory: &str) -> Command {
-    Command::here(["kubectl", "kustomize", directory], LONG)
+    Command::here(["kubectl", "kustomize", directory, "--enable-helm"], LONG)
 }

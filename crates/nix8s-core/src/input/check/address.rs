@@ -235,6 +235,17 @@ fn networks(cx: &CheckContext<'_>) -> Vec<Net> {
         let net = join_network(cozystack);
         all.push(Net { name: path.join("."), net, span: cx.span(&path) });
     }
+    let chart = cx.tree.at(&["helm", "charts", "kube-ovn"]);
+    let may_be_moved = chart.is_some_and(|chart| {
+        chart.get("valuesFile").or(chart.at(&["values", "networking", "join"])).is_some()
+    });
+    if cx.network.cni == "kube-ovn" && cozystack.is_none() && !may_be_moved {
+        let (name, net) = (
+            "helm.charts.kube-ovn.values.networking.join".to_owned(),
+            "100.64.0.0/16".parse().expect("the chart's default"),
+        );
+        all.push(Net { name, net, span: cx.span(&["network", "cni"]) });
+    }
     all
 }
 

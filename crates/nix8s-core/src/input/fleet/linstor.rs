@@ -37,7 +37,17 @@ pub fn chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
         && Table::new(cluster.get("linstor"), &LINSTOR).flag("install")
         && !cluster.get("cozystack").is_some_and(is_asked_for)
         && !own.iter().any(brings);
-    is_installed.then(|| FeatureChart { row: &CHART, values: json!({ "installCRDs": true }) })
+    choose_values(cluster, CHART.name)
+        .filter(|_| is_installed)
+        .map(|values| FeatureChart { row: &CHART, values })
+}
+
+/// The default values of Piraeus, also if its chart comes from a mirror.
+pub fn choose_values(cluster: &Tree, release: &str) -> Option<Json> {
+    let installs = release == CHART.name
+        && is_on(cluster)
+        && Table::new(cluster.get("linstor"), &LINSTOR).flag("install");
+    installs.then(|| json!({ "installCRDs": true }))
 }
 
 /// Whether a cluster has LINSTOR.

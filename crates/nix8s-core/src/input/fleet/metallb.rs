@@ -49,7 +49,9 @@ pub fn read(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
     // Cozystack has its own MetalLB.
     let usual =
         if cluster.get("cozystack").is_some_and(is_asked_for) { cozystack::METALLB } else { CHART.namespace };
-    let namespace = brought.and_then(|set| set.namespace.as_deref()).unwrap_or(usual);
+    let namespace = brought
+        .and_then(|set| set.namespace.as_deref().or(set.as_chart().map(|_| "default")))
+        .unwrap_or(usual);
     Some(ObjectSet {
         namespace: Some(namespace.to_owned()),
         after: brought.map(|set| set.name.clone()),

@@ -68,7 +68,7 @@ fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&FeatureChart>) ->
         repository: repository.or_else(|| Some(usual?.repository?.to_owned())),
         create_namespace: get::flag(tree, &["createNamespace"])
             .unwrap_or(row.is_some_and(ChartRow::is_apart)),
-        usual: own.map(|own| own.values.clone()),
+        usual: own.map(|own| own.values.clone()).or_else(|| linstor::choose_values(cluster, name)),
         values: tree.get("values").map(json::verbatim),
         values_file: text("valuesFile"),
         api_versions: get::texts(tree, &["apiVersions"]),
