@@ -38,6 +38,18 @@ pub fn check(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, re
         let help = Some("describe one of them in a configuration of its own, with another state".to_owned());
         report.error(Problem { code: code::UNFIT, span: place.span, path: &path.key(key), message, help });
     }
+    if let (Some(_), Some(backend)) = (configured.get("dir"), configured.get("backend")) {
+        let message =
+            "has no effect with dir, so the Terraform state is not stored in this backend".to_owned();
+        let help = Some("write a backend block in your Terraform files, and pass its credentials as environment variables".to_owned());
+        report.warning(Problem {
+            code: code::NO_EFFECT,
+            span: backend.span,
+            path: &path.key("backend"),
+            message,
+            help,
+        });
+    }
     if configured.get("provider").is_none() {
         return;
     }
@@ -118,5 +130,11 @@ provisioning: {provisioning}
         );
         let own = problems(", terraform: { count: 3 }", "{ terraform: { provider: hcloud } }");
         assert!(own[0].starts_with("clusters.a.members.m.terraform.count: is set by nix8s"), "{own:?}");
+    }
+
+    #[test]
+    fn a_backend_next_to_own_files_is_not_ignored_in_silence() {
+        let all = problems("", "{ terraform: { dir: ./machines, backend: { type: s3 } } }").concat();
+        assert!(all.contains("backend: has no effect with dir"), "{all}");
     }
 }
