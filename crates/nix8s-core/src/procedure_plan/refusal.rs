@@ -88,11 +88,11 @@ impl Refusal {
             Self::EndpointIsElsewhere { on, first, .. } => format!(
                 "Add `--on {first}`. If that machine is gone for good, give {on} this address too (`ip address add`) until you have replaced it."
             ),
-            Self::HasQuorum(_) | Self::CertificatesExpired(_) => format!("`nix8s apply` repairs everything else; `nix8s restore {cluster}` restores a backup."),
+            Self::HasQuorum(_) | Self::CertificatesExpired(_) => format!("`nix8s apply` repairs everything else; `nix8s restore {cluster} --from newest` restores a backup."),
             Self::NoData(_) => format!("`nix8s restore {cluster} --from newest` restores a backup."),
             Self::Diverged { first, other } => format!("Choose the data to keep: add `--on {first}` or `--on {other}`."),
             Self::NotInstalled { machine, is_apply_blocked: true } => format!("Add `--lost {machine}`, and install the machine with `nix8s apply` afterwards."),
-            Self::NotInstalled { is_apply_blocked: false, .. } => "Install it with `nix8s apply`. If that creates an empty cluster, this command replaces it.".to_owned(),
+            Self::NotInstalled { machine, is_apply_blocked: false } => format!("Install it with `nix8s apply`, after `nix8s node replace {machine}` if the disk is new. If that creates an empty cluster, this command replaces it."),
             Self::UnfitBackup { .. } => "`nix8s backup list` shows the other backups.".to_owned(),
             Self::OtherCluster(_) => format!(
                 "`nix8s backup list` shows others. If {cluster} was created again to take that cluster's place, add `--other-cluster`."

@@ -134,7 +134,9 @@ fn create_simulated_backup(
                 return Ok(made);
             }
         }
-        Err(CliError::new(ErrorKind::MachineFailed, "no control plane could make a backup"))
+        Err(CliError::new(ErrorKind::MachineFailed, "no control plane could make a backup").hint(
+            "A backup needs a running cluster with an etcd quorum. `nix8s plan` shows what is missing.",
+        ))
     })?;
     let last = backup::with_made(record::read_last_backup(cx, cluster)?, made);
     record::save_last_backup(cx, cluster, &last).map(|()| last)

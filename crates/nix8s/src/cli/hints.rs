@@ -167,7 +167,9 @@ pub fn find_command_hint(word: &str) -> Option<&'static str> {
 /// The equivalent of a word in place of a flag or a command's name.
 pub fn find_argument_hint(word: &str, command: &str) -> Option<String> {
     let flag = word.split_once('=').map_or(word, |(flag, _)| flag);
-    if HARMFUL.contains(&command) && (NO_PROMPT_FLAGS.contains(&flag) || ["--yes", "-y"].contains(&flag)) {
+    if (HARMFUL.contains(&command) || ["restore", "recover"].contains(&command))
+        && (NO_PROMPT_FLAGS.contains(&flag) || ["--yes", "-y"].contains(&flag))
+    {
         return Some(format!(
             "Without a terminal, confirm with the cluster's name: `nix8s {command} CLUSTER --confirm \
              CLUSTER`."

@@ -29,7 +29,7 @@ pub struct RecoverArgs {
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: String,
     /// A control plane that is gone for good; may be repeated
-    #[arg(long, value_name = "NODE")]
+    #[arg(long, value_name = "NODE", value_delimiter = ',')]
     lost: Vec<String>,
     /// The control plane whose data is used; by default the one with the newest data
     #[arg(long, value_name = "NODE")]

@@ -35,7 +35,7 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "NODE")]
     on: Option<String>,
     /// A control plane that is gone for good; may be repeated
-    #[arg(long, value_name = "NODE")]
+    #[arg(long, value_name = "NODE", value_delimiter = ',')]
     lost: Vec<String>,
     /// Accept a backup of another cluster with this name, or from before this one was created again
     #[arg(long)]

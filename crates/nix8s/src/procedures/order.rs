@@ -97,10 +97,14 @@ impl<'o> Order<'o> {
             Approver::Policy,
             Some(Risk::Interrupts),
         )?;
+        for name in &approved.survey.lost {
+            cx.out.say(&format!("{name} is still missing from etcd. If the machine has a new disk, run `nix8s node replace {name}`."));
+        }
+        let hint = "This command removes and erases no machine, whatever the policy allows. Run `nix8s apply` for the remaining steps.";
         apply::choose_exit_code(&report, Approver::Policy, &cluster).map_err(|error| match report.ending {
-Ending::NeedsApproval { .. } => error.hint("This command removes and erases no machine, whatever the policy allows. Run `nix8s apply` for the remaining steps."),
-_ => error,
-})
+            Ending::NeedsApproval { .. } => error.hint(hint),
+            _ => error,
+        })
     }
 
     /// Plans the procedure without changing anything, and describes the plan for the user.

@@ -141,7 +141,7 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
     let manifest = &backup.manifest;
     let (made, age) = (date(manifest.at), age(survey.at, manifest.at));
     let mut lines = vec![format!(
-        "{name} is restored as of {made}, {age} ago (Kubernetes {}, from {}):",
+        "{name} will be restored as of {made}, {age} ago (Kubernetes {}, from {}):",
         manifest.kubernetes, manifest.machine
     )];
     if returns_to_earlier_release(&world.cluster, survey) {
