@@ -75,7 +75,7 @@ sentences! {
     [Silent] NoControlPlaneAnswers { name: MachineName, cluster: String }
         "{name} does not answer, and neither does any other control plane: switch them on, and etcd recovers by itself. If all their disks \
          are lost, restore a backup (`nix8s restore {cluster} --from newest`)";
-    [Silent] AwaitsQuorum { name: MachineName }
+    [Earlier] AwaitsQuorum { name: MachineName }
         "{name} is running, and cannot become Ready until enough control planes are back for etcd's quorum";
     [Silent] HoldsMajority { name: MachineName, left: usize, all: usize, cluster: String }
         "{name} does not answer, and etcd has lost its quorum ({left} of {all} members): start the missing control planes. If they are gone for \

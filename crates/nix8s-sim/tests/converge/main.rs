@@ -46,6 +46,14 @@ fn an_upgrade_waits_for_the_unconfirmed_switch_of_another_computer() {
     }
 }
 
+/// In seed 402, one of two control planes dies for good. The other control plane must not be reported as silent.
+#[test]
+fn a_control_plane_without_a_quorum_has_a_true_cause() {
+    if let Err(finding) = explore::run(402, Settings { scope: Scope::Team, ..Settings::default() }) {
+        panic!("{finding}");
+    }
+}
+
 /// Seed 5077 loses the end of a record, 5679 sees a learner that has just been promoted, and in 9472 a lost control plane returns
 /// with another CA while a worker needs a certificate.
 #[test]
