@@ -68,6 +68,8 @@
       extends = "standard";
       extraFlags = [ "--no-substitute-on-destination" ];
       firstServer = "cp1";
+      path = "/etc/rancher/k3s/proxy.env";
+      restartUnits = [ "k3s.service" ];
       folder = "etcd";
       host = "203.0.113.10";
       image = "ubuntu-24.04";
