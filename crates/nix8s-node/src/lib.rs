@@ -24,6 +24,7 @@ mod rollback;
 mod secret_files;
 mod switch;
 pub mod tls;
+mod turn;
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -259,6 +260,8 @@ struct Again {
 /// If the machine refuses the verb, or the verb fails.
 pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
     let machine = Machine::new(args.root.clone());
+    let subject = find_exclusive_subject(&args.verb);
+    let _turn = subject.map(|subject| turn::wait_for_turn(&machine, subject)).transpose()?;
     match &args.verb {
         Verb::Probe => {
             let probe = serde_json::to_string(&machine.probe()?).expect("plain data");
@@ -325,6 +328,15 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::KubeadmJoin => kubeadm::join(&machine, &stdin()?),
         Verb::Etcdctl { arguments } => kubernetes::etcdctl(&machine, arguments),
     }
+}
+
+/// The data that a verb needs for itself.
+fn find_exclusive_subject(verb: &Verb) -> Option<&'static str> {
+    let needs_datastore = matches!(
+        verb,
+        Verb::Stop { .. } | Verb::Clean { .. } | Verb::CheckBackup | Verb::Restore(_) | Verb::GoOnAlone(_)
+    );
+    needs_datastore.then_some("datastore").or(matches!(verb, Verb::BackUp).then_some("backup"))
 }
 
 fn goal(alone: bool) -> Goal {

@@ -150,10 +150,11 @@ fn text(command: &Command, nix8s: &str) -> String {
     if command.is_own() {
         text.push_str(&own(command, nix8s));
     }
+    // If the connection ends at once, setsid has not created the process group yet.
     let seconds = command.timeout.saturating_add(SLACK).as_secs();
     text.push_str(&format!(
         "setsid timeout -k 10 {seconds} \"$@\" <&4 3<&- 4<&- &\nc=$!\nexec 4<&-\n\
-         {{ cat; kill -TERM \"-$c\"; sleep 10; kill -KILL \"-$c\"; }} <&3 >/dev/null 2>&1 &\nw=$!\nexec 3<&-\n\
+         {{ cat; kill -TERM \"-$c\" || kill -TERM \"$c\"; sleep 10; kill -KILL \"-$c\"; }} <&3 >/dev/null 2>&1 &\nw=$!\nexec 3<&-\n\
          trap '' PIPE\nwait \"$c\"\ns=$?\nkill \"$w\"\nkill -KILL \"-$c\" 2>/dev/null\n\
          printf '\\n{ENDED} %s\\n' \"$s\" >&2\n"
     ));
@@ -242,7 +243,7 @@ mod tests {
         setsid timeout -k 10 80 "$@" <&4 3<&- 4<&- &
         c=$!
         exec 4<&-
-        { cat; kill -TERM "-$c"; sleep 10; kill -KILL "-$c"; } <&3 >/dev/null 2>&1 &
+        { cat; kill -TERM "-$c" || kill -TERM "$c"; sleep 10; kill -KILL "-$c"; } <&3 >/dev/null 2>&1 &
         w=$!
         exec 3<&-
         trap '' PIPE
