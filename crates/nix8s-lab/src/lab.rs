@@ -21,6 +21,7 @@ use crate::netboot;
 use crate::nixos;
 use crate::operator;
 use crate::programs;
+use crate::programs::Programs;
 use crate::space::Space;
 use crate::toy;
 use crate::toy::Distribution;
@@ -78,8 +79,16 @@ impl Lab {
     /// # Errors
     /// [`LabError::Missing`] also if `$NIX8S_NIXPKGS` and `$NIX8S_DISKO` are not set to their sources.
     pub fn with_nixos(names: &[&str]) -> Result<Self, LabError> {
+        Self::start_nixos(nixos::root, names, || programs::cluster(&[programs::FIRST]))
+    }
+
+    pub(crate) fn start_nixos(
+        root: fn() -> Result<PathBuf, LabError>,
+        names: &[&str],
+        build_programs: fn() -> Result<Programs, LabError>,
+    ) -> Result<Self, LabError> {
         let sources = nixos::sources()?;
-        let lab = Self::over(nixos::root, names, Some(&[programs::FIRST]))?;
+        let lab = Self::start_hosts(root, names, || build_programs().map(Some))?;
         let hosts: Vec<(&str, &str)> = lab.addresses().collect();
         nixos::project(&lab, &sources, &[nixos::HOST, ("nix8s.yaml", &nixos::configuration(&hosts))])?;
         Ok(lab)
@@ -92,10 +101,18 @@ impl Lab {
         names: &[&str],
         versions: Option<&[&str]>,
     ) -> Result<Self, LabError> {
+        Self::start_hosts(root, names, || versions.map(programs::cluster).transpose())
+    }
+
+    fn start_hosts(
+        root: fn() -> Result<PathBuf, LabError>,
+        names: &[&str],
+        build_programs: impl FnOnce() -> Result<Option<Programs>, LabError>,
+    ) -> Result<Self, LabError> {
         if let Some(missing) = missing::what() {
             return Err(LabError::Missing(missing));
         }
-        let programs = versions.map(programs::cluster).transpose()?;
+        let programs = build_programs()?;
         let base = root()?;
         let (directory, lock) = directory()?;
         // From now on the guard removes the directory.

@@ -89,6 +89,14 @@ pub fn flux() -> Result<PathBuf, LabError> {
     Ok(build("addons", &["flux"])?.join("flux"))
 }
 
+/// The directory with Flux's source, kustomize and Helm controllers, and their `crds.yaml`.
+///
+/// # Errors
+/// If they cannot be built.
+pub fn build_flux_controllers() -> Result<PathBuf, LabError> {
+    build("flux", &[])
+}
+
 /// The kubeadm of the first release, for tests that need no hosts.
 ///
 /// # Errors
@@ -112,7 +120,8 @@ fn kubernetes(version: &str) -> Result<(String, PathBuf), LabError> {
     Ok((version.to_owned(), build(recipe, &[version])?))
 }
 
-fn part(name: &str) -> Result<(String, PathBuf), LabError> {
+/// Builds a directory of `go/`, and returns its name and the path of its programs.
+pub fn part(name: &str) -> Result<(String, PathBuf), LabError> {
     Ok((name.to_owned(), build(name, &[])?))
 }
 

@@ -31,6 +31,8 @@
   );
   # Debian's keepalived refuses to start without the file that lists its build options.
   environment.etc."keepalived/keepalived.config-opts".text = "\n";
+  # The API server in the lab's k3s has no --advertise-port, so clients use its own port instead of 6443.
+  networking.firewall.allowedTCPPorts = [ 6444 ];
   # /proc/sys belongs to the computer that runs the lab.
   system.activationScripts.modprobe = lib.mkForce "";
   system.activationScripts.udevd = lib.mkForce "";

@@ -34,6 +34,7 @@ while :; do
   program=$(sh -c "$loader" loader "$root")
   # NixOS starts systemd itself, which finds its units in the usual place, but not those of Debian.
   if [ -n "$program" ]; then set -- --setenv="SYSTEMD_UNIT_PATH=$units" "$program"; fi
+  if [ -L "$root/usr/bin/cilium-agent" ]; then set -- --system-call-filter='bpf perf_event_open' --capability=CAP_IPC_LOCK "$@"; fi
   status=0
   # Runs in the host's network namespace, so that /sys belongs to it as well.
   SYSTEMD_NSPAWN_API_VFS_WRITABLE=network nsenter --net="/run/netns/$name" systemd-nspawn --quiet --capability=CAP_NET_ADMIN --notify-ready=yes \
