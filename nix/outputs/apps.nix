@@ -4,17 +4,26 @@
   pkgs,
   nix8s,
   fleet,
+  # Command lines that replace the usual command lines, by app.
+  overrides ? { },
 }:
 let
-  app = name: line: {
-    type = "app";
-    program = toString (
-      pkgs.writeShellScript "nix8s-${name}" ''
-        exec ${lib.getExe nix8s} ${line} "$@"
-      ''
-    );
-    meta.description = "nix8s ${line}";
-  };
+  # The last command line gets the user's arguments.
+  app =
+    name: given:
+    let
+      lines = lib.toList given;
+    in
+    {
+      type = "app";
+      program = toString (
+        pkgs.writeShellScript "nix8s-${name}" (
+          lib.concatMapStrings (line: "${lib.getExe nix8s} ${line} || exit\n") (lib.init lines)
+          + "exec ${lib.getExe nix8s} ${lib.last lines} \"$@\"\n"
+        )
+      );
+      meta.description = "nix8s ${lib.last lines}";
+    };
 
   everywhere = {
     default = "apply";
@@ -25,6 +34,7 @@ let
     status = "status";
     kubeconfig = "kubeconfig";
     reset = "reset";
+    destroy = "destroy";
     node-delete = "node delete";
     node-rebuild = "node rebuild";
     gen-secrets = "secrets generate";
@@ -35,10 +45,12 @@ let
 
   ofCluster = name: {
     "kubeconfig-${name}" = "kubeconfig ${name}";
-    "rebuild-${name}-all" = "node rebuild --cluster ${name} --all";
+    "rebuild-${name}-all" = "node rebuild --now --cluster ${name} --all";
     "nixos-anywhere-${name}-all" = "apply ${name}";
-    # One server is enough for the machines of all clusters.
-    "pxe-server-${name}" = "pxe serve";
+    "pxe-server-${name}" = [
+      "pxe images ${name}"
+      "apply ${name} --serve --serve-all"
+    ];
     "lima-up-${name}" = "lima up ${name}";
     "lima-down-${name}" = "lima down ${name}";
     "lima-status-${name}" = "lima status ${name}";
@@ -48,12 +60,12 @@ let
     cluster: node:
     {
       "deploy-${node.name}" = "apply ${cluster} --node ${node.name}";
-      "rebuild-${node.name}" = "node rebuild ${node.name}";
+      "rebuild-${node.name}" = "node rebuild --now ${node.name}";
     }
     // lib.mapAttrs' (app: lib.nameValuePair "${app}-${cluster}-${node.member}") {
       # An installed machine is not changed: erasing needs --erase with its name.
       nixos-anywhere = "apply ${cluster} --node ${node.name}";
-      rebuild = "node rebuild ${node.name}";
+      rebuild = "node rebuild --now ${node.name}";
       ssh = "ssh ${node.name}";
     };
 in
@@ -62,4 +74,5 @@ lib.mapAttrs app (
   // lib.concatMapAttrs (
     name: cluster: ofCluster name // lib.concatMapAttrs (_: ofMachine name) cluster.machines
   ) fleet.clusters
+  // overrides
 )

@@ -14,7 +14,7 @@ let
     };
     inherit (all) fleet;
   };
-  lines = lib.mapAttrs (_: app: lib.removeSuffix "\n" app.program) apps;
+  lines = lib.mapAttrs (_: app: lib.last (lib.init (lib.splitString "\n" app.program))) apps;
   calls = lib.filterAttrs (_: lib.hasPrefix "exec /nix8s/bin/nix8s ") lines;
   others = removeAttrs lines (builtins.attrNames calls);
 

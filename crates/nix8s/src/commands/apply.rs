@@ -16,7 +16,9 @@ use crate::error::CliError;
 use crate::error::Exit;
 use crate::operations::apply_clusters::Request;
 use crate::operations::apply_clusters::apply_clusters;
+use crate::operations::apply_clusters::preview_clusters;
 use crate::serve::apply::apply_while_serving;
+use crate::serve::boot_server::Audience;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,6 +42,9 @@ pub struct ApplyArgs {
     /// Do not ask: `policy` in the configuration and the flags below approve steps
     #[arg(short, long)]
     yes: bool,
+    /// Only show the plan, as `nix8s plan` does
+    #[arg(long, conflicts_with_all = ["serve", "accept_host_key", "phase"])]
+    dry_run: bool,
     /// Give up after this time, for example 30m [default: reconciler.timeout]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
@@ -53,6 +58,9 @@ pub struct ApplyArgs {
     /// Also serve machines that boot over the network, as `nix8s pxe serve` does
     #[arg(long)]
     serve: bool,
+    /// With --serve, also offer an installer to the machines of the provisioner nixos-anywhere
+    #[arg(long, requires = "serve")]
+    serve_all: bool,
     /// With --serve, the address of the web page: ADDRESS:PORT [default: 127.0.0.1:8090]
     #[arg(long, value_name = "ADDR", requires = "serve")]
     listen: Option<SocketAddr>,
@@ -63,10 +71,24 @@ pub struct ApplyArgs {
 /// Carries out the plans, and boots machines over the network meanwhile, if the flags ask for it.
 pub fn run(cx: &Cx<'_>, args: &ApplyArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
-    let ApplyArgs { clusters, yes, timeout, phase, accept_host_key, serve, listen, approval } = args.clone();
+    let ApplyArgs {
+        clusters,
+        yes,
+        dry_run,
+        serve_all,
+        timeout,
+        phase,
+        accept_host_key,
+        serve,
+        listen,
+        approval,
+    } = args.clone();
     let request = Request { clusters, yes, timeout, phase, accept_host_key, approval };
-    if serve {
-        apply_while_serving(cx, &request, &fleet, listen)
+    if dry_run {
+        preview_clusters(cx, &request, &fleet)
+    } else if serve {
+        let audience = if serve_all { Audience::AllNewMachines } else { Audience::PxeMachines };
+        apply_while_serving(cx, &request, &fleet, (audience, listen))
     } else {
         apply_clusters(cx, &request, &fleet)
     }

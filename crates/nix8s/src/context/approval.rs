@@ -35,6 +35,10 @@ pub struct ApprovalArgs {
 }
 
 impl ApprovalArgs {
+    /// The flags that allow changes to all of these machines, and to no other machine.
+    pub fn limit_to(nodes: Vec<String>) -> Self {
+        Self { max_affected: u32::try_from(nodes.len()).ok(), nodes, erase: Vec::new() }
+    }
     /// Whether these flags allow erasing a machine.
     fn erases(&self) -> bool {
         !self.erase.is_empty()

@@ -8,6 +8,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
+use nix8s_core::model::phase_name;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
 
@@ -64,18 +65,43 @@ pub fn apply_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit
     Ok(exit)
 }
 
+/// Prints the plans that [`apply_clusters`] would show, and changes nothing.
+pub fn preview_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit, CliError> {
+    for cluster in select_requested_clusters(args, fleet)? {
+        let planned = plan::plan_with_flags(cx, &cluster, &args.approval)?;
+        print_plans(cx, &[planned.view(&cluster)]);
+    }
+    Ok(Exit::Done)
+}
+
+fn print_plans(cx: &Cx<'_>, views: &[View<'_>]) {
+    match cx.out.format {
+        Format::Text => cx.out.data(&format!("{}\n", render(views, cx.out.detail, cx.out.paint))),
+        Format::Json => {
+            for view in views {
+                let plan = document::convert_plan(*view);
+                cx.out.json_line(&Message::Plan { version: VERSION, plan: Box::new(plan) });
+            }
+        }
+    }
+}
+
+fn select_requested_clusters(args: &Request, fleet: &Fleet) -> Result<Vec<Arc<Cluster>>, CliError> {
+    // The names of machines are only unique in their own cluster.
+    match args.clusters.as_slice() {
+        [] if args.approval.names_machines() || fleet.clusters.is_empty() => {
+            Ok(vec![project::select_cluster(fleet, None)?])
+        }
+        [] => project::select_clusters(fleet, None),
+        [one] => Ok(vec![project::select_cluster(fleet, Some(one))?]),
+        several => select_named_clusters(fleet, several, &args.approval),
+    }
+}
+
 /// Carries out the plans, one cluster after the other.
 fn select_and_apply(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Exit, CliError> {
-    let Request { clusters, yes, accept_host_key, approval, .. } = args;
-    // The names of machines are only unique in their own cluster.
-    let clusters = match clusters.as_slice() {
-        [] if approval.names_machines() || fleet.clusters.is_empty() => {
-            vec![project::select_cluster(fleet, None)?]
-        }
-        [] => project::select_clusters(fleet, None)?,
-        [one] => vec![project::select_cluster(fleet, Some(one))?],
-        several => select_named_clusters(fleet, several, approval)?,
-    };
+    let Request { yes, accept_host_key, .. } = args;
+    let clusters = select_requested_clusters(args, fleet)?;
     let asked = confirmation::choose_approver(*yes);
     if let [cluster] = clusters.as_slice() {
         host_key::accept_host_keys(cx, fleet, cluster, accept_host_key)?;
@@ -171,6 +197,8 @@ fn find_phase(cluster: &Cluster, name: &str) -> Result<String, CliError> {
     let known: Vec<String> = cluster.bootstrap.phases.iter().map(|phase| phase.name.clone()).collect();
     match known.iter().any(|phase| phase == name) {
         true => Ok(name.to_owned()),
+        // The name of this phase in cozystack-bootstrap.
+        false if name == "provision" => Ok(phase_name::PROVISIONING.to_owned()),
         false => Err(suggest::explain_unknown_name("phase", name, known)),
     }
 }
@@ -220,15 +248,7 @@ fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<O
     })?;
     let views: Vec<View<'_>> =
         jobs.iter().zip(&plans).map(|(job, planned)| planned.view(&job.cluster)).collect();
-    match cx.out.format {
-        Format::Text => cx.out.data(&format!("{}\n", render(&views, cx.out.detail, cx.out.paint))),
-        Format::Json => {
-            for view in &views {
-                let plan = document::convert_plan(*view);
-                cx.out.json_line(&Message::Plan { version: VERSION, plan: Box::new(plan) });
-            }
-        }
-    }
+    print_plans(cx, &views);
     let steps = || plans.iter().flat_map(|planned| planned.plan.steps.iter().chain(&planned.forecast));
     let Some(risk) = steps().map(|step| step.risk).max() else { return Ok(None) };
     confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use nix8s_core::model::Fleet;
 
+use super::boot_server::Audience;
 use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
@@ -18,14 +19,28 @@ pub fn apply_while_serving(
     cx: &Cx<'_>,
     args: &Request,
     fleet: &Fleet,
-    listen: Option<SocketAddr>,
+    (audience, listen): (Audience, Option<SocketAddr>),
 ) -> Result<Exit, CliError> {
     if cx.global.simulate {
         let message = "--serve is for real machines: simulated ones boot without a server";
         return Err(CliError::new(ErrorKind::Usage, message));
     }
+    let clusters = fleet
+        .clusters
+        .values()
+        .filter(|it| args.clusters.is_empty() || args.clusters.contains(&it.name.to_string()));
+    let mut machines = clusters.flat_map(|cluster| cluster.machines.values());
+    if let Some(machine) = machines.find(|machine| audience.adds(machine) && machine.mac.is_none()) {
+        let message = format!(
+            "{} cannot boot over the network, because it has no MAC address of its own",
+            machine.name
+        );
+        return Err(CliError::new(ErrorKind::Configuration, message).hint(
+            "Set `network.mac` on each member. A MAC address in a shared template identifies no machine.",
+        ));
+    }
     let approved = args.approval.list_machines_to_erase(fleet);
-    boot_server::run_with_boot_server(cx, fleet, approved, listen, || {
+    boot_server::run_with_boot_server(cx, fleet, (approved, audience), listen, || {
         let mut fleet = fleet.clone();
         loop {
             let exit = apply_clusters(cx, args, &fleet)?;

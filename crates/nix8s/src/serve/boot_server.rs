@@ -1,5 +1,6 @@
 //! Runs a boot server, and updates it when the configuration or the state of a machine changes.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
@@ -38,7 +39,9 @@ use nix8s_boot::tls::Identity;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
+use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::Provisioner;
 use nix8s_engine::state::file::LockedFile;
 use tokio::sync::oneshot;
 
@@ -79,6 +82,35 @@ pub struct Offer {
     pub approved: BTreeSet<MachineName>,
     /// The only cluster whose machines get installers.
     pub cluster: Option<ClusterName>,
+    pub audience: Audience,
+}
+
+/// The provisioners whose machines get installers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Audience {
+    PxeMachines,
+    /// In nix8s 0.6, the command chose between network boot and nixos-anywhere, so its projects name no provisioner.
+    AllNewMachines,
+}
+
+impl Audience {
+    /// Whether this machine is served although its provisioner is not `pxe`.
+    pub fn adds(self, machine: &Machine) -> bool {
+        self == Self::AllNewMachines && machine.provisioner == Provisioner::NixosAnywhere && !machine.skip
+    }
+
+    fn mark_served_machines(self, fleet: &Fleet) -> Cow<'_, Fleet> {
+        if self == Self::PxeMachines {
+            return Cow::Borrowed(fleet);
+        }
+        let mut fleet = fleet.clone();
+        let machines =
+            fleet.clusters.values_mut().flat_map(|cluster| Arc::make_mut(cluster).machines.values_mut());
+        for machine in machines.filter(|machine| self.adds(machine)) {
+            Arc::make_mut(machine).provisioner = Provisioner::Pxe;
+        }
+        Cow::Owned(fleet)
+    }
 }
 
 /// A boot server on its own thread.
@@ -118,7 +150,8 @@ impl BootServer {
             CliError::new(ErrorKind::Computer, "could not drop privileges").because(error)
         })?;
         let mut state = State::new(settings, server::read_loaders(&offer.files)?, range);
-        state.update(server::read_known_machines(cx, fleet, &offer.approved)?, read_images(&offer.files)?);
+        let served = offer.audience.mark_served_machines(fleet);
+        state.update(server::read_known_machines(cx, &served, &offer.approved)?, read_images(&offer.files)?);
         let (tell, news) = mpsc::sync_channel(NEWS_MAX);
         let current: Current = Arc::new(Mutex::new(fleet.clone()));
         let server = Server::open(&directory, state, reports::build_trust_callback(cx, &current)?, tell);
@@ -332,14 +365,18 @@ impl BootServer {
         }
         let mut unread =
             |error| troubles.push(format!("The boot server uses what it has read before: {error}"));
-        let known = server::read_known_machines(cx, &self.fleet(), &self.offer.approved)
-            .map_err(&mut unread)
-            .map(|mut known| {
-                self.offer.cluster.iter().for_each(|only| known.keep_only(only));
-                let reports = self.server.reports().all();
-                known::Fleet { logins: self.logins.clone(), ..known }
-                    .with_reports(reports.iter().map(Arc::as_ref))
-            });
+        let known = server::read_known_machines(
+            cx,
+            &self.offer.audience.mark_served_machines(&self.fleet()),
+            &self.offer.approved,
+        )
+        .map_err(&mut unread)
+        .map(|mut known| {
+            self.offer.cluster.iter().for_each(|only| known.keep_only(only));
+            let reports = self.server.reports().all();
+            known::Fleet { logins: self.logins.clone(), ..known }
+                .with_reports(reports.iter().map(Arc::as_ref))
+        });
         let images = read_images(&self.offer.files).map_err(&mut unread);
         self.server.with(|state| {
             state.update(
@@ -414,14 +451,14 @@ fn stat_config_files(cx: &Cx<'_>) -> Vec<(PathBuf, Option<(SystemTime, u64)>)> {
 pub fn run_with_boot_server<T>(
     cx: &Cx<'_>,
     fleet: &Fleet,
-    approved: BTreeSet<MachineName>,
+    (approved, audience): (BTreeSet<MachineName>, Audience),
     listen: Option<SocketAddr>,
     work: impl FnOnce() -> Result<T, CliError>,
 ) -> Result<T, CliError> {
     let mut keeper = BootServer::start(
         cx,
         fleet,
-        Offer { files: server::locate_boot_directory(cx)?, approved, cluster: None },
+        Offer { files: server::locate_boot_directory(cx)?, approved, cluster: None, audience },
     )?;
     cx.out.say(&format!("Machines on {} can boot over the network.", keeper.interface.name));
     keeper.list_missing_files().iter().for_each(|missing| cx.out.say(missing));

@@ -104,7 +104,7 @@ fn equivalents_are_suggested_for_commands_of_other_tools() {
     assert!(remove.contains("`nix8s node delete NODE`") && !remove.contains("undrain"), "{remove}");
     let flag = |args: &[&str]| project.run(args).stderr;
     for (args, hint) in [
-        (&["apply", "--dry-run"][..], "`nix8s plan`"),
+        (&["apply", "--check"][..], "`nix8s plan`"),
         (&["apply", "--auto-approve"], "`nix8s apply --yes`"),
         (&["apply", "--target=w1"], "`nix8s apply --node NODE`"),
         (&["plan", "-f", "nix8s.yaml"], "--config"),

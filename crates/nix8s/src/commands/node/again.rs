@@ -8,10 +8,14 @@ use nix8s_core::model::EraseScope;
 
 use crate::catch_up;
 use crate::context::Cx;
+use crate::context::approval::ApprovalArgs;
 use crate::context::complete;
 use crate::context::known_clusters::RecordedMachine;
+use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::operations::apply_clusters::Request;
+use crate::operations::apply_clusters::apply_clusters;
 use crate::operations::requests::ensure_configured;
 use crate::operations::requests::ensure_not_removed;
 use crate::operations::requests::list_members;
@@ -46,6 +50,9 @@ pub struct RebuildArgs {
     /// When the system runs: now and after restarts, from the next restart on, or until the next restart
     #[arg(long, value_name = "ACTION", value_enum)]
     action: Option<How>,
+    /// Apply these machines at once, without asking: `policy` in the configuration approves steps
+    #[arg(long)]
+    now: bool,
 }
 
 /// The ways to activate a system, for `--action`.
@@ -129,7 +136,7 @@ pub struct RetryArgs {
 
 /// Records a request to roll out systems again.
 pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
-    let RebuildArgs { node, all: _, cluster, action } = args;
+    let RebuildArgs { node, all: _, cluster, action, now } = args;
     let action = action.map(How::action);
     let found: Vec<RecordedMachine> = match node {
         Some(node) => {
@@ -142,6 +149,16 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
     let Some(first) = found.first() else { return Ok(Exit::Done) };
     let whats = found.iter().map(|found| What::Rebuild { machine: found.machine.clone(), action }).collect();
     submit_requests(cx, first, "node rebuild", whats)?;
+    if *now {
+        let approval = ApprovalArgs::limit_to(found.iter().map(|found| found.machine.to_string()).collect());
+        let request = Request {
+            clusters: vec![first.cluster.name.to_string()],
+            yes: true,
+            approval,
+            ..Request::default()
+        };
+        return apply_clusters(cx, &request, &project::load_fleet(cx)?);
+    }
     for found in &found {
         let text = match action {
             None | Some(Action::Switch) => {

@@ -27,6 +27,7 @@ use crate::report::json::Message;
 use crate::report::json::VERSION;
 use crate::report::table;
 use crate::report::table::Cell;
+use crate::serve::boot_server::Audience;
 use crate::serve::boot_server::BootServer;
 use crate::serve::boot_server::Offer;
 use crate::serve::systemd;
@@ -77,7 +78,12 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         return Ok(Exit::Done);
     }
     let files = files.clone().map_or_else(|| server::locate_boot_directory(cx), Ok)?;
-    let offer = Offer { files, approved: BTreeSet::new(), cluster: cluster.map(|it| it.name.clone()) };
+    let offer = Offer {
+        files,
+        audience: Audience::PxeMachines,
+        approved: BTreeSet::new(),
+        cluster: cluster.map(|it| it.name.clone()),
+    };
     let mut keeper = BootServer::start(cx, &fleet, offer)?;
     begin(cx, &fleet, &keeper);
     keeper.serve_page(cx, *listen)?;
