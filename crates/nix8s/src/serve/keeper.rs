@@ -225,7 +225,7 @@ impl Keeper<'_> {
             none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
         let environment = environment::open_for_changes(self.cx, cluster, state, approval)?;
         let watched = sources::find_project_directory(self.cx)
-            .map(|directory| watcher::watch_paths(&directory, cluster, &self.caller));
+            .map(|directory| watcher::watch_paths(&directory, state.root(), cluster, &self.caller));
         let _watcher = watched.map_err(|error| {
             CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
         })??;

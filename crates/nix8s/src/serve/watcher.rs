@@ -78,16 +78,30 @@ pub fn watch_config(
     Ok(watcher)
 }
 
+fn locate_watched_path(path: &str, project: &Path, state: &Path) -> PathBuf {
+    match ["$STATE_DIR", "${STATE_DIR}"]
+        .iter()
+        .find_map(|variable| Path::new(path).strip_prefix(variable).ok())
+    {
+        Some(below) => std::path::absolute(state.join(below)).unwrap_or_default(),
+        None => project.join(path),
+    }
+}
+
 /// Watches the paths that users' reconcilers depend on, until the returned value is dropped. For a path that does not
 /// exist yet, it watches the nearest parent directory that does.
 pub fn watch_paths(
     directory: &Path,
+    state: &Path,
     cluster: &Cluster,
     caller: &Caller,
 ) -> Result<Option<RecommendedWatcher>, CliError> {
     let mut paths: Vec<(PathBuf, String)> = Vec::new();
     for (name, reconciler) in cluster.bootstrap.reconcilers.iter().filter(|(_, it)| it.enable) {
-        let own = reconciler.watch_paths.iter().map(|path| (directory.join(path), name.clone()));
+        let own = reconciler
+            .watch_paths
+            .iter()
+            .map(|path| (locate_watched_path(path, directory, state), name.clone()));
         paths.extend(own);
     }
     if paths.is_empty() {
@@ -244,5 +258,12 @@ mod tests {
         let found = list_config_directories(&[dir.path().join("flake.nix")], &dir.path().join("state/prod"));
         let expected = ["", "modules", "modules/deep"].map(|name| dir.path().join(name));
         assert_eq!(found, BTreeSet::from(expected.map(|path| path.components().collect())));
+    }
+
+    #[test]
+    fn a_watched_path_can_be_in_the_state_directory() {
+        let locate = |path| locate_watched_path(path, Path::new("/project"), Path::new("/state"));
+        assert_eq!(locate("$STATE_DIR/k8s/members"), Path::new("/state/k8s/members"));
+        assert_eq!(locate("zones"), Path::new("/project/zones"));
     }
 }

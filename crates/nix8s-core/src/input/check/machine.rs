@@ -23,6 +23,7 @@ pub fn check(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report
     super::layout::check(member, path, report);
     super::link::check(member, path, report);
     hardware(member, path, report);
+    warn_about_unknown_profiles(member, path, report);
     options(member, &member.owner(path, &["nixos"]).as_path(), report);
     let extensions = member.settings.tree.get("extensions").map(Tree::entries).unwrap_or_default();
     let owner = member.owner(path, &["extensions"]);
@@ -35,6 +36,26 @@ pub fn check(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report
         let owner = member.owner(path, &["install"]);
         file_system(member, &owner.as_path(), report);
         swap(cx, member, &owner.as_path(), report);
+    }
+}
+
+/// `nix/profiles/default.nix` has the same names.
+const PROFILES: [&str; 5] = ["minimal", "base", "kubernetes", "control-plane", "worker"];
+
+fn warn_about_unknown_profiles(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+    for profile in member.settings.tree.get("profiles").map(Tree::items).unwrap_or_default() {
+        let Some(name) = profile.text().filter(|name| !PROFILES.contains(&&**name)) else { continue };
+        let message =
+            format!("nix8s has no profile {name}, so the name has no effect unless your own modules read it");
+        let (owner, help) =
+            (member.owner(path, &["profiles"]), super::super::resolve::suggest(&name, PROFILES.into_iter()));
+        report.warning(Problem {
+            code: code::NO_EFFECT,
+            span: profile.span,
+            path: &owner.as_path().key("profiles"),
+            message,
+            help,
+        });
     }
 }
 

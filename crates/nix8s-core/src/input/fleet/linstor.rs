@@ -136,7 +136,10 @@ impl Source {
         let is_thin = || get::text(tree, &["install", "profile"]).as_deref() == Some("thin");
         match devices.is_empty() {
             false => Some(Self::Devices(devices)),
-            true => is_thin().then_some(Self::ThinProfile),
+            true if is_thin() => Some(Self::ThinProfile),
+            true => Some(get::texts(tree, &["extensions", "drbd", "devices"]))
+                .filter(|disks| !disks.is_empty())
+                .map(Self::Devices),
         }
     }
 

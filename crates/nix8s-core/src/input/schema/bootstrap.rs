@@ -28,5 +28,5 @@ pub const RECONCILER: Kind = Kind::Table(&[&[
     key("after", Kind::List(&Kind::Text(&form::PLAIN)), "Reconcilers, yours or built-in, that must have finished once."),
     key("run", crate::setting::TEXTS, "The command and its arguments."),
     key("interval", Kind::Text(&form::DURATION), "How often the program is started. Without `interval` and `watchPaths`, it runs as long as `nix8s run` does."),
-    key("watchPaths", Kind::List(&Kind::Text(&form::FILE)), "Files and directories; the program starts when one of them changes."),
+    key("watchPaths", Kind::List(&Kind::Text(&form::FILE)), "Files and directories; the program starts when one of them changes. A path may begin with `$STATE_DIR`."),
 ]]);

@@ -39,7 +39,7 @@ pub const SETTINGS: &[Key] = &[
     key("boot", BOOT, "How the machine boots."),
     key("hardware", HARDWARE, "Settings for the hardware."),
     key("skipHardwareChecks", Kind::List(&Kind::Words(HARDWARE_CHECKS, &[])), "Hardware checks that do not block the installation of this machine. If a skipped check was right, the machine is erased and does not come back."),
-    key("profiles", Kind::List(&Kind::Text(&form::PLAIN)), "NixOS profiles, your own or those of nix8s. Those of the template and the member are combined."),
+    key("profiles", Kind::List(&Kind::Text(&form::PLAIN)), "NixOS profiles. nix8s has `minimal`, and your own modules can read other names from `node.profiles`. The lists of the template and the member are combined."),
     key("ssh", SSH, "How nix8s connects to the machine."),
     key("kubernetes", KUBERNETES, "Labels, taints and annotations of the Node."),
     key("nixos", Kind::AnyMap, "NixOS options, copied to the configuration of the machine."),
@@ -178,7 +178,7 @@ const EXTENSIONS: Kind = Kind::Table(&[&[
 
 const DRBD: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Load the kernel module of DRBD."),
-    key("devices", DEVICES, "Disks for DRBD."),
+    key("devices", DEVICES, "Disks that an installation leaves alone. They become the machine's LINSTOR pool, if the cluster has `linstor` and the machine has no other pool."),
 ]]);
 
 const ZFS: Kind = Kind::Table(&[&[
