@@ -95,6 +95,12 @@ let
     terraform = "/dev/sda";
   };
 
+  isInLimaNetwork =
+    cluster:
+    lib.all (member: builtins.isString (member.ip or null) && builtins.match "192[.]168[.]10[456][.].*" member.ip != null) (
+      builtins.attrValues (present cluster.members)
+    );
+
   sshDefaults = removeAttrs defaults.machine.ssh [ "host" ];
 
   # MAC addresses that several machines have, because they are in a template: these identify no machine.
@@ -137,6 +143,8 @@ let
           cluster.provisioner
         else if builtins.length configured == 1 then
           builtins.head configured
+        else if builtins.elem "lima" configured && isInLimaNetwork cluster then
+          "lima"
         else if builtins.elem "nixos-anywhere" configured then
           "nixos-anywhere"
         else if configured == [ ] then

@@ -138,7 +138,7 @@ fn read_provisioner(tree: &Tree) -> Option<Provisioner> {
     Provisioner::named(&get::text(tree, &["provisioner"])?)
 }
 
-/// The cluster's provisioner, else the only one that is configured, else nixos-anywhere if that is configured.
+/// The cluster's provisioner, else the only configured provisioner, else Lima for a cluster in Lima's network, else nixos-anywhere.
 fn default_provisioner(document: &Tree, cluster: &Tree) -> Option<Provisioner> {
     if let Some(kind) = read_provisioner(cluster) {
         return Some(kind);
@@ -149,8 +149,23 @@ fn default_provisioner(document: &Tree, cluster: &Tree) -> Option<Provisioner> {
     if kinds.next().is_none() {
         return Some(first);
     }
+    if document.at(&["provisioning", "lima"]).is_some() && is_in_lima_network(cluster) {
+        return Some(Provisioner::Lima);
+    }
     let anywhere = configured.iter().any(|entry| &*entry.key == "nixos-anywhere");
     anywhere.then_some(Provisioner::NixosAnywhere)
+}
+
+/// Whether all members are in a network that Lima creates. In nix8s 0.6, nothing else marks such a cluster.
+fn is_in_lima_network(cluster: &Tree) -> bool {
+    let is_inside = |ip: String| {
+        ["192.168.104.", "192.168.105.", "192.168.106."].iter().any(|prefix| ip.starts_with(prefix))
+    };
+    let members = cluster.get("members").map(Tree::entries).unwrap_or_default();
+    members
+        .iter()
+        .filter(|member| !is_extension(&member.key) && member.tree.value != Value::Null)
+        .all(|member| get::text(&member.tree, &["ip"]).is_some_and(is_inside))
 }
 
 /// The settings with the disk that virtual machines of this kind have, if they name none.

@@ -33,7 +33,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("secrets", SECRETS, "Where the cluster's secrets are stored. `nix8s secrets generate` makes those that are missing."),
         key("pki", PKI, "Your own certificate authority for the cluster. Not supported yet: it is refused."),
         key("members", Kind::Named(&form::LABEL, &MEMBER), "The machines of the cluster, by a name that is unique in it."),
-        key("provisioner", Kind::Words(provision::NAMES, &[]), "How the machines of this cluster are installed. By default the only entry of `provisioning`; if there are several, nixos-anywhere."),
+        key("provisioner", Kind::Words(provision::NAMES, &[]), "How the machines of this cluster are installed. By default the only entry of `provisioning`. If there are several entries, the default is lima for a cluster in Lima's networks, and otherwise nixos-anywhere."),
         key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built: on this computer (`local`), on the machine (`remote`), or on the machine only if Nix on this computer cannot build for its architecture (`auto`, the default)."),
         key("upgrade", UPGRADE, "How changes are rolled out to the machines."),
         key("gates", GATES, "Health checks that a machine must pass after a change, before the next one is changed."),
