@@ -11,6 +11,23 @@ let
 
   isExtension = lib.hasPrefix "x-";
 
+  # In nix8s 0.6, extension modules add keys to clusters, machines and `extensions`. A key that resembles a key of
+  # nix8s is more likely a mistake.
+  isFreeForm =
+    properties: name:
+    (properties ? members || properties ? extensions || properties ? drbd)
+    && !(properties ? ${name})
+    && !(lib.any (below: below ? properties.${name}) (builtins.attrValues properties))
+    && !(lib.any (lib.strings.levenshteinAtMost 2 name) (builtins.attrNames properties));
+
+  # nix8s accepts only the unknown keys in this list.
+  markFreeForm =
+    extensions:
+    let
+      names = builtins.filter (name: !isExtension name) (builtins.attrNames extensions);
+    in
+    lib.optionalAttrs (names != [ ]) { x-free-form = names; };
+
   # Merges definitions that are maps; everything else may have only one definition.
   any = lib.mkOptionType {
     name = "any";
@@ -40,8 +57,9 @@ let
   };
 
   # Sets whose `x-` keys are passed on unchanged.
-  extensible =
-    inner: pick:
+  extensible = extensibleBy isExtension;
+  extensibleBy =
+    isExtension: inner: pick:
     inner
     // {
       merge =
@@ -60,7 +78,9 @@ let
             )
           ) (map (def: def.value) (keep isExtension));
         in
-        pick (inner.merge loc (keep (name: !isExtension name) ++ split.wrong)) // extensions;
+        pick (inner.merge loc (keep (name: !isExtension name) ++ split.wrong))
+        // extensions
+        // markFreeForm extensions;
       # If a module system rebuilt the type from its parts, the changes above would be lost.
       typeMerge = _: null;
       getSubModules = null;
@@ -99,7 +119,9 @@ let
           );
         };
     in
-    extensible (types.submodule module) (value: value._set);
+    extensibleBy (
+      name: isExtension name || isFreeForm schema.properties name
+    ) (types.submodule module) (value: value._set);
 
   words = values: types.enum (builtins.filter (value: value != null) values);
 

@@ -91,9 +91,29 @@ fn table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, report: 
         match known {
             Some(key) => check(&entry.tree, &key.kind, &path.key(&entry.key), report),
             None if is_extension(&entry.key) => {}
+            None if is_free_form(entries, &entry.key) => {
+                let message =
+                    "is not a key of nix8s, so it has no effect unless a module of your flake reads it"
+                        .to_owned();
+                let help = Some(format!("rename the key to x-{} to silence this warning", entry.key));
+                report.warning(Problem {
+                    code: code::NO_EFFECT,
+                    span: entry.key_span,
+                    path: &path.key(&entry.key),
+                    message,
+                    help,
+                });
+            }
             None => unknown_key(entry, tables, path, report),
         }
     }
+}
+
+/// Whether `nix/lib/schema.nix` has accepted this key for an extension module.
+fn is_free_form(entries: &[Entry], key: &str) -> bool {
+    let mut names =
+        entries.iter().filter(|entry| &*entry.key == "x-free-form").flat_map(|entry| entry.tree.items());
+    names.any(|name| name.text().as_deref() == Some(key))
 }
 
 fn unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
