@@ -6,6 +6,7 @@
     ./boot.nix
     ./drivers.nix
     ./firewall.nix
+    ./interfaces.nix
     ./lima.nix
     ./membership.nix
     ./network.nix

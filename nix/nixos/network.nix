@@ -320,9 +320,9 @@ in
 
   networking = {
     hostName = node.name;
-    inherit (cluster) domain;
+    domain = lib.mkIf (cluster.domain != null) cluster.domain;
     useNetworkd = true;
-    useDHCP = false;
+    useDHCP = needed false;
     usePredictableInterfaceNames = lib.mkIf (kernelNames != [ ]) (needed false);
     # ZFS uses it to identify the owner of a pool.
     hostId = preferred (
