@@ -42,8 +42,10 @@ in
 
   assertions = [
     {
-      assertion = !cluster.pki.external && cluster.pki.caCert == null && cluster.pki.caKey == null;
-      message = "clusters.${cluster.name}.pki: this version of nix8s does not support your own certificate authority. Remove pki: the cluster makes its own authority and keeps it.";
+      assertion =
+        cluster.distribution == "kubeadm"
+        || (!cluster.pki.external && cluster.pki.caCert == null && cluster.pki.caKey == null);
+      message = "clusters.${cluster.name}.pki: nix8s installs your own certificate authority only with kubeadm. Remove pki, or use kubeadm.";
     }
   ];
 }

@@ -29,6 +29,10 @@ let
     {
       inherit device fsType options;
     };
+  protections =
+    lib.optional (cluster.network.mesh != "none") "network.mesh"
+    ++ lib.optional (cluster.pki.caCert != null) "pki"
+    ++ lib.optional cluster.secrets.encryptionAtRest "secrets.encryptionAtRest";
   file = "nix8s/system.json";
   own = config.nix8s.parts;
 in
@@ -47,6 +51,9 @@ in
           cni = cluster.network.connects;
           # These include the distribution's own settings.
           asTold = true;
+        }
+        // lib.optionalAttrs (cluster.distribution == "kubeadm" && protections != [ ]) {
+          inherit protections;
         };
     # The disk layout, by configuration key: only an installation changes it.
     layout =

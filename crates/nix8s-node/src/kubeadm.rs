@@ -6,6 +6,7 @@
 //! write to it, even if SIGPIPE is ignored.
 
 pub mod etcd;
+pub mod keys;
 
 use std::collections::BTreeSet;
 use std::fs;

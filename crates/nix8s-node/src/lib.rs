@@ -185,6 +185,12 @@ enum Verb {
     /// Renews the certificates of a control plane that kubeadm made, and restarts what uses them
     #[command(after_help = EXAMPLES)]
     KubeadmRenew,
+    /// Creates the key that encrypts Secrets
+    #[command(after_help = EXAMPLES)]
+    KubeadmEncryptionKey,
+    /// Writes the CA certificate and key on stdin for `kubeadm init`
+    #[command(after_help = EXAMPLES)]
+    KubeadmOwnAuthority,
     /// The authorities of a kubeadm cluster
     #[command(after_help = EXAMPLES)]
     KubeadmAuthorities {
@@ -312,6 +318,10 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::GoOnAlone(Again { distribution, node }) => restore::go_on_alone(&machine, *distribution, node),
         Verb::Kubeadm { of, arguments } => kubeadm::kubeadm(&machine, of.as_ref(), arguments),
         Verb::KubeadmRenew => kubeadm::renew(&machine),
+        Verb::KubeadmEncryptionKey => kubeadm::keys::create_encryption_key(&machine),
+        Verb::KubeadmOwnAuthority => {
+            kubeadm::keys::put_authority(&machine, &from_stdin("a certificate and a key")?)
+        }
         Verb::K3sRenew => kubernetes::renew_k3s(&machine),
         Verb::K0s { turn: k0s::Turn::Begin } => k0s::begin(&machine),
         Verb::K0s { turn: k0s::Turn::Join } => k0s::join(&machine, &stdin()?.into()),

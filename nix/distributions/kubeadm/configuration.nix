@@ -66,14 +66,20 @@ let
     else
       (import ../../lib/addresses.nix { inherit lib; }).at "${path}.network.serviceCidr" 10 serviceCidr;
 
+  addEncryption = import ./encryption.nix { inherit lib; };
   document =
     kind:
     builtins.toJSON (
-      {
-        inherit kind;
-        apiVersion = kinds.${kind};
-      }
-      // lib.filterAttrs (_: value: value != null) documents.${kind}
+      (
+        if kind == "ClusterConfiguration" && cluster.secrets.encryptionAtRest then addEncryption else lib.id
+      )
+        (
+          {
+            inherit kind;
+            apiVersion = kinds.${kind};
+          }
+          // lib.filterAttrs (_: value: value != null) documents.${kind}
+        )
     );
   # JSON is YAML.
   init = lib.concatMapStringsSep "\n---\n" document (

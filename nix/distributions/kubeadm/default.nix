@@ -8,6 +8,14 @@
 }:
 let
   path = "clusters.${cluster.name}";
+  wireguardPorts = {
+    flannel = [
+      51820
+      51821
+    ];
+    cilium = [ 51871 ];
+  };
+  hasMesh = cluster.network.mesh == "wireguard";
   kubernetes = import ../package.nix { inherit lib; } {
     inherit cluster;
     inherit (pkgs.stdenv.hostPlatform) system;
@@ -49,17 +57,18 @@ in
       pkgs.util-linux
     ];
 
+    boot.kernelModules = lib.optional hasMesh "wireguard";
+    networking.firewall.allowedUDPPorts = lib.optionals hasMesh (
+      wireguardPorts.${cluster.network.connects} or [ ]
+    );
+
     nix8s.kubernetes.version = kubernetes.text;
 
     inherit (kubernetes) warnings;
     assertions = kubernetes.assertions ++ [
       {
-        assertion = !cluster.secrets.encryptionAtRest;
-        message = "${path}.secrets.encryptionAtRest: nix8s sets it up with k3s only; kubeadm needs a key file on every control plane. Remove it.";
-      }
-      {
-        assertion = cluster.network.mesh == "none";
-        message = "${path}.network.mesh: with kubeadm, you install the pod network yourself, and encryption is one of its settings. Remove it.";
+        assertion = cluster.network.mesh == "none" || wireguardPorts ? ${cluster.network.connects};
+        message = "${path}.network.mesh: with kubeadm, nix8s enables WireGuard only in flannel and Cilium. Set network.cni, or remove network.mesh.";
       }
     ];
   };

@@ -230,7 +230,7 @@ in
     (refuses { cluster.kubeadm.disable = [ "traefik" ]; } "clusters.c.kubeadm.disable: traefik: ")
     (refuses { cluster.network.clusterDns = "10.43.0.53"; } "clusters.c.network.clusterDns: ")
     (refuses { cluster.network.mesh = "wireguard"; } "clusters.c.network.mesh: ")
-    (refuses { cluster.secrets.encryptionAtRest = true; } "clusters.c.secrets.encryptionAtRest: ")
+
     (refuses { cluster.etcd.snapshot.s3.bucket = "x"; } "clusters.c.etcd.snapshot.s3: ")
   ];
   "a minor release that no nixpkgs has is refused" = refuses {

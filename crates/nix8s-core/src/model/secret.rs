@@ -25,6 +25,9 @@ pub struct SecretSettings {
     pub ssh_pub_key: Option<String>,
     /// Whether Secrets are encrypted in etcd (default: false).
     pub encryption_at_rest: bool,
+    /// `pki.caCert` and `pki.caKey`: paths in the project, or a reference to a secret.
+    #[serde(skip)]
+    pub authority: Option<[String; 2]>,
     /// The names of the user's secrets that the configuration refers to.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub references: BTreeSet<String>,
@@ -65,6 +68,7 @@ impl SecretSettings {
             agent_token: None,
             ssh_pub_key: None,
             encryption_at_rest: false,
+            authority: None,
             references: BTreeSet::new(),
             files: Vec::new(),
         }

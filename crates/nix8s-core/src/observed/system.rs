@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::hardware::Needs;
 use crate::model::Cluster;
 use crate::model::Distribution;
+use crate::model::Mesh;
 use crate::model::Networks;
 use crate::model::Parts;
 use crate::model::StorePath;
@@ -52,6 +53,9 @@ pub struct Foundation {
     /// What connects pods; `None` if the system does not report it.
     #[serde(default)]
     pub cni: Option<String>,
+    /// The enabled settings that only a new kubeadm cluster can get, by key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub protections: Vec<String>,
     /// Whether these are the values that Kubernetes was started with, including the distribution's own
     /// settings. Systems of earlier versions report the values under `network`, even if the distribution's
     /// settings override them.
@@ -64,6 +68,20 @@ pub struct Foundation {
     pub is_configured_otherwise: bool,
 }
 
+/// The keys of [`Foundation::protections`]. `nix/nixos/system.nix` has the same keys.
+const PROTECTIONS: [&str; 3] = ["network.mesh", "pki", "secrets.encryptionAtRest"];
+
+fn list_protections(cluster: &Cluster) -> Vec<String> {
+    let secrets = &cluster.secrets;
+    let enabled =
+        [cluster.network.mesh == Mesh::Wireguard, secrets.authority.is_some(), secrets.encryption_at_rest];
+    let keys = PROTECTIONS
+        .into_iter()
+        .zip(enabled)
+        .filter(|(_, is_on)| *is_on && cluster.distribution == Distribution::Kubeadm);
+    keys.map(|(key, _)| key.to_owned()).collect()
+}
+
 impl Foundation {
     /// The configured values.
     pub fn of(cluster: &Cluster) -> Self {
@@ -73,6 +91,7 @@ impl Foundation {
             service_cidr: cluster.network.service_cidr,
             cluster_domain: Some(cluster.cluster_domain.clone()),
             cni: Some(cluster.network.cni.clone()),
+            protections: list_protections(cluster),
             as_configured: true,
             is_configured_otherwise: cluster.network.is_configured_otherwise,
         }
@@ -85,6 +104,11 @@ impl Foundation {
         };
         if self.distribution != other.distribution {
             return Some(("distribution", self.distribution.to_string(), other.distribution.to_string()));
+        }
+        let describe =
+            |it: &Self, key| if it.protections.iter().any(|own| own == key) { "on" } else { "off" };
+        if let Some(key) = PROTECTIONS.into_iter().find(|key| describe(self, *key) != describe(other, *key)) {
+            return Some((key, describe(self, key).to_owned(), describe(other, key).to_owned()));
         }
         if self.is_configured_otherwise && !other.as_configured {
             return None;

@@ -74,6 +74,7 @@ fn files(cluster: &Cluster) -> BTreeSet<&String> {
     keys.chain([&cluster.anywhere.image, &cluster.flake])
         .flatten()
         .chain([&cluster.secrets.file])
+        .chain(cluster.secrets.authority.iter().flatten())
         .chain(objects)
         .collect()
 }

@@ -68,6 +68,8 @@ pub enum Refusal {
     HalfSwitched,
     #[error("a token delivery is unfinished, but this secrets file has no new token")]
     SecretsAreOutdated,
+    #[error("a rotation would replace your own certificate authority with a generated CA")]
+    HasOwnAuthority,
 }
 
 impl Refusal {
@@ -84,6 +86,7 @@ impl Refusal {
                 format!("Remove them with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
             }
             Self::Unfinished(record) => format!("Finish it first, with `{}`.", record.finishing_command()),
+            Self::HasOwnAuthority => "Rotate the CA by hand: https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/".to_owned(),
             Self::PlanChanged => "Nothing was changed. Run the same command again to see the new plan.".to_owned(),
             Self::EndpointIsElsewhere { on, first, .. } => format!(
                 "Add `--on {first}`. If that machine is gone for good, give {on} this address too (`ip address add`) until you have replaced it."

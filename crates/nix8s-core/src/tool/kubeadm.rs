@@ -13,6 +13,7 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::StorePath;
 use crate::model::Version;
+use crate::redacted::Redacted;
 
 /// Long enough to pull images over a slow connection.
 pub(super) const LONG: Duration = Duration::from_secs(900);
@@ -29,6 +30,26 @@ pub const BUSY: &str = "another kubeadm still runs on this machine";
 pub fn init(machine: &Machine) -> Command {
     let words = ["init", "--config", "/etc/kubernetes/kubeadm.yaml", "--skip-token-print"];
     Command::on(machine, ["nix8s", "on-node", "kubeadm"].into_iter().chain(words), LONG)
+}
+
+/// The API server's EncryptionConfiguration on control planes. `nix/distributions/kubeadm/encryption.nix` has the same path.
+pub const ENCRYPTION_FILE: &str = "/var/lib/nix8s/encryption/config.json";
+
+/// Creates the key that encrypts Secrets on the first control plane. Other control planes get a copy when they join.
+pub fn create_encryption_key(machine: &Machine) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "kubeadm-encryption-key"], super::SHORT)
+}
+
+/// Prints a file of the user's certificate authority on this computer.
+pub fn read_authority_file(path: &str) -> Command {
+    Command::here(["head", "-c", "1048576", "--", path], super::SHORT)
+}
+
+/// Gives the first control plane the CA certificate and key that `kubeadm init` uses instead of generating a CA.
+pub fn put_authority(machine: &Machine, pair: &[Redacted]) -> Command {
+    let pair: serde_json::Value = pair.iter().map(Redacted::expose).collect();
+    Command::on(machine, ["nix8s", "on-node", "kubeadm-own-authority"], super::SHORT)
+        .reading(pair.to_string())
 }
 
 /// Uploads the control plane certificates, encrypted with a new key, which it prints as its last line; they

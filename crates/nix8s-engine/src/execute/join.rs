@@ -7,8 +7,11 @@ use nix8s_core::model::Distribution;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
+use nix8s_core::observed::Foundation;
 use nix8s_core::observed::Probe;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::redacted::reference::has_reference;
+use nix8s_core::redacted::reference::resolve_text;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::journal;
@@ -26,6 +29,7 @@ use super::failure::run;
 use super::failure::transient;
 use super::kubeconfig::fetch_kubeconfig;
 use crate::port::KubeError;
+use crate::user_secrets;
 use crate::world::REQUEST;
 use crate::world::World;
 
@@ -46,6 +50,7 @@ pub async fn init(world: &World, name: &MachineName) -> StepResult {
             run(world, "telling k3s to initialise the cluster", &k3s::init(machine)).await?;
         }
         Distribution::Kubeadm => {
+            prepare_kubeadm_keys(world, machine).await?;
             run(world, "kubeadm init", &kubeadm::init(machine)).await?;
         }
         Distribution::K0s => {
@@ -53,6 +58,28 @@ pub async fn init(world: &World, name: &MachineName) -> StepResult {
         }
     }
     appears(world, name, Some(name)).await
+}
+
+/// Gives the first control plane the keys that kubeadm cannot generate.
+async fn prepare_kubeadm_keys(world: &World, machine: &Machine) -> Result<(), Failure> {
+    let secrets = &world.cluster.secrets;
+    if secrets.encryption_at_rest {
+        run(world, "creating the key that encrypts Secrets", &kubeadm::create_encryption_key(machine))
+            .await?;
+    }
+    let Some(sources) = &secrets.authority else { return Ok(()) };
+    let mut pair = Vec::new();
+    for source in sources {
+        pair.push(match has_reference(source) {
+            true => user_secrets::resolve_with(world, source, resolve_text).await.map_err(transient)?,
+            false => run(world, &format!("reading {source}"), &kubeadm::read_authority_file(source))
+                .await?
+                .stdout
+                .into(),
+        });
+    }
+    run(world, "installing your certificate authority", &kubeadm::put_authority(machine, &pair)).await?;
+    Ok(())
 }
 
 async fn probed(world: &World, machine: &Machine, doing: &str) -> Result<Probe, Failure> {
@@ -67,7 +94,16 @@ pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Res
     match world.cluster.distribution {
         _ if machine.role == Role::None => Ok(()),
         Distribution::K3s => stay_in_k3s(world, machine, token).await,
-        Distribution::Kubeadm => Ok(()),
+        Distribution::Kubeadm if Foundation::of(&world.cluster).protections.is_empty() => Ok(()),
+        Distribution::Kubeadm => {
+            let probe = probed(world, machine, "checking whether it runs Kubernetes").await?;
+            if probe.datastore && probe.running.is_none_or(|system| system.foundation.is_none()) {
+                let message =
+                    "a running kubeadm cluster cannot get pki, network.mesh or secrets.encryptionAtRest";
+                return Err(hint(permanent(message), "remove these keys, then `nix8s node retry`"));
+            }
+            Ok(())
+        }
         Distribution::K0s => {
             let probe = probed(world, machine, "checking whether it runs k0s").await?;
             if probe.kubelet {
@@ -144,6 +180,11 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
     let key = match role {
         Role::ControlPlane => {
             remove_unstarted_members(world, via).await?;
+            if world.cluster.secrets.encryption_at_rest {
+                let doing = format!("copying the key that encrypts Secrets from {}", via.name);
+                let keys = run(world, &doing, &on_node::read(via, kubeadm::ENCRYPTION_FILE)).await?.stdout;
+                run(world, &doing, &on_node::write(machine, kubeadm::ENCRYPTION_FILE, keys)).await?;
+            }
             let doing = format!("making a certificate key on {}", via.name);
             let output = run(world, &doing, &kubeadm::upload_certs(via)).await?;
             Some(kubeadm::certificate_key(&output.stdout).map_err(not_understood)?)

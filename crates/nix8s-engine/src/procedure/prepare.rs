@@ -91,6 +91,9 @@ pub(super) async fn prepare_with_history(
             survey::add_log_ends(world, &mut survey).await?;
             (procedure_plan::plan_recovery(cluster, &survey, restart.on.as_ref())?, survey)
         }
+        Request::RotateAuthorities(_) if cluster.secrets.authority.is_some() => {
+            return Err(Refusal::HasOwnAuthority.into());
+        }
         Request::RotateAuthorities(goal) => {
             ensure_no_member_is_left_out(cluster, history, &gone, &[Role::ControlPlane, Role::Worker])?;
             let survey = survey_for_rotation(world, &gone).await?;

@@ -207,11 +207,15 @@ fn delete_backup_copies(machine: &Machine) -> Result<(), NodeError> {
 /// Deletes the procedure record and the shared record from a machine that leaves its cluster, so that they mislead no later cluster.
 pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
     delete_backup_copies(machine)?;
-    [RECORD_FILE, SHARED_FILE].into_iter().try_for_each(|path| match fs::remove_file(machine.at(path)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(failed(format!("could not remove {path}")).because(error))
+    // Data that a restore has set aside cannot be read without the key.
+    let key = (!machine.at(REPLACED).exists()).then_some(nix8s_core::tool::kubeadm::ENCRYPTION_FILE);
+    [RECORD_FILE, SHARED_FILE].into_iter().chain(key).try_for_each(|path| {
+        match fs::remove_file(machine.at(path)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(failed(format!("could not remove {path}")).because(error))
+            }
+            Ok(()) | Err(_) => Ok(()),
         }
-        Ok(()) | Err(_) => Ok(()),
     })
 }
 

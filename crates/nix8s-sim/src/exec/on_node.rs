@@ -23,6 +23,7 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::k0s;
 use nix8s_core::tool::k3s;
 use nix8s_core::tool::kubeadm;
+use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
 use nix8s_core::tool::on_node::Expected;
 use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_core::tool::on_node::NOT_CONFIRMED;
@@ -65,6 +66,11 @@ impl SimExec {
         let stdin = super::stdin(command).to_owned();
         match words(command).as_slice() {
             ["nix8s", "on-node", "probe"] => self.effect(&to, (0, 2), probe).await,
+            // The simulated API server uses no keys.
+            ["nix8s", "on-node", "kubeadm-encryption-key" | "kubeadm-own-authority"]
+            | ["nix8s", "on-node", "read" | "write", ENCRYPTION_FILE] => {
+                self.effect(&to, (0, 1), |_, _| prints("")).await
+            }
             ["nix8s", "on-node", "write", path] => {
                 self.effect(&to, (0, 2), |w, m| write(w, m, path, stdin)).await
             }

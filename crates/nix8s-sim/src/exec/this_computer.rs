@@ -123,6 +123,7 @@ impl SimExec {
             }
             ["nix8s", "secrets", "settled", _, _] => prints(""),
             ["nix8s", "-o", "json", "secrets", "first-boot", ..] => prints("{}"),
+            ["head", "-c", _, "--", _] => prints("a simulated certificate authority"),
             ["limactl", "--version"] => prints("limactl version 2.2.0\n"),
             ["limactl", _, rest @ ..] => self.lima(rest, command).await,
             ["sh", "-c", _, "nix8s-forward", name, _] => self.shared.with(|w| forward(w, name)),

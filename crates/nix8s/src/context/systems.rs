@@ -292,7 +292,7 @@ fn list_key_files(cluster: &Cluster) -> impl Iterator<Item = &str> {
     let machines = cluster.machines.values();
     let files =
         machines.flat_map(|machine| [&machine.disk_key, &machine.ssh.key_file, &machine.ssh.password_file]);
-    files.flatten().map(String::as_str)
+    files.flatten().chain(cluster.secrets.authority.iter().map(|[_, key]| key)).map(String::as_str)
 }
 
 /// Adds the NixOS release that each machine was installed with, which is stored next to the flake.

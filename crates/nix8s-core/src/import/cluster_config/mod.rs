@@ -25,6 +25,9 @@ const CLUSTER: &[Move] = &[
     (&["kubernetes", "version"], &["version"]),
     (&["kubernetes", "podCidr"], &["network", "podCidr"]),
     (&["kubernetes", "serviceCidr"], &["network", "serviceCidr"]),
+    (&["kubernetes", "pki", "external"], &["pki", "external"]),
+    (&["kubernetes", "pki", "caCert"], &["pki", "caCert"]),
+    (&["kubernetes", "pki", "caKey"], &["pki", "caKey"]),
     (&["cozystack", "version"], &["cozystack", "version"]),
     (&["cozystack", "host"], &["cozystack", "host"]),
     (&["cozystack", "variant"], &["cozystack", "variant"]),
@@ -110,11 +113,6 @@ fn identity(part: &mut Part<'_>, cx: &mut Import<'_>) {
         if let Some(value) = part.value(from) {
             cx.put(to, value);
         }
-    }
-    for key in part.below(&["kubernetes", "pki"]).keys() {
-        let message = "this version of nix8s does not support your own certificate authority";
-        let help = "a running cluster keeps its authority; a new one makes its own";
-        part.leave(&["kubernetes", "pki", &key], message, help);
     }
     for (key, today) in [("podCIDR", "podCidr"), ("serviceCIDR", "serviceCidr"), ("joinCIDR", "joinCidr")] {
         for key in [key, today] {

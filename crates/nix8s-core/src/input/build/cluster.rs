@@ -276,6 +276,9 @@ fn read_secret_settings(document: &Tree, tree: &Tree, cluster: &ClusterName) -> 
         agent_token: get::text(tree, &at("agentToken")).map(Redacted::new),
         ssh_pub_key: get::text(tree, &at("sshPubKey")),
         files: Vec::new(),
+        authority: get::text(tree, &["pki", "caCert"])
+            .zip(get::text(tree, &["pki", "caKey"]))
+            .map(Into::into),
         references: check::reference::list_referenced_secrets(document, tree),
         encryption_at_rest: [&at("encryptionAtRest")[..], &["k3s", "config", "secrets-encryption"]]
             .into_iter()

@@ -85,7 +85,7 @@ fn port(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     refuse_setting(cx, &["ha", "port"], code::PORT_TAKEN, message, help, report);
 }
 
-/// Refuses `pki`: a cluster creates its own certificate authority, and keeps it for its lifetime.
+/// Checks that `pki` is complete, and that the distribution can use it.
 fn authority(cx: &CheckContext<'_>, report: &mut Report) {
     let is_own = get::flag(cx.tree, &["pki", "external"]) == Some(true);
     let files = ["caCert", "caKey"];
@@ -94,9 +94,31 @@ fn authority(cx: &CheckContext<'_>, report: &mut Report) {
     else {
         return;
     };
-    let message = "this version of nix8s does not support your own certificate authority".to_owned();
-    let help = "remove pki: the cluster makes its own authority and keeps it";
-    refuse_setting(cx, &["pki", file], code::UNFIT, message, help, report);
+    if cx.distribution != Distribution::Kubeadm {
+        let message = "nix8s installs your own certificate authority only with kubeadm".to_owned();
+        return refuse_setting(
+            cx,
+            &["pki", file],
+            code::UNFIT,
+            message,
+            "remove pki, or use kubeadm",
+            report,
+        );
+    }
+    for key in files {
+        super::content::needs(cx.tree.get("pki"), key, &cx.path.key("pki"), report);
+    }
+    if get::text(cx.tree, &["pki", "caKey"]).is_some_and(|key| key.contains("-----BEGIN")) {
+        let help = "store the key with `nix8s secrets set ca-key`, and write `${secret:ca-key}` here";
+        refuse_setting(
+            cx,
+            &["pki"],
+            code::UNUSABLE_SECRET,
+            "contains a private key".to_owned(),
+            help,
+            report,
+        );
+    }
 }
 
 /// Checks `network.mesh`: flannel encrypts traffic between machines, and it comes with k3s.
@@ -107,12 +129,13 @@ fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
     }
     let unfit = match cx.distribution {
         Distribution::K3s => None,
+        Distribution::Kubeadm if ["flannel", "cilium"].contains(&&*cx.network.cni) => return,
         Distribution::Kubeadm => Some((
-            "with kubeadm, you install the pod network yourself, and encryption is one of its settings",
-            "remove it",
+            "with kubeadm, nix8s enables WireGuard only in flannel and Cilium",
+            "set network.cni to flannel or cilium, or enable encryption in the settings of your pod network",
         )),
         Distribution::K0s => Some((
-            "nix8s encrypts the pod network with k3s only",
+            "nix8s encrypts the pod network only with k3s and kubeadm",
             "remove it; Calico, which comes with k0s, can do that: `network.provider` under k0s.config.spec",
         )),
     };
@@ -245,9 +268,8 @@ fn of_k3s_alone(cx: &CheckContext<'_>, report: &mut Report) {
         refuse_setting(cx, &["network", "clusterDns"], code::UNFIT, message, "remove it", report);
     }
     let at = ["secrets", "encryptionAtRest"];
-    if get::flag(cx.tree, &at) == Some(true) {
-        let message =
-            format!("nix8s sets it up with k3s only; {distribution} needs a key file on every control plane");
+    if distribution == Distribution::K0s && get::flag(cx.tree, &at) == Some(true) {
+        let message = "nix8s encrypts Secrets only with k3s and kubeadm".to_owned();
         refuse_setting(cx, &at, code::UNFIT, message, "remove it", report);
     }
     if cx.tree.at(&["etcd", "snapshot", "s3"]).is_some() {

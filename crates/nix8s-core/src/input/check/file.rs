@@ -31,6 +31,9 @@ pub fn check(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Repo
     let clusters = Path::Root.key("clusters");
     for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
         let cluster_path = clusters.key(&cluster.key);
+        if let Some(pki) = cluster.tree.get("pki") {
+            observation(pki, &["caCert"], &cluster_path.key("pki"));
+        }
         for (table, below, keys) in SETS {
             let (table_path, entries) = (cluster_path.key(table), cluster.tree.at(&[table, below]));
             let above = table_path.key(below);

@@ -77,6 +77,7 @@ fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
                 | ["manifests", "resources", _, "url" | "content", ..]
                 | ["cozystack", "values", ..]
                 | ["gates", _, "url"]
+                | ["pki", "caKey"]
                 | ["backup", "accessKey" | "secretKey"]
                 | ["etcd", "snapshot", "s3", "accessKey" | "secretKey"]
                 | ["secrets", "files", _, "content"]

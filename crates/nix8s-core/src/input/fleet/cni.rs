@@ -20,6 +20,7 @@ use crate::model::ClusterNetwork;
 use crate::model::Distribution;
 use crate::model::Ha;
 use crate::model::Machine;
+use crate::model::Mesh;
 use crate::model::Networks;
 use crate::model::Role;
 use crate::syntax::tree::Tree;
@@ -132,7 +133,14 @@ impl<'c> Facts<'c> {
 /// The chart of the pod network. `None` if there is no pod network, or it does not come from a chart.
 pub fn chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>) -> Option<FeatureChart> {
     let row = row(cluster, distribution)?;
-    Some(FeatureChart { row: &row.chart, values: (row.values)(facts) })
+    let mut values = (row.values)(facts);
+    if distribution == Distribution::Kubeadm && facts.network.mesh == Mesh::Wireguard {
+        match row.chart.name {
+            "flannel" => values["flannel"] = json!({ "backend": "wireguard" }),
+            _ => values["encryption"] = json!({ "enabled": true, "type": "wireguard" }),
+        }
+    }
+    Some(FeatureChart { row: &row.chart, values })
 }
 
 /// The pod network that `network.cni` names. `None` if there is none, or it does not come from a chart.

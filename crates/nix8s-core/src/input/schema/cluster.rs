@@ -31,7 +31,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("ha", HA, "One address for the API of several control planes."),
         older("firstServer", Kind::Text(&form::TEXT), "ha.firstServer"),
         key("secrets", SECRETS, "Where the cluster's secrets are stored. `nix8s secrets generate` makes those that are missing."),
-        key("pki", PKI, "Your own certificate authority for the cluster. Not supported yet: it is refused."),
+        key("pki", PKI, "Your own certificate authority (CA) for a new kubeadm cluster."),
         key("members", Kind::Named(&form::LABEL, &MEMBER), "The machines of the cluster, by a name that is unique in it."),
         key("provisioner", Kind::Words(provision::NAMES, &[]), "How the machines of this cluster are installed. By default the only entry of `provisioning`. If there are several entries, the default is lima for a cluster in Lima's networks, and otherwise nixos-anywhere."),
         key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built: on this computer (`local`), on the machine (`remote`), or on the machine only if Nix on this computer cannot build for its architecture (`auto`, the default)."),
@@ -76,7 +76,7 @@ pub const NETWORK: Kind = Kind::Table(&[&[
     key_or("serviceCidr", CIDRS, "10.43.0.0/16", "The network for the addresses of services."),
     key("cni", Kind::Words(&["flannel", "cilium", "calico", "kube-ovn", "none"], &[]), "The pod network, which nix8s installs when the first machine has joined. `none`: you install one. By default the distribution's own."),
     key("clusterDns", Kind::Text(&form::IP), "The address of the cluster's DNS server. By default the tenth address of `serviceCidr`."),
-    key_or("mesh", Kind::Words(&["none", "wireguard"], &[]), "none", "Encryption of traffic between the machines, in the pod network of k3s."),
+    key_or("mesh", Kind::Words(&["none", "wireguard"], &[]), "none", "Encryption of pod traffic between the machines, in k3s's own pod network, or in flannel or Cilium with kubeadm."),
 ]]);
 
 const KUBERNETES: Kind = Kind::Table(&[&[
@@ -110,7 +110,7 @@ const SECRETS: Kind = Kind::Table(&[&[
     secret("token", Kind::Text(&form::TEXT), "The server token, in plain text for everyone who can read the configuration (N8S-0105)."),
     secret("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),
     key("sshPubKey", Kind::Text(&form::PUBLIC_KEY), "An SSH public key that may log in to the machines, in addition to the deploy key."),
-    key_or("encryptionAtRest", Kind::Flag, "false", "Encrypt Secrets in etcd. Only with k3s."),
+    key_or("encryptionAtRest", Kind::Flag, "false", "Encrypt Secrets in etcd, with k3s or kubeadm."),
     key("files", Kind::Named(&form::LABEL, &SECRET_FILE), "Files with your own secrets, which nix8s delivers to machines outside of the Nix store."),
 ]]);
 
@@ -126,9 +126,9 @@ pub const SECRET_FILE: Kind = Kind::Table(&[&[
 ]]);
 
 const PKI: Kind = Kind::Table(&[&[
-    key_or("external", Kind::Flag, "false", "Use your own certificate authority."),
-    key("caCert", Kind::Text(&form::FILE), "The certificate of your authority."),
-    key("caKey", Kind::Text(&form::FILE), "The private key of your authority."),
+    key_or("external", Kind::Flag, "false", "Require `caCert` and `caKey`. nix8s uses these two keys whenever they are set."),
+    key("caCert", Kind::Text(&form::FILE), "The PEM file with the CA certificate."),
+    key("caKey", Kind::Text(&form::TEXT), "The PEM file with the CA's private key, or `${secret:NAME}`."),
 ]]);
 
 /// The keys of `upgrade`: how changes are rolled out.

@@ -1,0 +1,67 @@
+//! The keys that the first control plane needs before `kubeadm init`.
+
+use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
+use serde_json::json;
+
+use crate::error::NodeError;
+use crate::failed;
+use crate::machine::Machine;
+
+/// Writes an EncryptionConfiguration with a random key. An existing key may have encrypted data, so it stays.
+pub fn create_encryption_key(machine: &Machine) -> Result<(), NodeError> {
+    if machine.at(ENCRYPTION_FILE).exists() {
+        return Ok(());
+    }
+    let key = machine
+        .output_of(&["sh", "-c", "head -c 32 /dev/urandom | base64"])
+        .filter(|key| key.trim().len() == 44);
+    let key = key.ok_or_else(|| failed("could not read a random key from /dev/urandom"))?;
+    // Unlike AES-GCM, secretbox needs no key rotation after a number of writes.
+    let providers =
+        json!([{ "secretbox": { "keys": [{ "name": "nix8s", "secret": key.trim() }] } }, { "identity": {} }]);
+    let configuration = json!({
+        "apiVersion": "apiserver.config.k8s.io/v1",
+        "kind": "EncryptionConfiguration",
+        "resources": [{ "resources": ["secrets"], "providers": providers }],
+    });
+    crate::files::write(machine, ENCRYPTION_FILE, configuration.to_string().as_bytes())
+}
+
+/// Writes the user's CA where kubeadm looks for an existing CA. kubeadm checks the certificate.
+pub fn put_authority(machine: &Machine, [certificate, key]: &[String; 2]) -> Result<(), NodeError> {
+    // kubeadm publishes the certificate file, and would take an unreadable key for a CA that signs elsewhere.
+    if !certificate.contains("-----BEGIN CERTIFICATE-----") || certificate.contains("PRIVATE KEY") {
+        return Err(failed("pki.caCert must be a PEM certificate, without a private key"));
+    }
+    if !key.contains("PRIVATE KEY-----") || key.contains("ENCRYPTED") {
+        return Err(failed("pki.caKey must be a PEM private key, without a passphrase"));
+    }
+    [("ca.key", crate::file::PRIVATE, key), ("ca.crt", 0o644, certificate)].into_iter().try_for_each(
+        |(name, mode, text)| {
+            let path = format!("/etc/kubernetes/pki/{name}");
+            machine
+                .write_as(&path, mode, text.as_bytes())
+                .map_err(|error| failed(format!("could not write {path}")).because(error))
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_encryption_key_is_never_replaced_and_a_combined_pem_file_is_refused() {
+        let root = tempfile::tempdir().unwrap();
+        let machine = Machine::new(root.path().to_owned());
+        let create = || {
+            create_encryption_key(&machine)
+                .map(|()| std::fs::read(machine.at(ENCRYPTION_FILE)).unwrap())
+                .unwrap()
+        };
+        assert_eq!(create(), create());
+        let both = "-----BEGIN CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----".to_owned();
+        assert!(put_authority(&machine, &[both.clone(), both]).is_err());
+        assert!(!machine.at("/etc/kubernetes").exists());
+    }
+}
