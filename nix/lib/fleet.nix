@@ -75,6 +75,7 @@ let
         "role"
         "install"
         "ssh"
+        "external"
         "terraform"
         "lima"
       ])
@@ -97,9 +98,10 @@ let
 
   isInLimaNetwork =
     cluster:
-    lib.all (member: builtins.isString (member.ip or null) && builtins.match "192[.]168[.]10[456][.].*" member.ip != null) (
-      builtins.attrValues (present cluster.members)
-    );
+    lib.all (
+      member:
+      builtins.isString (member.ip or null) && builtins.match "192[.]168[.]10[456][.].*" member.ip != null
+    ) (builtins.attrValues (present cluster.members));
 
   sshDefaults = removeAttrs defaults.machine.ssh [ "host" ];
 

@@ -77,7 +77,7 @@ fn switch_on(shown: &mut Json, features: &[&str]) {
 const NOT_OF_SYSTEMS: [&[&str]; 3] = [
     &["reconciler", "policy", "bootstrap"],
     &["upgrade", "gates", "scripts", "helm", "manifests", "provisioner", "build"],
-    &["skip", "scripts"],
+    &["skip", "scripts", "external"],
 ];
 
 /// The part of a [`resolved`] document that the NixOS systems of a cluster are built from, without secrets.
@@ -94,6 +94,9 @@ pub fn of_systems(resolved: &Json, cluster: &str) -> Json {
     all.pointer_mut("/provisioning/terraform")
         .into_iter()
         .for_each(|terraform| drop(terraform, &["backend", "defaults"]));
+    all.pointer_mut("/provisioning/external")
+        .into_iter()
+        .for_each(|external| drop(external, &["run", "settings"]));
     if let Some(clusters) = all["clusters"].as_object_mut() {
         clusters.retain(|name, _| name == cluster);
         for cluster in clusters.values_mut() {

@@ -125,6 +125,8 @@ pub enum Moment {
     Before(Transition),
     /// After a transition of a machine.
     After(Transition),
+    /// When a machine that was never installed does not answer.
+    Absent,
     /// When a step has failed.
     OnError,
     /// In a bootstrap phase.
@@ -285,6 +287,7 @@ impl std::fmt::Display for Moment {
         match self {
             Self::Before(transition) => write!(f, "pre-{}", transition.as_str()),
             Self::After(transition) => write!(f, "post-{}", transition.as_str()),
+            Self::Absent => f.write_str("absent"),
             Self::OnError => f.write_str("on-error"),
             Self::Phase { name, .. } => write!(f, "phase {name}"),
         }

@@ -12,6 +12,8 @@ use crate::setting::key_or;
 
 // These files are tables with one setting per line, whatever its length.
 #[rustfmt::skip]
+pub mod external;
+#[rustfmt::skip]
 mod iso;
 #[rustfmt::skip]
 pub mod lima;
@@ -38,11 +40,20 @@ pub enum Provisioner {
     Lima,
     Terraform,
     Iso,
+    External,
 }
 
 /// Every provisioner, in the order of the documentation.
-pub const ROWS: &[ProvisionerRow] =
-    &[nixos_anywhere::ROW, nixos_rebuild::ROW, manual::ROW, pxe::ROW, lima::ROW, terraform::ROW, iso::ROW];
+pub const ROWS: &[ProvisionerRow] = &[
+    nixos_anywhere::ROW,
+    nixos_rebuild::ROW,
+    manual::ROW,
+    pxe::ROW,
+    lima::ROW,
+    terraform::ROW,
+    iso::ROW,
+    external::ROW,
+];
 
 /// The properties of a provisioner.
 #[derive(Debug)]

@@ -23,6 +23,7 @@ use crate::model::Scope;
 use crate::model::Script;
 use crate::model::Transition;
 use crate::model::phase_name;
+use crate::observed::Reach;
 use crate::plan::PlannedEffect;
 use crate::plan::Reason;
 use crate::plan::StepId;
@@ -40,6 +41,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
         let mut due = hook::owed(cx, view);
+        due.extend(find_creation(cx, view, out));
         due.retain(|due| is_its_phase(cx, &due.script.when));
         due.extend(on_error(cx, view, out));
         out.scripts(
@@ -63,7 +65,7 @@ fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
                 hook::last(cx, script, transition)
             }
             Moment::OnError => cx.seen.history.errors.map(|errors| errors.last),
-            Moment::Before(_) | Moment::After(_) | Moment::Phase { .. } => None,
+            Moment::Before(_) | Moment::After(_) | Moment::Absent | Moment::Phase { .. } => None,
         };
         let Some(at) = happened.filter(|at| hook::is_known(cx, script, *at)) else { continue };
         let history = cx.seen.history.script(&script.name, None);
@@ -81,7 +83,7 @@ fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Whether a hook after a transition belongs to the selected phase, if one is selected.
 fn is_its_phase(cx: &PlanContext<'_>, when: &Moment) -> bool {
     let phase = match when {
-        Moment::After(Transition::Provision) => phase_name::PROVISIONING,
+        Moment::Absent | Moment::After(Transition::Provision) => phase_name::PROVISIONING,
         Moment::Before(_) | Moment::After(_) | Moment::OnError | Moment::Phase { .. } => {
             phase_name::KUBERNETES
         }
@@ -105,6 +107,29 @@ fn held_by(cx: &PlanContext<'_>, view: &MachineView<'_>) -> &'static [Moment] {
     let disruptions = &cx.disruptions;
     let wanted = disruptions.granted.contains_key(view.name) || disruptions.refused.contains_key(view.name);
     if wanted { ALL } else { &ALL[..3] }
+}
+
+/// The call that makes an external provisioner start a new machine. An installed machine that is silent never gets this call.
+fn find_creation<'a>(
+    cx: &PlanContext<'a>,
+    view: &MachineView<'a>,
+    out: &mut PlanBuilder<'_, '_>,
+) -> Option<Due<'a>> {
+    let may_be_member = view.node_seen().is_some() || view.history.installing.is_some();
+    if view.situation != Situation::NotThereYet
+        || may_be_member
+        || !matches!(view.reach, Reach::Refused | Reach::TimedOut)
+    {
+        return None;
+    }
+    let script = hook::hooks(cx, Moment::Absent).find(|script| bootstrap::can_run(cx, script, view))?;
+    let history = cx.seen.history.script(&script.name, Some(view.name));
+    let key = format!("{} {}", view.history.happened(Transition::Delete), script.digest);
+    if let Some(failed) = failure(history, script, &key) {
+        say_failed(cx, script, Some(view.name), failed, out);
+        return None;
+    }
+    (!bootstrap::is_done(history, &key)).then_some(Due { script, machine: Some(view.name), key })
 }
 
 /// Hooks of a machine that run because a step failed on it; reports those that failed themselves.

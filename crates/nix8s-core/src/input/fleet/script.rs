@@ -18,13 +18,17 @@ use crate::model::Moment;
 use crate::model::OnFailure;
 use crate::model::PHASE_DEFAULT;
 use crate::model::Phase;
+use crate::model::Provisioner;
 use crate::model::Repeat;
 use crate::model::RunsOn;
 use crate::model::Scope;
 use crate::model::Script;
 use crate::model::Transition;
 use crate::model::UserReconciler;
+use crate::provision::external;
+use crate::setting::Kind;
 use crate::syntax::code;
+use crate::syntax::json;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
@@ -93,6 +97,9 @@ pub fn read(
     let above = path.key("members");
     for member in members {
         reader.listed(&member.entry.tree, Owner::Member(&member.machine.name), &above.key(&member.entry.key));
+        if member.machine.provisioner == Provisioner::External {
+            reader.add_provisioner_calls(document, member, &above.key(&member.entry.key));
+        }
     }
     let Reader { phases, scripts, .. } = reader;
     Bootstrap { phases, scripts: sorted(scripts), reconcilers: reconcilers(document) }
@@ -119,6 +126,50 @@ fn phases(document: &Tree) -> Vec<Phase> {
 }
 
 impl Reader<'_, '_> {
+    /// The calls of an external provisioner are scripts, so that they are planned, recorded and retried like scripts.
+    fn add_provisioner_calls(&mut self, document: &Tree, member: &Member<'_>, path: &Path<'_>) {
+        let tables = [document.at(&["provisioning", "external"]), member.settings.tree.get("external")];
+        let find_table = |key| tables.into_iter().flatten().rfind(|table| table.get(key).is_some());
+        let program = find_table("run").map(|table| get::texts(table, &["run"])).unwrap_or_default();
+        if program.is_empty() {
+            let message = "has the provisioner external, but no program".to_owned();
+            let help = Some("set provisioning.external.run".to_owned());
+            return self.report.error(Problem {
+                code: code::MISSING,
+                span: member.entry.key_span,
+                path,
+                message,
+                help,
+            });
+        }
+        let entries =
+            tables.into_iter().flatten().filter_map(|table| table.get("settings")).flat_map(Tree::entries);
+        let settings: serde_json::Value =
+            entries.map(|entry| (entry.key.to_string(), json::value(&entry.tree))).collect();
+        for (verb, when) in [("create", Moment::Absent), ("delete", Moment::After(Transition::Delete))] {
+            // Scripts are started by env(1), which takes further variables before the program.
+            let body = Body::Run(
+                [&[format!("NIX8S_SETTINGS={settings}")], &program[..], &[verb.to_owned()]].concat(),
+            );
+            self.scripts.push(Script {
+                digest: digest_of(&body, &BTreeSet::new()),
+                name: format!("external-{verb}"),
+                when,
+                scope: Scope::Node,
+                nodes: Some([member.machine.name.clone()].into()),
+                on: None,
+                place: RunsOn::Local,
+                body,
+                deps: BTreeSet::new(),
+                condition: None,
+                timeout: Table::new(find_table("timeout"), &Kind::Table(&[external::PROGRAM]))
+                    .duration("timeout"),
+                on_failure: OnFailure::Stop,
+                repeat: Repeat::Never,
+            });
+        }
+    }
+
     /// Reads the scripts of a list, in which `name` is a key.
     fn listed(&mut self, tree: &Tree, owner: Owner<'_>, path: &Path<'_>) {
         let path = path.key("scripts");
@@ -250,7 +301,7 @@ fn digest_of(body: &Body, deps: &BTreeSet<String>) -> String {
 fn sorted(mut left: Vec<Script>) -> Vec<Script> {
     left.sort_by_key(|script| match script.when {
         Moment::Phase { order, .. } => order,
-        Moment::Before(_) | Moment::After(_) | Moment::OnError => 0,
+        Moment::Before(_) | Moment::After(_) | Moment::Absent | Moment::OnError => 0,
     });
     let mut sorted: Vec<Script> = Vec::with_capacity(left.len());
     while !left.is_empty() {

@@ -1,5 +1,6 @@
 //! `nodes.<template>`, and the settings that a member may override.
 
+use crate::provision::external;
 use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
@@ -47,6 +48,7 @@ pub const SETTINGS: &[Key] = &[
     key("stateVersion", Kind::Text(&form::STATE_VERSION), "`system.stateVersion`: the NixOS release that the machine was installed with. Do not change it."),
     key("terraform", Kind::AnyMap, "Settings for Terraform, if it creates this machine."),
     key("lima", Kind::Table(&[lima::MACHINE]), "Settings for Lima, if it creates this machine."),
+    key("external", Kind::Table(&[external::PROGRAM]), "Settings for the provisioner `external`, which override `provisioning.external`."),
     older("linstor", LINSTOR, "extensions.linstor"),
 ];
 

@@ -297,7 +297,7 @@ pub fn failed<'a>(
                 (Scope::Node, Moment::After(transition)) => {
                     (Some(view.name), count(view, *transition).to_string())
                 }
-                (Scope::Node, Moment::OnError | Moment::Phase { .. }) => return None,
+                (Scope::Node, Moment::Absent | Moment::OnError | Moment::Phase { .. }) => return None,
             };
             let history = cx.seen.history.script(&script.name, about);
             failure(history, script, &key).map(|_| (script, about))

@@ -1,0 +1,33 @@
+//! external: the user's own program starts the machine, for example through IPMI, and nixos-anywhere installs it.
+
+use super::ALL;
+use super::FirstSystem;
+use super::Provisioner;
+use super::ProvisionerRow;
+use super::SystemDisk;
+use crate::setting::Key;
+use crate::setting::Kind;
+use crate::setting::TEXTS;
+use crate::setting::form;
+use crate::setting::key;
+use crate::setting::key_or;
+
+pub(super) const ROW: ProvisionerRow = ProvisionerRow {
+    provisioner: Provisioner::External,
+    name: "external",
+    about: "Machines that your own program creates or switches on.",
+    settings: &[ALL, PROGRAM],
+    first_system: FirstSystem::Installed,
+    disk: SystemDisk::Named,
+    needs_mac: false,
+    learns_address: false,
+    creates: false,
+    expects: "the program in `external.run` has to boot it into a Linux with SSH",
+};
+
+/// The keys that `provisioning.external` shares with `external` of a machine.
+pub const PROGRAM: &[Key] = &[
+    key("run", TEXTS, "The program and its arguments. nix8s appends `create` or `delete`."),
+    key("settings", Kind::AnyMap, "Your own settings, which the program gets as JSON in `NIX8S_SETTINGS`."),
+    key_or("timeout", Kind::Text(&form::DURATION), "15m", "How long the program may take."),
+];
