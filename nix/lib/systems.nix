@@ -92,6 +92,9 @@ let
       "${node.name}-minimal" = cleaned cluster node modulesFor;
     };
 
+  # The machine files of a hive enable k3s themselves, which would start a cluster on each machine.
+  withoutK3s.services.k3s.enable = lib.mkForce false;
+
   # The system that `setup` installs from an image. Not `cleaned`: it stays in the boot menu, and that one would remove
   # the cluster's data.
   onStick =
@@ -103,6 +106,7 @@ let
         node = node // {
           role = "none";
         };
+        also = [ withoutK3s ];
       }
     else
       configured.${node.name};
@@ -116,7 +120,10 @@ let
       node = node // {
         role = "none";
       };
-      also = [ ../nixos/minimal.nix ];
+      also = [
+        ../nixos/minimal.nix
+        withoutK3s
+      ];
     };
 
   # All machines use the same system, so it cannot know which of them have static addresses.

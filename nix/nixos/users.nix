@@ -145,7 +145,11 @@ in
     }
   ]
   ++ map (name: {
-    assertion = name == "root" || sudo name != "password" || hasPassword name;
+    assertion =
+      name == "root"
+      || sudo name != "password"
+      || hasPassword name
+      || !config.security.sudo.wheelNeedsPassword;
     message =
       if deployer ? ${name} then
         "${path}.sudo: sudo asks for a password, and ${name} has none. Set users.${name}.hashedPasswordFile, or passwordless."

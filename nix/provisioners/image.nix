@@ -55,6 +55,9 @@ in
     };
   };
 
+  # An image contains no passwords.
+  security.sudo.wheelNeedsPassword = false;
+
   # Included in the image with all dependencies. Without a layout there is no script for it.
   system.extraDependencies = lib.optionals (nix8sTarget != null) (
     [ nix8sTarget.config.system.build.toplevel ]

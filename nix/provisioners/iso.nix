@@ -140,7 +140,6 @@ in
           openssh.authorizedKeys.keys = admin.authorizedKeys or [ ];
         };
       };
-      security.sudo.wheelNeedsPassword = false;
 
       _module.args = {
         nix8sRoot = lib.mkDefault null;

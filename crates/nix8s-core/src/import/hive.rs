@@ -3,6 +3,8 @@
 //! What nix8s needs to know (addresses, SSH, the role of k3s) becomes settings. Everything else stays in
 //! NixOS options, or in the machine's own file, which is then named as a module.
 
+mod stages;
+
 use serde_json::Value;
 use serde_json::json;
 
@@ -40,7 +42,7 @@ enum Rest {
 }
 
 /// Settings that nix8s needs even if the machine's file contains them, too.
-const NEEDED: &[&str] = &["ssh", "disko", "stateVersion"];
+const NEEDED: &[&str] = &["ssh", "stateVersion"];
 
 /// Features of colmena that nix8s replaces.
 const LEFT: &[(&[&str], &str, &str)] = &[
@@ -75,7 +77,10 @@ pub fn import(source: &mut Source, draft: &mut Draft) {
     }
     defaults(&mut all, draft);
     for kind in &found.provisioners {
-        draft.put(&["provisioning", kind], json!({}));
+        draft.put(
+            &["provisioning", kind],
+            if *kind == "iso" { json!({ "system": "minimal" }) } else { json!({}) },
+        );
     }
     sudo(&mut all, draft);
     bring_token(&mut all, &found);
@@ -140,6 +145,8 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
     let own = [CLUSTER, &["members", key]].concat();
     draft.put(&own, json!({ "node": "hive" }));
     let file = all.value(&[key, "_file"]);
+    let shared = all.texts(&[key, "_shared"]).into_iter().map(|(_, path)| Value::from(path));
+    let modules: Value = file.iter().cloned().chain(shared).collect();
     let inside = [key, "_value"];
     let mut part = all.below(if file.is_some() { &inside } else { &inside[..1] });
     if let Some(what) = part.peek(&[]).and_then(mark) {
@@ -154,15 +161,21 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
     }
     let rest = if file.is_some() { Rest::File } else { Rest::Options };
     if rest == Rest::File {
-        shared(&mut part);
+        note_k3s_options(&mut part);
+        stages::name_disks(&mut part, &own, draft);
     }
     name(&mut part, key, &own, draft);
     let reported = k3s_flags(&mut part);
     address(&mut part, &own, rest, flags::node_ip(&reported), draft);
     settings(&mut part, &own, rest, draft);
+    stages::choose_admin(&part, &own, draft);
     role(&mut part, key, &own, reported, draft, found);
     let has_layout = draft.get(&[&own[..], &["disko"]].concat()).is_some();
-    let kind = if has_layout { "nixos-anywhere" } else { "nixos-rebuild" };
+    let kind = match (has_layout, rest) {
+        (true, Rest::File) => "iso",
+        (true, Rest::Options) => "nixos-anywhere",
+        (false, _) => "nixos-rebuild",
+    };
     draft.put(&[&own[..], &["provisioner"]].concat(), kind);
     if !found.provisioners.contains(&kind) {
         found.provisioners.push(kind);
@@ -176,8 +189,8 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
     }
     match file {
         // The file contains the other settings, and overrides these.
-        Some(file) => {
-            draft.put(&[&own[..], &["nixosModules"]].concat(), json!([file]));
+        Some(_) => {
+            draft.put(&[&own[..], &["nixosModules"]].concat(), modules);
             part.take_all();
         }
         None => options(&mut part, &[&own[..], &["nixos"]].concat(), draft),
@@ -185,13 +198,10 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
 }
 
 /// Notes settings in the machine's file that nix8s sets as well.
-fn shared(part: &mut Part<'_>) {
-    for (path, managed) in [(&["services", "k3s"][..], "what k3s does"), (&["disko", "devices"], "the disks")]
-    {
-        if part.peek(path).is_some() {
-            let message = format!("stays in the machine's file, and nix8s sets {managed} as well");
-            part.note(Why::Changed, path, message, "take it out of the file: what both say may contradict");
-        }
+fn note_k3s_options(part: &mut Part<'_>) {
+    if part.below(&["services", "k3s"]).keys().iter().any(|key| key != "enable" && key != "role") {
+        let message = "stays in the machine's file, and nix8s configures k3s as well";
+        part.note(Why::Changed, &["services", "k3s"], message, "keep only enable and role in the file");
     }
 }
 
@@ -251,6 +261,10 @@ fn address(part: &mut Part<'_>, own: &[&str], rest: Rest, node_ip: Option<String
         draft.put(&[own, &["ssh", "host"]].concat(), host);
     }
     if rest == Rest::File {
+        let is_main = |ip: &String| draft.get(&[own, &["ip"]].concat()).is_some_and(|main| main == ip);
+        if let Some((interface, _, length)) = static_one.filter(|(_, ip, _)| is_main(ip)) {
+            stages::copy_network(part, own, (&interface, length), draft);
+        }
         return;
     }
     if let Some((interface, _, length)) = static_one {

@@ -99,7 +99,11 @@ pub fn import(design: Design, name: &str, bytes: &[u8]) -> Result<Imported, Vec<
     let (document, twice) = draft.finish();
     twice.into_iter().for_each(|twice| source.twice(twice));
     let text = document.to_string().into_bytes();
-    let loaded = input::load(&[input::Source { name: name.to_owned(), at: At::Document, bytes: text }]);
+    // A module outside of the project is an error, whether or not it exists.
+    let loaded = input::load_in_project(
+        &[input::Source { name: name.to_owned(), at: At::Document, bytes: text }],
+        |_| true,
+    );
     let is_error = |problem: &Diagnostic| problem.severity == Severity::Error;
     // Positions would refer to the generated document, which the user never sees.
     let problems = loaded.diagnostics.into_iter().filter(is_error);

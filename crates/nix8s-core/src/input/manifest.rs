@@ -15,7 +15,7 @@ const SHARED: [&str; 2] = ["provisioner", "secrets"];
 /// nix8s is read as a source, and `apiVersion` is reported as an unknown key.
 pub fn is_one(source: &Source) -> bool {
     let place = match &source.at {
-        At::Document | At::Flake => return false,
+        At::Document | At::Flake | At::Derived(_) => return false,
         At::Node(name) => ["nodes", name],
         At::Cluster(name) => ["clusters", name],
         At::Key(key) => [key.as_str(), ""],

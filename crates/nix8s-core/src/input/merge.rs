@@ -17,6 +17,7 @@ use crate::syntax::tree::Value;
 /// Merges several trees into one document.
 pub fn merge(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
     let mut document = Tree::empty(Span::default());
+    let mut derived = None;
     for (at, tree) in parts {
         let span = tree.span;
         if document.span == Span::default() {
@@ -24,6 +25,19 @@ pub fn merge(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
         }
         let tree = match at {
             At::Document | At::Flake => tree,
+            At::Derived(notes) => {
+                for [path, message, help] in notes {
+                    report.warning(Problem {
+                        code: code::NO_EFFECT,
+                        span,
+                        path: &Path::Printed(&path),
+                        message,
+                        help: Some(help),
+                    });
+                }
+                derived = Some(tree);
+                continue;
+            }
             At::Key(key) => nest(&[&key], tree),
             At::Node(name) => nest(&["nodes", &name], tree),
             At::Cluster(name) => nest(&["clusters", &name], tree),
@@ -38,7 +52,19 @@ pub fn merge(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
             }
         }
     }
+    derived.into_iter().for_each(|defaults| fill_in(&mut document, defaults));
     document
+}
+
+/// Adds the keys that a tree does not have, at every depth.
+fn fill_in(tree: &mut Tree, defaults: Tree) {
+    let (Some(entries), Value::Map(defaults)) = (tree.entries_mut(), defaults.value) else { return };
+    for default in defaults {
+        match entries.iter_mut().find(|entry| entry.key == default.key) {
+            Some(entry) => fill_in(&mut entry.tree, default.tree),
+            None => entries.push(default),
+        }
+    }
 }
 
 fn nest(keys: &[&str], tree: Tree) -> Tree {

@@ -49,6 +49,9 @@ pub enum At {
     Document,
     /// All of it, as Nix printed it. Its lines and columns are not those of any file that the user wrote.
     Flake,
+    /// All of it, derived from Nix files that were not written for nix8s. Other sources override its values. Each
+    /// setting that had to be left out or changed has its original path, a message and advice.
+    Derived(Vec<[String; 3]>),
     /// The source is one template, at `nodes.<name>`.
     Node(String),
     /// The source is one cluster, at `clusters.<name>`.
@@ -129,7 +132,7 @@ fn read(sources: &[Source]) -> (Tree, Report) {
 /// The file to name in messages; `None` for the output of Nix, which the user cannot open.
 fn file(source: &Source) -> Option<String> {
     match source.at {
-        At::Flake => None,
+        At::Flake | At::Derived(_) => None,
         At::Document | At::Node(_) | At::Cluster(_) | At::Key(_) => Some(source.name.clone()),
     }
 }

@@ -13,6 +13,7 @@ use crate::effect::Effect;
 use crate::model::EraseScope;
 use crate::model::InstallPhase;
 use crate::model::Machine;
+use crate::model::Provisioner;
 use crate::model::Sudo;
 use crate::model::phase_name;
 use crate::observed::Os;
@@ -141,7 +142,9 @@ fn cannot_be_installed(cx: &PlanContext<'_>, view: &MachineView<'_>, machine: &M
     if by_anywhere && !is_installer && !cx.cluster.anywhere.has(InstallPhase::Kexec) {
         return Some(Reason::NeedsInstaller { name, os: view.os() });
     }
-    if by_anywhere && machine.ssh.sudo == Sudo::Password {
+    // The images of nix8s accept the same keys for root.
+    let accepts_root = is_installer && matches!(machine.provisioner, Provisioner::Iso | Provisioner::Pxe);
+    if by_anywhere && machine.ssh.sudo == Sudo::Password && !accepts_root {
         return Some(Reason::SudoAsks { name });
     }
     if is_installer && let Some(reason) = missing_disk(cx, view) {

@@ -236,6 +236,12 @@ pub fn read_earlier(what: Earlier<'_>) -> Command {
     Command::here(argv, Duration::from_secs(600))
 }
 
+/// Rewrites the paths below a directory in the JSON output of Nix, as a user would write them.
+pub fn make_paths_relative(json: &str, directory: &str) -> String {
+    let prefix = serde_json::Value::from(format!("{directory}/")).to_string();
+    json.replace(prefix.trim_end_matches('"'), "\"./")
+}
+
 /// Quotes a string for Nix.
 pub fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);

@@ -12,7 +12,9 @@ use nix8s_core::model::InstallPhase;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
+use nix8s_core::model::Ssh;
 use nix8s_core::model::StorePath;
+use nix8s_core::model::Sudo;
 use nix8s_core::model::Version;
 use nix8s_core::observed::Mark;
 use nix8s_core::plan::MisfitList;
@@ -87,6 +89,10 @@ pub async fn install(world: &World, name: &MachineName, install: Install<'_>) ->
         confirm(world, &installer, &install).await?;
         ensure_system_fits(world, machine, &installer, install.needs).await?;
         Arc::new(installer)
+    } else if machine.ssh.sudo == Sudo::Password {
+        // nixos-anywhere cannot answer sudo, so the planner allows this only for an image that root can log in to.
+        let ssh = Ssh { user: "root".to_owned(), sudo: Sudo::None, ..machine.ssh.clone() };
+        Arc::new(Machine { ssh, ..Machine::clone(machine) })
     } else {
         Arc::clone(machine)
     };

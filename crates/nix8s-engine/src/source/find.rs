@@ -18,6 +18,7 @@ use super::FLAKE;
 use super::FRAGMENTS;
 use super::Flake;
 use super::Found;
+use super::HIVE;
 use super::KEYS;
 use super::NAMES;
 use super::Search;
@@ -88,7 +89,11 @@ pub fn find(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceEr
         },
     };
     match found.texts.first() {
-        Some(first) if found.flake.is_none() && found.texts.iter().all(|text| says_nothing(&text.bytes)) => {
+        Some(first)
+            if found.flake.is_none()
+                && found.hive.is_none()
+                && found.texts.iter().all(|text| says_nothing(&text.bytes)) =>
+        {
             Err(SourceError::Blank { name: first.name.clone() })
         }
         _ => Ok(found),
@@ -155,7 +160,9 @@ fn nearest(from: &Path) -> Result<ConfigLocation, SourceError> {
             Form::Directory(None)
         } else if is_there(&dir.join(FLAKE)) {
             Form::Flake
-        } else if fragments(dir, dir).map_or(true, |fragments| !fragments.is_empty()) {
+        } else if dir.join(HIVE).is_dir()
+            || fragments(dir, dir).map_or(true, |fragments| !fragments.is_empty())
+        {
             Form::Directory(None)
         } else {
             continue;
@@ -210,8 +217,13 @@ fn directory(dir: &Path, shown: &Path, wanted: Option<&str>) -> Result<Found, So
         found.texts.push(file(&dir.join(name), &shown.join(name), At::Document)?);
     }
     found.read(parts(dir, shown)?)?;
+    found.hive = dir
+        .canonicalize()
+        .ok()
+        .map(|dir| dir.join(HIVE))
+        .filter(|hive| found.texts.is_empty() && hive.is_dir());
     found.read(fragments(dir, shown)?)?;
-    if found.texts.is_empty() {
+    if found.texts.is_empty() && found.hive.is_none() {
         return Err(SourceError::EmptyDirectory { dir: dir.to_owned() });
     }
     found.passed_over = is_there(&dir.join(FLAKE)).then(|| shown.join(FLAKE));

@@ -30,6 +30,9 @@ const NAMES: &[&str] = &["nix8s.yaml", "nix8s.yml", "nix8s.json"];
 const FLAKE: &str = "flake.nix";
 /// The directory of fragments, which belong to the document or flake next to it.
 const FRAGMENTS: &str = "nix8s.d";
+/// The directory with the machine files of a Staged Hive.
+const HIVE: &str = "nixConfigs";
+
 /// Top-level keys that may have their own file in a directory.
 const KEYS: &[&str] = &["provisioning", "reconciler", "policy", "bootstrap", "users"];
 
@@ -133,6 +136,8 @@ pub struct Found {
     pub texts: Vec<Source>,
     /// The flake.
     pub flake: Option<Flake>,
+    /// The machine files of a Staged Hive, if the project has only fragments besides. The caller converts these files.
+    pub hive: Option<PathBuf>,
     /// A `flake.nix` that is ignored, because there are YAML or JSON files next to it.
     pub passed_over: Option<PathBuf>,
     /// Kubernetes manifests in directories with names that nix8s uses, too. They are ignored.
@@ -153,7 +158,7 @@ pub struct Flake {
 /// # Errors
 /// When the evaluation fails.
 pub async fn read(found: Found, exec: &dyn Exec) -> Result<Vec<Source>, SourceError> {
-    let Found { mut texts, flake, passed_over: _, manifests: _ } = found;
+    let Found { mut texts, flake, .. } = found;
     if let Some(flake) = flake {
         texts.insert(0, evaluated(&flake, exec).await?);
     }

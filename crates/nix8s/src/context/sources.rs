@@ -1,5 +1,7 @@
 //! The files of the configuration: where they are, and how they are read.
 
+pub mod derived;
+
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
@@ -49,7 +51,8 @@ pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
     read_found(found)
 }
 
-fn read_found(found: Found) -> Result<Vec<Source>, CliError> {
+fn read_found(mut found: Found) -> Result<Vec<Source>, CliError> {
+    found.texts.extend(found.hive.as_deref().map(derived::read_hive).transpose()?);
     real_time::block_on(source::read(found, &real_time::open_local_exec()))?.map_err(explain_source_error)
 }
 
@@ -57,7 +60,14 @@ fn read_found(found: Found) -> Result<Vec<Source>, CliError> {
 pub fn list_files(cx: &Cx<'_>) -> Result<Vec<PathBuf>, CliError> {
     let found = find_sources(cx)?;
     let texts = found.texts.into_iter().map(|text| text.name);
-    Ok(found.flake.map(|flake| flake.name).into_iter().chain(texts).map(PathBuf::from).collect())
+    Ok(found
+        .flake
+        .map(|flake| flake.name)
+        .into_iter()
+        .chain(texts)
+        .map(PathBuf::from)
+        .chain(found.hive)
+        .collect())
 }
 
 fn find_sources(cx: &Cx<'_>) -> Result<Found, CliError> {

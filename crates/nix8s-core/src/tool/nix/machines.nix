@@ -14,6 +14,38 @@ let
     else if entries.${name} == "regular" && stem name != name then
       [ { name = stem name; value = { file = root + "/${name}"; }; } ]
     else [ ];
+orElse = fallback: value: let tried = builtins.tryEval value; in if tried.success then tried.value else fallback;
+
+  # A module and all modules that it imports. Arguments throw when they are used, so an import from nixpkgs is skipped.
+  collect = seen: module:
+    let
+      isFile = builtins.isPath module;
+      loaded = if isFile then import module else module;
+      arguments = builtins.mapAttrs (name: _: throw "nix8s: ${name} is not known here")
+        ({ config = null; lib = null; pkgs = null; } // builtins.functionArgs loaded);
+      value = orElse { } (if builtins.isFunction loaded then loaded arguments else loaded);
+      below = builtins.concatMap (next: collect (seen ++ [ module ]) (orElse { } next)) (orElse [ ] (value.imports or [ ]));
+    in
+    if builtins.isString module || (isFile && (builtins.elem module seen || !isInside (dirOf root) module)) then [ ]
+    else [ { file = if isFile then module else null; settings = value.config or (removeAttrs value [ "imports" "options" ]); } ] ++ below;
+  isInside = directory: file:
+    let prefix = "${toString directory}/"; in builtins.substring 0 (builtins.stringLength prefix) (toString file) == prefix;
+
+  # Maps and lists are combined. Among other values, the importing module wins.
+  merge = values:
+    let known = builtins.filter (value: (builtins.tryEval value).success) values; in
+    if builtins.length known < 2 then builtins.head (known ++ values)
+    else if builtins.all builtins.isAttrs known then builtins.zipAttrsWith (_: merge) known
+    else if builtins.all builtins.isList known then builtins.concatLists known
+    else builtins.head known;
+
+  describe = file:
+    let modules = collect [ ] file; in
+    {
+      _file = file;
+      _shared = builtins.filter (file: file != null && !isInside root file) (builtins.catAttrs "file" modules);
+      _value = merge (builtins.catAttrs "settings" modules);
+    };
 in
-builtins.mapAttrs (_: machine: { _file = machine.file; _value = import machine.file; })
+builtins.mapAttrs (_: machine: describe machine.file)
   (builtins.listToAttrs (builtins.concatMap machine (builtins.attrNames entries)))

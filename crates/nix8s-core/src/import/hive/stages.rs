@@ -1,0 +1,64 @@
+//! The settings that an installer image needs from a machine of a Staged Hive: the admin user, the network and the disks.
+
+use serde_json::json;
+
+use crate::import::draft::Draft;
+use crate::import::source::Part;
+use crate::syntax::tree::Tree;
+
+const KEYS: [&str; 3] = ["openssh", "authorizedKeys", "keys"];
+
+fn list_texts(tree: Option<&Tree>) -> Vec<String> {
+    tree.map(Tree::items)
+        .unwrap_or_default()
+        .iter()
+        .filter_map(|item| item.text().map(String::from))
+        .collect()
+}
+
+/// Logs in as the first user with keys in the group `wheel`, if root cannot log in and colmena names no user.
+pub fn choose_admin(part: &Part<'_>, own: &[&str], draft: &mut Draft) {
+    let read = |key| draft.get(&[own, &["ssh", key]].concat());
+    if read("user").is_some() || read("rootLogin").is_none_or(|login| login != "no") {
+        return;
+    }
+    let users = part.peek(&["users", "users"]).map(Tree::entries).unwrap_or_default();
+    let is_admin = |user: &Tree| {
+        list_texts(user.get("extraGroups")).iter().any(|group| group == "wheel")
+            && user.at(&KEYS[..2]).is_some()
+    };
+    let Some(admin) = users.iter().find(|user| is_admin(&user.tree)) else { return };
+    let asks = part.peek(&["security", "sudo", "wheelNeedsPassword"]).and_then(Tree::truth) != Some(false);
+    draft.put(
+        &[own, &["ssh"]].concat(),
+        json!({ "user": &*admin.key, "sudo": if asks { "password" } else { "passwordless" } }),
+    );
+    for key in list_texts(admin.tree.at(&KEYS)) {
+        draft.push(&[own, &["ssh", "authorizedKeys"]].concat(), key.into());
+    }
+}
+
+/// Copies the static address of a network card. The machine's file keeps its own copy.
+pub fn copy_network(part: &Part<'_>, own: &[&str], (interface, length): (&str, i64), draft: &mut Draft) {
+    let read = |path: &[&str]| part.peek(&[&["networking"], path].concat());
+    if ["bonds", "bridges", "vlans"].into_iter().any(|kind| read(&[kind, interface]).is_some()) {
+        return;
+    }
+    let mut network = json!({ "interface": interface, "dhcp": false, "prefixLength": length, "nameservers": list_texts(read(&["nameservers"])) });
+    if let Some(gateway) =
+        read(&["defaultGateway", "address"]).or_else(|| read(&["defaultGateway"])).and_then(Tree::text)
+    {
+        network["gateway"] = gateway.into();
+    }
+    draft.put(&[own, &["network"]].concat(), network);
+}
+
+/// Names the disks that an installation erases. The layout stays in the machine's file.
+pub fn name_disks(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
+    for name in part.below(&["disko", "devices", "disk"]).keys() {
+        let path = ["disko", "devices", "disk", &name, "device"];
+        if let Some(device) = part.value(&path) {
+            draft.put(&[own, &path].concat(), device);
+        }
+    }
+}
