@@ -28,6 +28,10 @@ let
     (move "kubernetes.pki.external" "pki.external")
     (move "kubernetes.pki.caCert" "pki.caCert")
     (move "kubernetes.pki.caKey" "pki.caKey")
+    (same "cozystack.enable")
+    (same "cozystack.network.podCidr")
+    (same "cozystack.network.serviceCidr")
+    (same "cozystack.network.joinCidr")
     (same "cozystack.version")
     (same "cozystack.host")
     (same "cozystack.variant")
@@ -45,7 +49,14 @@ let
     (same "ssh.keyFile")
   ];
 
-  inMachine = inLogin ++ [
+  # cozystack-bootstrap expected every other user than root to have sudo.
+  readLogin =
+    configured:
+    lib.recursiveUpdate (moved inLogin configured) (
+      lib.optionalAttrs (configured.ssh.user or "root" != "root") { ssh.sudo = "passwordless"; }
+    );
+
+  inMachine = [
     (same "role")
     (same "profiles")
     (move "mac" "network.mac")
@@ -71,6 +82,7 @@ let
       options = removeAttrs nixos [ "cozystack" ];
     in
     builtins.foldl' lib.recursiveUpdate (moved inMachine configured) [
+      (readLogin configured)
       (disko (configured.disko or { }))
       (disko (nixos.cozystack.disko or { }))
       (lib.optionalAttrs (extensions != { }) { inherit extensions; })
@@ -85,22 +97,28 @@ let
 
   member =
     kind: name: configured:
-    settings configured
+    lib.recursiveUpdate (lib.optionalAttrs (isExternal provisioners.${kind}) (
+      readLogin (provisioners.${kind}.defaults or { })
+    )) (settings configured)
     // {
       name = label name;
-      provisioner = kind;
+      provisioner = lib.defaultTo (if isExternal provisioners.${kind} then "external" else kind) (
+        options.perNode.${name}.method or null
+      );
       ip = configured.ip or "auto";
     }
     // lib.optionalAttrs (configured ? configuration) { node = label configured.configuration; };
 
   labelled = lib.mapAttrs' (name: lib.nameValuePair (label name));
   provisioners = config.provisioners or { };
+  isExternal = provisioner: provisioner ? package || provisioner ? run;
+  options = lib.recursiveUpdate (config.provisioning or { }) (config.cozystack.provisioning or { });
   enabled = config.ha.enabled or config.ha.enable or null;
   cluster = moved inCluster config;
 in
 {
   nodes = labelled (lib.mapAttrs template (config.nodeConfigurations or { }));
-  clusters.${label (config.name or "cluster")} =
+  clusters.${label (config.name or "cluster")} = lib.flip lib.recursiveUpdate (config.nix8s or { }) (
     cluster
     // {
       distribution = "kubeadm";
@@ -118,8 +136,15 @@ in
         enable = true;
       }
       // cluster.cozystack or { };
-    };
+    }
+  );
   provisioning = lib.mapAttrs (
-    _: configured: moved inLogin (configured.defaults or { })
-  ) provisioners;
+    kind: configured:
+    readLogin (
+      builtins.foldl' lib.recursiveUpdate configured [
+        (configured.defaults or { })
+        (options.${kind} or { })
+      ]
+    )
+  ) (lib.filterAttrs (_: configured: !isExternal configured) provisioners);
 }

@@ -22,35 +22,13 @@ let
   );
   disko = if disks == { } then null else { devices.disk = disks; };
 
-  given =
-    module:
-    {
-      lib,
-      config,
-      pkgs,
-      ...
-    }:
-    import module {
-      inherit lib config pkgs;
-      node = {
-        role = "none";
-        install = null;
-        inherit disko;
-      };
-      # No unit of it is there; it is only what the identity would be noted before.
-      cluster.distribution = "k3s";
-    };
   # Systems of `nix8s.lib` have all of it.
   system =
     if found.config ? nix8s.system then
       found
     else
       found.extendModules {
-        modules = [
-          ../options/system.nix
-          (given ../nixos/identity.nix)
-          (given ../nixos/system.nix)
-        ];
+        modules = import ../own/guest.nix { inherit disko; };
       };
 
   only = value: { ${cluster}.${version}.${machine} = value; };

@@ -36,6 +36,32 @@ let
   ofClusterConfig =
     root: clusterConfig: outputs root (checked [ { nix8s = clusterConfigDocument clusterConfig; } ]);
 
+  # The apps of cozystack-bootstrap, in which `reset` removes the cluster. They read the flake in the current directory.
+  listClusterApps =
+    { clusterConfig, pkgs }:
+    let
+      inherit
+        (systems { inherit (checked [ { nix8s = clusterConfigDocument clusterConfig; } ]) document; })
+        fleet
+        ;
+    in
+    import ../outputs/apps.nix {
+      inherit lib pkgs fleet;
+      nix8s = package pkgs.stdenv.hostPlatform.system;
+      overrides.reset = "destroy ${toString (builtins.attrNames fleet.clusters)}";
+    };
+
+  # The directory of the flake.nix that passes these arguments.
+  findCaller =
+    args:
+    let
+      file = (builtins.unsafeGetAttrPos "clusterConfig" args).file or "";
+    in
+    if lib.hasPrefix "/" file && baseNameOf file == "flake.nix" then
+      /. + builtins.unsafeDiscardStringContext (dirOf file)
+    else
+      null;
+
   # The same with another nixpkgs.
   on =
     nixpkgs:
@@ -52,16 +78,27 @@ in
   mkClusterNodes =
     {
       clusterConfig,
-      root ? null,
+      root ? findCaller args,
       ...
     }@args:
     if args ? nixpkgs then
       (on args.nixpkgs).mkClusterNodes { inherit clusterConfig root; }
     else
-      (ofClusterConfig root clusterConfig).nixosConfigurations;
+      let
+        all = ofClusterConfig root clusterConfig;
+        versions = builtins.head (builtins.attrValues all.nix8sConfigurations);
+      in
+      # An upgrade over several minor releases needs the systems in between.
+      lib.mapAttrs (
+        name: system: system // { nix8sVersions = lib.mapAttrs (_: machines: machines.${name}) versions; }
+      ) all.nixosConfigurations;
   mkClusterPackages =
-    { clusterConfig, pkgs }:
-    {
+    { clusterConfig, pkgs }@args:
+    # `nix run` also finds packages, so the flake needs no further apps.
+    lib.mapAttrs (name: app: pkgs.writeShellScriptBin name ''exec ${app.program} "$@"'') (
+      listClusterApps args
+    )
+    // {
       nix8s = package pkgs.stdenv.hostPlatform.system;
       config-yaml = pkgs.writeText "nix8s.yaml" (
         builtins.toJSON (
@@ -69,26 +106,7 @@ in
         )
       );
     };
-  # The configuration is generated from `clusterConfig` each time, and written to the current directory.
-  mkBootstrapApp =
-    { clusterConfig, pkgs }:
-    let
-      nix8s = lib.getExe (package pkgs.stdenv.hostPlatform.system);
-      configFile = pkgs.writeText "cluster-config.json" (builtins.toJSON (plain clusterConfig));
-    in
-    {
-      type = "app";
-      program = toString (
-        pkgs.writeShellScript "bootstrap" ''
-          set -eu
-          mkdir -p .nix8s
-          ${nix8s} config import --from cluster-config ${configFile} > .nix8s/nix8s.yaml.new
-          mv .nix8s/nix8s.yaml.new .nix8s/nix8s.yaml
-          exec ${nix8s} --config .nix8s/nix8s.yaml apply "$@"
-        ''
-      );
-      meta.description = "nix8s apply, of ${toString (builtins.attrNames (ofClusterConfig null clusterConfig).nix8s.clusters)}";
-    };
+  mkBootstrapApp = args: (listClusterApps args).bootstrap;
 
   # The outputs of a directory with `cluster.nix`: a NixOS configuration for each machine, and `minimal`.
   # `network`, `disk` and `modules` are settings that the file does not contain. The token and the key of the

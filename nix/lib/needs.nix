@@ -40,6 +40,16 @@ let
   # The flannel of k3s needs the name even if networkd finds the card by its MAC address.
   hasFlannel = _module.specialArgs.cluster.network.connects or null == "flannel";
   ofK3s = lib.optionals hasFlannel (words (config.nix8s.k3s.settings.flannel-iface or ""));
+  # A system of the user's own flake may configure its addresses without networkd.
+  scripted =
+    with config.networking;
+    lib.optionals (!useNetworkd) (
+      builtins.attrNames (
+        lib.filterAttrs (_: it: !it.virtual && it.ipv4.addresses ++ it.ipv6.addresses != [ ]) (
+          removeAttrs interfaces ([ "lo" ] ++ builtins.attrNames (bonds // bridges // vlans // macvlans))
+        )
+      )
+    );
   provided =
     lib.concatMap (
       link: words (link.linkConfig.Name or [ ]) ++ words (link.linkConfig.AlternativeName or [ ])
@@ -57,7 +67,7 @@ in
   usesKernelNames = builtins.elem "net.ifnames=0" boot.kernelParams;
   hasWifi = with config.networking; wireless.enable || wireless.iwd.enable || networkmanager.enable;
   interfaces = builtins.filter (name: name != "" && !isNamedByUdev name) (
-    lib.subtractLists provided (lib.unique (matched ++ ofK3s))
+    lib.subtractLists provided (lib.unique (matched ++ scripted ++ ofK3s))
   );
   modules = {
     initrd = lib.unique (boot.initrd.availableKernelModules ++ boot.initrd.kernelModules);

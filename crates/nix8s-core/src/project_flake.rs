@@ -6,9 +6,12 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
+use serde_json::json;
 
 use crate::input::check::module::topmost;
+use crate::model::Cluster;
 use crate::model::DEFAULT_NIXPKGS;
+use crate::model::Machine;
 use crate::tool::nix;
 
 /// The directory of the flake with the project's files that the document names.
@@ -48,6 +51,27 @@ pub fn files(document: &Json) -> BTreeMap<String, String> {
 "
     );
     [("flake.nix".to_owned(), flake), ("document.json".to_owned(), text)].into_iter().collect()
+}
+
+/// The generated `flake.nix` of a cluster with `systemsFrom`, which adds the outputs for nix8s to the user's flake.
+pub fn wrap_own_flake(own: &nix::PinnedFlake, cluster: &Cluster) -> String {
+    let describe = |machine: &Machine| {
+        let is_installed = machine.install && machine.provisioner.is_by_anywhere();
+        json!({ "name": machine.name, "member": machine.member, "role": machine.role, "disks": machine.disks.custom, "isInstalled": is_installed })
+    };
+    let machines: Json =
+        cluster.machines.iter().map(|(name, machine)| (name.as_str(), describe(machine))).collect();
+    let described = json!({
+        "name": cluster.name,
+        "version": cluster.version.to_string(),
+        "distribution": cluster.distribution,
+        "systemsFrom": cluster.systems_from,
+        "machines": machines,
+    });
+    let (reference, cluster) = (nix::quoted(&own.reference), crate::export::nix::expression(&described, 2));
+    format!(
+        "{{\n  outputs = _: import ./nix/own {{\n    flake = builtins.getFlake {reference};\n    cluster = {cluster};\n  }};\n}}\n"
+    )
 }
 
 /// The name of a user's own `flake.nix` next to the one that nix8s puts around it.

@@ -110,7 +110,7 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     if probe.etcd_data.is_some_and(|data| data.is_full) {
         return Err(failed("etcd is full, and could not be restored like this: `nix8s apply` makes room"));
     }
-    if wanted.distribution == Distribution::K3s {
+    if wanted.distribution == Distribution::K3s && !crate::own_kubernetes::is_installed(machine) {
         same_token(machine)?;
     }
     let version = probe.running.and_then(|system| system.version).or(probe.components);

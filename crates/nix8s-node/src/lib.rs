@@ -17,6 +17,7 @@ mod kubeadm;
 mod kubernetes;
 mod loader;
 mod machine;
+mod own_kubernetes;
 mod record;
 mod report;
 mod restore;
@@ -269,6 +270,9 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
     let subject = find_exclusive_subject(&args.verb);
     let _turn = subject.map(|subject| turn::wait_for_turn(&machine, subject)).transpose()?;
     match &args.verb {
+        verb if starts_kubernetes(verb) && own_kubernetes::is_installed(&machine) => {
+            own_kubernetes::admit(&machine)
+        }
         Verb::Probe => {
             let probe = serde_json::to_string(&machine.probe()?).expect("plain data");
             println!("{probe}");
@@ -338,6 +342,11 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::KubeadmJoin => kubeadm::join(&machine, &stdin()?),
         Verb::Etcdctl { arguments } => kubernetes::etcdctl(&machine, arguments),
     }
+}
+
+fn starts_kubernetes(verb: &Verb) -> bool {
+    matches!(verb, Verb::KubeadmJoin | Verb::K0s { .. })
+        || matches!(verb, Verb::Kubeadm { arguments, .. } if arguments.first().is_some_and(|word| word == "init"))
 }
 
 /// The data that a verb needs for itself.

@@ -374,7 +374,11 @@ fn carry_text(text: &str, key: &str, path: &str, notes: &mut Vec<Note>) -> Optio
         );
         return None;
     }
-    let Some(stored) = text.strip_prefix("/nix/store/") else { return Some(text.into()) };
+    // With a chroot store, Nix puts the store's root before the paths of a flake.
+    let is_root = |root: &str| root.is_empty() || root.starts_with('/') && !root.contains([' ', '\n']);
+    let Some((_, stored)) = text.split_once("/nix/store/").filter(|(root, _)| is_root(root)) else {
+        return Some(text.into());
+    };
     if let Some((root, rest)) = stored.split_once('/')
         && root.ends_with("-source")
     {

@@ -25,6 +25,7 @@ pub mod machine;
 pub mod merge;
 pub mod module;
 pub mod neighbour;
+pub mod own_flake;
 pub mod pool;
 pub mod provisioning;
 pub mod reference;

@@ -78,6 +78,9 @@ pub struct Cluster {
     /// The flake with its systems, if it is another one than the project's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flake: Option<String>,
+    /// The output of the project's flake that has the systems, if the flake has no outputs for nix8s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub systems_from: Option<SystemsFrom>,
     /// How Terraform creates its machines, if it creates any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terraform: Option<Terraform>,
@@ -91,7 +94,21 @@ pub struct Cluster {
     pub policy: Policy,
 }
 
+/// The values of `systemsFrom`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SystemsFrom {
+    /// The user's systems, which run Kubernetes themselves.
+    NixosConfigurations,
+    /// The systems that nix8s's modules make from a `clusterConfig`.
+    ClusterConfig,
+}
+
 impl Cluster {
+    /// Whether the user's flake configures and starts Kubernetes.
+    pub fn has_own_kubernetes(&self) -> bool {
+        self.systems_from == Some(SystemsFrom::NixosConfigurations)
+    }
     /// Control planes by name, including those with `skip`.
     pub fn control_planes(&self) -> impl Iterator<Item = &Arc<Machine>> {
         self.machines.values().filter(|m| m.role == Role::ControlPlane)
@@ -109,7 +126,8 @@ impl Cluster {
             FirstSystem::Installed => self.anywhere.copy_host_keys,
             FirstSystem::TakenOver => true,
         };
-        by_provisioner || machine.ssh.host_key.is_some()
+        // The user's own systems may decrypt their secrets with the host key.
+        by_provisioner || self.has_own_kubernetes() || machine.ssh.host_key.is_some()
     }
 
     /// How many steps of each lane may run at once.

@@ -70,6 +70,10 @@ pub enum Refusal {
     SecretsAreOutdated,
     #[error("a rotation would replace your own certificate authority with a generated CA")]
     HasOwnAuthority,
+    #[error(
+        "your flake starts Kubernetes, so nix8s cannot restart the cluster with other data, tokens or certificate authorities"
+    )]
+    HasOwnKubernetes,
 }
 
 impl Refusal {
@@ -87,6 +91,7 @@ impl Refusal {
             }
             Self::Unfinished(record) => format!("Finish it first, with `{}`.", record.finishing_command()),
             Self::HasOwnAuthority => "Rotate the CA by hand: https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/".to_owned(),
+            Self::HasOwnKubernetes => "Follow the procedure of your distribution. `age -d -i KEY FILE | tar xz` unpacks the etcd snapshot of a backup.".to_owned(),
             Self::PlanChanged => "Nothing was changed. Run the same command again to see the new plan.".to_owned(),
             Self::EndpointIsElsewhere { on, first, .. } => format!(
                 "Add `--on {first}`. If that machine is gone for good, give {on} this address too (`ip address add`) until you have replaced it."

@@ -4,6 +4,7 @@
 mod build;
 mod download;
 mod needs;
+mod own_flake;
 mod platforms;
 mod refusal;
 mod refused_package;
@@ -29,6 +30,7 @@ use crate::syntax::json::is_control;
 pub use build::*;
 pub use download::*;
 pub use needs::*;
+pub use own_flake::*;
 pub use platforms::*;
 pub use refusal::*;
 
@@ -156,7 +158,8 @@ pub(super) const FLAKES: [&str; 2] = ["--extra-experimental-features", "nix-comm
 /// Prints the configuration in a flake, as JSON. `dir` is absolute. Inputs that are not locked yet are
 /// resolved without writing the lock file: reading changes nothing.
 pub fn document(dir: &str) -> Command {
-    let attribute = format!("{dir}#nix8s");
+    // Without the dot, Nix would prefer a package of that name.
+    let attribute = format!("{dir}#.nix8s");
     let options = ["eval", "--json", "--no-write-lock-file", &attribute];
     Command::here(["nix"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
 }
@@ -386,7 +389,7 @@ mod tests {
             "eval",
             "--json",
             "--no-write-lock-file",
-            "/srv/my clusters#nix8s",
+            "/srv/my clusters#.nix8s",
         ];
         assert_eq!(command.argv, expected);
     }

@@ -127,7 +127,7 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
             "move the cluster to etcd first, or leave the machine alone: `skip: true`",
         ));
     }
-    if let Some(token) = token
+    if let Some(token) = token.filter(|_| !world.cluster.has_own_kubernetes())
         && let Ok(answer) = world.exec(&k3s::accepts_token(machine, &token.text)).await
         && k3s::is_accepted(answer.stdout.trim()) == Some(false)
     {

@@ -67,6 +67,11 @@ pub(super) async fn prepare_with_history(
 ) -> Result<Prepared, ProcedureError> {
     let (cluster, gone) = (&*world.cluster, list_gone_machines(world, history)?);
     let (procedure, survey) = match request {
+        Request::Restore { .. } | Request::Recover(_) | Request::RotateAuthorities(_)
+            if cluster.has_own_kubernetes() =>
+        {
+            return Err(Refusal::HasOwnKubernetes.into());
+        }
         Request::Restore { restart, other_cluster } => {
             ensure_no_member_is_left_out(cluster, history, &gone, &[Role::ControlPlane])?;
             let backup =
@@ -102,6 +107,11 @@ pub(super) async fn prepare_with_history(
         Request::DeliverSecrets => {
             let secrets =
                 world.supplies.secrets.as_deref().expect("the caller of a delivery supplies the secrets");
+            if cluster.has_own_kubernetes()
+                && !secrets.values.list_undelivered().iter().all(nix8s_core::secret::is_key)
+            {
+                return Err(Refusal::HasOwnKubernetes.into());
+            }
             let survey = survey_for_delivery(world, &secrets.values, history, &gone).await;
             (procedure_plan::plan_delivery(cluster, &survey, &secrets.values.list_undelivered())?, survey)
         }

@@ -209,7 +209,7 @@ pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
     delete_backup_copies(machine)?;
     // Data that a restore has set aside cannot be read without the key.
     let key = (!machine.at(REPLACED).exists()).then_some(nix8s_core::tool::kubeadm::ENCRYPTION_FILE);
-    [RECORD_FILE, SHARED_FILE].into_iter().chain(key).try_for_each(|path| {
+    [RECORD_FILE, SHARED_FILE, crate::own_kubernetes::TURN_FILE].into_iter().chain(key).try_for_each(|path| {
         match fs::remove_file(machine.at(path)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(failed(format!("could not remove {path}")).because(error))

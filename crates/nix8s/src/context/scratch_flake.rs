@@ -20,7 +20,7 @@ pub struct ScratchFlake {
 impl ScratchFlake {
     /// Finds or generates the flake. Without state, a generated flake describes the machines as if they were new.
     pub fn create(cx: &Cx<'_>, cluster: &Cluster) -> Result<Self, CliError> {
-        if !systems::is_generated(cx, cluster) {
+        if !systems::is_generated(cx, cluster) && cluster.systems_from.is_none() {
             // For the user's own flake this writes nothing, and refuses private keys that Nix would copy.
             systems::prepare_flake(cx, cluster, &History::default())?;
             return Ok(Self { reference: systems::find_flake_reference(cx, cluster)?, _directory: None });
@@ -30,13 +30,16 @@ impl ScratchFlake {
         let directory = tempfile::Builder::new().prefix("nix8s-").tempdir().map_err(not_created)?;
         // Nix refuses a path with a symbolic link in it, such as /tmp on macOS.
         let flake = directory.path().canonicalize().map_err(not_created)?.join("flake");
-        systems::write_flake(
-            cx,
-            cluster,
-            &History::default(),
-            &systems::require_project_directory(cx)?,
-            &flake,
-        )?;
+        match cluster.systems_from {
+            Some(_) => systems::wrap_own_flake(cx, cluster, &flake)?,
+            None => systems::write_flake(
+                cx,
+                cluster,
+                &History::default(),
+                &systems::require_project_directory(cx)?,
+                &flake,
+            )?,
+        }
         Ok(Self { reference: nix::directory(&flake.display().to_string()), _directory: Some(directory) })
     }
 }

@@ -53,7 +53,16 @@ pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
 
 fn read_found(mut found: Found) -> Result<Vec<Source>, CliError> {
     found.texts.extend(found.hive.as_deref().map(derived::read_hive).transpose()?);
-    real_time::block_on(source::read(found, &real_time::open_local_exec()))?.map_err(explain_source_error)
+    let beside = found.flake.clone().map(|flake| (flake, found.texts.clone()));
+    let read = real_time::block_on(source::read(found, &real_time::open_local_exec()))?;
+    if let Err(SourceError::Flake { source: EvaluateError::Refused { why: Refusal::NoOutput, .. }, .. }) =
+        &read
+        && let Some((flake, fragments)) = beside
+        && let Some(derived) = derived::read_flake(&flake)?
+    {
+        return Ok([derived].into_iter().chain(fragments).collect());
+    }
+    read.map_err(explain_source_error)
 }
 
 /// The files of the configuration, including a `flake.nix`; nothing is evaluated.
@@ -167,7 +176,8 @@ pub fn suggest_evaluation_fixes(error: &EvaluateError) -> Vec<String> {
     let hint = match error {
         EvaluateError::Exec(ExecError::Missing { .. }) => nix::INSTALL_ADVICE,
         EvaluateError::Refused { why: Refusal::NoOutput, .. } => {
-            "The flake needs an output `nix8s` with the configuration; `nix8s init --format flake DIR` \
+            "The flake needs an output `nix8s` with the configuration, an output `clusterConfig`, or \
+             `nixosConfigurations` that run k3s, k0s or kubeadm. `nix8s init --format flake DIR` \
              creates an example."
         }
         EvaluateError::Refused { why: Refusal::NotTracked, .. } => {

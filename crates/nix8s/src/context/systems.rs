@@ -63,7 +63,9 @@ pub fn find_source_directory(cx: &Cx<'_>) -> Option<PathBuf> {
 
 /// Whether nix8s generates the flake with a cluster's systems.
 pub fn is_generated(cx: &Cx<'_>, cluster: &Cluster) -> bool {
-    cluster.flake.is_none() && find_user_flake(cx).is_ok_and(|flake| flake.is_none())
+    cluster.flake.is_none()
+        && cluster.systems_from.is_none()
+        && find_user_flake(cx).is_ok_and(|flake| flake.is_none())
 }
 
 /// The directory of a cluster's generated flake.
@@ -74,6 +76,13 @@ pub fn locate_generated_flake(cx: &Cx<'_>, cluster: &ClusterName) -> Result<Path
 
 /// The directory of the flake with a cluster's systems.
 pub fn find_flake_directory(cx: &Cx<'_>, cluster: &Cluster) -> Result<PathBuf, CliError> {
+    if cluster.systems_from.is_some() {
+        return Err(CliError::new(
+            ErrorKind::Usage,
+            "nix8s makes no colmena hive from your flake's own systems",
+        )
+        .hint("Use `nix8s apply`."));
+    }
     if let Some(flake) = &cluster.flake {
         let flake = resolve_configured_flake(cx, flake)?;
         return if flake.starts_with('/') { Ok(flake.into()) } else { Err(explain_remote_flake(&flake)) };
@@ -103,6 +112,9 @@ fn explain_remote_flake(flake: &str) -> CliError {
 
 /// The flake reference for a cluster's systems.
 pub fn find_flake_reference(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
+    if cluster.systems_from.is_some() {
+        return Ok(nix::directory(&locate_generated_flake(cx, &cluster.name)?.display().to_string()));
+    }
     if let Some(flake) = &cluster.flake {
         return resolve_configured_flake(cx, flake);
     }
@@ -126,6 +138,9 @@ pub fn prepare_systems(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Res
 /// Prepares the flake even if the cluster has no machines yet: it has the image that discovers them.
 pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Result<(), CliError> {
     nix_failure::ensure_nix_can_evaluate()?;
+    if cluster.systems_from.is_some() {
+        return wrap_own_flake(cx, cluster, &locate_generated_flake(cx, &cluster.name)?);
+    }
     if let Some(flake) = &cluster.flake {
         let flake = resolve_configured_flake(cx, flake)?;
         return if flake.starts_with('/') {
@@ -163,6 +178,28 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
     Ok(())
 }
 
+/// Generates a flake around the project's flake, whose files stay unchanged except for an incomplete lock file.
+pub fn wrap_own_flake(cx: &Cx<'_>, cluster: &Cluster, dir: &Path) -> Result<(), CliError> {
+    let project = require_project_directory(cx)?;
+    ensure_keys_stay_private(cx, &project, cluster)?;
+    run_nix(&nix::lock(&project.display().to_string()), "could not lock the inputs of the project's flake")?;
+    let own = sources::derived::pin_flake(&project)?;
+    let mut files: BTreeMap<_, _> =
+        list_shipped_files().map(|(path, bytes)| (Path::new("nix").join(path), bytes.to_vec())).collect();
+    files.insert("flake.nix".into(), project_flake::wrap_own_flake(&own, cluster).into_bytes());
+    replace_directory(dir, &files)
+        .map_err(|error| explain_file_error(format!("could not write {}", dir.display()), error))?;
+    let Some(link) = sources::derived::locate_cache(&project).map(|cache| cache.with_extension("source"))
+    else {
+        return Ok(());
+    };
+    // Only a run that outlasts a garbage collection needs the link.
+    let _ = link.parent().map(fs::create_dir_all);
+    let _ =
+        run_nix(&nix::keep_source(&own, &link.display().to_string()), "could not keep the flake's source");
+    Ok(())
+}
+
 /// Refuses a flake with which Nix would copy private keys to its store.
 fn ensure_keys_stay_private(cx: &Cx<'_>, flake: &Path, cluster: &Cluster) -> Result<(), CliError> {
     let project = require_project_directory(cx)?;
@@ -182,7 +219,10 @@ pub fn find_node_programs() -> Result<Programs, CliError> {
 /// A user's flake gets the program from the flake of nix8s.
 pub fn add_node_programs(cx: &Cx<'_>, cluster: &Cluster) -> Result<(), CliError> {
     let unfound = |error| explain_file_error("could not find the directory of the configuration", error);
-    if cluster.flake.is_some() || find_user_flake(cx).map_err(unfound)?.is_some() {
+    if cluster.flake.is_some()
+        || cluster.systems_from.is_some()
+        || find_user_flake(cx).map_err(unfound)?.is_some()
+    {
         return Ok(());
     }
     let programs = find_node_programs()?;

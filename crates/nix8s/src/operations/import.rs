@@ -47,7 +47,16 @@ fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
     let file = |name: &str| dir.join(name).display().to_string();
     match design {
         Design::ClusterConfig => {
-            evaluate_with_nix(Earlier::Flake(&format!("{}#clusterConfig", dir.display())))
+            // Nix evaluates a copy of the flake, so paths lead into the store.
+            let json = evaluate_with_nix(Earlier::Flake(&format!("{}#clusterConfig", dir.display())))?;
+            let json = String::from_utf8_lossy(&json);
+            if !json.contains("-source/") {
+                return Ok(json.as_bytes().to_vec());
+            }
+            let original = serde_json::Value::from(dir.display().to_string()).to_string();
+            Ok(shorten_paths(
+                json.replace(&sources::derived::pin_flake(dir)?.directory, original.trim_matches('"')),
+            ))
         }
         Design::ClusterNix => evaluate_with_nix(Earlier::File(&file("cluster.nix"))),
         Design::Hive if dir.join("hive.nix").is_file() => evaluate_with_nix(Earlier::File(&file("hive.nix"))),
@@ -79,11 +88,12 @@ fn evaluate_with_nix(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
             failed
         }
     })?;
-    let Ok(here) = std::env::current_dir().and_then(|here| here.canonicalize()) else {
-        return Ok(text.into_bytes());
-    };
-    let inside = serde_json::Value::from(format!("{}/", here.display())).to_string();
-    Ok(text.replace(inside.trim_end_matches('"'), "\"./").into_bytes())
+    Ok(shorten_paths(text))
+}
+
+fn shorten_paths(json: String) -> Vec<u8> {
+    let here = std::env::current_dir().and_then(|here| here.canonicalize());
+    here.map(|here| nix::make_paths_relative(&json, &here.display().to_string())).unwrap_or(json).into_bytes()
 }
 
 /// Reads to the end, or to the size limit of a source.

@@ -23,8 +23,11 @@ pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
         return Err(CliError::new(ErrorKind::Usage, message).hint("`nix flake update` updates its inputs."));
     }
     let fleet = project::load_fleet(cx)?;
-    let Some(cluster) = fleet.clusters.values().next() else {
-        return Err(CliError::new(ErrorKind::Configuration, "the configuration has no clusters"));
+    let Some(cluster) = fleet.clusters.values().find(|cluster| cluster.systems_from.is_none()) else {
+        return Err(CliError::new(
+            ErrorKind::Configuration,
+            "the configuration has no clusters whose systems nix8s generates",
+        ));
     };
     nix_failure::ensure_version(nix::OLDEST_SUPPORTED)?;
     let project = systems::require_project_directory(cx)?;

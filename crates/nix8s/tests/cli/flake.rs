@@ -74,7 +74,7 @@ fn a_flake_is_a_configuration_like_others() {
     eval
     --json
     --no-write-lock-file
-    [here]#nix8s
+    [here]#.nix8s
     ");
 }
 

@@ -19,7 +19,7 @@ fn nix(document: &str) -> String {
 echo "$*" >> "$0.asked"
 case "$*" in
   *"flake metadata"*) echo '{{"locked":{{"narHash":"sha256-x"}},"locks":{{"nodes":{{}}}}}}' ;;
-  *"#nix8s") echo '{document}' ;;
+  *"#.nix8s") echo '{document}' ;;
   *) echo '{{}}' ;;
 esac
 "##

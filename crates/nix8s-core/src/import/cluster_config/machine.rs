@@ -81,13 +81,14 @@ pub fn member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import<'_>) {
             }
         }
     }
-    if kind == "terraform" {
-        // Everything else describes the virtual machine in the cloud.
+    if matches!(kind, "terraform" | "external") {
+        // Everything else is for the program that creates the machine.
+        let above: &[&str] = if kind == "terraform" { &["terraform"] } else { &["external", "settings"] };
         for key in part.keys() {
             if part.is_empty(&[&key]) {
                 part.take(&[&key]);
             } else if let Some(value) = part.value(&[&key]) {
-                cx.member(&name, &["terraform", &key], value);
+                cx.member(&name, &[above, &[&key]].concat(), value);
             }
         }
     }

@@ -81,6 +81,10 @@ pub fn import(source: &mut Source, draft: &mut Draft) {
     }
     provisioner::all(&mut part, &mut cx);
     options::all(&mut part, &mut cx);
+    // cozystack-bootstrap has no keys for features such as the WireGuard mesh.
+    if let Some(settings) = part.value(&["nix8s"]) {
+        cx.put(&[], settings);
+    }
     script::hooks(&mut part, &mut cx);
     script::bootstrap(&mut part, &mut cx);
 }

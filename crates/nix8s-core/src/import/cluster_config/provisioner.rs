@@ -43,7 +43,7 @@ const SETTINGS: &[(&str, &[Move])] = &[
 /// Imports every provisioner with its machines.
 pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
     let mut seen: Vec<String> = Vec::new();
-    unknown(part);
+    import_other_provisioners(part, cx);
     for kind in KINDS {
         let mut own = part.below(&["provisioners", kind]);
         if own.peek(&[]).is_none() {
@@ -73,16 +73,28 @@ pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
 }
 
-/// Notes machines of an unknown provisioner, which would be lost silently otherwise.
-fn unknown(part: &mut Part<'_>) {
+/// Imports a provisioner with a program as `external`, and notes the machines of other unknown provisioners.
+fn import_other_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for kind in part.below(&["provisioners"]).keys() {
         if KINDS.contains(&&*kind) {
+            continue;
+        }
+        let mut own = part.below(&["provisioners", &kind]);
+        if let Some(run) = own.value(&["run"]).or_else(|| own.value(&["package"])) {
+            let run = if run.is_array() { run } else { Value::Array(vec![run]) };
+            let login = own.value(&["defaults", "ssh"]);
+            for key in own.below(&["nodes"]).keys() {
+                let Some(name) = cx.machines.today(&key).map(str::to_owned) else { continue };
+                cx.member(&name, &["external", "run"], run.clone());
+                login.iter().for_each(|login| cx.member(&name, &["ssh"], login.clone()));
+                machine::member(&mut own.below(&["nodes", &key]), "external", &key, cx);
+            }
             continue;
         }
         for key in part.below(&["provisioners", &kind, "nodes"]).keys() {
             let message =
                 format!("is a machine of {kind}, which nix8s does not install: it is not in the result");
-            let help = "add it to the members of the cluster, with provisioner: manual if something else installs it";
+            let help = "give the provisioner a program in `package` or `run`, or add the machine with provisioner: manual";
             part.note(Why::Left, &["provisioners", &kind, "nodes", &key], message, help);
             part.take(&["provisioners", &kind, "nodes", &key]);
         }

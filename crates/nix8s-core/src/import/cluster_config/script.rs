@@ -90,7 +90,9 @@ pub fn hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
 pub fn hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, cx: &mut Import<'_>) {
     let items = match part.peek(path) {
         None => return,
-        Some(tree) if tree.items().is_empty() => part.take(path).into_iter().collect(),
+        Some(tree) if !matches!(tree.value, crate::syntax::tree::Value::List(_)) => {
+            part.take(path).into_iter().collect()
+        }
         Some(_) => part.items(path),
     };
     for (index, item) in items.iter().enumerate() {

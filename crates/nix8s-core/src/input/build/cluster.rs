@@ -46,6 +46,7 @@ use crate::model::Provisioner;
 use crate::model::Role;
 use crate::model::SecretProvider;
 use crate::model::SecretSettings;
+use crate::model::SystemsFrom;
 use crate::model::Upgrade;
 use crate::model::Version;
 use crate::platform;
@@ -98,6 +99,14 @@ pub fn build_cluster(
     let bootstrap = script::read(cx.document, tree, path, &members.all, &ha.first_server, report);
     let kinds: BTreeSet<Provisioner> = members.all.iter().map(|member| member.machine.provisioner).collect();
     let flake = kinds.contains(&Provisioner::NixosRebuild).then(|| read_flake_ref(cx.document)).flatten();
+    let outputs = [
+        ("nixosConfigurations", SystemsFrom::NixosConfigurations),
+        ("clusterConfig", SystemsFrom::ClusterConfig),
+    ];
+    let systems_from = get::word(tree, &["systemsFrom"], &outputs);
+    if systems_from == Some(SystemsFrom::NixosConfigurations) {
+        check::own_flake::refuse_system_settings(&cluster, &ha, &members.all, report);
+    }
     let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
     Some(Cluster {
         secrets: SecretSettings { files, ..read_secret_settings(cx.document, tree, &name) },
@@ -117,6 +126,7 @@ pub fn build_cluster(
         build: anywhere::read_build(tree),
         anywhere: anywhere::read(cx.document, tree),
         flake,
+        systems_from,
         terraform: terraform::read(cx.document),
         bootstrap,
         machines: collect_machines(members.all, has_cozystack),

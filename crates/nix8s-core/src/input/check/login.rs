@@ -11,7 +11,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks the SSH user of a machine.
-pub fn check(document: &Tree, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+pub fn check([document, cluster]: [&Tree; 2], member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let (ssh, settings) = (&member.machine.ssh, &*member.settings.tree);
     let owner = member.owner(path, &["ssh"]);
     let above = owner.as_path();
@@ -53,6 +53,7 @@ pub fn check(document: &Tree, member: &Member<'_>, path: &Path<'_>, report: &mut
     // NixOS options can set a password too.
     let is_known = configured.is_some_and(|user| user.get("hashedPasswordFile").is_some())
         || settings.at(&["nixos", "users"]).is_some()
+        || cluster.get("systemsFrom").is_some()
         || settings.get("nixosModules").is_some();
     if ssh.sudo == Sudo::Password && !is("passwordless") && !is_known {
         let message = format!("{user} has no password that sudo could ask for");

@@ -18,6 +18,10 @@ use crate::plan::Reason;
 /// Why the configuration describes another cluster than the running one, if it does. The systems of members
 /// show what the cluster was created with.
 pub fn other_cluster(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
+    if cluster.has_own_kubernetes() {
+        // Only the flake knows these settings.
+        return None;
+    }
     other_foundation(cluster, seen)
         .or_else(|| other_network(cluster, seen))
         .or_else(|| other_endpoint(cluster, seen))

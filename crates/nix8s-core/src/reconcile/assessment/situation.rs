@@ -186,6 +186,14 @@ fn unmarked_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisione
         true => Situation::Adopt,
         // A member whose mark was lost is still a member: it gets its mark back.
         false if view.was_provisioned() => Situation::Adopt,
+        // The user has deployed the same flake with another tool.
+        false
+            if cx.cluster.has_own_kubernetes()
+                && holds_kubernetes(view)
+                && cx.erase_scope(view.name).is_none() =>
+        {
+            Situation::Adopt
+        }
         // A person has installed it at its console, from its image.
         false if provisioner == Provisioner::Iso && has_our_layout(view) => Situation::Adopt,
         false => foreign_row(view, cx, provisioner),

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::path::PathBuf;
 
 use nix8s_core::digest;
 use nix8s_core::import;
@@ -13,8 +14,11 @@ use nix8s_core::input::Source;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Earlier;
+use nix8s_engine::source::Flake;
 use nix8s_engine::source::SourceError;
 use nix8s_engine::source::evaluate;
+use nix8s_engine::state::file;
+use nix8s_engine::state::file::Durability;
 use serde_json::Value;
 
 use super::explain_source_error;
@@ -29,6 +33,65 @@ pub fn read_hive(directory: &Path) -> Result<Source, CliError> {
     let json =
         nix::make_paths_relative(&json, &directory.parent().unwrap_or(directory).display().to_string());
     Ok(build_source(&name, convert(Design::Hive, &name, &json)?))
+}
+
+/// Copies a flake to the Nix store as it is now.
+pub fn pin_flake(directory: &Path) -> Result<nix::PinnedFlake, CliError> {
+    let name = directory.display().to_string();
+    let (prefetched, metadata) =
+        (evaluate_json(&name, &nix::prefetch(&name))?, evaluate_json(&name, &nix::metadata(&name))?);
+    nix::parse_pinned_flake(&prefetched, &metadata).ok_or_else(|| {
+        CliError::new(
+            ErrorKind::ProgramFailed,
+            format!("`nix flake prefetch` printed no store path for {name}"),
+        )
+    })
+}
+
+/// Converts a flake's `clusterConfig`, or describes its `nixosConfigurations`. `None` if the flake has no cluster.
+pub fn read_flake(flake: &Flake) -> Result<Option<Source>, CliError> {
+    let pinned = pin_flake(&flake.dir)?;
+    let command = nix::describe_flake(&pinned);
+    // Evaluating systems takes seconds for each machine. The command contains the hash of all sources, including the lock file.
+    let (cache, key) = (locate_cache(&flake.dir), digest::of(command.argv.concat().as_bytes()));
+    let cached =
+        cache.as_ref().and_then(|path| Some(fs::read_to_string(path).ok()?.strip_prefix(&key)?.to_owned()));
+    let json = cached.clone().map_or_else(|| evaluate_json(&flake.name, &command), Ok)?;
+    let document: Value = serde_json::from_str(&json).unwrap_or_default();
+    if document.get("clusterConfig").is_some() {
+        return convert_cluster_config(flake, &nix::make_paths_relative(&json, &pinned.directory)).map(Some);
+    }
+    if let Some(path) =
+        cache.filter(|_| cached.is_none() && Path::new(&pinned.directory).join("flake.lock").exists())
+    {
+        // Without the cache, the next command evaluates again.
+        let _ = file::replace(&[(path, format!("{key}{json}").as_bytes())], Durability::Fsync);
+    }
+    Ok(document.is_object().then(|| Source {
+        name: flake.name.clone(),
+        at: At::Derived(Vec::new()),
+        bytes: json.into_bytes(),
+    }))
+}
+
+/// The file with the last description of a project's flake.
+pub fn locate_cache(project: &Path) -> Option<PathBuf> {
+    let named = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let base = named.or_else(|| Some(std::env::home_dir()?.join(".cache")))?;
+    Some(base.join("nix8s/members").join(digest::of(project.as_os_str().as_encoded_bytes())))
+}
+
+fn convert_cluster_config(flake: &Flake, json: &str) -> Result<Source, CliError> {
+    let mut imported = convert(Design::ClusterConfig, &flake.name, json)?;
+    for (name, cluster) in imported.document["clusters"].as_object_mut().into_iter().flatten() {
+        cluster["systemsFrom"] = "clusterConfig".into();
+        // The app `bootstrap` of 1a9b4f0 kept its project in this directory.
+        let secrets = format!(".nix8s/secrets/{name}.yaml");
+        if flake.dir.join(&secrets).exists() && cluster["secrets"].is_null() {
+            cluster["secrets"]["file"] = secrets.into();
+        }
+    }
+    Ok(build_source(&flake.name, imported))
 }
 
 fn evaluate_json(name: &str, command: &Command) -> Result<String, CliError> {

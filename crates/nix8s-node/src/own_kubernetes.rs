@@ -1,0 +1,17 @@
+//! Machines whose Kubernetes units come from the user's own flake. `nix/own/turn.nix` holds these units back.
+
+use crate::error::NodeError;
+use crate::machine::Machine;
+
+/// The units of kubeadm and k0s start when this file appears. k3s waits for its usual role file.
+pub const TURN_FILE: &str = "/var/lib/nix8s/turn";
+
+/// Whether the running system starts Kubernetes itself.
+pub fn is_installed(machine: &Machine) -> bool {
+    machine.at("/etc/nix8s/own-kubernetes").exists()
+}
+
+/// Lets the user's units create the cluster or join it.
+pub fn admit(machine: &Machine) -> Result<(), NodeError> {
+    crate::files::write(machine, TURN_FILE, b"")
+}

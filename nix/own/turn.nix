@@ -1,0 +1,67 @@
+# Holds back the user's Kubernetes units until nix8s lets the machine create the cluster or join it. Otherwise, control
+# planes would join etcd all at once, and a removed machine would come back.
+{ distribution, units, ... }:
+{
+  lib,
+  config,
+  pkgs,
+  ...
+}:
+let
+  isK3s = distribution == "k3s";
+  turn = if isK3s then "/var/lib/nix8s/k3s.yaml" else "/var/lib/nix8s/turn";
+  # A machine outside of the cluster must not hold the cluster's virtual address.
+  holders = lib.optional config.services.keepalived.enable "keepalived";
+  # A machine that joined before nix8s adopted it has only the distribution's own files.
+  conditions = [
+    turn
+  ]
+  ++ lib.optionals (!isK3s) [
+    "/etc/kubernetes/kubelet.conf"
+    "/var/lib/k0s/kubelet.conf"
+  ];
+  environment = "/run/nix8s-k3s.env";
+in
+{
+  # nix8s-node opens the turn, instead of running kubeadm or k0s itself.
+  environment.etc."nix8s/own-kubernetes".text = distribution;
+  environment.systemPackages = [
+    pkgs.curl
+  ]
+  ++ lib.optional (!isK3s) pkgs.etcd
+  ++ lib.optional (distribution == "k0s") (
+    pkgs.writeShellScriptBin "nix8s-clean-k0s" ''
+      systemctl stop ${toString units}
+      ${import ../distributions/k0s/clean.nix { inherit lib; }}
+    ''
+  );
+
+  systemd.paths.nix8s-turn = {
+    wantedBy = [ "multi-user.target" ];
+    pathConfig.PathChanged = turn;
+  };
+  systemd.services = lib.mkMerge [
+    (lib.genAttrs (units ++ holders) (_: {
+      unitConfig.ConditionPathExists = map (path: "|${path}") conditions;
+    }))
+    {
+      nix8s-turn = {
+        description = "Start Kubernetes when nix8s admits this machine to the cluster";
+        serviceConfig.Type = "oneshot";
+        script = ''
+          if [ -e ${turn} ]; then verb=start; else verb=stop; fi
+          systemctl --no-block $verb ${toString (units ++ holders)}
+        '';
+      };
+    }
+    # A server with `clusterInit` that has lost its disk would create a second cluster. With a URL, it joins instead.
+    (lib.mkIf isK3s {
+      k3s.serviceConfig = {
+        ExecStartPre = lib.mkBefore [
+          (pkgs.writeShellScript "nix8s-k3s-url" "sed -n 's/^server: /K3S_URL=/p' ${turn} >${environment}")
+        ];
+        EnvironmentFile = lib.mkAfter [ "-${environment}" ];
+      };
+    })
+  ];
+}
