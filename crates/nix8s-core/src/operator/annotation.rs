@@ -6,10 +6,13 @@ use std::collections::BTreeSet;
 use super::KubernetesCluster;
 use crate::approval::Approval;
 use crate::approval::Risk;
+use crate::hardware::DiskContent;
 use crate::history::History;
+use crate::model::Cluster;
 use crate::model::EraseScope;
 use crate::model::MachineName;
 use crate::model::Transition;
+use crate::observed::Probe;
 use crate::plan::Reason;
 use crate::plan::Wait;
 
@@ -72,6 +75,37 @@ pub fn grant(approval: &mut Approval, annotations: &BTreeMap<String, String>) ->
         *approved = (*approved).max(risk);
     }
     unknown
+}
+
+/// Whether `--unattended` may erase a machine: it has no Kubernetes data, and no installation of nix8s except a released installation.
+pub fn is_unused(probe: &Probe, released: Option<&String>) -> bool {
+    // An installer cannot read the mark on every disk.
+    let is_released = probe.mark.as_ref().map_or_else(
+        || probe.hardware.disks.iter().all(|disk| disk.content != DiskContent::Managed),
+        |mark| Some(&mark.installation) == released,
+    );
+    is_released && !probe.kubelet && !probe.datastore && !probe.distribution_state
+}
+
+/// Approves what NICO and NIO did without asking: updates, removals, and the first installation of an unused machine.
+pub fn grant_unattended(
+    approval: &mut Approval,
+    cluster: &Cluster,
+    history: &History,
+    unused: &BTreeSet<MachineName>,
+) {
+    for name in cluster.machines.keys().chain(history.machines.keys()) {
+        let is_new =
+            history.machines.get(name).is_none_or(|it| it.provisioned.is_none() && it.joined.is_none());
+        let erases = is_new
+            && unused.contains(name)
+            && cluster.machines.get(name).is_some_and(|it| it.provisioner.is_by_anywhere());
+        if erases {
+            approval.erase.entry(name.clone()).or_insert(EraseScope::Foreign);
+        }
+        let approved = approval.approved.entry(name.clone()).or_insert(Risk::None);
+        *approved = (*approved).max(if erases { Risk::Erases } else { Risk::Removes });
+    }
 }
 
 /// The word that a deleted cluster with machines waits for. Objects are also deleted with their namespace or their definition, and by

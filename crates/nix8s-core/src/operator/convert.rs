@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
+use std::net::Ipv4Addr;
 
 use serde_json::Map;
 use serde_json::Value;
@@ -205,6 +206,7 @@ pub fn cluster_nix(
     cluster: &KubernetesCluster,
     claim: &Claim,
     machines: &BTreeMap<String, Machine>,
+    committed_vip: Option<Ipv4Addr>,
 ) -> String {
     let all = |names: &[String]| -> Vec<Value> {
         let of = |name: &String| {
@@ -218,11 +220,37 @@ pub fn cluster_nix(
         "controlPlane": all(&claim.control_planes.machines),
         "workers": all(&claim.workers.machines),
     });
+    // An address in another network is only the example of a template.
+    let first = value["controlPlane"][0]["ip"].as_str().and_then(|ip| ip.parse::<Ipv4Addr>().ok());
+    if let Some(vip) =
+        committed_vip.filter(|vip| first.is_some_and(|ip| ip.octets()[..3] == vip.octets()[..3]))
+    {
+        value["vip"] = vip.to_string().into();
+    }
     let configured = cluster.spec.configuration.get("cluster");
     if let Some(vip) = configured.and_then(|settings| settings.pointer("/ha/vip")) {
         value["vip"] = vip.clone();
     }
     format!("# Written by nix8s from the KubernetesCluster.\n{}\n", nix::expression(&value, 0))
+}
+
+/// Turns the document of a deleted cluster into a document that gives its machines the flake's system `minimal`.
+pub fn release_members(document: &mut Value, cluster: &str) {
+    let Some(settings) = document["clusters"][cluster].as_object_mut() else { return };
+    settings.retain(|key, _| {
+        ["systemsFrom", "distribution", "version", "secrets", "members", "build"].contains(&key.as_str())
+    });
+    settings.insert("gates".to_owned(), json!({ "soak": "0s" }));
+    // The machines run nothing any more, and a failure on one machine must not hold back the others.
+    settings.insert(
+        "upgrade".to_owned(),
+        json!({ "strategy": "parallel", "pause": "0s", "failureBudget": 100_000 }),
+    );
+    for member in
+        settings.get_mut("members").and_then(Value::as_object_mut).into_iter().flat_map(Map::values_mut)
+    {
+        member["role"] = "none".into();
+    }
 }
 
 impl Refusal {

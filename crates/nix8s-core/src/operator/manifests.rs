@@ -19,6 +19,8 @@ pub struct Settings {
     pub replicas: Value,
     /// The repository of clusters that name none.
     pub git_repo: Option<String>,
+    /// Whether the operator trusts first host keys, and needs no approvals.
+    pub unattended: bool,
 }
 
 /// The name of every object of the operator.
@@ -111,6 +113,7 @@ fn deployment(settings: &Settings) -> Value {
     let mut arguments = ["operator", "run", "--collect-garbage=24h"].map(str::to_owned).to_vec();
     arguments.extend(settings.watched.iter().map(|namespace| format!("--watch={namespace}")));
     arguments.extend(settings.git_repo.iter().map(|repo| format!("--default-git-repo={repo}")));
+    arguments.extend(settings.unattended.then(|| "--unattended".to_owned()));
     arguments.extend([format!("--health=[::]:{HEALTH}"), format!("--metrics=[::]:{METRICS}")]);
     let field =
         |name: &str, path: &str| json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": path } } });
@@ -197,6 +200,7 @@ mod tests {
             watched: vec!["default".to_owned(), "edge".to_owned()],
             replicas: 2.into(),
             git_repo: None,
+            unattended: false,
         })
     }
 

@@ -188,7 +188,7 @@ impl Resources {
     /// When they are others by now, or the API server refuses.
     pub async fn set_finalizers(&self, about: About<'_>, finalizers: &[String]) -> Result<(), KubeError> {
         let before = Some(&about.metadata.finalizers).filter(|all| !all.is_empty());
-        self.swap(about, "finalizers", json!(before), json!(finalizers)).await
+        self.swap(about, ["metadata", "finalizers"], json!(before), json!(finalizers)).await
     }
 
     /// Sets the annotations of an object, in the same way.
@@ -201,18 +201,26 @@ impl Resources {
         annotations: &BTreeMap<String, String>,
     ) -> Result<(), KubeError> {
         let before = Some(&about.metadata.annotations).filter(|all| !all.is_empty());
-        self.swap(about, "annotations", json!(before), json!(annotations)).await
+        self.swap(about, ["metadata", "annotations"], json!(before), json!(annotations)).await
     }
 
-    /// Replaces a field of the metadata that still has this value. One that is empty does not exist, and is `null`.
+    /// Sets the host key of a Machine that has no host key.
+    ///
+    /// # Errors
+    /// When the Machine has a key by now, or the API server refuses.
+    pub async fn pin_host_key(&self, about: About<'_>, key: &str) -> Result<(), KubeError> {
+        self.swap(about, ["spec", "hostKey"], Value::Null, key.into()).await
+    }
+
+    /// Replaces a field that still has this value. One that is empty does not exist, and is `null`.
     async fn swap(
         &self,
         about: About<'_>,
-        field: &str,
+        [part, field]: [&str; 2],
         before: Value,
         after: Value,
     ) -> Result<(), KubeError> {
-        let path = format!("/metadata/{field}");
+        let path = format!("/{part}/{field}");
         let operations = json!([
             { "op": "test", "path": "/metadata/uid", "value": about.metadata.uid },
             { "op": "test", "path": path, "value": before },

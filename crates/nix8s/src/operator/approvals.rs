@@ -12,8 +12,12 @@ use nix8s_engine::port::Store as _;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::marker;
 
+use super::order::Order;
+use crate::context::approval::ApprovalArgs;
+use crate::context::approval::list_denied_risks;
 use crate::context::state_dir;
 use crate::error::CliError;
+use nix8s_core::approval::Approval;
 
 /// What was done when each approval appeared, in the state directory.
 const APPROVALS: &str = "approvals.json";
@@ -66,4 +70,21 @@ pub fn request_retry(
         state.write(RETRIED, value)
     };
     ask().map_err(|error| state_dir::explain_io_error(state, error))
+}
+
+/// Combines the policy, the annotation and `--unattended`. Also returns the words of the annotation that approve nothing.
+pub fn build_approval(
+    order: &Order,
+    cluster: &Cluster,
+    history: &History,
+    annotations: &BTreeMap<String, String>,
+) -> Result<(Approval, Vec<String>), CliError> {
+    let flags = ApprovalArgs::default();
+    let mut approval =
+        flags.build_approval(cluster, history, list_denied_risks(cluster.policy, &flags, history))?;
+    let unknown = annotation::grant(&mut approval, annotations);
+    if let Some(unused) = order.unattended.as_ref().filter(|_| !order.is_leaving()) {
+        annotation::grant_unattended(&mut approval, cluster, history, unused);
+    }
+    Ok((approval, unknown))
 }

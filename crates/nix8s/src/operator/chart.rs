@@ -20,7 +20,8 @@ pub fn render_chart_files() -> [(&'static str, String); 3] {
     let values = format!(
         "# The image of the operator.\nimage: {}\n# Namespaces whose resources it manages. It has no access \
          to others.\nwatch: [default]\n# One instance is active, and the others are on standby.\nreplicas: \
-         2\n# Whether the chart installs the CRDs; false if they already exist.\ncrds: true\n",
+         2\n# Whether the chart installs the CRDs; false if they already exist.\ncrds: true\n\
+         # Trust first host keys, and change machines without approval, as NICO did.\nunattended: false\n",
         choose_default_image()
     );
     [("Chart.yaml", chart), ("values.yaml", values), ("templates/operator.yaml", render_template())]
@@ -32,6 +33,7 @@ fn render_template() -> String {
         image: "{{ $.Values.image }}".to_owned(),
         watched: vec![EACH.to_owned()],
         replicas: "{{ $.Values.replicas }}".into(),
+        unattended: true,
         git_repo: None,
     });
     // Helm makes the namespace.
@@ -52,6 +54,9 @@ fn render_object(mut object: Value) -> String {
         match line.contains("--watch=") {
             true => text.push_str(&format!(
                 "{indent}{{{{- range $.Values.watch }}}}\n{line}\n{indent}{{{{- end }}}}\n"
+            )),
+            false if line.contains("--unattended") => text.push_str(&format!(
+                "{indent}{{{{- if $.Values.unattended }}}}\n{line}\n{indent}{{{{- end }}}}\n"
             )),
             false => text.push_str(&format!("{line}\n")),
         }
@@ -108,6 +113,7 @@ mod tests {
             watched: vec!["default".to_owned()],
             replicas: 2.into(),
             git_repo: None,
+            unattended: false,
         };
         let mut wanted = manifests::all(&settings);
         wanted.retain(|object| object["kind"] != "Namespace");

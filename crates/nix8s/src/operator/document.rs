@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::Metadata;
 use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::claim::Claim;
 use nix8s_core::operator::convert;
@@ -18,6 +19,7 @@ use nix8s_engine::state::file;
 use serde_json::Value;
 use serde_json::json;
 
+use super::injection::Checkout;
 use crate::computer::identity;
 use crate::context::Cx;
 use crate::error::CliError;
@@ -33,6 +35,7 @@ use crate::operator::workspace::Workspace;
 use crate::output::Colour;
 use crate::output::Detail;
 use crate::output::Output;
+use crate::output::log_line;
 
 /// Where a configuration was written.
 pub struct Written {
@@ -69,7 +72,7 @@ fn write_cluster_config(
     check_out: impl Fn(&Repository) -> Result<Written, CliError>,
 ) -> Result<Result<Written, Vec<Refusal>>, CliError> {
     let Order { machines, keys, .. } = order;
-    let (mut more, mut base) = (BTreeMap::new(), None);
+    let mut base = None;
     let mut written = Written { place: workspace.locate_config(order.subdir())?, commit: None, outage: None };
     let last = workspace.locate_last_config(&cluster.metadata.name);
     if cluster.is_leaving() {
@@ -77,10 +80,11 @@ fn write_cluster_config(
     } else if let Some(repository) = &order.repository {
         written = check_out(repository)?;
         let place = &written.place;
-        more.insert("cluster.nix".to_owned(), convert::cluster_nix(cluster, claim, machines).into_bytes());
-        workspace::write_project(place, &json!({}), &more, keys)?;
-        repository.track_files(place, &["cluster.nix"])?;
-        flake::lock_inputs(repository, place)?;
+        if let Err(refusal) =
+            inject_files(workspace, order, (cluster, claim), &Checkout { repository, place })?
+        {
+            return Ok(Err(vec![refusal]));
+        }
         let found = evaluate_repository(workspace, global, place, workspace::read_repository_config)?;
         save_document(&last, &found)?;
         base = Some(found);
@@ -93,13 +97,63 @@ fn write_cluster_config(
             workspace::write_project(
                 &written.place,
                 &add_secrets_settings(document, workspace, global, order)?,
-                &more,
+                &BTreeMap::new(),
                 keys,
             )?;
             Ok(Ok(written))
         }
         Err(refusals) => Ok(Err(refusals)),
     }
+}
+
+fn inject_files(
+    workspace: &Workspace,
+    order: &Order,
+    (cluster, claim): (&KubernetesCluster, &Claim),
+    checkout: &Checkout<'_>,
+) -> Result<Result<(), Refusal>, CliError> {
+    let Checkout { repository, place } = *checkout;
+    let mut files = match checkout.list_secret_files(workspace, order) {
+        Ok(files) => files,
+        Err(refusal) => return Ok(Err(refusal)),
+    };
+    for name in files.keys() {
+        let Metadata { namespace, name: cluster, .. } = &cluster.metadata;
+        log_line(&format!(
+            "{namespace}/{cluster}: warning: the flake reads {name}, so this secret is in the Nix store, where every user of a machine can read it."
+        ));
+    }
+    files.insert("cluster.nix".to_owned(), checkout.render_cluster_nix(cluster, claim, order));
+    workspace::write_project(place, &json!({}), &files, &order.keys)?;
+    repository.track_files(place, &files.keys().map(String::as_str).collect::<Vec<_>>())?;
+    flake::lock_inputs(repository, place).map(Ok)
+}
+
+/// Writes the configuration that switches the machines of a deleted cluster to `minimal`, and returns its directory.
+pub fn write_release_config(
+    workspace: &Workspace,
+    global: &Global,
+    order: &Order,
+    counts: &Counts,
+) -> Result<PathBuf, CliError> {
+    let refuse = |why: String| CliError::new(ErrorKind::Configuration, why);
+    let (Wanted::Cluster(cluster, claim), Some(repository)) = (&order.wanted, &order.repository) else {
+        return Err(refuse("the repository or its credentials are gone".to_owned()));
+    };
+    let Written { place, .. } = check_out(workspace, order, repository, counts)?;
+    inject_files(workspace, order, (cluster, claim), &Checkout { repository, place: &place })?
+        .map_err(|refusal| refuse(refusal.to_string()))?;
+    let base = evaluate_repository(workspace, global, &place, workspace::read_repository_config)?;
+    let mut document = convert::cluster(cluster, claim, &order.machines, Some(base))
+        .map_err(|refusals| refuse(refusals.iter().map(|refusal| format!("{refusal}. ")).collect()))?;
+    convert::release_members(&mut document, &cluster.metadata.name);
+    workspace::write_project(
+        &place,
+        &add_secrets_settings(document, workspace, global, order)?,
+        &BTreeMap::new(),
+        &order.keys,
+    )?;
+    Ok(place)
 }
 
 fn write_system_config(

@@ -110,6 +110,13 @@ impl Repository {
         self.run(directory, &arguments, ASK).map(drop)
     }
 
+    /// Whether a committed Nix file has a relative path that ends with this name, such as `../NAME` or `${self}/NAME`.
+    pub fn is_imported(&self, directory: &Path, name: &str) -> bool {
+        let pattern = format!(r#"^[^#]*[.}}"]/{name}([^[:alnum:]._-]|$)"#);
+        self.run(directory, &["grep", "--quiet", "--extended-regexp", &pattern, "HEAD", "--", "*.nix"], ASK)
+            .is_ok()
+    }
+
     /// A file in `directory` as it is in the commit that is checked out, whatever was written over it.
     ///
     /// # Errors

@@ -11,7 +11,10 @@ use nix8s_core::approval::Approval;
 use nix8s_core::history::History;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::MachineSeen;
+use nix8s_core::observed::Reach;
 use nix8s_core::redacted::Redacted;
+use nix8s_core::tool::ssh::PublicKey;
+use nix8s_core::tool::ssh::known_hosts;
 use nix8s_engine::observe;
 use nix8s_engine::wake::Caller;
 use nix8s_engine::wake::Wake;
@@ -35,6 +38,7 @@ use crate::output::log_line;
 pub struct Order {
     pub document: Value,
     pub keys: BTreeMap<String, Redacted>,
+    pub scans_host_keys: bool,
 }
 
 /// How machines answered at the last probe.
@@ -42,6 +46,8 @@ pub struct Order {
 pub struct Seen {
     pub at: Timestamp,
     pub machines: BTreeMap<MachineName, MachineSeen>,
+    /// The host keys of machines whose key is not known yet, if the order asks for them.
+    pub first_keys: BTreeMap<MachineName, PublicKey>,
 }
 
 /// Looks at the machines of a namespace, again and again.
@@ -75,11 +81,11 @@ impl Inventory {
                 let order = lock(&order).clone();
                 if order.document.is_object() {
                     match probe_machines(&global, &workspace, &order) {
-                        Ok(machines) => {
-                            for (name, seen) in &machines {
+                        Ok(found) => {
+                            for (name, seen) in &found.machines {
                                 counts.count_probe(&namespace, name.as_str(), seen.probe.is_some());
                             }
-                            *lock(&seen) = Some(Seen { at: Timestamp::now(), machines });
+                            *lock(&seen) = Some(found);
                         }
                         Err(error) => {
                             log_line(&format!("{namespace}: could not check the machines: {error}"));
@@ -128,11 +134,7 @@ fn wait_for_next_probe(global: &Global, wake: &mut Wake) {
     });
 }
 
-fn probe_machines(
-    global: &Global,
-    workspace: &Workspace,
-    order: &Order,
-) -> Result<BTreeMap<MachineName, MachineSeen>, CliError> {
+fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Result<Seen, CliError> {
     let out = Output::new(global.output, global.detail(), global.color);
     let cx = Cx { global, out: &out };
     workspace::write_project(&workspace.project, &order.document, &BTreeMap::new(), &order.keys)?;
@@ -141,6 +143,17 @@ fn probe_machines(
     let state = state_dir::open_to_read(&cx, &cluster.name)?;
     environment::build_runtime(global)?.block_on(async {
         let world = environment::open_read_only(&cx, &cluster, &state, Approval::default())?;
-        Ok(observe::machines(&world, &History::default()).await)
+        let (machines, mut first_keys) =
+            (observe::machines(&world, &History::default()).await, BTreeMap::new());
+        for (name, machine) in cluster.machines.iter().filter(|_| order.scans_host_keys) {
+            if machines.get(name).is_some_and(|seen| matches!(seen.reach, Reach::UnknownKey { .. }))
+                && let Some(command) = known_hosts::scan_key(&machine.ssh)
+                && let Ok(output) = world.exec(&command).await
+            {
+                first_keys
+                    .extend(known_hosts::parse_scanned_key(&output.stdout).map(|key| (name.clone(), key)));
+            }
+        }
+        Ok(Seen { at: Timestamp::now(), machines, first_keys })
     })
 }

@@ -60,10 +60,13 @@ impl Operator {
             Inventory::begin(&self.global, workspace, namespace, self.tell.clone(), self.counts.clone())
         });
         inventory.set_order(match machines.len() > left_out.len() {
-            true => inventory::Order { document, keys },
+            true => inventory::Order { document, keys, scans_host_keys: self.is_unattended },
             false => inventory::Order::default(),
         });
         let seen = inventory.get_last_probe();
+        if let Some(seen) = &seen {
+            self.trust_first_keys(&machines, seen).await;
+        }
         let mut changes = Vec::new();
         // These get a last system when their configuration is deleted, also together with them.
         let configurations =
@@ -105,6 +108,21 @@ impl Operator {
             written.await.inspect_err(|error| log_line(&format!("{namespace}/{name}: {error}"))).is_ok()
         });
         !written.buffer_unordered(REQUESTS).collect::<Vec<_>>().await.contains(&false)
+    }
+
+    /// Pins the first host key of each machine in its spec. A failed write is repeated after the next probe.
+    async fn trust_first_keys(&self, machines: &BTreeMap<String, Machine>, seen: &inventory::Seen) {
+        for (name, key) in &seen.first_keys {
+            let Some(machine) = machines.get(name.as_str()).filter(|machine| machine.spec.host_key.is_none())
+            else {
+                continue;
+            };
+            let about = About { kind: Kind::Machine, metadata: &machine.metadata };
+            match self.resources.pin_host_key(about, key.as_str()).await {
+                Ok(()) => log_line(&format!("{about}: the first host key is now trusted: {}", key.as_str())),
+                Err(error) => log_line(&format!("{about}: {error}")),
+            }
+        }
     }
 
     /// The cluster that has chosen each machine.

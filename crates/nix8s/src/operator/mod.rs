@@ -10,6 +10,7 @@ mod flake;
 mod garbage;
 mod git;
 mod http;
+mod injection;
 mod inventory;
 mod keeper;
 mod known;

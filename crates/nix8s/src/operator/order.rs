@@ -1,8 +1,10 @@
 //! What a cluster or a machine is to be like, and what its keeper reports.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use nix8s_core::lifecycle::Stage;
+use nix8s_core::model::MachineName;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::Metadata;
@@ -26,6 +28,8 @@ pub struct Order {
     pub keys: BTreeMap<String, Redacted>,
     /// The repository with its flake.
     pub repository: Option<Repository>,
+    /// With `--unattended`, the machines that may be erased for their first installation.
+    pub unattended: Option<BTreeSet<MachineName>>,
 }
 
 /// The object that is kept.

@@ -66,6 +66,8 @@ pub struct Operator {
     pub instance: String,
     /// The repository of clusters that name none.
     pub git_repo: Option<String>,
+    /// Whether host keys are trusted on first use, and changes need no annotation.
+    pub is_unattended: bool,
     pub tell: UnboundedSender<String>,
     pub known: BTreeMap<String, Known>,
     pub keepers: BTreeMap<Key, Keeper>,
@@ -98,6 +100,7 @@ impl Operator {
             runtime: Handle::current(),
             instance,
             git_repo: None,
+            is_unattended: false,
             tell,
             known: BTreeMap::new(),
             keepers: BTreeMap::new(),
@@ -176,6 +179,14 @@ impl Operator {
         claim: Claim,
     ) -> Result<(), KubeError> {
         let key = (cluster.metadata.namespace.clone(), cluster.metadata.name.clone());
+        if let Some(word) = annotation::awaited(&cluster).filter(|_| self.is_unattended) {
+            cluster
+                .metadata
+                .annotations
+                .entry(annotation::ANNOTATION.to_owned())
+                .or_default()
+                .push_str(&format!(",{word}"));
+        }
         let keeper = self.keepers.get(&key);
         let report = keeper.map(Keeper::get_report).unwrap_or_default();
         let is_observed = cluster.metadata.generation == cluster.status.observed_generation;

@@ -60,6 +60,7 @@ pub struct Settings {
     pub metrics: Option<SocketAddr>,
     /// The Git repository for clusters that name none.
     pub default_git_repo: Option<String>,
+    pub unattended: bool,
     /// The interval of garbage collection in the Nix store.
     pub collect_garbage: Option<Duration>,
 }
@@ -79,8 +80,16 @@ async fn lead_and_supervise(
     global: Global,
     mut stop: Stop,
 ) -> Result<Exit, CliError> {
-    let Settings { watch, namespace, instance, health: at, metrics, default_git_repo, collect_garbage } =
-        settings;
+    let Settings {
+        watch,
+        namespace,
+        instance,
+        health: at,
+        metrics,
+        default_git_repo,
+        unattended,
+        collect_garbage,
+    } = settings;
     let random = getrandom::u64().map_err(|error| {
         CliError::new(ErrorKind::Computer, "the system gives no random numbers").because(error)
     })?;
@@ -119,7 +128,7 @@ async fn lead_and_supervise(
     let (tell, announced) = mpsc::unbounded_channel();
     let base = state_dir::find_state_base(&Global { simulate: false, ..global.clone() })?.join("operator.d");
     let mut operator = Operator::new(resources, global, base, instance, tell);
-    operator.git_repo = default_git_repo.clone();
+    (operator.git_repo, operator.is_unattended) = (default_git_repo.clone(), *unattended);
     operator.known = watch.iter().map(|namespace| (namespace.clone(), Default::default())).collect();
     supervise_namespaces(
         cx,

@@ -1,5 +1,6 @@
 //! The thread that keeps one cluster: the loop of `nix8s run`, with the state in the API server.
 
+mod own_flake;
 mod procedure;
 
 use std::collections::BTreeMap;
@@ -44,10 +45,9 @@ use nix8s_engine::wake::Wake;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::UnboundedSender;
 
+use super::order::Wanted;
 use crate::computer::identity;
 use crate::context::Cx;
-use crate::context::approval;
-use crate::context::approval::ApprovalArgs;
 use crate::context::environment;
 use crate::context::project;
 use crate::context::state_dir;
@@ -170,6 +170,9 @@ impl Worker {
                 // Its lock file is in another directory: the state is opened again.
                 return Ok(());
             }
+            if matches!(order.wanted, Wanted::Cluster(..)) && order.repository.is_some() {
+                own_flake::ensure_join_token(&self.beginning)?;
+            }
             let Some((project, commit)) = self.write_config(&order)? else {
                 if order.is_leaving() && !workspace.state.join(self.state_name()).join(layout::LOG).exists() {
                     // Nothing was ever done to its machines.
@@ -194,18 +197,15 @@ impl Worker {
                 }
             }
             approvals::request_retry(&state, &cluster, &history, &order.metadata().annotations)?;
-            let none = ApprovalArgs::default();
-            let mut approval = none.build_approval(
-                &cluster,
-                &history,
-                approval::list_denied_risks(fleet.policy, &none, &history),
-            )?;
-            let unknown_approvals = annotation::grant(&mut approval, &annotations);
+            let (approval, unknown_approvals) =
+                approvals::build_approval(&order, &cluster, &history, &annotations)?;
             self.change(|report| {
                 (report.unknown_approvals, report.trouble, report.refusals) =
                     (unknown_approvals, None, Vec::new());
             });
-            systems::prepare_systems(&cx, &cluster, &history)?;
+            if !order.is_leaving() || cluster.systems_from.is_none() {
+                systems::prepare_systems(&cx, &cluster, &history)?;
+            }
             kept.save().map_err(|error| state_dir::explain_io_error(&state, error))?;
             let follows = order.repository.as_ref().zip(commit.as_deref());
             let work = Work {
@@ -346,7 +346,18 @@ impl Worker {
             return Ok(true);
         }
         let approval = Approval { destroy: true, ..Approval::default() };
-        if self.finish(work, "destroy", approval, Risk::Removes, stop)? {
+        let mut is_released = self.finish(work, "destroy", approval, Risk::Removes, stop)?;
+        if is_released && work.cluster.has_own_kubernetes() {
+            // Kubernetes is gone, so a broken `minimal` must not keep the machines from being used again.
+            is_released = own_flake::switch_to_minimal(self, work, stop).unwrap_or_else(|error| {
+                self.say(&format!(
+                    "warning: not all machines run the system `minimal`: {}",
+                    format_in_one_line(&error)
+                ));
+                true
+            });
+        }
+        if is_released {
             self.change(|report| report.is_released = true);
         }
         Ok(true)

@@ -8,6 +8,8 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use nix8s_core::input;
+use nix8s_core::input::At;
+use nix8s_core::input::Source;
 use nix8s_core::operator::convert::KEYS;
 use nix8s_core::redacted::Redacted;
 use nix8s_engine::operator::state::Root;
@@ -76,6 +78,11 @@ impl Workspace {
     /// The file with the secrets of a cluster.
     pub fn locate_secrets(&self, cluster: &str) -> PathBuf {
         self.secrets.join(format!("{cluster}.yaml"))
+    }
+
+    /// The file with the token for a flake that reads `join-token`.
+    pub fn locate_join_token(&self) -> PathBuf {
+        self.secrets.join("join-token")
     }
 
     /// The file with the last configuration that came from a cluster's repository: it is taken down with that, also when the
@@ -222,6 +229,10 @@ pub fn read_repository_config(cx: &Cx<'_>, place: &Path) -> Result<Value, CliErr
     let global = Global { config: Some(place.to_owned()), ..cx.global.clone() };
     let cx = Cx { global: &global, out: cx.out };
     let sources = sources::read_sources(&cx)?;
+    if let [Source { at: At::Derived(_), bytes, .. }] = sources.as_slice() {
+        // The resources complete this document.
+        return Ok(serde_json::from_slice(bytes).unwrap_or_default());
+    }
     let (written, problems) = input::written_document(&sources);
     project::ensure_valid(&cx, written, problems, &sources).map(|written| written.document)
 }

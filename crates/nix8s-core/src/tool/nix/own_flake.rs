@@ -75,6 +75,15 @@ pub fn describe_flake(flake: &PinnedFlake) -> Command {
     Command::here(["nix"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
 }
 
+/// Prints the virtual address in the text of a `cluster.nix`. The text cannot read any file.
+pub fn read_vip(text: &str) -> Command {
+    let expression = format!("({text}\n).vip or \"\"");
+    Command::here(
+        ["nix"].into_iter().chain(FLAKES).chain(["eval", "--raw", "--expr", &expression]),
+        Duration::from_secs(60),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,6 +6,7 @@ use crate::model::Ssh;
 use crate::tool::Command;
 use crate::tool::Output;
 use crate::tool::SHORT;
+use crate::tool::ssh::PublicKey;
 
 /// The types of host keys to ask for, the most common one first.
 pub const KINDS: [&str; 3] = ["ssh-ed25519", "ecdsa-sha2-nistp256", "rsa-sha2-512,rsa-sha2-256"];
@@ -63,6 +64,21 @@ pub fn shown(output: &Output) -> Option<String> {
     let word =
         reported.into_iter().flat_map(|text| text.split_whitespace()).find(|w| w.starts_with("SHA256:"))?;
     Some(word.trim_end_matches('.').to_owned())
+}
+
+/// Prints a machine's Ed25519 host key. `None` behind a jump host, where the same address may be another machine.
+pub fn scan_key(ssh: &Ssh) -> Option<Command> {
+    let host = ssh.host.as_deref().filter(|_| ssh.jump.is_none())?;
+    Some(Command::here(
+        ["ssh-keyscan", "-t", "ed25519", "-p", &ssh.port.to_string(), "--", host],
+        crate::tool::SHORT,
+    ))
+}
+
+/// Reads the output of [`scan_key`].
+pub fn parse_scanned_key(stdout: &str) -> Option<PublicKey> {
+    let (_, key) = stdout.lines().find(|line| !line.starts_with('#'))?.split_once(' ')?;
+    PublicKey::try_from(key.to_owned()).ok()
 }
 
 #[cfg(test)]

@@ -38,11 +38,14 @@ pub struct ManifestsArgs {
     /// The Git repository for clusters without one
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
+    /// Start the operator with --unattended: see `nix8s operator run --help`
+    #[arg(long)]
+    unattended: bool,
 }
 
 /// Prints the manifests.
 pub fn run(cx: &Cx<'_>, args: &ManifestsArgs) -> Result<Exit, CliError> {
-    let ManifestsArgs { namespace, watch, image, replicas, default_git_repo } = args;
+    let ManifestsArgs { namespace, watch, image, replicas, default_git_repo, unattended } = args;
     if image.as_ref().is_some_and(|image| (form::WORD.check)(image).is_err()) {
         return Err(CliError::new(ErrorKind::Usage, "the name of an image cannot contain spaces"));
     }
@@ -54,6 +57,7 @@ pub fn run(cx: &Cx<'_>, args: &ManifestsArgs) -> Result<Exit, CliError> {
         image: image.clone().unwrap_or_else(choose_default_image),
         watched: watch.clone(),
         replicas: (*replicas).into(),
+        unattended: *unattended,
         git_repo: default_git_repo.clone(),
     });
     match cx.out.format {

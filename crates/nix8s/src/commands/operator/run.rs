@@ -41,6 +41,9 @@ pub struct RunArgs {
     /// The Git repository for clusters without one
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
+    /// Behave like NICO: trust the first host key of a Machine, and install, update, remove and delete without approval
+    #[arg(long)]
+    unattended: bool,
     /// Collect garbage in this computer's Nix store this often, when no cluster has work [default: never]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     collect_garbage: Option<Duration>,
@@ -48,10 +51,27 @@ pub struct RunArgs {
 
 /// Runs the operator until it is asked to stop.
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
-    let RunArgs { watch, namespace, instance, health, metrics, default_git_repo, collect_garbage } =
-        args.clone();
+    let RunArgs {
+        watch,
+        namespace,
+        instance,
+        health,
+        metrics,
+        default_git_repo,
+        unattended,
+        collect_garbage,
+    } = args.clone();
     run_operator(
         cx,
-        &Settings { watch, namespace, instance, health, metrics, default_git_repo, collect_garbage },
+        &Settings {
+            watch,
+            namespace,
+            instance,
+            health,
+            metrics,
+            default_git_repo,
+            unattended,
+            collect_garbage,
+        },
     )
 }

@@ -1,7 +1,10 @@
 //! Builds the orders for keepers from the resources and their Secrets.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
+use nix8s_core::model::MachineName;
+use nix8s_core::observed::Probe;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::Metadata;
@@ -42,14 +45,15 @@ impl Operator {
         spec.git_repo = spec.git_repo.or_else(|| self.git_repo.clone());
         let from = (spec.git_repo.clone(), spec.git_ref.clone());
         let secret = spec.credentials_ref.as_ref().map(|secret| secret.name.as_str());
-        // A cluster is taken down without its repository.
+        // A cluster can be taken down without its repository.
         let repository = match cluster.metadata.deletion_timestamp {
-            Some(_) => None,
+            Some(_) => self.resolve_repository(&namespace, from, secret).await.unwrap_or_default(),
             None => self.resolve_repository(&namespace, from, secret).await?,
         };
         let metadata = strip_metadata(&cluster.metadata);
+        let unattended = self.list_erasable_machines(&namespace, &machines);
         let wanted = KubernetesCluster { metadata, spec, status: KubernetesClusterStatus::default() };
-        Ok(Order { wanted: Wanted::Cluster(Box::new(wanted), claim), machines, keys, repository })
+        Ok(Order { wanted: Wanted::Cluster(Box::new(wanted), claim), machines, keys, repository, unattended })
     }
 
     pub async fn build_system_order(
@@ -67,12 +71,36 @@ impl Operator {
             true => None,
             false => self.resolve_repository(&metadata.namespace, from, secret).await?,
         };
+        let unattended = self.list_erasable_machines(&metadata.namespace, &machines);
         let wanted = NixosConfiguration {
             metadata: strip_metadata(metadata),
             spec: spec.clone(),
             status: NixosConfigurationStatus::default(),
         };
-        Ok(Order { wanted: Wanted::System(Box::new(wanted), files), machines, keys, repository })
+        Ok(Order { wanted: Wanted::System(Box::new(wanted), files), machines, keys, repository, unattended })
+    }
+
+    /// With `--unattended`, the machines that belong to nothing and have no Kubernetes data.
+    fn list_erasable_machines(
+        &self,
+        namespace: &str,
+        machines: &BTreeMap<String, Machine>,
+    ) -> Option<BTreeSet<MachineName>> {
+        let known = &self.known.get(namespace).filter(|_| self.is_unattended)?.machines.all;
+        let seen = self.inventories.get(namespace).and_then(|inventory| inventory.get_last_probe());
+        let is_erasable = |name: &str, probe: &Probe| {
+            let released = known.get(name).and_then(|machine| machine.status.released_installation.as_ref());
+            machines.contains_key(name) && annotation::is_unused(probe, released)
+        };
+        let probed = seen.into_iter().flat_map(|seen| seen.machines);
+        Some(
+            probed
+                .filter(|(name, seen)| {
+                    seen.probe.as_ref().is_some_and(|probe| is_erasable(name.as_str(), probe))
+                })
+                .map(|(name, _)| name)
+                .collect(),
+        )
     }
 
     fn strip_machines<'a>(

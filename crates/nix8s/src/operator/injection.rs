@@ -1,0 +1,65 @@
+//! The files that the NICO operator gave to a cluster's flake: `cluster.nix`, the join token and the machines' SSH key.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+use nix8s_core::operator::KubernetesCluster;
+use nix8s_core::operator::claim::Claim;
+use nix8s_core::operator::convert;
+use nix8s_core::operator::convert::Refusal;
+use nix8s_core::tool::nix;
+
+use super::git::Repository;
+use super::order::Order;
+use super::workspace::Workspace;
+use crate::context::systems;
+
+const TOKEN: &str = "join-token";
+
+/// NICO's documentation and its code had different names for the key.
+const KEYS: [&str; 2] = ["machine-ssh-private-key", "machine-ssh-key"];
+
+/// A checkout of a cluster's repository.
+pub struct Checkout<'a> {
+    pub repository: &'a Repository,
+    /// The directory with the flake.
+    pub place: &'a Path,
+}
+
+impl Checkout<'_> {
+    /// Renders `cluster.nix`, with the virtual address of the committed file if the resource has no such address.
+    pub fn render_cluster_nix(&self, cluster: &KubernetesCluster, claim: &Claim, order: &Order) -> Vec<u8> {
+        let committed = self.repository.read_committed_file(self.place, "cluster.nix").ok();
+        let vip = committed
+            .and_then(|text| systems::run_nix(&nix::read_vip(&text), "could not read cluster.nix").ok());
+        let vip = vip.and_then(|text| text.parse::<Ipv4Addr>().ok());
+        convert::cluster_nix(cluster, claim, &order.machines, vip).into_bytes()
+    }
+
+    /// The secrets that a Nix file of the repository names. Nix copies them to its store, so other flakes get no secrets.
+    pub fn list_secret_files(
+        &self,
+        workspace: &Workspace,
+        order: &Order,
+    ) -> Result<BTreeMap<String, Vec<u8>>, Refusal> {
+        let mut files = BTreeMap::new();
+        let is_named = |name: &&str| self.repository.is_imported(&workspace.project, name);
+        if let Ok(token) = fs::read(workspace.locate_join_token())
+            && is_named(&TOKEN)
+        {
+            files.insert(TOKEN.to_owned(), token);
+        }
+        for name in KEYS.into_iter().filter(is_named) {
+            let mut keys = order.machines.keys().map(|machine| order.keys.get(machine));
+            let shared = keys.next().flatten().filter(|first| keys.all(|key| key == Some(first)));
+            let message = format!(
+                "the flake reads {name}, so all Machines of the cluster need the same key in sshKeySecretRef"
+            );
+            let key = shared.ok_or_else(|| Refusal::own("spec.gitRepo", message))?;
+            files.insert(name.to_owned(), format!("{}\n", key.expose().trim_end()).into_bytes());
+        }
+        Ok(files)
+    }
+}
