@@ -388,6 +388,17 @@ fn scripts_run_after_their_dependencies() {
 }
 
 #[test]
+fn an_external_provisioner_starts_only_a_new_silent_machine() {
+    for (world, count) in [(blank(K3s, &["cp1", "w1"]), 1), (ready(K3s, &["cp1", "w1"]), 0)] {
+        let mut world = with(world, vec![of_machines(script("create", Moment::Absent))]);
+        world.silence("w1");
+        assert_eq!(ids(&world).iter().filter(|id| id.starts_with("script:create")).count(), count);
+        run_scripts(&mut world);
+        assert!(!ids(&world).iter().any(|id| id.starts_with("script:")));
+    }
+}
+
+#[test]
 fn an_error_runs_its_hooks_once() {
     let hooks = vec![of_machines(script("alarm", Moment::OnError)), script("all", Moment::OnError)];
     let mut world = with(ready(K3s, &["cp1", "w1"]), hooks);

@@ -31,6 +31,7 @@ mod node;
 mod object_speed;
 #[path = "../hosts/place.rs"]
 mod place;
+mod protected;
 mod real;
 mod recovery;
 mod removal;

@@ -5,6 +5,7 @@
 
 mod boot_order;
 mod checks;
+mod designs;
 mod documents;
 mod examples;
 mod firmware;

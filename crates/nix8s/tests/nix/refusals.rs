@@ -149,7 +149,10 @@ fn sources() -> Vec<(String, String)> {
     while let Some(directory) = left.pop() {
         for entry in std::fs::read_dir(directory).expect("it can be listed") {
             let path = entry.expect("it can be listed").path();
-            let is_test = path.starts_with(Path::new(ROOT).join("nix/tests"));
+            // designs.rs has the cases for the user's own flakes.
+            let is_test = ["nix/tests", "nix/own"]
+                .iter()
+                .any(|left_out| path.starts_with(Path::new(ROOT).join(left_out)));
             if path.is_dir() && !is_test {
                 left.push(path);
             } else if path.extension().is_some_and(|ending| ending == "nix") {

@@ -9,6 +9,7 @@ mod faults;
 mod git;
 mod many;
 mod older;
+mod own_flake;
 mod pod;
 mod procedures;
 mod push;
@@ -140,7 +141,7 @@ impl<'lab> Management<'lab> {
         fs::write(&file, own.replace(&format!("https://{}:6443", self.server.address()), server)).unwrap();
         let log = fs::File::create(self.lab.home().join(format!("{name}.log"))).unwrap();
         let mut command = Command::new(self.program());
-        command.args(flags).args(["operator", "run", "--health", "127.0.0.1:0", "--instance", name]);
+        command.args(["operator", "run", "--health", "127.0.0.1:0", "--instance", name]).args(flags);
         command.env("KUBECONFIG", file).env("NIX8S_STATE_DIR", self.lab.home().join(name));
         let mut command = self.lab.operator(&command);
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);

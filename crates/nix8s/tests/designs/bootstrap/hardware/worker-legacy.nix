@@ -1,0 +1,6 @@
+{
+  fileSystems."/" = {
+    device = "/dev/sda2";
+    fsType = "ext4";
+  };
+}

@@ -1,0 +1,2 @@
+# The lab replaces this file.
+{ }

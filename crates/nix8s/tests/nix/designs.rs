@@ -1,0 +1,191 @@
+//! Projects with the structure of the earlier tools' examples, read by the real binary and a real Nix.
+#![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
+
+use std::path::Path;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::ROOT;
+
+/// A copy of a directory of tests/designs, in which shell scripts run.
+struct Project(TempDir);
+
+impl Project {
+    fn copy(design: &str) -> Option<Self> {
+        crate::nix()?;
+        let project = Self(tempfile::tempdir().unwrap());
+        std::fs::create_dir(project.0.path().join("project")).unwrap();
+        project.run(&format!("cp -r {ROOT}/crates/nix8s/tests/designs/{design}/. .; git init --quiet"));
+        Some(project)
+    }
+
+    /// Points the inputs of the project's flake to the checkouts, and to a copy of this repository's flake.
+    fn with_inputs(design: &str) -> Option<Self> {
+        let ([nixpkgs, disko, flake_parts], project) = (crate::inputs()?, Self::copy(design)?);
+        crate::copy_sources(&project.0.path().join("nix8s"));
+        project.run(&format!(
+            r#"sed -i 's|github:NixOS[^"]*|path:{nixpkgs}|; s|github:nix-community/disko|path:{disko}|; s|github:hercules[^"]*|path:{flake_parts}|' ~/nix8s/flake.nix
+            rm ~/nix8s/flake.lock; nix flake lock ~/nix8s
+            [ -e flake.nix ] || exit 0
+            sed -i "s|@nixpkgs@|{nixpkgs}|; s|@disko@|{disko}|; s|@nix8s@|$HOME/nix8s|" flake.nix
+            git add --all; nix flake lock"#
+        ));
+        Some(project)
+    }
+
+    /// Runs a script that has to succeed, and returns all of its output.
+    #[track_caller]
+    fn run(&self, script: &str) -> String {
+        let programs =
+            [std::env::var("NIX8S_NIX").unwrap_or_default(), env!("CARGO_BIN_EXE_nix8s").to_owned()];
+        let path: String = programs
+            .iter()
+            .filter_map(|program| Some(format!("{}:", Path::new(program).parent()?.display())))
+            .collect();
+        let mut shell = Command::new("bash");
+        shell
+            .args(["-euc", &format!("exec 2>&1\n{script}")])
+            .current_dir(self.0.path().join("project"))
+            .env_clear();
+        shell.env("HOME", self.0.path()).env("PATH", path + &std::env::var("PATH").unwrap());
+        let output = shell
+            .env("NIX_CONFIG", "experimental-features = nix-command flakes\nsubstituters =\nflake-registry =")
+            .output()
+            .unwrap();
+        let printed = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{script}: {printed}");
+        printed
+    }
+
+    #[track_caller]
+    fn expect(&self, script: &str, parts: &[&str]) {
+        let printed = self.run(script);
+        parts
+            .iter()
+            .for_each(|part| assert!(printed.contains(part), "no {part:?} after {script}: {printed}"));
+    }
+}
+
+/// The command line of an app. The app itself cannot be built without a complete nixpkgs.
+fn simulate_app(name: &str) -> String {
+    format!("$(nix eval --raw .#apps.x86_64-linux.{name}.meta.description) --simulate")
+}
+
+#[test]
+fn a_flake_of_cozystack_bootstrap_deploys_its_own_systems() {
+    let Some(project) = Project::with_inputs("bootstrap") else { return };
+    project.expect("nix8s validate --full", &["passed   prod-cluster: system cp1", "0 failed"]);
+    let facts = r#"all: with all.cp1.config; [ fileSystems."/data".fsType networking.defaultGateway.interface nix8s.system.foundation
+        nix8s.kubeadm.files all.worker1.config.systemd.network.networks."40-nix8s".routes ]"#;
+    project.expect(
+        &format!("nix eval --json .#nixosConfigurations --apply '{facts}'"),
+        &[
+            r#"["xfs","vlan200""#,
+            r#"["pki","secrets.encryptionAtRest"]"#,
+            "encryption-provider-config",
+            r#""Gateway":"192.168.1.1""#,
+        ],
+    );
+    project.expect(
+        "nix eval .#packages.x86_64-linux --apply builtins.attrNames",
+        &["deploy-cp1", "dry-run", "rebuild-worker1", "reset", "status"],
+    );
+    let bootstrap = simulate_app("bootstrap");
+    project.expect(
+        &format!("{bootstrap} --dry-run; {bootstrap} --yes --phase provision; {bootstrap} --yes"),
+        &["post-join-1", "prod-cluster is as configured"],
+    );
+}
+
+#[test]
+fn a_hook_that_is_a_package_is_planned_and_paths_stay_in_the_project() {
+    let Some(project) = Project::copy("bootstrap") else { return };
+    let flake = r#"{ outputs = _: { clusterConfig = {
+      name = "dev"; kubernetes.version = "1.34";
+      provisioners.manual.nodes.cp = { role = "control-plane"; ip = "10.1.0.11"; ssh.keyFile = ./keys/deploy; modules = [ ./nodes/network.nix ]; };
+      reconciler.hooks = { preJoin = [ ]; postJoin = [ (derivation { name = "notify"; system = "x86_64-linux"; builder = "/bin/sh"; }) ]; };
+    }; }; }"#;
+    project.run(&format!("echo '{flake}' >flake.nix; git add --all"));
+    project.expect("nix8s config show", &["./keys/deploy", "-notify.drv"]);
+    project.expect(
+        "nix8s config import --from cluster-config . --write nix8s.yaml; nix8s validate; cat nix8s.yaml",
+        &["the package notify", "./nodes/network.nix"],
+    );
+}
+
+#[test]
+fn a_flake_of_nix8s_0_6_has_extension_modules_and_working_apps() {
+    let Some(project) = Project::with_inputs("flake-parts") else { return };
+    project.expect("nix8s validate --full", &["clusters.dev.ingress", "2 checks passed"]);
+    project.expect(
+        "nix eval .#nixosConfigurations.dev-server.config.environment.etc.ingress.text",
+        &["dev.example.com"],
+    );
+    project.expect(&(simulate_app("lima-up-dev") + " --yes"), &["dev is as configured"]);
+    project.expect(&simulate_app("rebuild-dev-all"), &["dev-agent: switch", "dev-server: switch"]);
+    project.expect(
+        "sed -i s/ingress.host/ingress.name/ flake.nix; ! nix8s validate",
+        &["ingress.host is required"],
+    );
+}
+
+#[test]
+fn a_flake_that_runs_k3s_is_a_configuration() {
+    let Some(project) = Project::with_inputs("nico") else { return };
+    project.run("touch join-token machine-ssh-private-key; git add --all");
+    project.expect(
+        "nix8s validate --full; nix8s apply --simulate --yes",
+        &["2 checks passed", "prod is as configured"],
+    );
+    project.run("git mv cluster.nix hosts.nix; sed -i s/cluster.nix/hosts.nix/ flake.nix; mkdir nix8s.d");
+    project.expect("nix8s config show", &["default:", "ip: 10.80.0.12", "role: worker"]);
+    for (fragment, message) in [
+        (
+            "members: { w1: { disko: { devices: { disk: { main: { device: /dev/sdb } } } } } }",
+            r#"disks is "/dev/sdb" in the configuration, but "/dev/sda""#,
+        ),
+        (
+            "members: { w2: { role: worker, ip: 10.80.0.13, provisioner: manual } }",
+            "w2: the flake has no such system",
+        ),
+        ("k3s: { disable: [traefik] }", "cannot take effect"),
+    ] {
+        project.expect(
+            &format!(
+                "echo 'clusters: {{ default: {{ {fragment} }} }}' >nix8s.d/own.yaml; ! nix8s validate --full"
+            ),
+            &[message],
+        );
+    }
+}
+
+#[test]
+fn a_new_file_in_a_hive_is_a_new_machine() {
+    let Some(project) = Project::copy("hive") else { return };
+    project.expect(
+        "nix8s config show",
+        &["user: admin", "sudo: password", "gateway: 10.1.0.1", "provisioner: iso", "./common.nix"],
+    );
+    project.expect("nix8s apply --simulate --yes", &["hive is as configured"]);
+    project.run("cp -r nixConfigs/testvm nixConfigs/nas; sed -i '/k3s/d; s/testvm/nas/; s/10.1.0.5/10.1.0.6/' nixConfigs/nas/configuration.nix");
+    project.expect("nix8s apply --simulate --yes", &["nas: install"]);
+}
+
+#[test]
+fn a_machine_of_a_hive_evaluates_in_all_three_stages() {
+    let Some(project) = Project::with_inputs("hive") else { return };
+    let stages = r#"let
+      nix8s = builtins.getFlake "path:${builtins.getEnv "HOME"}/nix8s";
+      inherit (nix8s.inputs.nixpkgs) lib legacyPackages;
+      modules = [ { nix8s.clusters.hive.version = lib.versions.majorMinor legacyPackages.x86_64-linux.k3s.version; } ];
+      all = (nix8s.lib.fromDocument (lib.importJSON ./document.json) { root = ./.; inherit modules; }).nixosConfigurations;
+      image = all.hive-testvm-iso;
+    in map ({ config, ... }: builtins.seq config.system.build.toplevel.drvPath (toString [
+      config.systemd.network.networks."40-nix8s".address (config.users.users.admin.openssh.authorizedKeys.keys != [ ]) config.services.k3s.enable
+    ])) [ image image._module.args.nix8sTarget all.testvm ]"#;
+    project.expect(
+        &format!("nix8s config export --to json >document.json; nix eval --impure --json --expr '{stages}'"),
+        &[r#"["10.1.0.5/24 1 ","10.1.0.5/24 1 ","10.1.0.5/24 1 1"]"#],
+    );
+}
