@@ -23,6 +23,8 @@ macro_rules! pages {
 pages! {
     readme "README.md"
     adopt "docs/adopt.md"
+    migrate "docs/migrate.md"
+    own_flake "docs/own-flake.md"
     backup "docs/backup.md"
     certificates "docs/certificates.md"
     configuration "docs/configuration.md"
