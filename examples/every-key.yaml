@@ -77,6 +77,7 @@ nodes:
     stateVersion: "26.05"
     terraform: { instance_type: cx21 }
     lima: { cpus: 4, memory: 8GiB, disk: 60GiB, vmType: qemu, image: nixos-26.05.qcow2 }
+    external: { run: [./ipmi.sh], settings: { cipher: 17 }, timeout: 5m }
     x-rack: b7
 
   # Raw disko in place of install, on a template that takes everything else from base.
@@ -340,6 +341,7 @@ clusters:
         stateVersion: "26.05"
         terraform: { instance_type: cx21 }
         lima: { cpus: 1, memory: 1GiB, disk: 10GiB, vmType: vz, image: nixos.qcow2 }
+        external: { run: [./ipmi.sh], settings: { bmc: 10.9.0.11 }, timeout: 5m }
       raw:
         node: custom
         ip: 10.0.0.23
@@ -370,6 +372,13 @@ clusters:
       apiServerAddresses: [api.k0s.example.com]
     members:
       cp: { node: cloned, role: control-plane, ip: 10.2.0.11 }
+
+  by-flake:
+    systemsFrom: nixosConfigurations
+    version: "1.34"
+    provisioner: manual
+    members:
+      cp: { role: control-plane, ip: 10.3.0.11 }
 
 provisioning:
   nixos-anywhere:
@@ -420,6 +429,12 @@ provisioning:
     waitForSsh: true
     validateNixos: true
     expectedNixosVersion: "26.05"
+  external:
+    ssh: *ssh
+    hardwareConfig: true
+    run: [./ipmi.sh]
+    settings: { user: admin }
+    timeout: 15m
   lima:
     ssh: *ssh
     hardwareConfig: true

@@ -94,6 +94,7 @@
       query = "sum(up)";
       recipients = [ "age1example" ];
       region = "eu-central-1";
+      settings.bmc = "10.9.0.11";
       run = [
         "kubectl"
         "get"

@@ -58,7 +58,7 @@ examples! {
     the_example_of_every_key_loads "every-key.yaml"
 }
 
-/// `dir` and `provider` of terraform exclude each other, and certificate authorities of the user's own are refused.
+/// `dir` and `provider` of terraform exclude each other, and the user's own certificate authority needs files.
 const ELSEWHERE: &[&str] = &["provisioning.terraform.dir", "clusters.*.pki.caCert", "clusters.*.pki.caKey"];
 
 #[test]

@@ -146,10 +146,10 @@ fn c_02_c_16_cluster_nix_is_a_set_in_which_nothing_is_code() {
         serde_json::from_value(json!({ "cluster": { "ha": { "vip": "192.168.1.100" } } })).unwrap();
     let mut machines = machines();
     let claim = assign(&[&cluster], &machines, &BTreeSet::new()).remove("home-prod").unwrap();
-    let text = convert::cluster_nix(&cluster, &claim, &machines);
+    let text = convert::cluster_nix(&cluster, &claim, &machines, None);
     insta::assert_snapshot!(text);
     machines.get_mut("cp-01").unwrap().spec.ip_address = Some("\"; x = ${builtins.abort \"y\"}".to_owned());
-    let text = convert::cluster_nix(&cluster, &claim, &machines);
+    let text = convert::cluster_nix(&cluster, &claim, &machines, None);
     assert!(text.contains(r#""\"; x = \${builtins.abort \"y\"}""#), "{text}");
 }
 

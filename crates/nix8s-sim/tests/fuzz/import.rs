@@ -5,7 +5,7 @@ use nix8s_core::import::Design;
 use nix8s_core::import::import as imported;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
-use nix8s_core::input::load;
+use nix8s_core::input::load_in_project;
 use nix8s_core::syntax::Severity;
 use nix8s_sim::random::Random;
 use serde_json::Value;
@@ -33,7 +33,10 @@ impl Target for Import {
         let Ok(made) = imported(*design, "earlier.json", &bytes) else { return };
         // The result has no problems except the reported ones.
         let text = serde_json::to_vec(&made.document).unwrap();
-        let loaded = load(&[Source { name: "today.json".to_owned(), at: At::Document, bytes: text }]);
+        let loaded = load_in_project(
+            &[Source { name: "today.json".to_owned(), at: At::Document, bytes: text }],
+            |_| true,
+        );
         let errors = loaded.diagnostics.iter().filter(|d| d.severity == Severity::Error).count();
         assert_eq!(errors, made.problems.len(), "{:?}", loaded.diagnostics);
     }

@@ -119,7 +119,7 @@ fn nix_files_are_read_through_nix_and_their_paths_are_those_of_the_directory() {
     let mut command = project.command(&["config", "import", "--from", "hive", &file]);
     let output = command.env("PATH", project.path().join("bin")).output().unwrap();
     let stdout = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert_eq!(output.status.code(), Some(3), "a module outside of the project makes the result invalid");
     assert!(stdout.contains("- ./alpha.nix") && stdout.contains("- /elsewhere/x.nix"), "{stdout}");
     let arguments = std::fs::read_to_string(project.path().join("arguments")).unwrap();
     assert!(arguments.contains(&format!("--file\n{}/hive.nix\n--apply\n", here.display())), "{arguments}");
