@@ -1,12 +1,16 @@
 //! The operator's resources become the configuration that the command line plans with, or are refused by field.
 
-#![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 //!
 //! None of these tests needs an API server or a kubeconfig (C-17).
+
+#![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::history::History;
 use nix8s_core::input;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
@@ -15,6 +19,7 @@ use nix8s_core::model::Role;
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::NixosConfiguration;
+use nix8s_core::operator::annotation;
 use nix8s_core::operator::claim::assign;
 use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
@@ -298,4 +303,31 @@ fn interruptions_wait_for_approval_unless_policy_allows_them() {
     assert!(!fleet(&converted(&cluster, &machines()).unwrap()).policy.interrupt);
     cluster.spec.configuration.insert("policy".to_owned(), json!({ "interrupt": true }));
     assert!(fleet(&converted(&cluster, &machines()).unwrap()).policy.interrupt);
+}
+
+#[test]
+fn an_unattended_operator_keeps_the_blast_radius_and_erases_only_unused_machines() {
+    let text = r#"
+nodes: { metal: { install: { disk: /dev/sda } } }
+policy: { maxAffected: 1 }
+clusters:
+  a:
+    version: "1.34"
+    provisioner: nixos-anywhere
+    members:
+      cp: { node: metal, role: control-plane, ip: 10.0.0.1 }
+      w1: { node: metal, role: worker, ip: 10.0.0.2 }
+"#;
+    let fleet = input::load(&[Source { name: "a.yaml".to_owned(), at: At::Document, bytes: text.into() }])
+        .fleet
+        .unwrap();
+    let cluster = fleet.clusters.values().next().unwrap();
+    let (used, unused) = ("a-cp".parse().unwrap(), ["a-w1".parse().unwrap()].into());
+    let mut approval =
+        Approval { denied: [Risk::Interrupts, Risk::Removes, Risk::Erases].into(), ..Approval::default() };
+    annotation::grant_unattended(&mut approval, cluster, &History::default(), &unused);
+    assert_eq!(approval.affected_max(cluster), 1);
+    assert!(approval.allows_on(&used, Risk::Removes) && !approval.allows_on(&used, Risk::Erases));
+    assert!(!approval.allows_another_role(&used));
+    assert!(approval.erase.keys().eq(&unused));
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use super::KubernetesCluster;
+use super::machine::MachineStatus;
 use crate::approval::Approval;
 use crate::approval::Risk;
 use crate::hardware::DiskContent;
@@ -78,10 +79,15 @@ pub fn grant(approval: &mut Approval, annotations: &BTreeMap<String, String>) ->
 }
 
 /// Whether `--unattended` may erase a machine: it has no Kubernetes data, and no installation of nix8s except a released installation.
-pub fn is_unused(probe: &Probe, released: Option<&String>) -> bool {
+pub fn is_unused(probe: &Probe, status: &MachineStatus) -> bool {
+    let released = status.released_installation.as_ref();
     // An installer cannot read the mark on every disk.
     let is_released = probe.mark.as_ref().map_or_else(
-        || probe.hardware.disks.iter().all(|disk| disk.content != DiskContent::Managed),
+        // A member that NICO installed has no mark, and shows no Kubernetes data while it runs a rescue system.
+        || {
+            status.applied_configuration.is_none()
+                && probe.hardware.disks.iter().all(|disk| disk.content != DiskContent::Managed)
+        },
         |mark| Some(&mark.installation) == released,
     );
     is_released && !probe.kubelet && !probe.datastore && !probe.distribution_state
@@ -94,17 +100,15 @@ pub fn grant_unattended(
     history: &History,
     unused: &BTreeSet<MachineName>,
 ) {
-    for name in cluster.machines.keys().chain(history.machines.keys()) {
+    // Naming each machine instead would lift `policy.maxAffected`.
+    approval.denied.retain(|risk| *risk == Risk::Erases);
+    for name in unused {
         let is_new =
             history.machines.get(name).is_none_or(|it| it.provisioned.is_none() && it.joined.is_none());
-        let erases = is_new
-            && unused.contains(name)
-            && cluster.machines.get(name).is_some_and(|it| it.provisioner.is_by_anywhere());
-        if erases {
+        if is_new && cluster.machines.get(name).is_some_and(|it| it.provisioner.is_by_anywhere()) {
             approval.erase.entry(name.clone()).or_insert(EraseScope::Foreign);
+            approval.approved.insert(name.clone(), Risk::Erases);
         }
-        let approved = approval.approved.entry(name.clone()).or_insert(Risk::None);
-        *approved = (*approved).max(if erases { Risk::Erases } else { Risk::Removes });
     }
 }
 

@@ -89,8 +89,8 @@ impl Operator {
         let known = &self.known.get(namespace).filter(|_| self.is_unattended)?.machines.all;
         let seen = self.inventories.get(namespace).and_then(|inventory| inventory.get_last_probe());
         let is_erasable = |name: &str, probe: &Probe| {
-            let released = known.get(name).and_then(|machine| machine.status.released_installation.as_ref());
-            machines.contains_key(name) && annotation::is_unused(probe, released)
+            machines.contains_key(name)
+                && known.get(name).is_some_and(|it| annotation::is_unused(probe, &it.status))
         };
         let probed = seen.into_iter().flat_map(|seen| seen.machines);
         Some(
