@@ -117,13 +117,15 @@ fn inject_files(
         Ok(files) => files,
         Err(refusal) => return Ok(Err(refusal)),
     };
-    for name in files.keys() {
+    for (name, _) in
+        files.iter().filter(|(name, bytes)| std::fs::read(place.join(name)).ok().as_ref() != Some(bytes))
+    {
         let Metadata { namespace, name: cluster, .. } = &cluster.metadata;
         log_line(&format!(
             "{namespace}/{cluster}: warning: the flake reads {name}, so this secret is in the Nix store, where every user of a machine can read it."
         ));
     }
-    files.insert("cluster.nix".to_owned(), checkout.render_cluster_nix(cluster, claim, order));
+    files.insert("cluster.nix".to_owned(), checkout.render_cluster_nix(cluster, claim, order)?);
     workspace::write_project(place, &json!({}), &files, &order.keys)?;
     repository.track_files(place, &files.keys().map(String::as_str).collect::<Vec<_>>())?;
     flake::lock_inputs(repository, place).map(Ok)

@@ -113,8 +113,12 @@ impl Repository {
     /// Whether a committed Nix file has a relative path that ends with this name, such as `../NAME` or `${self}/NAME`.
     pub fn is_imported(&self, directory: &Path, name: &str) -> bool {
         let pattern = format!(r#"^[^#]*[.}}"]/{name}([^[:alnum:]._-]|$)"#);
-        self.run(directory, &["grep", "--quiet", "--extended-regexp", &pattern, "HEAD", "--", "*.nix"], ASK)
-            .is_ok()
+        self.run(
+            directory,
+            &["grep", "--files-with-matches", "--null", "--extended-regexp", &pattern, "HEAD"],
+            ASK,
+        )
+        .is_ok_and(|files| files.contains(".nix\0"))
     }
 
     /// A file in `directory` as it is in the commit that is checked out, whatever was written over it.
@@ -365,6 +369,19 @@ mod tests {
         }
         let url = format!("file://{}", directory.display());
         Repository { url, reference: None, credentials: BTreeMap::new() }
+    }
+
+    #[test]
+    fn only_a_path_in_a_nix_file_imports_a_secret() {
+        let directory = tempfile::tempdir().unwrap();
+        let (repository, root) = (repository(directory.path()), directory.path());
+        fs::write(root.join("a.nix"), "[ ../token /etc/key ./key.pub ] # ./key").unwrap();
+        fs::write(root.join("README.md"), "./key").unwrap();
+        repository.run(root, &["add", "."], ASK).unwrap();
+        repository
+            .run(root, &["-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-m", "a"], ASK)
+            .unwrap();
+        assert_eq!(["token", "key"].map(|name| repository.is_imported(root, name)), [true, false]);
     }
 
     #[test]

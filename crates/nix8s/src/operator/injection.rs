@@ -15,6 +15,7 @@ use super::git::Repository;
 use super::order::Order;
 use super::workspace::Workspace;
 use crate::context::systems;
+use crate::error::CliError;
 
 const TOKEN: &str = "join-token";
 
@@ -30,22 +31,33 @@ pub struct Checkout<'a> {
 
 impl Checkout<'_> {
     /// Renders `cluster.nix`, with the virtual address of the committed file if the resource has no such address.
-    pub fn render_cluster_nix(&self, cluster: &KubernetesCluster, claim: &Claim, order: &Order) -> Vec<u8> {
-        let committed = self.repository.read_committed_file(self.place, "cluster.nix").ok();
-        let vip = committed
-            .and_then(|text| systems::run_nix(&nix::read_vip(&text), "could not read cluster.nix").ok());
-        let vip = vip.and_then(|text| text.parse::<Ipv4Addr>().ok());
-        convert::cluster_nix(cluster, claim, &order.machines, vip).into_bytes()
+    pub fn render_cluster_nix(
+        &self,
+        cluster: &KubernetesCluster,
+        claim: &Claim,
+        order: &Order,
+    ) -> Result<Vec<u8>, CliError> {
+        let is_set =
+            cluster.spec.configuration.get("cluster").is_some_and(|it| it.pointer("/ha/vip").is_some());
+        let committed = self.repository.read_committed_file(self.place, "cluster.nix").unwrap_or_default();
+        let vip = if is_set || !committed.contains("vip") {
+            None
+        } else {
+            let doing =
+                "could not read the vip in cluster.nix (set spec.configuration.cluster.ha.vip instead)";
+            systems::run_nix(&nix::read_vip(&committed), doing)?.parse::<Ipv4Addr>().ok()
+        };
+        Ok(convert::cluster_nix(cluster, claim, &order.machines, vip).into_bytes())
     }
 
-    /// The secrets that a Nix file of the repository names. Nix copies them to its store, so other flakes get no secrets.
+    /// The secrets that a Nix file in the flake's directory names. Nix copies them to its store, so other flakes get no secrets.
     pub fn list_secret_files(
         &self,
         workspace: &Workspace,
         order: &Order,
     ) -> Result<BTreeMap<String, Vec<u8>>, Refusal> {
         let mut files = BTreeMap::new();
-        let is_named = |name: &&str| self.repository.is_imported(&workspace.project, name);
+        let is_named = |name: &&str| self.repository.is_imported(self.place, name);
         if let Ok(token) = fs::read(workspace.locate_join_token())
             && is_named(&TOKEN)
         {

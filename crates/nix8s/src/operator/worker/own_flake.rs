@@ -25,9 +25,7 @@ pub fn ensure_join_token(
     Beginning { workspace, resources, runtime, owner, .. }: &Beginning,
 ) -> Result<(), CliError> {
     let path = workspace.locate_join_token();
-    if path.exists() {
-        return Ok(());
-    }
+
     let (resources, namespace, name) =
         (resources.clone(), owner.1.namespace.clone(), format!("{}-join-token", owner.1.name));
     let failed = || CliError::new(ErrorKind::State, "could not prepare the join token");
@@ -36,6 +34,9 @@ pub fn ensure_join_token(
     let secret =
         answer.recv().map_err(|error| failed().because(error))?.map_err(|error| failed().because(error))?;
     let inherited = secret.and_then(|mut data| data.remove("token").or_else(|| data.into_values().next()));
+    if inherited.is_none() && path.exists() {
+        return Ok(());
+    }
     let token = inherited.map_or_else(|| vault::generate_secret(&Secret::Token), Ok)?;
     file::replace(&[(path, token.expose().as_bytes())], Durability::PageCache)
         .map_err(|error| failed().because(error))
