@@ -96,11 +96,14 @@ let
     terraform = "/dev/sda";
   };
 
-  isInLimaNetwork =
-    cluster:
+  isMadeForLima =
+    document: cluster:
     lib.all (
       member:
-      builtins.isString (member.ip or null) && builtins.match "192[.]168[.]10[456][.].*" member.ip != null
+      builtins.isString (member.ip or null)
+      && builtins.match "192[.]168[.]10[456][.].*" member.ip != null
+      && builtins.isString (member.node or null)
+      && document.nodes.${member.node}.install.disks.main or null == "/dev/vda"
     ) (builtins.attrValues (present cluster.members));
 
   sshDefaults = removeAttrs defaults.machine.ssh [ "host" ];
@@ -145,7 +148,7 @@ let
           cluster.provisioner
         else if builtins.length configured == 1 then
           builtins.head configured
-        else if builtins.elem "lima" configured && isInLimaNetwork cluster then
+        else if builtins.elem "lima" configured && isMadeForLima document cluster then
           "lima"
         else if builtins.elem "nixos-anywhere" configured then
           "nixos-anywhere"

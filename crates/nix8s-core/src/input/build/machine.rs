@@ -149,23 +149,28 @@ fn default_provisioner(document: &Tree, cluster: &Tree) -> Option<Provisioner> {
     if kinds.next().is_none() {
         return Some(first);
     }
-    if document.at(&["provisioning", "lima"]).is_some() && is_in_lima_network(cluster) {
+    if document.at(&["provisioning", "lima"]).is_some() && is_made_for_lima(document, cluster) {
         return Some(Provisioner::Lima);
     }
     let anywhere = configured.iter().any(|entry| &*entry.key == "nixos-anywhere");
     anywhere.then_some(Provisioner::NixosAnywhere)
 }
 
-/// Whether all members are in a network that Lima creates. In nix8s 0.6, nothing else marks such a cluster.
-fn is_in_lima_network(cluster: &Tree) -> bool {
+/// Whether all members have Lima's disk in their template, and an address in Lima's networks. In nix8s 0.6, nothing else marks such a cluster.
+fn is_made_for_lima(document: &Tree, cluster: &Tree) -> bool {
+    let is_virtual = |template: String| {
+        get::text(document, &["nodes", &template, "install", "disks", "main"]).as_deref() == Some("/dev/vda")
+    };
     let is_inside = |ip: String| {
         ["192.168.104.", "192.168.105.", "192.168.106."].iter().any(|prefix| ip.starts_with(prefix))
     };
     let members = cluster.get("members").map(Tree::entries).unwrap_or_default();
-    members
-        .iter()
-        .filter(|member| !is_extension(&member.key) && member.tree.value != Value::Null)
-        .all(|member| get::text(&member.tree, &["ip"]).is_some_and(is_inside))
+    members.iter().filter(|member| !is_extension(&member.key) && member.tree.value != Value::Null).all(
+        |member| {
+            get::text(&member.tree, &["ip"]).is_some_and(is_inside)
+                && get::text(&member.tree, &["node"]).is_some_and(is_virtual)
+        },
+    )
 }
 
 /// The settings with the disk that virtual machines of this kind have, if they name none.

@@ -33,7 +33,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("secrets", SECRETS, "Where the cluster's secrets are stored. `nix8s secrets generate` makes those that are missing."),
         key("pki", PKI, "Your own certificate authority (CA) for a new kubeadm cluster."),
         key("members", Kind::Named(&form::LABEL, &MEMBER), "The machines of the cluster, by a name that is unique in it."),
-        key("provisioner", Kind::Words(provision::NAMES, &[]), "How the machines of this cluster are installed. By default the only entry of `provisioning`. If there are several entries, the default is lima for a cluster in Lima's networks, and otherwise nixos-anywhere."),
+        key("provisioner", Kind::Words(provision::NAMES, &[]), "How the machines of this cluster are installed. By default the only entry of `provisioning`. If there are several entries, the default is lima for a cluster with Lima's addresses and disk, and otherwise nixos-anywhere."),
         key("systemsFrom", Kind::Words(&["nixosConfigurations", "clusterConfig"], &[]), "Take the systems from the project's flake.nix: `nixosConfigurations` that run Kubernetes themselves, or the systems that `mkClusterNodes` makes from a `clusterConfig`."),
         key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built: on this computer (`local`), on the machine (`remote`), or on the machine only if Nix on this computer cannot build for its architecture (`auto`, the default)."),
         key("upgrade", UPGRADE, "How changes are rolled out to the machines."),
