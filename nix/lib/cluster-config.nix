@@ -95,6 +95,17 @@ let
     settings configured
     // lib.optionalAttrs ((configured.extends or null) != null) { extends = label configured.extends; };
 
+  # cozystack-bootstrap adds a node's modules to its template's modules, but a list of nix8s replaces them.
+  listInheritedModules =
+    name:
+    let
+      configured = config.nodeConfigurations.${name} or { };
+    in
+    if name == null then
+      [ ]
+    else
+      configured.modules or (listInheritedModules (configured.extends or null));
+
   member =
     kind: name: configured:
     lib.recursiveUpdate (lib.optionalAttrs (isExternal provisioners.${kind}) (
@@ -106,6 +117,9 @@ let
         options.perNode.${name}.method or null
       );
       ip = configured.ip or "auto";
+    }
+    // lib.optionalAttrs (configured ? modules) {
+      nixosModules = listInheritedModules (configured.configuration or null) ++ configured.modules;
     }
     // lib.optionalAttrs (configured ? configuration) { node = label configured.configuration; };
 

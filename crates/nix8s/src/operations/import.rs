@@ -54,9 +54,15 @@ fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
                 return Ok(json.as_bytes().to_vec());
             }
             let original = serde_json::Value::from(dir.display().to_string()).to_string();
-            Ok(shorten_paths(
-                json.replace(&sources::derived::pin_flake(dir)?.directory, original.trim_matches('"')),
-            ))
+            let (copy, original) = (sources::derived::pin_flake(dir)?.directory, original.trim_matches('"'));
+            // With a chroot store, Nix puts the store's root before these paths.
+            let restore = |text: &str| match text.split_once(&copy) {
+                Some((root, rest)) if root.starts_with('/') && !root.contains(' ') => {
+                    format!("{original}{rest}")
+                }
+                _ => text.replace(&copy, original),
+            };
+            Ok(shorten_paths(json.split_inclusive('"').map(restore).collect()))
         }
         Design::ClusterNix => evaluate_with_nix(Earlier::File(&file("cluster.nix"))),
         Design::Hive if dir.join("hive.nix").is_file() => evaluate_with_nix(Earlier::File(&file("hive.nix"))),

@@ -103,14 +103,15 @@ fn a_hook_that_is_a_package_is_planned_and_paths_stay_in_the_project() {
     let Some(project) = Project::copy("bootstrap") else { return };
     let flake = r#"{ outputs = _: { clusterConfig = {
       name = "dev"; kubernetes.version = "1.34";
-      provisioners.manual.nodes.cp = { role = "control-plane"; ip = "10.1.0.11"; ssh.keyFile = ./keys/deploy; modules = [ ./nodes/network.nix ]; };
+      nodeConfigurations.base.modules = [ ./stand-in.nix ];
+      provisioners.manual.nodes.cp = { configuration = "base"; role = "control-plane"; ip = "10.1.0.11"; ssh.keyFile = ./keys/deploy; modules = [ ./nodes/network.nix ]; };
       reconciler.hooks = { preJoin = [ ]; postJoin = [ (derivation { name = "notify"; system = "x86_64-linux"; builder = "/bin/sh"; }) ]; };
     }; }; }"#;
     project.run(&format!("echo '{flake}' >flake.nix; git add --all"));
     project.expect("nix8s config show", &["./keys/deploy", "-notify.drv"]);
     project.expect(
-        "nix8s config import --from cluster-config . --write nix8s.yaml; nix8s validate; cat nix8s.yaml",
-        &["the package notify", "./nodes/network.nix"],
+        "nix8s config import --from cluster-config . --write nix8s.yaml; nix8s validate; nix8s config show",
+        &["the package notify", "./stand-in.nix", "./nodes/network.nix"],
     );
 }
 

@@ -67,6 +67,13 @@ pub fn member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import<'_>) {
     }
     let cluster = cx.cluster.clone();
     let at = ["clusters", cluster.as_str(), "members", name.as_str()];
+    if part.peek(&["modules"]).is_some() {
+        // cozystack-bootstrap adds a node's modules to its template's modules, but a list of nix8s replaces them.
+        let inherited = find_inherited(cx, &at, &["nixosModules"]).and_then(Value::as_array).cloned();
+        for module in inherited.unwrap_or_default() {
+            cx.draft.push(&[&at[..], &["nixosModules"]].concat(), module);
+        }
+    }
     settings(part, &at, cx);
     if matches!(kind, "nixos-rebuild" | "manual") && !has_root(cx, &at) {
         let message =
@@ -98,16 +105,21 @@ pub fn member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import<'_>) {
 fn has_root(cx: &Import<'_>, member: &[&str]) -> bool {
     let says: [&[&str]; 4] =
         [&["install", "disks", "main"], &["disko"], &["nixosModules"], &["nixos", "fileSystems"]];
+    says.iter().any(|keys| find_inherited(cx, member, keys).is_some())
+}
+
+/// A setting of a machine, or else of the nearest template that has the setting.
+fn find_inherited<'a>(cx: &'a Import<'_>, member: &[&str], keys: &[&str]) -> Option<&'a Value> {
     let mut at = member.to_vec();
     let mut seen = Vec::new();
     loop {
         let of = |keys: &[&str]| cx.draft.get(&[&at, keys].concat());
-        if says.iter().any(|keys| of(keys).is_some()) {
-            return true;
+        if let Some(value) = of(keys) {
+            return Some(value);
         }
         let above = of(&["node"]).or_else(|| of(&["extends"])).and_then(Value::as_str);
         // Templates that extend each other are reported when the result is validated.
-        let Some(above) = above.filter(|name| !seen.contains(name)) else { return false };
+        let above = above.filter(|name| !seen.contains(name))?;
         seen.push(above);
         at = vec!["nodes", above];
     }

@@ -11,7 +11,7 @@ let
   # A script can refer to packages, as in `${pkgs.curl}/bin/curl`.
   buildFirst = text:
     let needed = builtins.attrNames (builtins.getContext text); in
-    if needed == [ ] then text else "nix-store --realise ${toString needed} >/dev/null\n${text}";
+    if needed == [ ] then text else "nix-store --realise ${toString needed} >/dev/null || exit; ${text}";
 
   convert = path: value:
     let

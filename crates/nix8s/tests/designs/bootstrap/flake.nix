@@ -45,6 +45,7 @@
               "kubernetes"
             ];
             nixos.environment.systemPackages = [ pkgs.vim ];
+            modules = [ ./stand-in.nix ];
           };
           control-plane = {
             extends = "base";

@@ -15,6 +15,7 @@
         nodes.lima-node = {
           install.disk = "/dev/vda";
           extensions.wireguard.enable = true;
+          nixosModules = [ ./stand-in.nix ];
         };
         clusters.dev = {
           k3s.version = "v${inputs.nixpkgs.legacyPackages.x86_64-linux.k3s.version}";

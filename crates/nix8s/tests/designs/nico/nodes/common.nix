@@ -1,6 +1,7 @@
 {
   nixpkgs.hostPlatform = "x86_64-linux";
   system.stateVersion = "24.11";
+  documentation.enable = false;
   boot.loader.systemd-boot.enable = true;
   networking.usePredictableInterfaceNames = false;
   networking.firewall.allowedTCPPorts = [
