@@ -65,6 +65,11 @@ in
     }) facts
     ++ [
       {
+        assertion =
+          kubernetes != null || !(config.systemd.services ? kubelet || config.services.rke2.enable or false);
+        message = "${path}: the system runs RKE2 or services.kubernetes, whose etcd quorum nix8s cannot check. Use k3s, k0s or kubeadm, or remove the member.";
+      }
+      {
         assertion = config.services.openssh.enable;
         message = "${path}: the system has no SSH server, so nix8s could not reach the machine. Set services.openssh.enable.";
       }

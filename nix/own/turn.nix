@@ -60,7 +60,8 @@ in
         ExecStartPre = lib.mkBefore [
           (pkgs.writeShellScript "nix8s-k3s-url" "sed -n 's/^server: /K3S_URL=/p' ${turn} >${environment}")
         ];
-        EnvironmentFile = lib.mkAfter [ "-${environment}" ];
+        # A URL in the user's own file wins.
+        EnvironmentFile = lib.mkBefore [ "-${environment}" ];
       };
     })
   ];

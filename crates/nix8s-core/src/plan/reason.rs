@@ -193,7 +193,7 @@ sentences! {
     [NotOurMachine] IsAnother { name: MachineName, sign: Sign, remedy: Remedy }
         "{name} is not the machine that was installed: {sign}. If it was replaced: {remedy}";
     [NotOurMachine] RunsOtherCluster { name: MachineName }
-        "{name} runs Kubernetes with a datastore, and the cluster has no node with that name: set `name` of its member to the name of its \
+        "{name} has Kubernetes data, and the cluster has no node with that name: set `name` of its member to the name of its \
          node. If it contains nothing of value, `--erase {name}` installs it again";
     [NotOurMachine] ReplacedAnswers { name: MachineName }
         "{name} is to be replaced, and the former machine still answers: switch it off, or keep it with `nix8s node undelete {name}`";

@@ -66,8 +66,8 @@ fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
         || records.any(|record| record.lost.contains(name));
     let has_joined_before = was_member && !probe.sees_quorum();
     let is_known = view.history.joined.is_some() || view.history.joining || has_joined_before;
-    // The members of the user's own flake are guessed, and may include a worker of another cluster.
-    if probe.kubelet && (probe.datastore || cx.cluster.has_own_kubernetes()) && !is_known {
+    // The members of the user's own flake are guessed, and may include a worker or a stopped server of another cluster.
+    if (probe.kubelet && probe.datastore || cx.cluster.has_own_kubernetes()) && !is_known {
         return out.wait(Some(name), Reason::RunsOtherCluster { name: name.clone() });
     }
     // A join whose result is unknown may still be in progress.

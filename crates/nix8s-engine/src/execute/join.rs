@@ -117,7 +117,10 @@ pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Res
 async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> Result<(), Failure> {
     let probe = probed(world, machine, "checking whether it runs k3s").await?;
     let role = world.exec(&on_node::read(machine, k3s::ROLE_FILE)).await;
-    if !probe.kubelet || role.is_ok_and(|role| role.status == 0 && !role.stdout.trim().is_empty()) {
+    // Without the role file, the user's own k3s would never start again, even if it is only restarting now.
+    let has_data = probe.datastore || probe.distribution_state;
+    let is_member = probe.kubelet || world.cluster.has_own_kubernetes() && has_data;
+    if !is_member || role.is_ok_and(|role| role.status == 0 && !role.stdout.trim().is_empty()) {
         return Ok(());
     }
     if machine.role == Role::ControlPlane && !probe.datastore {

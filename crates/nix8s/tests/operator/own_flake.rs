@@ -9,15 +9,6 @@ use crate::git;
 
 const CLUSTER: &str = "kubernetesclusters/prod";
 
-struct Hold;
-impl Drop for Hold {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            std::thread::park();
-        }
-    }
-} // TEMP
-
 #[test]
 #[ignore = "takes minutes: make test-features"]
 fn a_cluster_of_a_plain_flake_is_created_updated_scaled_and_deleted() {
@@ -25,7 +16,6 @@ fn a_cluster_of_a_plain_flake_is_created_updated_scaled_and_deleted() {
     let Some(management) = Management::install(&lab) else { return };
     let _git = publish_flake(&lab, &management);
     let _operator = management.operator_with("real", &["--unattended"]);
-    let _hold = Hold; // TEMP
     for host in lab.hosts() {
         let (name, address) = (host.name(), host.address());
         let role = if name == "w1" { "worker" } else { "control-plane" };
@@ -60,7 +50,6 @@ fn a_cluster_of_a_plain_flake_is_created_updated_scaled_and_deleted() {
     converge(&management, "second", [2, 0]);
     management.wait_until("machines/w1", ".status.claimedBy == null");
     assert_eq!(list_nodes(), "node/cp1 node/cp2\n");
-    w1.reboot();
     assert_eq!(w1.sh("systemctl start k3s; systemctl is-active k3s || true"), "inactive");
 
     management.kubectl(&["delete", CLUSTER, "--timeout=600s"]).unwrap();
@@ -71,21 +60,68 @@ fn a_cluster_of_a_plain_flake_is_created_updated_scaled_and_deleted() {
     }
 }
 
-/// Serves designs/nico as the directory `nix` of a repository. The operator refuses local inputs, so nixpkgs comes over HTTP.
-fn publish_flake(lab: &Lab, management: &Management<'_>) -> crate::Operator {
+#[test]
+#[ignore = "takes minutes: make test-features"]
+fn the_command_line_adopts_a_running_cluster_of_a_plain_flake_and_rolls_back_a_bad_commit() {
+    let Some(lab) = Lab::with_nixos_or_skip(&["cp1", "w1"]) else { return };
+    copy_flake(&lab);
+    let run = |script: &str| {
+        let script = format!(
+            "exec 2>&1; cd ~/flake/nix; nix8s() {{ {} \"$@\"; }}\n{script}",
+            env!("CARGO_BIN_EXE_nix8s")
+        );
+        let output = lab.operator(Command::new("bash").args(["-euc", &script])).output().unwrap();
+        let printed = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{script}: {printed}");
+        printed
+    };
+    run(
+        r#"git init --quiet; mv cluster.nix hosts.nix; sed -i "s/cluster.nix/hosts.nix/; s|@\(.*\)@|$(realpath ~)/\1|" flake.nix
+        echo own-token >join-token; touch machine-ssh-private-key
+        sed -i "1a users.users.root.openssh.authorizedKeys.keys = [ \"$(cat ~/.ssh/id_ed25519.pub)\" ];" nodes/common.nix; git add --all
+        for host in cp1 w1; do
+          paths=$(nix --extra-experimental-features 'nix-command flakes' build --no-link --print-out-paths .#nixosConfigurations.$host.config.system.build.{diskoScript,toplevel})
+          nixos-anywhere --store-paths $paths --copy-host-keys --no-substitute-on-destination --phases disko,install,reboot root@$host
+        done
+        timeout 300 sh -c 'until ssh cp1 KUBECONFIG=/etc/rancher/k3s/k3s.yaml kubectl wait --for=condition=Ready node/cp1 node/w1; do sleep 2; done'"#,
+    );
+    let list_uids = "ssh cp1 KUBECONFIG=/etc/rancher/k3s/k3s.yaml kubectl get nodes --output=custom-columns=:metadata.uid";
+    let before = run(list_uids);
+
+    run(
+        "mkdir nix8s.d; echo 'clusters: { default: { gates: { soak: 2s, timeout: 1m, retries: 1 } } }' >nix8s.d/gates.yaml",
+    );
+    let printed = run("sed -i s/first/second/ nodes/common.nix; nix8s secrets generate; nix8s apply --yes");
+    assert!(
+        printed.rfind("w1: switch") < printed.rfind("cp1: switch") && !printed.contains("erasing"),
+        "{printed}"
+    );
+    assert_eq!(run(list_uids), before);
+
+    let printed = run(
+        r#"sed -i s/second/third/ nodes/common.nix; sed -i '/role =/a extraFlags = "--no-such-flag";' nodes/worker.nix; ! nix8s apply --yes"#,
+    );
+    assert!(lab.hosts().all(|host| host.sh("cat /etc/release") == "second"), "{printed}");
+    run(
+        "ssh cp1 KUBECONFIG=/etc/rancher/k3s/k3s.yaml kubectl wait --for=condition=Ready --timeout=2m node/w1",
+    );
+}
+
+/// Copies designs/nico to ~/flake/nix, and adapts its systems to the lab.
+fn copy_flake(lab: &Lab) {
     let flake = lab.home().join("flake/nix");
     std::fs::create_dir(lab.home().join("flake")).unwrap();
-    assert!(
-        Command::new("cp")
-            .args(["-r", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/designs/nico")])
-            .arg(&flake)
-            .status()
-            .unwrap()
-            .success()
-    );
+    let design = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/designs/nico");
+    assert!(Command::new("cp").args(["-r", design]).arg(&flake).status().unwrap().success());
     std::fs::write(flake.join("nodes/hardware.nix"), include_str!("container.nix")).unwrap();
+    std::fs::copy(lab.home().join("project/host.nix"), flake.join("nodes/host.nix")).unwrap();
+}
+
+/// Serves designs/nico as the directory `nix` of a repository. The operator refuses local inputs, so nixpkgs comes over HTTP.
+fn publish_flake(lab: &Lab, management: &Management<'_>) -> crate::Operator {
+    copy_flake(lab);
     management.script(
-        r"cp project/host.nix flake/nix/nodes; rm .ssh/known_hosts; mkdir inputs
+        r"rm .ssh/known_hosts; mkdir inputs
           for input in nixpkgs disko; do tar -cf inputs/$input.tar $input; done
           busybox httpd -p 8419 -h inputs >/dev/null 2>&1
           sed -i 's|path:@\(.*\)@|http://10.80.0.2:8419/\1.tar|' flake/nix/flake.nix",

@@ -55,8 +55,8 @@ if missing != [ ] then
   throw "cluster.nix lists ${head missing}, but nixosConfigurations.${head missing} is missing or runs neither k3s, k0s nor kubeadm."
 else if controlPlanes == [ ] then
   null
-else if length founders > 1 then
-  throw "${toString (builtins.catAttrs "name" founders)} each create a cluster. Write a nix8s.yaml with the members of each cluster and `systemsFrom: nixosConfigurations`."
+else if length founders > 1 || (listed == { } && founders == [ ] && length controlPlanes > 1) then
+  throw "nix8s cannot tell whether ${toString (builtins.catAttrs "name" controlPlanes)} form one cluster. Write a nix8s.yaml with the members of each cluster and `systemsFrom: nixosConfigurations`."
 else {
   clusters.${listed.name or "default"} = {
     systemsFrom = "nixosConfigurations";
