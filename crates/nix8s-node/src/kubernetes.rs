@@ -23,11 +23,23 @@ use crate::error::NodeError;
 pub struct Asked {
     units: Vec<String>,
     http: Vec<HttpGate>,
+    #[serde(default)]
+    kubelet: bool,
 }
+
+/// The units that can contain a worker's kubelet, including the units of adopted machines.
+const KUBELET_UNITS: [&str; 5] = ["k3s", "k3s-agent", "kubelet", "k0s", "k0sworker"];
 
 /// Prints each failed health check, with its message.
 pub fn gates(asked: &Asked) -> Result<(), NodeError> {
     let mut failed = BTreeMap::new();
+    if asked.kubelet
+        && !says(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
+            .lines()
+            .any(|state| state == "active")
+    {
+        failed.insert("kubelet".to_owned(), "its service is not running".to_owned());
+    }
     for unit in &asked.units {
         let state = says(Command::new("systemctl").args(["is-active", "--", unit]));
         if state != "active" {

@@ -23,6 +23,7 @@ use crate::model::Distribution;
 use crate::model::Gates;
 use crate::model::Machine;
 use crate::model::Reboot;
+use crate::model::Role;
 use crate::model::StorePath;
 use crate::observed::Mark;
 use crate::observed::Probe;
@@ -176,7 +177,10 @@ pub fn rollback(machine: &Machine, to: &StorePath) -> Command {
 
 /// Runs the health checks that the machine can run itself: units and local addresses.
 pub fn gates(machine: &Machine, gates: &Gates) -> Command {
-    let asked = serde_json::json!({ "units": gates.units, "http": gates.http });
+    // A Node stays Ready for 40 seconds or more after its kubelet has died, which is longer than the default soak.
+    // The kubelet of a control plane is checked together with its etcd.
+    let kubelet = gates.ready && machine.role == Role::Worker;
+    let asked = serde_json::json!({ "units": gates.units, "http": gates.http, "kubelet": kubelet });
     let timeout = gates.timeout + gates.soak + Duration::from_secs(30);
     Command::on(machine, ["nix8s", "on-node", "gates"], timeout).reading(asked.to_string())
 }
