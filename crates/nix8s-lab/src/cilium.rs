@@ -32,7 +32,7 @@ fn build_root() -> Result<PathBuf, LabError> {
 fn build_programs() -> Result<Programs, LabError> {
     const SCRIPT: &str = include_str!("cilium/image.sh");
     let Programs { mut directories, images } = programs::cluster(&[programs::FIRST])?;
-    directories.push(programs::part("cilium")?);
+    directories.push(programs::build_go_part("cilium")?);
     let images = base::kept("cilium-images", &[SCRIPT, &images.to_string_lossy()], |target| {
         let mut command = Command::new("sh");
         command.args(["-c", SCRIPT, "image"]).args([target, &images]);

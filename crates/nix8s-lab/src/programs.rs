@@ -61,7 +61,7 @@ impl Programs {
 
 /// An API server with its etcd.
 pub fn api() -> Result<Programs, LabError> {
-    Ok(Programs { directories: vec![kubernetes(FIRST)?, part("etcd")?], images: PathBuf::new() })
+    Ok(Programs { directories: vec![kubernetes(FIRST)?, build_go_part("etcd")?], images: PathBuf::new() })
 }
 
 /// Everything that hosts need to run these versions of Kubernetes.
@@ -72,7 +72,7 @@ pub fn cluster(versions: &[&str]) -> Result<Programs, LabError> {
     let programs: Vec<&str> = programs.iter().map(String::as_str).collect();
     let images = build("images", &programs)?;
     for name in ["k3s", "runtime", "etcd", "network", "addons"] {
-        directories.push(part(name)?);
+        directories.push(build_go_part(name)?);
     }
     directories.extend(k0s().map(|directory| ("k0s".to_owned(), directory)));
     Ok(Programs { directories, images })
@@ -121,7 +121,7 @@ fn kubernetes(version: &str) -> Result<(String, PathBuf), LabError> {
 }
 
 /// Builds a directory of `go/`, and returns its name and the path of its programs.
-pub fn part(name: &str) -> Result<(String, PathBuf), LabError> {
+pub fn build_go_part(name: &str) -> Result<(String, PathBuf), LabError> {
     Ok((name.to_owned(), build(name, &[])?))
 }
 

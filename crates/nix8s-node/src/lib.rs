@@ -271,7 +271,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
     let _turn = subject.map(|subject| turn::wait_for_turn(&machine, subject)).transpose()?;
     match &args.verb {
         verb if starts_kubernetes(verb) && own_kubernetes::is_installed(&machine) => {
-            own_kubernetes::admit(&machine)
+            own_kubernetes::admit_machine(&machine)
         }
         Verb::Probe => {
             let probe = serde_json::to_string(&machine.probe()?).expect("plain data");

@@ -12,6 +12,6 @@ pub fn is_installed(machine: &Machine) -> bool {
 }
 
 /// Lets the user's units create the cluster or join it.
-pub fn admit(machine: &Machine) -> Result<(), NodeError> {
+pub fn admit_machine(machine: &Machine) -> Result<(), NodeError> {
     crate::files::write(machine, TURN_FILE, b"")
 }

@@ -118,7 +118,12 @@ pub fn pull_from_private_registry(address: &Redacted, version: &str, into: &str)
 }
 
 /// Prints the objects of a chart without a cluster, and without the content of `crds/`.
-pub fn template(chart: &Chart, input: &ChartInput, namespace: &str, kubernetes: &Version) -> Command {
+pub fn render_chart_offline(
+    chart: &Chart,
+    input: &ChartInput,
+    namespace: &str,
+    kubernetes: &Version,
+) -> Command {
     let version =
         format!("{}.{}.{}", kubernetes.major, kubernetes.minor, kubernetes.patch.unwrap_or_default());
     let mut argv = vec!["helm", "template", &chart.release, &input.path, "--namespace", namespace];
@@ -127,7 +132,7 @@ pub fn template(chart: &Chart, input: &ChartInput, namespace: &str, kubernetes: 
     pass_values(Command::here(argv, SHORT), input)
 }
 
-/// Makes [`template`] print the content of `crds/` before the other objects.
+/// Makes [`render_chart_offline`] print the content of `crds/` before the other objects.
 pub fn include_crds(mut command: Command) -> Command {
     command.argv.push("--include-crds".to_owned());
     command
@@ -192,7 +197,7 @@ mod tests {
             digest: String::new(),
             prerequisites: Vec::new(),
         };
-        let command = template(&chart("./web", None), &input, "shop", &version);
+        let command = render_chart_offline(&chart("./web", None), &input, "shop", &version);
         assert_eq!(
             command.argv.join(" "),
             "helm template web /web --namespace shop --kube-version 1.34.2 --api-versions example.com/v1 \

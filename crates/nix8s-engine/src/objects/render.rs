@@ -39,7 +39,10 @@ pub enum Unknown {
 }
 
 /// The objects that the cluster should contain now.
-pub async fn wanted(world: &World, inventories: &BTreeMap<String, Inventory>) -> Result<Wanted, Unknown> {
+pub async fn render_wanted_objects(
+    world: &World,
+    inventories: &BTreeMap<String, Inventory>,
+) -> Result<Wanted, Unknown> {
     if world.cluster.objects.is_empty() {
         return Ok(Wanted::default());
     }

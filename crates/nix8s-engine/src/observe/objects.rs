@@ -10,7 +10,7 @@ use nix8s_core::observed::Known;
 
 use crate::objects::compare_sets;
 use crate::objects::inventories;
-use crate::objects::wanted;
+use crate::objects::render_wanted_objects;
 use crate::world::World;
 
 /// Observes every set that is or was configured. An error becomes a warning, and the state of those objects is unknown.
@@ -24,7 +24,7 @@ pub async fn inspect(
     }
     let explain = |error| format!("comparing objects of the cluster: {error}");
     let inventories = inventories(world).await.map_err(explain)?;
-    let wanted = wanted(world, &inventories).await.map_err(|error| error.to_string())?;
+    let wanted = render_wanted_objects(world, &inventories).await.map_err(|error| error.to_string())?;
     let compared = compare_sets(world, &wanted, &inventories).await.map_err(explain);
     world.know_objects(Arc::new(wanted));
     compared

@@ -228,7 +228,7 @@ impl<'d> Common<'_, 'd> {
         };
         let member = Member { entry, machine, settings };
         check::machine::check(self.cluster, &member, path, report);
-        check::login::check([self.cx.document, self.cluster.tree], &member, path, report);
+        check::login::check_login([self.cx.document, self.cluster.tree], &member, path, report);
         Some(member)
     }
 

@@ -11,7 +11,12 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks the SSH user of a machine.
-pub fn check([document, cluster]: [&Tree; 2], member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+pub fn check_login(
+    [document, cluster]: [&Tree; 2],
+    member: &Member<'_>,
+    path: &Path<'_>,
+    report: &mut Report,
+) {
     let (ssh, settings) = (&member.machine.ssh, &*member.settings.tree);
     let owner = member.owner(path, &["ssh"]);
     let above = owner.as_path();

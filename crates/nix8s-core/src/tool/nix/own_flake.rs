@@ -21,7 +21,7 @@ pub struct PinnedFlake {
 }
 
 /// Copies a flake's source to the store, and prints its path and hash.
-pub fn prefetch(flake: &str) -> Command {
+pub fn prefetch_flake(flake: &str) -> Command {
     Command::here(
         ["nix", "flake", "prefetch"].into_iter().chain(FLAKES).chain([
             "--option",
@@ -34,7 +34,7 @@ pub fn prefetch(flake: &str) -> Command {
     )
 }
 
-/// Combines the output of [`prefetch`] and [`super::metadata`].
+/// Combines the output of [`prefetch_flake`] and [`super::metadata`].
 pub fn parse_pinned_flake(prefetched: &str, metadata: &str) -> Option<PinnedFlake> {
     let [prefetched, metadata] =
         [prefetched, metadata].map(|text| serde_json::from_str::<Value>(text).unwrap_or_default());

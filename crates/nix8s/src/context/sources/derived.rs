@@ -39,7 +39,7 @@ pub fn read_hive(directory: &Path) -> Result<Source, CliError> {
 pub fn pin_flake(directory: &Path) -> Result<nix::PinnedFlake, CliError> {
     let name = directory.display().to_string();
     let (prefetched, metadata) =
-        (evaluate_json(&name, &nix::prefetch(&name))?, evaluate_json(&name, &nix::metadata(&name))?);
+        (evaluate_json(&name, &nix::prefetch_flake(&name))?, evaluate_json(&name, &nix::metadata(&name))?);
     nix::parse_pinned_flake(&prefetched, &metadata).ok_or_else(|| {
         CliError::new(
             ErrorKind::ProgramFailed,

@@ -97,7 +97,7 @@ pub fn render_chart(
     input: &mut ChartInput,
 ) -> Result<Vec<Made>, SetError> {
     let namespace = set.namespace.as_deref().unwrap_or("default");
-    let command = helm::template(chart, input, namespace, &cluster.version);
+    let command = helm::render_chart_offline(chart, input, namespace, &cluster.version);
     let rendered = run_helm(&command, input)
         .and_then(|second| Ok((run_helm(&helm::include_crds(command), input)?, second)));
     let (mut crds, templates) = match rendered {
