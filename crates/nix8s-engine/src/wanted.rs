@@ -11,6 +11,7 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
+use nix8s_core::objects::keep_filled_placeholders;
 use nix8s_core::objects::keep_generated;
 use nix8s_core::objects::keep_ignored_fields;
 use nix8s_core::objects::keep_injected_bundles;
@@ -69,6 +70,8 @@ pub struct WantedRelease {
     pub input: ChartInput,
     /// The number of the newest revision when the chart was rendered, or 0.
     pub last_revision: u32,
+    /// Whether another program has made that revision.
+    pub is_foreign: bool,
     /// The objects of the deployed revision, if the release is upgraded.
     pub deployed: Vec<WantedObject>,
     /// The result of Helm's dry run.
@@ -124,6 +127,7 @@ impl WantedObject {
         if let Some(live) = live {
             keep_generated(&mut object, live, &self.generated);
             keep_ignored_fields(&mut object, live, &self.ignored);
+            keep_filled_placeholders(&mut object, live);
             leave_to_autoscaler(&mut object, live);
         }
         keep_injected_bundles(&mut object, live);

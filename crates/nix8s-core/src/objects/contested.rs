@@ -1,4 +1,4 @@
-//! Recognises a controller that keeps reverting a field which nix8s repairs.
+//! Recognises a controller that keeps reverting a field or a Helm release which nix8s repairs.
 
 use std::collections::BTreeMap;
 
@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::id::ObjectId;
+use super::release::ReleaseId;
 use super::seen::FieldChange;
 use super::seen::ObjectChange;
 
@@ -16,6 +17,9 @@ const REPAIRS_MAX: u32 = 3;
 
 /// How long a repair counts. After that time nix8s tries again, because the other controller may be gone.
 const MEMORY: SignedDuration = SignedDuration::from_hours(1);
+
+/// The key under which the repairs of a whole release are counted.
+const RELEASE: &str = "release";
 
 /// How often and when each field was last repaired, for one content of a set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,16 +44,46 @@ impl Repairs {
 
     /// Counts changes that were applied. The changes of a new content are no repairs.
     pub fn record_changes(&mut self, digest: &str, changes: &[ObjectChange], now: Timestamp) {
+        // The inventory has to fit into a Secret.
+        self.count_repairs(digest, list_fields(changes).take(100).map(|(key, ..)| key), now);
+    }
+
+    /// Counts a new revision of a release as a repair if the revision replaces another program's revision.
+    pub fn record_revision(&mut self, digest: &str, replaces_foreign: bool, now: Timestamp) {
+        self.count_repairs(digest, replaces_foreign.then(|| RELEASE.to_owned()), now);
+    }
+
+    fn count_repairs(&mut self, digest: &str, keys: impl IntoIterator<Item = String>, now: Timestamp) {
         if self.digest != digest {
             *self = Self { digest: digest.to_owned(), fields: BTreeMap::new() };
             return;
         }
         self.fields.retain(|_, (_, at)| now.duration_since(*at) < MEMORY);
-        // The inventory has to fit into a Secret.
-        for (key, ..) in list_fields(changes).take(100) {
+        for key in keys {
             let count = self.fields.get(&key).map_or(0, |(count, _)| *count);
             self.fields.insert(key, (count + 1, now));
         }
+    }
+
+    fn is_contested(&self, digest: &str, key: &str, now: Timestamp) -> bool {
+        let repairs = self.fields.get(key).filter(|_| self.digest == digest);
+        repairs.is_some_and(|(count, at)| *count >= REPAIRS_MAX && now.duration_since(*at) < MEMORY)
+    }
+
+    /// A message if another program's revision of the release is not replaced again.
+    pub fn explain_contested_release(
+        &self,
+        digest: &str,
+        release: &ReleaseId,
+        now: Timestamp,
+    ) -> Option<String> {
+        let ReleaseId { name, namespace } = release;
+        self.is_contested(digest, RELEASE, now).then(|| {
+            format!(
+                "another program keeps upgrading the release, so nix8s has stopped upgrading it for an hour: see \
+                 `helm history {name} -n {namespace}`. To leave the chart to Flux or another tool, set `handOver: true`"
+            )
+        })
     }
 
     /// A message for each field that is not repaired again.
@@ -59,13 +93,6 @@ impl Repairs {
         changes: &[ObjectChange],
         now: Timestamp,
     ) -> Vec<String> {
-        let is_contested = |key: &String| {
-            self.digest == digest
-                && self
-                    .fields
-                    .get(key)
-                    .is_some_and(|(count, at)| *count >= REPAIRS_MAX && now.duration_since(*at) < MEMORY)
-        };
         let explain = |(_, id, FieldChange { path, by, .. }): (String, &ObjectId, &FieldChange)| {
             format!(
                 "{} keeps reverting {path} of {id}, so nix8s has stopped repairing the field for an hour. To leave the field to that controller, \
@@ -75,7 +102,7 @@ impl Repairs {
                 id.name
             )
         };
-        list_fields(changes).filter(|(key, ..)| is_contested(key)).map(explain).collect()
+        list_fields(changes).filter(|(key, ..)| self.is_contested(digest, key, now)).map(explain).collect()
     }
 }
 
@@ -107,5 +134,17 @@ mod tests {
         assert!(!is_stopped("kubectl-edit", 3, "one", SignedDuration::ZERO));
         assert!(!is_stopped("operator", 3, "two", SignedDuration::ZERO));
         assert!(!is_stopped("operator", 3, "one", MEMORY));
+    }
+
+    #[test]
+    fn only_repeated_revisions_of_another_program_stop_the_upgrades() {
+        let release = ReleaseId { name: "web".to_owned(), namespace: "shop".to_owned() };
+        let is_stopped = |replaces_foreign: bool, revisions: u32| {
+            let mut repairs = Repairs::default();
+            (0..=revisions)
+                .for_each(|_| repairs.record_revision("one", replaces_foreign, Timestamp::UNIX_EPOCH));
+            repairs.explain_contested_release("one", &release, Timestamp::UNIX_EPOCH).is_some()
+        };
+        assert_eq!([is_stopped(true, 3), is_stopped(true, 2), is_stopped(false, 3)], [true, false, false]);
     }
 }

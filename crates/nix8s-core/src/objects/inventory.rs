@@ -85,6 +85,9 @@ pub struct Applied {
     /// recorded that the object was applied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digests: Option<(String, String)>,
+    /// Whether the live object may have values from an encrypted file or from a secret, which plans must not show.
+    #[serde(default, rename = "hasSecrets", skip_serializing_if = "std::ops::Not::not")]
+    pub has_secrets: bool,
 }
 
 impl Inventory {
@@ -139,7 +142,7 @@ mod tests {
             namespace: Some("shop".to_owned()),
             name: "web".to_owned(),
         };
-        let applied = Applied { id: id("apps/v1"), digests: None };
+        let applied = Applied { id: id("apps/v1"), digests: None, has_secrets: false };
         let inventory =
             Inventory { objects: vec![applied], settled: true, prune: true, ..Inventory::default() };
         assert!(inventory.by_key().contains_key(&id("apps/v2").key()));

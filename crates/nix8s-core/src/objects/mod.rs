@@ -56,6 +56,7 @@ pub use owner::FieldManager;
 pub use owner::give_a_field;
 pub use owner::is_applied_by_nix8s;
 pub use owner::is_client_side_applied;
+pub use owner::keep_filled_placeholders;
 pub use owner::keep_injected_bundles;
 pub use owner::leave_to_autoscaler;
 pub use owner::owned;

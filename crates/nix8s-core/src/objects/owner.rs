@@ -109,6 +109,26 @@ fn has(fields: &Value, path: &[Part]) -> bool {
     true
 }
 
+/// Whether a controller owns a field. After an upgrade, Helm owns the same field as well.
+fn is_set_by_controller(live: &Value, path: &[Part]) -> bool {
+    let is_controller = |name: &str| ![FIELD_MANAGER, "helm"].contains(&name) && !name.starts_with("kubectl");
+    entries(live)
+        .any(|entry| entry["manager"].as_str().is_some_and(is_controller) && has(&entry["fieldsV1"], path))
+}
+
+/// Keeps the keys and passwords that a controller has written into the empty placeholders of a Secret. There may be no other copy.
+pub fn keep_filled_placeholders(object: &mut Value, live: &Value) {
+    if object["kind"] != "Secret" {
+        return;
+    }
+    for (key, value) in object.get_mut("data").and_then(Value::as_object_mut).into_iter().flatten() {
+        let path = [Part::Key("data".to_owned()), Part::Key(key.clone())];
+        if (value.is_null() || *value == "") && is_set_by_controller(live, &path) {
+            value.clone_from(&live["data"][key]);
+        }
+    }
+}
+
 /// Keeps the CA bundles that a controller has injected into webhooks, CRDs and APIServices. Manifests ship placeholders there, and
 /// MetalLB's placeholder is even a real certificate.
 pub fn keep_injected_bundles(object: &mut Value, live: Option<&Value>) {
@@ -128,8 +148,7 @@ pub fn keep_injected_bundles(object: &mut Value, live: Option<&Value>) {
             .and_then(Value::as_object_mut);
         let Some(own) = own.filter(|own| own.contains_key("caBundle")) else { continue };
         let path = [parent, keys("caBundle")].concat();
-        let injected =
-            live.filter(|live| of(live, &path).is_some_and(|by| by != "helm" && !by.starts_with("kubectl")));
+        let injected = live.filter(|live| is_set_by_controller(live, &path));
         if let Some(bundle) =
             injected.and_then(|live| path.iter().try_fold(live, |value, part| part.find_in(value)))
         {
@@ -195,6 +214,23 @@ mod tests {
         other["metadata"]["managedFields"][0]["fieldsV1"] = json!({ "f:data": {} });
         assert_ne!(owned(&live()), owned(&other));
         assert_eq!(owned(&json!({})), None);
+    }
+
+    #[test]
+    fn a_placeholder_keeps_the_value_of_a_controller_even_if_helm_shares_the_field() {
+        let entry = |manager: &str, time: &str, fields: Value| json!({ "manager": manager, "time": time, "fieldsV1": { "f:data": fields } });
+        let live = json!({
+            "data": { "filled": "live", "edited": "live", "configured": "live" },
+            "metadata": { "managedFields": [
+                entry("rotator", "1", json!({ "f:filled": {}, "f:configured": {} })),
+                entry("kubectl-edit", "1", json!({ "f:edited": {} })),
+                entry("helm", "2", json!({ "f:filled": {} })),
+            ] },
+        });
+        let mut secret =
+            json!({ "kind": "Secret", "data": { "filled": "", "edited": "", "configured": "own" } });
+        keep_filled_placeholders(&mut secret, &live);
+        assert_eq!(secret["data"], json!({ "filled": "live", "edited": "", "configured": "own" }));
     }
 
     #[test]

@@ -134,8 +134,8 @@ pub fn assess_release(
         "deployed" if made_from == Some(wanted) => ReleaseNeed::Nothing,
         "pending-install" | "pending-upgrade" | "pending-rollback" if is_foreign => ReleaseNeed::Patience,
         "pending-upgrade" | "pending-rollback" => ReleaseNeed::Unlocking,
-        // `helm upgrade` would never run the installation hooks.
-        "failed" if last.number() == 1 => ReleaseNeed::Deployment(During::Install),
+        // `helm upgrade` would never run the installation hooks. The release of another program may have been in use for months.
+        "failed" if last.number() == 1 && made_from.is_some() => ReleaseNeed::Deployment(During::Install),
         "pending-install" | "uninstalling" | "uninstalled" => ReleaseNeed::Deployment(During::Install),
         _ => ReleaseNeed::Deployment(During::Upgrade),
     }
@@ -160,6 +160,7 @@ mod tests {
             (2, "deployed", Some("old"), 0, upgrade),
             (2, "deployed", None, 0, upgrade),
             (1, "failed", Some("new"), 0, install),
+            (1, "failed", None, 0, upgrade),
             (2, "failed", Some("new"), 0, upgrade),
             (1, "pending-install", Some("new"), 0, install),
             (2, "pending-upgrade", Some("old"), 0, ReleaseNeed::Unlocking),

@@ -157,7 +157,7 @@ async fn apply_directly(
     }
     let result = match ready {
         Ok(()) => {
-            (kept.settled, kept.installed, kept.earlier) = (true, true, Vec::new());
+            settle(&mut kept, set);
             kept.repairs.record_changes(&set.digest, planned.changes, world.ports.clock.now());
             Ok(None)
         }
@@ -178,8 +178,12 @@ async fn apply_directly(
 fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectSet) -> Inventory {
     let applied = before.by_key();
     let now = set.objects.iter().map(|wanted| {
-        let digests = applied.get(&wanted.id.key()).and_then(|applied| applied.digests.clone());
-        Applied { id: wanted.id.clone(), digests }
+        let before = applied.get(&wanted.id.key());
+        Applied {
+            id: wanted.id.clone(),
+            digests: before.and_then(|applied| applied.digests.clone()),
+            has_secrets: wanted.was_encrypted || before.is_some_and(|applied| applied.has_secrets),
+        }
     });
     let gone = before.objects.iter().filter(|applied| !wanted.has(&applied.id)).cloned();
     Inventory {
@@ -192,6 +196,15 @@ fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectS
         release: before.release.clone(),
         handed_over: false,
         repairs: before.repairs.clone(),
+    }
+}
+
+/// Records that the whole set is applied and ready, so that no rollback can bring former values back.
+fn settle(kept: &mut Inventory, set: &WantedSet) {
+    (kept.settled, kept.installed, kept.earlier) = (true, true, Vec::new());
+    let objects = set.by_key();
+    for entry in &mut kept.objects {
+        entry.has_secrets &= objects.get(&entry.id.key()).is_none_or(|wanted| wanted.was_encrypted);
     }
 }
 

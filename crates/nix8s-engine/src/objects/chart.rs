@@ -77,6 +77,7 @@ impl ChartSet<'_> {
             },
             input: self.input.clone(),
             last_revision: 0,
+            is_foreign: false,
             deployed: Vec::new(),
             rendered: Revision::default(),
             hooks: Vec::new(),
@@ -104,6 +105,7 @@ impl ChartSet<'_> {
         release.last_revision = revisions.last_number();
         let log = self.inventory.release.as_ref().filter(|log| log.id == release.id);
         let made_from = log.and_then(|log| log.inputs.get(&release.last_revision)).map(String::as_str);
+        release.is_foreign = made_from.is_none() && revisions.last.is_some();
         let last = revisions.last.as_ref().map(|last| &last.revision);
         let deployed = self.read_deployed_objects(&release.id, revisions.current.as_ref()).await?;
         // After an API was removed, the chart may render other objects.
@@ -125,6 +127,13 @@ impl ChartSet<'_> {
             }
             ReleaseNeed::Nothing => deployed,
             ReleaseNeed::Deployment(during) => {
+                let now = self.world.ports.clock.now();
+                if release.is_foreign
+                    && let Some(why) =
+                        self.inventory.repairs.explain_contested_release(digest, &release.id, now)
+                {
+                    return Err(refuse(why));
+                }
                 release.deployed = deployed
                     .objects
                     .into_iter()

@@ -80,6 +80,12 @@ impl Comparison<'_> {
                 _ if Hook::is(&wanted.object) => true,
                 // A new installation also creates the Jobs again that have deleted themselves.
                 _ if wanted.is_in_release && matches!(set.method, ApplyMethod::Install { .. }) => false,
+                // A manual `helm upgrade` changes values without changing their owner.
+                _ if wanted.is_in_release
+                    && set.release.as_ref().is_some_and(|release| release.is_foreign) =>
+                {
+                    false
+                }
                 Some(now) => now == managed,
                 None => vanishes(&wanted.object),
             };
@@ -116,7 +122,8 @@ impl Comparison<'_> {
             match found {
                 Found::Same => {}
                 Found::Differs(mut change) => {
-                    if wanted.was_encrypted {
+                    let applied = self.applied.get(&wanted.id.key());
+                    if wanted.was_encrypted || applied.is_some_and(|applied| applied.has_secrets) {
                         hide_values(&mut change.fields);
                     }
                     change

@@ -51,7 +51,11 @@ pub async fn read(world: &World, set: &str) -> Result<Option<Inventory>, KubeErr
     };
     let bytes = secret["data"][KEY].as_str().and_then(|text| STANDARD.decode(text).ok());
     let read = bytes.and_then(|bytes| decoded(&bytes));
-    let message = || format!("{id} does not say what nix8s has applied: another program has changed it");
+    let message = || {
+        format!(
+            "{id} does not say what nix8s has applied, because another program has changed it: restore or delete the Secret"
+        )
+    };
     read.map(Some).ok_or_else(|| KubeError::Refused { message: message() })
 }
 
@@ -101,7 +105,7 @@ mod tests {
     fn ten_thousand_objects_fit_into_a_secret() {
         let applied = |number: u32| {
             let digests = (digest::of(&number.to_be_bytes()), digest::of(&number.to_le_bytes()));
-            Applied { id: Inventory::id(&number.to_string()), digests: Some(digests) }
+            Applied { id: Inventory::id(&number.to_string()), digests: Some(digests), has_secrets: false }
         };
         let inventory = Inventory { objects: (0..10_000).map(applied).collect(), ..Inventory::default() };
         let bytes = encoded(&inventory);

@@ -317,7 +317,7 @@ impl Deployment<'_> {
             entry.digests = Some(((*digest).clone(), live.as_ref().and_then(owned).unwrap_or_default()));
         }
         kept.release.iter_mut().for_each(|log| log.is_adopting = false);
-        kept.repairs.record_changes(&self.set.digest, &[], self.world.ports.clock.now());
+        kept.repairs.record_revision(&self.set.digest, self.release.is_foreign, self.world.ports.clock.now());
         kept.earlier.clear();
         save_inventory(self.world, &self.set.name, kept).await
     }

@@ -16,6 +16,7 @@ use super::ready;
 use super::ready::Unready;
 use super::replace;
 use super::save_inventory;
+use super::settle;
 use crate::execute::StepResult;
 use crate::execute::blocked::ObstacleReporter;
 use crate::execute::failure::from_kube;
@@ -53,9 +54,8 @@ pub async fn settle_or_roll_back(
             kept.objects.retain(|entry| entry.id != id);
         }
     }
-    save_inventory(apply.world, &apply.set.name, &Inventory { settled: true, installed: true, ..kept })
-        .await
-        .map(|()| None)
+    settle(&mut kept, apply.set);
+    save_inventory(apply.world, &apply.set.name, &kept).await.map(|()| None)
 }
 
 /// Rolls back if that is possible, and returns the failure to report.
@@ -100,13 +100,28 @@ async fn roll_back(apply: &Apply<'_>, mut kept: Inventory) -> Result<Option<u32>
         return Ok(None);
     };
     let helm = open_helm(world, &id).await.map_err(transient)?;
+    let (mut manifest, upgraded) =
+        (index_objects(&target, &id.namespace)?, index_objects(&failed, &id.namespace)?);
+    // A volume claim cannot shrink, and an older schema would cut fields out of custom resources.
+    let count = manifest.len();
+    manifest.retain(|key, object| {
+        upgraded.get(key).is_none_or(|new| new == object)
+            || !ObjectId::of(object).is_ok_and(|id| id.is_precious())
+    });
+    let is_whole = manifest.len() == count;
+    if !is_whole {
+        inputs.remove(&fallback.revision);
+    }
     inputs.insert(failed.revision.number() + 1, inputs.get(&fallback.revision).cloned().unwrap_or_default());
     kept.release.iter_mut().for_each(|log| log.inputs.clone_from(&inputs));
     kept.doubt(set.objects.iter().map(|wanted| &wanted.id));
     save_inventory(world, &set.name, &kept).await?;
+    if !is_whole {
+        target.replace_manifest(manifest.values()).save(world).await.map_err(explain)?;
+    }
     // Helm deletes what only the failed manifest has, and before 4.2 it stops at an object that only the target has.
-    let (mut manifest, mut deleted) = (index_objects(&target, &id.namespace)?, Vec::new());
-    for (key, object) in index_objects(&failed, &id.namespace)? {
+    let mut deleted = Vec::new();
+    for (key, object) in upgraded {
         let new = ObjectId::of(&object)
             .ok()
             .filter(|id| fallback.created.contains(id) && !id.is_precious() && !manifest.contains_key(&key));

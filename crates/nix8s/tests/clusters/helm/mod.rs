@@ -28,6 +28,7 @@ fn charts_behave_as_they_do_with_helm() {
     ownership::share_a_release_with_others(&lab);
     ownership::order_charts_by_their_kinds(&lab);
     ownership::roll_back_an_upgrade_that_is_not_ready(&lab);
+    ownership::roll_back_around_a_grown_claim(&lab);
 }
 
 /// Writes a chart with one template into the project.

@@ -170,3 +170,47 @@ spec:
     apply_with_code(lab, 0);
     assert_eq!(list_statuses(lab, "app", "app"), "superseded failed deployed");
 }
+
+/// Also covers the plans for a manual upgrade, and for a secret that leaves the values.
+pub fn roll_back_around_a_grown_claim(lab: &Lab) {
+    const STORE: &str = r#"
+{ apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: { name: store }, provisioner: none, allowVolumeExpansion: true }
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: { name: store }
+spec: { storageClassName: store, accessModes: [ReadWriteOnce], capacity: { storage: 1Gi }, hostPath: { path: /tmp } }
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: { name: store }
+spec: { storageClassName: store, accessModes: [ReadWriteOnce], resources: { requests: { storage: "{{ add1 .Values.pods }}Gi" } } }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: { name: store, annotations: { licence: {{ .Values.licence }} } }
+spec:
+  replicas: {{ .Values.pods }}
+  selector: { matchLabels: { app: store } }
+  template:
+    metadata: { labels: { app: store } }
+    spec: { schedulerName: none, containers: [{ name: web, image: "lab/web:1" }] }
+"#;
+    let configure =
+        |settings: &str| configure_charts(lab, &["store"], &format!("namespace: store, {settings}"));
+    write_chart(lab, "store", 1, STORE);
+    sh(lab, "printf hunter2licence | nix8s secrets set licence");
+    configure(r#"values: { pods: 0, licence: "${secret:licence}" }"#);
+    apply_with_code(lab, 0);
+    eventually(lab, "kubectl get pvc/store -n store | grep Bound");
+
+    configure("timeout: 1s, values: { pods: 1, licence: free }");
+    let printed = apply_with_code(lab, 1);
+    assert!(printed.contains("rolled back to revision 1") && !printed.contains("hunter2"), "{printed}");
+
+    configure("wait: false, values: { pods: 1, licence: trial }");
+    assert!(!apply_with_code(lab, 0).contains("hunter2"));
+    sh(lab, "helm upgrade store ./store -n store --set pods=1,licence=manual");
+    let plan = nix8s(lab, &["plan"], 0);
+    assert!(plan.contains(r#"licence: "manual" → "trial""#), "{plan}");
+}

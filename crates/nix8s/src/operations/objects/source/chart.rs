@@ -72,7 +72,18 @@ pub fn prepare_input(chart: &Chart, places: &Places) -> Result<ChartInput, SetEr
     })
 }
 
-/// A digest of an archive or a directory. Hidden files and editors' backups differ between the clones of a project, and do not count.
+/// Whether a file belongs to an editor, a file manager or Git. Such files differ between the clones of a project. Other hidden files
+/// count, because a template can read them.
+fn is_left_by_tool(name: &str) -> bool {
+    let is_swap_file =
+        name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, end)| ["swp", "swo"].contains(&end));
+    [".git", ".jj", ".direnv", ".idea", ".vscode", ".DS_Store"].contains(&name)
+        || name.starts_with(".#")
+        || name.ends_with('~')
+        || is_swap_file
+}
+
+/// A digest of an archive or a directory.
 fn digest_files(path: &Path) -> io::Result<String> {
     if path.is_file() {
         return digest::sha256_of(fs::File::open(path)?);
@@ -81,7 +92,7 @@ fn digest_files(path: &Path) -> io::Result<String> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        if name == ".helmignore" || !(name.starts_with('.') || name.ends_with('~')) {
+        if !is_left_by_tool(&name) {
             lines.push(format!("{name} {}\n", digest_files(&entry.path())?));
         }
     }
@@ -175,6 +186,18 @@ mod tests {
             charts: directory.to_owned(),
             secrets: crate::context::vault::references::Resolver::default(),
         }
+    }
+
+    #[test]
+    fn a_hidden_file_changes_a_chart_unless_a_tool_has_left_the_file() {
+        let chart = tempfile::tempdir().unwrap();
+        let changes_digest = |name: &str| {
+            let before = digest_files(chart.path()).unwrap();
+            fs::write(chart.path().join(name), "text").unwrap();
+            digest_files(chart.path()).unwrap() != before
+        };
+        assert_eq!(["values.yaml", ".helmignore", ".htaccess"].map(changes_digest), [true; 3]);
+        assert_eq!(["values.yaml~", ".values.yaml.swp", ".DS_Store", ".git"].map(changes_digest), [false; 4]);
     }
 
     #[test]

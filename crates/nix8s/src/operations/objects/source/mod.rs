@@ -172,11 +172,12 @@ pub fn render_with_input(
             ObjectSource::Kustomization(_) | ObjectSource::Url { .. } | ObjectSource::Chart(_) => {}
         }
     }
-    let checked = match all.is_empty() {
-        true => Err("it contains no objects".to_owned()),
-        false => all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object)),
-    };
-    // A cluster would not change these mistakes, so Helm must not get the chart.
+    // A chart may have objects only in a cluster, or none with `enabled: false`, and Helm installs such a chart.
+    if all.is_empty() && set.as_chart().is_none() {
+        return Err("it contains no objects".to_owned().into());
+    }
+    let checked = all.iter().try_for_each(|made| cipher_text::refuse_cipher_text(&made.object));
+    // A cluster would not change this mistake, so Helm must not get the chart.
     input.take_if(|_| checked.is_err());
     checked?;
     Ok(all)
