@@ -5,9 +5,9 @@ mod again;
 mod boot;
 mod fleet;
 mod hosts;
+mod lab;
 mod machine;
 pub mod measure;
-mod restore;
 mod scratch;
 mod table;
 
@@ -56,7 +56,8 @@ const GROUPS: &[Group] = &[
     Group { name: "converging", run: converging },
     Group { name: "hosts", run: hosts::hosts },
     Group { name: "again", run: again::again },
-    Group { name: "restore", run: restore::compare_restores },
+    Group { name: "restore", run: lab::compare_restores },
+    Group { name: "charts", run: lab::measure_charts },
     Group { name: "boot", run: boot::boot },
 ];
 

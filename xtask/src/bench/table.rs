@@ -12,6 +12,8 @@ pub enum Figure {
     Bytes(u64),
     /// A factor.
     Ratio(f64),
+    /// Processor time, in percent of the wall time.
+    PercentOfCore(f64),
     /// A number of things.
     Count(usize),
 }
@@ -34,7 +36,7 @@ impl Figure {
         match self {
             Self::Time(time) => time.as_secs_f64(),
             Self::Bytes(bytes) => *bytes as f64,
-            Self::Ratio(ratio) => *ratio,
+            Self::Ratio(number) | Self::PercentOfCore(number) => *number,
             Self::Count(count) => *count as f64,
         }
     }
@@ -48,6 +50,7 @@ impl fmt::Display for Figure {
             Self::Time(time) => format!("{:.1} ms", time.as_secs_f64() * 1000.0),
             Self::Bytes(_) => format!("{:.1} MiB", self.size() / MIB),
             Self::Ratio(ratio) => format!("{ratio:.2} times"),
+            Self::PercentOfCore(percent) => format!("{percent:.2} % CPU"),
             Self::Count(count) => count.to_string(),
         };
         f.pad(&text)

@@ -8,6 +8,7 @@ mod api;
 mod authorities;
 mod background;
 mod chart;
+mod chart_speed;
 mod cilium;
 mod complete;
 mod cozystack;

@@ -1,0 +1,54 @@
+//! The figures that tests measure on a real k3s cluster in the lab.
+
+use super::Report;
+use super::measure::Failure;
+use super::scratch::Scratch;
+use super::scratch::cargo;
+use super::table::Figure;
+
+/// The promised limit for the time of a restore, relative to the steps by hand.
+const RESTORE_RATIO_MAX: f64 = 1.2;
+
+/// Runs an ignored test of clusters, and returns its output; `None` if this computer cannot run the test.
+fn run_lab_test(name: &str, settings: &[&str]) -> Option<Result<String, Failure>> {
+    let test = ["--workspace", "--test", "clusters", "--", "--ignored", "--nocapture", name];
+    let output = cargo(&[&["test"], settings, &test].concat());
+    let text =
+        output.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned());
+    let skipped = text.as_ref().ok().and_then(|text| text.lines().find(|line| line.contains("SKIPPED")));
+    if let Some(reason) = skipped {
+        println!("{reason} ({name})");
+        return None;
+    }
+    Some(text)
+}
+
+/// Compares `nix8s restore` with the same steps by hand. The test uses the debug build, which only makes nix8s slower.
+pub fn compare_restores(_scratch: &Scratch, report: &mut Report) {
+    const WHAT: &str = "restore of 10000 objects, relative to the steps by hand";
+    let Some(text) = run_lab_test("speed::a_restore", &[]) else { return };
+    let read_ratio = |line: &str| line.strip_suffix(" times as long")?.rsplit(' ').next()?.parse().ok();
+    let ratio = text.and_then(|text| text.lines().find_map(read_ratio).ok_or(text));
+    report.row(WHAT, ratio.map(Figure::Ratio), Some(Figure::Ratio(RESTORE_RATIO_MAX)));
+}
+
+/// Measures what 20 unchanged charts cost the published binary.
+pub fn measure_charts(scratch: &Scratch, report: &mut Report) {
+    let binary = format!("--config=env.NIX8S_BINARY={:?}", scratch.binary());
+    let Some(text) = run_lab_test("chart_speed::", &[&binary]) else { return };
+    let read = |label: &str| {
+        let text = text.clone()?;
+        text.lines().find_map(|line| line.strip_prefix(label)?.parse().ok()).ok_or(text)
+    };
+    report.row(
+        "plan with 20 unchanged charts, relative to no charts",
+        read("plan with charts: ").map(Figure::Ratio),
+        Some(Figure::Ratio(2.0)),
+    );
+    report.row("idle run without charts", read("idle without charts: ").map(Figure::PercentOfCore), None);
+    report.row(
+        "idle run with 20 charts",
+        read("idle with charts: ").map(Figure::PercentOfCore),
+        Some(Figure::PercentOfCore(1.0)),
+    );
+}
