@@ -2,15 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use nix8s_core::digest;
+use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::ApplyMethod;
+use nix8s_core::objects::ChartOutline;
 use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
+use nix8s_core::objects::digest_selection;
 use nix8s_core::objects::keep_filled_placeholders;
 use nix8s_core::objects::keep_generated;
 use nix8s_core::objects::keep_ignored_fields;
@@ -20,6 +24,7 @@ use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::objects::release::Revision;
 use nix8s_core::redacted::redactor::redact_strings_of;
 use nix8s_core::tool::objects::ChartInput;
+use nix8s_core::tool::objects::KnownCharts;
 use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
 
@@ -30,12 +35,23 @@ use crate::redaction::redact;
 pub struct Wanted {
     /// All sets, in the order of the configuration.
     pub sets: Vec<WantedSet>,
-    /// The output of `nix8s objects`, and when it was printed.
-    pub printed: Option<(Timestamp, Vec<PrintedSet>)>,
+    /// The output of `nix8s objects`.
+    pub printed: PrintedSets,
     /// The set of each object, by its [`name`].
     pub owners: BTreeMap<String, String>,
     /// The [`name`] of every object that nix8s has applied for any set.
     pub applied: BTreeSet<String>,
+}
+
+/// The output of `nix8s objects`.
+#[derive(Default, Clone)]
+pub struct PrintedSets {
+    /// When the sets were printed.
+    pub at: Timestamp,
+    /// All sets, in the order of the configuration.
+    pub sets: Vec<Arc<PrintedSet>>,
+    /// The charts that were not rendered.
+    pub skipped: KnownCharts,
 }
 
 /// What an object is called in every version of its API.
@@ -72,6 +88,10 @@ pub struct WantedRelease {
     pub last_revision: u32,
     /// Whether another program has made that revision.
     pub is_foreign: bool,
+    /// Whether the chart is unchanged. The objects of such a chart have no content, and are never applied.
+    pub is_intact: bool,
+    /// The namespace and the CRDs that the chart needs, including those of other sets and tools.
+    pub prerequisites: BTreeSet<ObjectId>,
     /// The objects of the deployed revision, if the release is upgraded.
     pub deployed: Vec<WantedObject>,
     /// The result of Helm's dry run.
@@ -167,6 +187,23 @@ impl WantedSet {
                     | ApplyMethod::Unlock
                     | ApplyMethod::Adopt
             )
+    }
+
+    /// The outline that a chart has once this set is applied; `None` if some of the chart's objects are unknown.
+    pub fn outline_chart(&self, settings: &ObjectSet) -> Option<ChartOutline> {
+        let release = self.release.as_ref().filter(|_| self.is_complete())?;
+        let objects = self.by_key();
+        let is_outside = |id: &&ObjectId| objects.get(&id.key()).is_none_or(|wanted| !wanted.is_in_release);
+        Some(ChartOutline {
+            input: release.input.digest.clone(),
+            revision: match self.method {
+                ApplyMethod::Install { .. } => 1,
+                ApplyMethod::Upgrade { .. } => release.last_revision + 1,
+                _ => release.last_revision,
+            },
+            prerequisites: release.prerequisites.iter().filter(is_outside).cloned().collect(),
+            selection: digest_selection(settings, self.objects.iter().map(|wanted| &wanted.id)),
+        })
     }
 
     /// Redacts a message that may quote any object or value of this set.

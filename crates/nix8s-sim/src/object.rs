@@ -1,7 +1,5 @@
 //! Kubernetes objects of any kind in the simulated API server, and the output of `nix8s objects`.
 
-use std::collections::BTreeMap;
-
 use async_trait::async_trait;
 use nix8s_core::digest;
 use nix8s_core::model::ObjectSet;
@@ -10,7 +8,6 @@ use nix8s_core::objects::FIELD_MANAGER;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
-use nix8s_core::objects::owned;
 use nix8s_core::tool::objects::Printed;
 use nix8s_core::tool::objects::PrintedSet;
 use nix8s_engine::port::ApplyOptions;
@@ -91,16 +88,6 @@ impl Objects for SimKube {
     async fn scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
         let is_in_cluster = OF_THE_CLUSTER.contains(&kind.kind.as_str());
         Ok(Some(if is_in_cluster { Scope::Cluster } else { Scope::Namespaced }))
-    }
-
-    async fn owned(
-        &self,
-        kind: &ObjectKind,
-        namespace: Option<&str>,
-    ) -> Result<BTreeMap<String, String>, KubeError> {
-        let name = |object: &Value| object["metadata"]["name"].as_str().map(str::to_owned);
-        let all = self.list(kind, namespace, "").await?;
-        Ok(all.iter().filter_map(|object| name(object).zip(owned(object))).collect())
     }
 
     async fn list(

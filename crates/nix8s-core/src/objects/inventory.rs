@@ -13,6 +13,7 @@ use super::ObjectId;
 use super::ObjectKey;
 use super::ObjectKind;
 use super::contested::Repairs;
+use super::outline::ChartOutline;
 use super::release::ReleaseId;
 
 /// The namespace of inventories.
@@ -42,6 +43,9 @@ pub struct Inventory {
     /// The Helm release of a chart. The charts that earlier versions of nix8s installed have no release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<ReleaseLog>,
+    /// What a plan needs in order to recognise that the chart is unchanged. Only a settled chart has an outline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outline: Option<ChartOutline>,
     /// Whether another tool has taken the set over.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub handed_over: bool,

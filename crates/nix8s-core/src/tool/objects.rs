@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 use serde_json::Value;
+use serde_json::json;
 
 use super::Command;
 use super::NotUnderstood;
@@ -16,9 +17,18 @@ use crate::model::ClusterName;
 /// Charts may have to be downloaded first.
 const LONG: Duration = Duration::from_secs(600);
 
-/// Prints all objects of a cluster.
-pub fn print(cluster: &ClusterName) -> Command {
-    Command::here(["nix8s", "-o", "json", "objects", cluster.as_str(), "--reveal"], LONG)
+/// The charts that need no rendering: the name of each set, with the digest of the chart's input.
+pub type KnownCharts = BTreeSet<(String, String)>;
+
+/// Prints all objects of a cluster. For a known chart, only the chart's input is printed.
+pub fn print(cluster: &ClusterName, known: &KnownCharts) -> Command {
+    let mut command = Command::here(["nix8s", "-o", "json", "objects", cluster.as_str(), "--reveal"], LONG);
+    if known.is_empty() {
+        return command;
+    }
+    command.argv.push("--skip-known".to_owned());
+    // A small secret could be guessed from a digest in the arguments.
+    command.reading(json!(known).to_string())
 }
 
 /// The output of [`print`].

@@ -93,7 +93,11 @@ pub async fn apply(
         ApplyMethod::Direct if set.release.is_some() => {
             apply.apply_and_record(planned.changes, &mut kept, hold).await?;
             kept.repairs.record_changes(&set.digest, planned.changes, world.ports.clock.now());
-            release_rollback::settle_or_roll_back(&apply, planned.wait, kept, hold).await
+            // A step that only updates the inventory must not fail because the application is down.
+            let has_effect =
+                !before.settled || planned.changes.iter().any(|change| change.does != ObjectAction::Keep);
+            release_rollback::settle_or_roll_back(&apply, planned.wait.filter(|_| has_effect), kept, hold)
+                .await
         }
         ApplyMethod::Direct => apply_directly(&apply, &planned, &before, kept, hold).await,
         ApplyMethod::HandOver => hand_over::hand_over_set(world, name, &before).await,
@@ -157,7 +161,7 @@ async fn apply_directly(
     }
     let result = match ready {
         Ok(()) => {
-            settle(&mut kept, set);
+            settle(&mut kept, apply);
             kept.repairs.record_changes(&set.digest, planned.changes, world.ports.clock.now());
             Ok(None)
         }
@@ -194,13 +198,15 @@ fn with(before: &Inventory, wanted: &Wanted, set: &WantedSet, settings: &ObjectS
         after: settings.after.clone(),
         earlier: before.earlier.clone(),
         release: before.release.clone(),
+        outline: None,
         handed_over: false,
         repairs: before.repairs.clone(),
     }
 }
 
 /// Records that the whole set is applied and ready, so that no rollback can bring former values back.
-fn settle(kept: &mut Inventory, set: &WantedSet) {
+fn settle(kept: &mut Inventory, Apply { set, settings, .. }: &Apply<'_>) {
+    kept.outline = set.outline_chart(settings);
     (kept.settled, kept.installed, kept.earlier) = (true, true, Vec::new());
     let objects = set.by_key();
     for entry in &mut kept.objects {

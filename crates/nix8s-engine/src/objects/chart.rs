@@ -1,11 +1,14 @@
 //! Finds the objects that a chart should have: the objects of its deployed revision, or of a dry run if the chart or its values have changed.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use nix8s_core::digest;
 use nix8s_core::model::CrdPolicy;
 use nix8s_core::model::ObjectSet;
+use nix8s_core::objects::Applied;
 use nix8s_core::objects::ApplyMethod;
+use nix8s_core::objects::ChartOutline;
 use nix8s_core::objects::During;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
@@ -67,10 +70,10 @@ fn refuse_manifest(error: ParseError) -> KubeError {
 }
 
 impl ChartSet<'_> {
-    /// Determines the chart's objects, and how they would be deployed.
-    pub async fn resolve(&self) -> Result<WantedSet, KubeError> {
+    /// The release before anything is known about it, and the digest of what the release is made from.
+    fn describe_release(&self) -> (WantedRelease, String) {
         let name = self.settings.as_chart().map(|chart| chart.release.clone()).unwrap_or_default();
-        let mut release = WantedRelease {
+        let release = WantedRelease {
             id: ReleaseId {
                 name,
                 namespace: self.settings.namespace.clone().unwrap_or_else(|| "default".to_owned()),
@@ -78,6 +81,8 @@ impl ChartSet<'_> {
             input: self.input.clone(),
             last_revision: 0,
             is_foreign: false,
+            is_intact: false,
+            prerequisites: BTreeSet::new(),
             deployed: Vec::new(),
             rendered: Revision::default(),
             hooks: Vec::new(),
@@ -87,6 +92,38 @@ impl ChartSet<'_> {
         let digest = digest::of(
             json!([self.input.digest, release.id, self.settings.ignore_fields]).to_string().as_bytes(),
         );
+        (release, digest)
+    }
+
+    /// The objects of an unchanged chart, without their content.
+    pub fn list_recorded_objects(&self, outline: &ChartOutline) -> WantedSet {
+        let (release, digest) = self.describe_release();
+        let recall = |applied: &Applied| WantedObject {
+            id: applied.id.clone(),
+            object: Value::Null,
+            digest: applied.digests.clone().unwrap_or_default().0,
+            generated: Vec::new(),
+            was_encrypted: applied.has_secrets,
+            ignored: Vec::new(),
+            is_in_release: !outline.prerequisites.contains(&applied.id),
+        };
+        WantedSet {
+            name: self.settings.name.clone(),
+            digest,
+            objects: self.inventory.objects.iter().map(recall).collect(),
+            release: Some(WantedRelease {
+                last_revision: outline.revision,
+                is_intact: true,
+                prerequisites: outline.prerequisites.clone(),
+                ..release
+            }),
+            ..WantedSet::default()
+        }
+    }
+
+    /// Determines the chart's objects, and how they would be deployed.
+    pub async fn resolve(&self) -> Result<WantedSet, KubeError> {
+        let (mut release, digest) = self.describe_release();
         let set = match self.collect_objects(&mut release, &digest).await {
             Err(KubeError::Refused { message }) => {
                 WantedSet { problems: vec![message], ..WantedSet::default() }
@@ -152,7 +189,7 @@ impl ChartSet<'_> {
                 set
             }
         };
-        set.objects.splice(..0, self.list_prerequisites().await?);
+        set.objects.splice(..0, self.list_prerequisites(release).await?);
         Ok(set)
     }
 
@@ -204,9 +241,10 @@ impl ChartSet<'_> {
     }
 
     /// Like Helm, nix8s leaves a CRD alone that someone else has installed.
-    async fn list_prerequisites(&self) -> Result<Vec<WantedObject>, KubeError> {
+    async fn list_prerequisites(&self, release: &mut WantedRelease) -> Result<Vec<WantedObject>, KubeError> {
         let (applied, mut all) = (self.inventory.by_key(), Vec::new());
         for wanted in self.place_objects(self.input.prerequisites.clone()).await?.objects {
+            release.prerequisites.insert(wanted.id.clone());
             let upgrades = self.settings.crds == CrdPolicy::Upgrade;
             if bare_namespace(&wanted.object).is_some()
                 || (upgrades && (self.settings.force_conflicts || applied.contains_key(&wanted.id.key())))

@@ -9,12 +9,16 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use futures_util::StreamExt;
+use futures_util::TryStreamExt;
+use futures_util::stream;
 use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::PREFIX;
 use serde_json::Value;
 use serde_json::json;
 
+use super::AT_ONCE;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::world::REQUEST;
@@ -34,13 +38,12 @@ pub async fn all(world: &World) -> Result<BTreeMap<String, Inventory>, KubeError
     let id = Inventory::id("");
     let owned = world.ports.kube.objects().owned(&id.kind, id.namespace.as_deref());
     let names = world.kube(REQUEST, owned).await?.into_keys();
-    let mut all = BTreeMap::new();
-    for set in names.filter_map(|name| name.strip_prefix(PREFIX).map(str::to_owned)) {
-        if let Some(inventory) = read(world, &set).await? {
-            all.insert(set, inventory);
-        }
-    }
-    Ok(all)
+    let sets = names.filter_map(|name| name.strip_prefix(PREFIX).map(str::to_owned));
+    let with_name = |set: String| async move {
+        Ok::<_, KubeError>(read(world, &set).await?.map(|inventory| (set, inventory)))
+    };
+    let all: Vec<_> = stream::iter(sets).map(with_name).buffered(AT_ONCE).try_collect().await?;
+    Ok(all.into_iter().flatten().collect())
 }
 
 /// The inventory of a set, if there is one.

@@ -3,10 +3,12 @@
 
 mod chart;
 mod compare;
+mod intact;
 mod inventory;
 mod leftover;
 mod live;
 mod place;
+mod print;
 pub mod release;
 mod render;
 mod sets;

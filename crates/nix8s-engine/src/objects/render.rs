@@ -2,30 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use jiff::Timestamp;
 use nix8s_core::digest;
 use nix8s_core::objects::ApplyMethod;
 use nix8s_core::objects::During;
 use nix8s_core::objects::Inventory;
-use nix8s_core::tool::last_lines;
-use nix8s_core::tool::objects;
-use nix8s_core::tool::objects::PrintedSet;
 
 use super::chart::ChartSet;
+use super::intact::find_intact_charts;
 use super::place::bare_namespace;
 use super::place::collect_defined_kinds;
 use super::place::place_set;
+use super::print::print_sets;
 use crate::port::KubeError;
 use crate::wanted::Wanted;
 use crate::wanted::WantedSet;
 use crate::wanted::name;
 use crate::world::World;
-
-/// How long the output of `nix8s objects` is reused, because a run that is working observes the cluster every
-/// few seconds.
-const FRESH: Duration = Duration::from_secs(60);
 
 /// Why the wanted objects are unknown.
 #[derive(Debug, thiserror::Error)]
@@ -33,7 +26,7 @@ pub enum Unknown {
     /// `nix8s objects` failed.
     #[error("nix8s objects: {0}")]
     Printed(String),
-    /// The API server did not return its kinds.
+    /// The API server did not return its kinds or their objects.
     #[error(transparent)]
     Kinds(#[from] KubeError),
 }
@@ -46,16 +39,13 @@ pub async fn render_wanted_objects(
     if world.cluster.objects.is_empty() {
         return Ok(Wanted::default());
     }
-    let now = world.ports.clock.now();
-    let is_fresh = |at: Timestamp| now.duration_since(at).unsigned_abs() < FRESH;
-    let printed = match &world.objects().printed {
-        Some((at, sets)) if is_fresh(*at) => (*at, sets.clone()),
-        _ => (now, print(world).await?),
-    };
-    let prerequisites = printed.1.iter().flat_map(|set| &set.chart).flat_map(|chart| &chart.prerequisites);
-    let defined = &collect_defined_kinds(printed.1.iter().flat_map(|set| &set.objects).chain(prerequisites));
+    let intact = find_intact_charts(world, inventories).await?;
+    let printed = print_sets(world, &intact).await.map_err(Unknown::Printed)?;
+    let prerequisites = printed.sets.iter().flat_map(|set| &set.chart).flat_map(|chart| &chart.prerequisites);
+    let defined =
+        &collect_defined_kinds(printed.sets.iter().flat_map(|set| &set.objects).chain(prerequisites));
     let (mut sets, mut handed_over, none) = (Vec::new(), BTreeMap::new(), Inventory::default());
-    for set in &printed.1 {
+    for set in &printed.sets {
         let Some(settings) = world.cluster.objects.iter().find(|known| known.name == set.name) else {
             continue;
         };
@@ -74,7 +64,11 @@ pub async fn render_wanted_objects(
                 WantedSet { name: set.name.clone(), method: ApplyMethod::HandOver, ..WantedSet::default() }
             }
             Some(input) => {
-                ChartSet { world, printed: set, input, settings, inventory, defined }.resolve().await?
+                let chart = ChartSet { world, printed: set, input, settings, inventory, defined };
+                match intact.get(set.name.as_str()).filter(|outline| outline.input == input.digest) {
+                    Some(outline) => chart.list_recorded_objects(outline),
+                    None => chart.resolve().await?,
+                }
             }
             None => place_set(world, set, settings, defined).await?,
         });
@@ -89,22 +83,7 @@ pub async fn render_wanted_objects(
         .values()
         .flat_map(|inventory| &inventory.objects)
         .filter(|applied| applied.digests.is_some());
-    Ok(Wanted {
-        sets,
-        printed: Some(printed),
-        owners,
-        applied: applied.map(|applied| name(&applied.id)).collect(),
-    })
-}
-
-async fn print(world: &World) -> Result<Vec<PrintedSet>, Unknown> {
-    let output = world.exec(&objects::print(&world.cluster.name)).await;
-    let output = output.map_err(|error| Unknown::Printed(error.to_string()))?;
-    if output.status != 0 {
-        return Err(Unknown::Printed(last_lines(&output.stderr)));
-    }
-    let printed = objects::printed(&output.stdout).map_err(|error| Unknown::Printed(error.to_string()))?;
-    Ok(printed.sets)
+    Ok(Wanted { sets, printed, owners, applied: applied.map(|applied| name(&applied.id)).collect() })
 }
 
 /// How strongly a set claims an object, strongest first.

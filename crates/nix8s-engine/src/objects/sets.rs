@@ -106,7 +106,7 @@ async fn compare_set(
         needs: set.unserved.iter().filter_map(find_provider).collect(),
         ..SetSeen::default()
     };
-    if !seen.problems.is_empty() {
+    if !seen.problems.is_empty() || set.release.as_ref().is_some_and(|release| release.is_intact) {
         return Ok(seen);
     }
     comparison.compare_objects(&mut seen).await?;
@@ -140,7 +140,7 @@ async fn compare_set(
 }
 
 /// Whether an inventory says what will matter when objects are no longer configured: whether they are deleted, the version of
-/// their API, and which set they belong to.
+/// their API, and which set they belong to. A chart also needs its outline, without which every plan would render the chart.
 fn is_up_to_date(wanted: &Wanted, set: &WantedSet, settings: &ObjectSet, inventory: &Inventory) -> bool {
     let versions: BTreeMap<_, _> =
         set.objects.iter().map(|wanted| (wanted.id.key(), &wanted.id.kind.api_version)).collect();
@@ -150,5 +150,6 @@ fn is_up_to_date(wanted: &Wanted, set: &WantedSet, settings: &ObjectSet, invento
     };
     inventory.prune == settings.prune
         && inventory.after == settings.after
+        && set.outline_chart(settings).is_none_or(|outline| inventory.outline == Some(outline))
         && inventory.objects.iter().all(is_current)
 }

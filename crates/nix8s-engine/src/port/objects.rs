@@ -7,6 +7,7 @@ use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
+use nix8s_core::objects::owned;
 use serde_json::Value;
 
 use super::KubeError;
@@ -23,7 +24,24 @@ pub trait Objects: Send + Sync {
         &self,
         kind: &ObjectKind,
         namespace: Option<&str>,
-    ) -> Result<BTreeMap<String, String>, KubeError>;
+    ) -> Result<BTreeMap<String, String>, KubeError> {
+        let with_name =
+            |object: &Value| object["metadata"]["name"].as_str().map(str::to_owned).zip(owned(object));
+        match self.list_metadata(kind, namespace, "").await {
+            Err(KubeError::NotFound { .. }) => Ok(BTreeMap::new()),
+            listed => Ok(listed?.iter().filter_map(with_name).collect()),
+        }
+    }
+
+    /// Like [`Self::list`], but the objects may have nothing except their metadata.
+    async fn list_metadata(
+        &self,
+        kind: &ObjectKind,
+        namespace: Option<&str>,
+        labels: &str,
+    ) -> Result<Vec<Value>, KubeError> {
+        self.list(kind, namespace, labels).await
+    }
 
     /// The objects of a kind in a namespace, or in all of them, that have these labels: `app=web,tier=front`, or none.
     async fn list(

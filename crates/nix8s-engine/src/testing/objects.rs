@@ -1,7 +1,5 @@
 //! The objects of the small API server, which has none.
 
-use std::collections::BTreeMap;
-
 use async_trait::async_trait;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
@@ -17,14 +15,6 @@ use crate::port::Objects;
 impl Objects for Api {
     async fn scope(&self, _kind: &ObjectKind) -> Result<Option<Scope>, KubeError> {
         self.here().map(|()| None)
-    }
-
-    async fn owned(
-        &self,
-        _kind: &ObjectKind,
-        _namespace: Option<&str>,
-    ) -> Result<BTreeMap<String, String>, KubeError> {
-        self.here().map(|()| BTreeMap::new())
     }
 
     async fn list(

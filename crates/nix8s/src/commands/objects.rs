@@ -2,6 +2,7 @@
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::export::yaml;
+use nix8s_core::tool::objects::KnownCharts;
 use nix8s_core::tool::objects::Printed;
 use nix8s_core::tool::objects::PrintedSet;
 
@@ -9,6 +10,7 @@ use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
 use crate::error::CliError;
+use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::objects::hide_secrets;
 use crate::operations::objects::render_sets;
@@ -30,13 +32,17 @@ pub struct ObjectsArgs {
     /// Print the data of Secrets and of encrypted files, too
     #[arg(long)]
     reveal: bool,
+    /// Do not render the charts that are listed on stdin, for nix8s itself
+    #[arg(long, hide = true)]
+    skip_known: bool,
 }
 
 /// Prints every object. If one set fails, the others are still printed.
 pub fn run(cx: &Cx<'_>, args: &ObjectsArgs) -> Result<Exit, CliError> {
-    let ObjectsArgs { cluster, reveal } = args;
+    let ObjectsArgs { cluster, reveal, skip_known } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
-    let mut sets = render_sets(cx, &cluster)?;
+    let known = if *skip_known { read_known_charts()? } else { KnownCharts::new() };
+    let mut sets = render_sets(cx, &cluster, &known)?;
     if *reveal {
         cx.out.reveal_secrets();
     } else {
@@ -56,6 +62,12 @@ pub fn run(cx: &Cx<'_>, args: &ObjectsArgs) -> Result<Exit, CliError> {
         }
     }
     Ok(Exit::Done)
+}
+
+fn read_known_charts() -> Result<KnownCharts, CliError> {
+    serde_json::from_reader(std::io::stdin().lock()).map_err(|error| {
+        CliError::new(ErrorKind::File, "could not read the list of charts on stdin").because(error)
+    })
 }
 
 fn print(cx: &Cx<'_>, set: &PrintedSet) {

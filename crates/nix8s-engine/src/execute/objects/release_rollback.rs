@@ -54,7 +54,7 @@ pub async fn settle_or_roll_back(
             kept.objects.retain(|entry| entry.id != id);
         }
     }
-    settle(&mut kept, apply.set);
+    settle(&mut kept, apply);
     save_inventory(apply.world, &apply.set.name, &kept).await.map(|()| None)
 }
 

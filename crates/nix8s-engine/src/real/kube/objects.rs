@@ -1,6 +1,5 @@
 //! Objects of any kind: which kinds exist, and how an object is read, applied and deleted.
 
-use std::collections::BTreeMap;
 use std::sync::PoisonError;
 
 use async_trait::async_trait;
@@ -22,7 +21,6 @@ use kube::discovery;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
-use nix8s_core::objects::owned;
 use serde_json::Value;
 use serde_json::json;
 
@@ -108,24 +106,18 @@ impl Objects for super::Api {
         Ok(self.served(kind).await?.map(|(_, scope)| scope))
     }
 
-    async fn owned(
+    async fn list_metadata(
         &self,
         kind: &ObjectKind,
         namespace: Option<&str>,
-    ) -> Result<BTreeMap<String, String>, KubeError> {
-        let api = &match self.of_kind(kind, namespace).await {
-            Err(KubeError::NotFound { .. }) => return Ok(BTreeMap::new()),
-            api => api?,
-        };
-        let mut all = BTreeMap::new();
-        let each = |object: PartialObjectMeta<DynamicObject>| {
-            let digest = owned(&json!({ "metadata": object.metadata }));
-            all.extend(object.metadata.name.zip(digest));
-        };
-        match self.pages(kind, "", |page| async move { api.list_metadata(&page).await }, each).await {
-            Err(KubeError::NotFound { .. }) => Ok(BTreeMap::new()),
-            listed => listed.map(|()| all),
-        }
+        labels: &str,
+    ) -> Result<Vec<Value>, KubeError> {
+        let api = &self.of_kind(kind, namespace).await?;
+        let mut all = Vec::new();
+        let each =
+            |object: PartialObjectMeta<DynamicObject>| all.push(json!({ "metadata": object.metadata }));
+        self.pages(kind, labels, |page| async move { api.list_metadata(&page).await }, each).await?;
+        Ok(all)
     }
 
     async fn list(

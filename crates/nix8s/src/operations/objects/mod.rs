@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use nix8s_core::model::Cluster;
 use nix8s_core::redacted::MARK;
+use nix8s_core::tool::objects::KnownCharts;
 use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Value;
 
@@ -18,12 +19,12 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::objects::source::Places;
 
-/// Renders every set of objects. A set that fails has an error instead of objects.
-pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<PrintedSet>, CliError> {
+/// Renders every set of objects, except for the known charts. A set that fails has an error instead of objects.
+pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster, known: &KnownCharts) -> Result<Vec<PrintedSet>, CliError> {
     let project = find_project(cx)?;
     // Next to the clusters' state directories: no cluster can have this name.
     let charts = state_dir::find_state_base(cx.global)?.join("charts.d");
-    Ok(render_each_set(cluster, &Places { project, charts, secrets: Resolver::new(cx, cluster) }))
+    Ok(render_each_set(cluster, &Places { project, charts, secrets: Resolver::new(cx, cluster) }, known))
 }
 
 /// The names of all secrets that a cluster refers to, also in files.
@@ -47,11 +48,11 @@ pub fn hide_secrets(sets: &mut [PrintedSet]) {
     }
 }
 
-fn render_each_set(cluster: &Cluster, places: &Places) -> Vec<PrintedSet> {
+fn render_each_set(cluster: &Cluster, places: &Places, known: &KnownCharts) -> Vec<PrintedSet> {
     let mut sets = Vec::new();
     for set in &cluster.objects {
         let mut chart = None;
-        let (all, error) = match source::render_with_input(set, cluster, places, &mut chart) {
+        let (all, error) = match source::render_with_input(set, cluster, places, known, &mut chart) {
             Ok(all) => (all, None),
             Err(why) => (Vec::new(), Some(nix8s_engine::redaction::redact(&why.message).into_owned())),
         };

@@ -98,6 +98,13 @@ pub fn compare_life_of_charts(lab: &Lab) {
             .for_each(|(name, template)| write_chart(lab, name, version, template));
         configure_charts(lab, &NAMES, &format!("namespace: by-nix8s, values: {{ colour: {colour} }}"));
         apply_with_code(lab, code);
+        if code == 0 {
+            // A plan for unchanged charts does not start Helm.
+            sh(
+                lab,
+                "mkdir -p ~/broken; ln -sf /bin/false ~/broken/helm; PATH=~/broken:$PATH nix8s plan --detailed-exitcode",
+            );
+        }
         for name in NAMES {
             let upgrade = format!(
                 "helm upgrade --install {name} ./{name} -n by-helm --create-namespace --set colour={colour}"

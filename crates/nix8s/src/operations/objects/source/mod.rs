@@ -29,6 +29,7 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::kustomize;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::objects::ChartInput;
+use nix8s_core::tool::objects::KnownCharts;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use serde_json::Value;
@@ -111,14 +112,16 @@ impl From<CliError> for SetError {
 
 /// The objects of a set.
 pub fn render_set(set: &ObjectSet, cluster: &Cluster, places: &Places) -> Result<Vec<Made>, SetError> {
-    render_with_input(set, cluster, places, &mut None)
+    render_with_input(set, cluster, places, &KnownCharts::new(), &mut None)
 }
 
-/// Like [`render_set`], but also fills in a chart's `input`, even if the chart only renders with a cluster.
+/// Like [`render_set`], but also fills in a chart's `input`, even if the chart only renders with a cluster. A known chart has
+/// no objects.
 pub fn render_with_input(
     set: &ObjectSet,
     cluster: &Cluster,
     places: &Places,
+    known: &KnownCharts,
     input: &mut Option<ChartInput>,
 ) -> Result<Vec<Made>, SetError> {
     let plain = |objects: Vec<Value>| objects.into_iter().map(Made::from).collect();
@@ -148,7 +151,11 @@ pub fn render_with_input(
         }
         ObjectSource::Text(content) => plain(parse_text("content", content)?),
         ObjectSource::Chart(chart) => {
-            chart::render_chart(chart, set, cluster, input.insert(chart::prepare_input(chart, places)?))?
+            let input = input.insert(chart::prepare_input(chart, places)?);
+            match known.contains(&(set.name.clone(), input.digest.clone())) {
+                true => Vec::new(),
+                false => chart::render_chart(chart, set, cluster, input)?,
+            }
         }
     };
     for made in &mut all {
