@@ -199,7 +199,12 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
 
 /// Notes settings in the machine's file that nix8s sets as well.
 fn note_k3s_options(part: &mut Part<'_>) {
-    if part.below(&["services", "k3s"]).keys().iter().any(|key| key != "enable" && key != "role") {
+    if part
+        .below(&["services", "k3s"])
+        .keys()
+        .iter()
+        .any(|key| !["enable", "role", "_nix8s"].contains(&key.as_str()))
+    {
         let message = "stays in the machine's file, and nix8s configures k3s as well";
         part.note(Why::Changed, &["services", "k3s"], message, "keep only enable and role in the file");
     }
@@ -350,6 +355,9 @@ fn role(
     draft: &mut Draft,
     found: &mut Found,
 ) {
+    if stages::note_unknown_role(part) {
+        return;
+    }
     let enable = part.flag(&["services", "k3s", "enable"]);
     let role = part.text(&["services", "k3s", "role"]);
     if enable != Some(true) {

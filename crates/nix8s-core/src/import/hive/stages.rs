@@ -2,8 +2,10 @@
 
 use serde_json::json;
 
+use crate::import::Why;
 use crate::import::draft::Draft;
 use crate::import::source::Part;
+use crate::import::source::mark;
 use crate::syntax::tree::Tree;
 
 const KEYS: [&str; 3] = ["openssh", "authorizedKeys", "keys"];
@@ -61,4 +63,22 @@ pub fn name_disks(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
             draft.put(&[own, &path].concat(), device);
         }
     }
+}
+
+/// Notes a role that only NixOS could evaluate, such as `enable = lib.mkDefault true`. The role `none` would take k3s off the machine.
+pub fn note_unknown_role(part: &mut Part<'_>) -> bool {
+    const PATHS: [&[&str]; 5] = [
+        &[],
+        &["services"],
+        &["services", "k3s"],
+        &["services", "k3s", "enable"],
+        &["services", "k3s", "role"],
+    ];
+    let is_off = part.peek(PATHS[3]).and_then(Tree::truth) == Some(false);
+    let unknown = PATHS.into_iter().find(|path| !is_off && part.peek(path).and_then(mark).is_some());
+    if let Some(path) = unknown.filter(|path| !path.is_empty()) {
+        let message = "is not a plain value, so the machine's role is not known";
+        part.note(Why::Missing, path, message, "write a plain value, or set the member's role");
+    }
+    unknown.is_some()
 }

@@ -31,13 +31,14 @@ orElse = fallback: value: let tried = builtins.tryEval value; in if tried.succes
   isInside = directory: file:
     let prefix = "${toString directory}/"; in builtins.substring 0 (builtins.stringLength prefix) (toString file) == prefix;
 
-  # Maps and lists are combined. Among other values, the importing module wins.
+  # Maps and lists are combined. Among other values, the importing module wins, even with an unknown value such as `lib.mkForce true`.
   merge = values:
     let known = builtins.filter (value: (builtins.tryEval value).success) values; in
-    if builtins.length known < 2 then builtins.head (known ++ values)
-    else if builtins.all builtins.isAttrs known then builtins.zipAttrsWith (_: merge) known
+    if known == [ ] then builtins.head values
+    else if builtins.all builtins.isAttrs known then
+      if builtins.length known == 1 then builtins.head known else builtins.zipAttrsWith (_: merge) known
     else if builtins.all builtins.isList known then builtins.concatLists known
-    else builtins.head known;
+    else builtins.head values;
 
   describe = file:
     let modules = collect [ ] file; in
