@@ -3,9 +3,27 @@
 let
   systems = flake.nixosConfigurations;
   path = "clusters.${cluster.name}";
+  # The name of a system may be no valid member name. A system that fails to evaluate is only an error if it is needed.
+  byNodeName = builtins.listToAttrs (
+    builtins.concatMap (
+      value:
+      let
+        name = builtins.tryEval (import ./find-kubernetes.nix value.config).nodeName or false;
+      in
+      if name.value == false then
+        [ ]
+      else
+        [
+          {
+            name = name.value;
+            inherit value;
+          }
+        ]
+    ) (builtins.attrValues systems)
+  );
   find =
     machine:
-    systems.${machine.member} or systems.${machine.name}
+    systems.${machine.member} or systems.${machine.name} or byNodeName.${machine.name}
       or (throw "${path}.members.${machine.member}: the flake has no such system in nixosConfigurations. Add the system, or remove the member.");
 
   # A machine outside of Kubernetes gets `minimal`, if its own system would run Kubernetes.

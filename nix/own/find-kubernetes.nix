@@ -25,9 +25,43 @@ let
   };
   found = filter (name: candidates.${name} != [ ]) (builtins.attrNames candidates);
   distribution = builtins.head found;
+  isK3s = distribution == "k3s";
   command = toString (map readCommand candidates.${distribution});
   has = pattern: search pattern command != [ ];
-  readFlag = flag: builtins.concatLists (search "--${flag}[= ]+['\"]?([[:alnum:].:-]+)" command);
+
+  # k3s also takes its flags from a YAML file. The text is known if the file is in the flake, or comes from `writeText`
+  # or `pkgs.formats`. A file that exists only on the machine is unknown.
+  configPath = config.services.k3s.configPath or null;
+  inEtc = config.environment.etc."rancher/k3s/config.yaml" or { };
+  readFile =
+    file: if builtins.isPath file then builtins.readFile file else file.text or file.value or null;
+  contents = filter builtins.isString (
+    if configPath != null then
+      [ (readFile configPath) ]
+    else
+      [ (if inEtc.text or null != null then inEtc.text else readFile (inEtc.source or null)) ]
+  );
+  settings = builtins.unsafeDiscardStringContext (if isK3s then "\n${toString contents}" else "");
+
+  # The values of a flag, beginning with the values that win. A flag without a value has the value "".
+  readFlag =
+    flag:
+    let
+      value = "['\"]?([[:alnum:]./:_][[:alnum:]./:_-]*)?";
+      matches =
+        search "--${flag}([= ]+${value}|['\"]|$)" command
+        ++ search "[\n{,]['\"]?${flag}['\"]?(: *${value})" settings;
+    in
+    map (groups: toString (builtins.elemAt groups 1)) matches;
+  readValues = flag: filter (value: value != "") (readFlag flag);
+  isSet = flag: filter (value: value != "false") (readFlag flag) != [ ];
+  isChanged = flag: default: filter (value: value != default) (readFlag flag) != [ ];
+
+  # Kubernetes converts a host name to lower case.
+  split = text: builtins.concatLists (search "(.)" text);
+  toLower = builtins.replaceStrings (split "ABCDEFGHIJKLMNOPQRSTUVWXYZ") (
+    split "abcdefghijklmnopqrstuvwxyz"
+  );
 
   name = if distribution == "kubeadm" then "kubernetes" else distribution;
   packages = filter (it: it.pname or null == name) config.environment.systemPackages;
@@ -41,8 +75,23 @@ else
     units = candidates.${distribution};
     role =
       if has "k3s server|k0s controller|kubeadm init|--control-plane" then "control-plane" else "worker";
-    createsCluster = has "kubeadm init" || (has "k3s server" && !has "--server|--config");
+    createsCluster =
+      has "kubeadm init" || (has "k3s server" && !isSet "server" && (contents != [ ] || !has "--config"));
     version = "v${builtins.head (builtins.match "v?(.*)" package.version)}";
-    nodeName = builtins.head (readFlag "node-name" ++ [ config.networking.hostName ]);
-    addresses = readFlag "node-ip";
+    nodeName = toLower (builtins.head (readValues "node-name" ++ [ config.networking.hostName ]));
+    addresses = filter (ip: ip != "0.0.0.0") (readValues "node-ip");
+    # With these flags, nix8s would look for the machine's data, its etcd member or its Node in the wrong place.
+    unsupportedFlags =
+      filter (flag: isChanged flag (if isK3s then "/var/lib/rancher/k3s" else "/var/lib/k0s")) (
+        if distribution == "kubeadm" then [ ] else [ "data-dir" ]
+      )
+      ++ filter (flag: isK3s && isChanged flag "6443") [ "https-listen-port" ]
+      ++ filter (flag: isK3s && isSet flag) [
+        "datastore-endpoint"
+        "disable-agent"
+        "disable-apiserver"
+        "disable-etcd"
+        "rootless"
+        "with-node-id"
+      ];
   }

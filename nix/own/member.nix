@@ -42,6 +42,24 @@ let
     ];
   };
   readMinor = version: lib.versions.majorMinor (lib.removePrefix "v" version);
+
+  # These three are the usual ways to reset the root file system at each boot.
+  persistence = builtins.filter (it: it.enable or true) (
+    builtins.attrValues (config.environment.persistence or { })
+  );
+  forgetsFiles =
+    config.fileSystems."/".fsType or null == "tmpfs"
+    || persistence != [ ]
+    || config.preservation.enable or false;
+  kept =
+    map (it: it.directory or it) (lib.concatMap (it: it.directories) persistence)
+    ++ lib.catAttrs "where" config.systemd.mounts
+    ++ lib.catAttrs "mountPoint" (
+      builtins.filter (it: it.fsType != "tmpfs") (builtins.attrValues config.fileSystems)
+    );
+  keepsState = lib.any (
+    directory: directory != "/" && lib.hasPrefix "${lib.removeSuffix "/" directory}/" "/var/lib/nix8s/"
+  ) kept;
 in
 {
   nix8s.kubernetes.version = kubernetes.version or null;
@@ -68,6 +86,14 @@ in
         assertion =
           kubernetes != null || !(config.systemd.services ? kubelet || config.services.rke2.enable or false);
         message = "${path}: the system runs RKE2 or services.kubernetes, whose etcd quorum nix8s cannot check. Use k3s, k0s or kubeadm, or remove the member.";
+      }
+      {
+        assertion = kubernetes.unsupportedFlags or [ ] == [ ];
+        message = "${path}: the system runs ${kubernetes.distribution} with ${toString kubernetes.unsupportedFlags}, so nix8s would not find the machine's data, its etcd member or its Node. Remove the setting, or set `skip: true` on the member. Instead of a data-dir, mount the disk at the default directory.";
+      }
+      {
+        assertion = !forgetsFiles || keepsState;
+        message = "${path}: the system forgets /var/lib/nix8s when it boots, so the machine would lose its identity and its automatic rollback. Add /var/lib/nix8s to the persistent directories, and deploy that change before nix8s adopts the machine.";
       }
       {
         assertion = config.services.openssh.enable;

@@ -1,6 +1,11 @@
 # Holds back the user's Kubernetes units until nix8s lets the machine create the cluster or join it. Otherwise, control
 # planes would join etcd all at once, and a removed machine would come back.
-{ distribution, units, ... }:
+{
+  distribution,
+  units,
+  role,
+  ...
+}:
 {
   lib,
   config,
@@ -12,10 +17,11 @@ let
   turn = if isK3s then "/var/lib/nix8s/k3s.yaml" else "/var/lib/nix8s/turn";
   # A machine outside of the cluster must not hold the cluster's virtual address.
   holders = lib.optional config.services.keepalived.enable "keepalived";
-  # A machine that joined before nix8s adopted it has only the distribution's own files.
+  # A member has only the distribution's own files if it joined before nix8s adopted it, or has lost /var/lib/nix8s.
   conditions = [
     turn
   ]
+  ++ lib.optional isK3s "/var/lib/rancher/k3s/agent/client-kubelet.crt"
   ++ lib.optionals (!isK3s) [
     "/etc/kubernetes/kubelet.conf"
     "/var/lib/k0s/kubelet.conf"
@@ -55,13 +61,17 @@ in
       };
     }
     # A server with `clusterInit` that has lost its disk would create a second cluster. With a URL, it joins instead.
-    (lib.mkIf isK3s {
+    (lib.mkIf (isK3s && role == "control-plane") {
       k3s.serviceConfig = {
         ExecStartPre = lib.mkBefore [
-          (pkgs.writeShellScript "nix8s-k3s-url" "sed -n 's/^server: /K3S_URL=/p' ${turn} >${environment}")
+          (pkgs.writeShellScript "nix8s-k3s-url" ''
+            if [ -e ${turn} ] && [ ! -e /var/lib/rancher/k3s/server/db/etcd/member ]; then
+              sed -n 's/^server: /K3S_URL=/p' ${turn}
+            fi >${environment}
+          '')
         ];
-        # A URL in the user's own file wins.
-        EnvironmentFile = lib.mkBefore [ "-${environment}" ];
+        # Without `environmentFile`, NixOS writes an empty value, which makes systemd forget all earlier files.
+        EnvironmentFile = lib.mkAfter [ "-${environment}" ];
       };
     })
   ];

@@ -162,6 +162,51 @@ fn a_flake_that_runs_k3s_is_a_configuration() {
 }
 
 #[test]
+fn a_flake_is_read_as_k3s_reads_it_and_unsafe_systems_are_refused() {
+    let Some(project) = Project::with_inputs("nico") else { return };
+    project.run(
+        r#"touch join-token machine-ssh-private-key; git mv cluster.nix hosts.nix; sed -i s/cluster.nix/hosts.nix/ flake.nix
+        sed -i 's/"w1"/"Worker1"/' hosts.nix; git add --all
+        echo '{ lib, config, ... }: { environment.etc."rancher/k3s/config.yaml".text =
+          lib.optionalString (config.networking.hostName == "cp1") "node-name: alpha\ndisable-agent: false"; }' >nodes/hardware.nix"#,
+    );
+    project
+        .expect("nix8s config show; nix8s validate --full", &["name: alpha", "worker1:", "2 checks passed"]);
+
+    // An empty `EnvironmentFile` makes systemd forget the earlier files, and a reinstalled server would create a second cluster.
+    let unit = format!(
+        r#"(import {ROOT}/nix/own {{ flake = builtins.getFlake "git+file://$PWD"; cluster = {{ name = "a"; version = "1.99";
+          distribution = "k3s"; systemsFrom = ""; machines.cp1 = {{ member = "cp1"; role = "control-plane"; }}; }}; }})
+          .nixosConfigurations.cp1.config.systemd.units."k3s.service".text"#
+    );
+    let last_file = format!(
+        "nix eval --impure --raw --expr \"{}\" | grep EnvironmentFile | tail -1",
+        unit.replace('"', "\\\"")
+    );
+    project.expect(&last_file, &["EnvironmentFile=-/run/nix8s-k3s.env"]);
+
+    let module = r#"{ lib, ... }: { services.k3s.configPath = ./k3s.yaml; fileSystems."/".fsType = lib.mkForce "tmpfs"; }"#;
+    project.expect(
+        &format!(
+            "echo 'data-dir: /data/k3s' >nodes/k3s.yaml; echo '{module}' >nodes/hardware.nix; git add --all; ! nix8s validate --full"
+        ),
+        &["runs k3s with data-dir", "forgets /var/lib/nix8s"],
+    );
+}
+
+#[test]
+fn the_role_of_a_machine_in_a_hive_is_never_guessed() {
+    let Some(project) = Project::copy("hive") else { return };
+    let file =
+        r#"{ lib, ... }: { imports = [ ./configuration.nix ]; services.k3s.enable = lib.mkForce true; }"#;
+    project
+        .expect(&format!("echo '{file}' >nixConfigs/testvm/default.nix; ! nix8s validate"), &["has no role"]);
+    project.expect("! nix8s config import --from hive nixConfigs", &["role is not known"]);
+    project.run("mkdir nix8s.d; echo 'clusters: { hive: { members: { testvm: { role: control-plane } } } }' >nix8s.d/role.yaml");
+    project.run("nix8s validate");
+}
+
+#[test]
 fn a_new_file_in_a_hive_is_a_new_machine() {
     let Some(project) = Project::copy("hive") else { return };
     project.expect(

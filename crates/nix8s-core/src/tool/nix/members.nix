@@ -18,6 +18,7 @@ let
   controlPlanes = filter (it: it.role == "control-plane") machines;
   founders = filter (it: kubernetes.${it.name}.createsCluster) controlPlanes;
   first = (head (founders ++ controlPlanes)).name;
+  nameMember = name: if builtins.match "[a-z0-9]([a-z0-9-]*[a-z0-9])?" name != null then name else kubernetes.${name}.nodeName;
   versions = map (it: head (builtins.match "v([0-9]+[.][0-9]+).*" kubernetes.${it.name}.version)) machines;
 
   findLogin = config:
@@ -32,16 +33,19 @@ let
       sudo = if config.security.sudo.wheelNeedsPassword then "password" else "passwordless";
     };
 
+  listCidrs = network:
+    filter (cidr: cidr != "") (network.address ++ map (section: toString (section.Address or "")) ([ network.networkConfig ] ++ network.addresses));
+
   describe = machine:
     let
       inherit (systems.${machine.name}) config pkgs;
       addresses = builtins.catAttrs "ip" [ machine ] ++ kubernetes.${machine.name}.addresses
-        ++ concatMap (it: builtins.catAttrs "address" it.ipv4.addresses) (attrValues config.networking.interfaces)
-        ++ concatMap (it: map (cidr: head (builtins.split "/" cidr)) it.address) (attrValues config.systemd.network.networks);
+        ++ concatMap (it: builtins.catAttrs "address" it.ipv4.addresses) (attrValues (removeAttrs config.networking.interfaces [ "lo" ]))
+        ++ map (cidr: head (builtins.split "[/ ]" cidr)) (concatMap listCidrs (attrValues config.systemd.network.networks));
       disk = mapAttrs (_: disk: { inherit (disk) device; }) (config.disko.devices.disk or { });
     in
     {
-      inherit (machine) name;
+      name = nameMember machine.name;
       value = {
         inherit (machine) role;
         name = kubernetes.${machine.name}.nodeName;
@@ -52,17 +56,17 @@ let
     };
 in
 if missing != [ ] then
-  throw "cluster.nix lists ${head missing}, but nixosConfigurations.${head missing} is missing or runs neither k3s, k0s nor kubeadm."
+  { refusal = "cluster.nix lists ${head missing}, but nixosConfigurations.${head missing} is missing or runs neither k3s, k0s nor kubeadm"; }
 else if controlPlanes == [ ] then
   null
 else if length founders > 1 || (listed == { } && founders == [ ] && length controlPlanes > 1) then
-  throw "nix8s cannot tell whether ${toString (builtins.catAttrs "name" controlPlanes)} form one cluster. Write a nix8s.yaml with the members of each cluster and `systemsFrom: nixosConfigurations`."
+  { refusal = "nix8s cannot tell whether ${builtins.concatStringsSep ", " (builtins.catAttrs "name" controlPlanes)} form one cluster"; }
 else {
   clusters.${listed.name or "default"} = {
     systemsFrom = "nixosConfigurations";
     inherit (kubernetes.${first}) distribution;
     version = head (builtins.sort (a: b: builtins.compareVersions a b > 0) versions);
-    ha = { firstServer = first; } // when (listed ? vip) { inherit (listed) vip; mode = "external"; };
+    ha = { firstServer = nameMember first; } // when (listed ? vip) { inherit (listed) vip; mode = "external"; };
     members = builtins.listToAttrs (map describe machines);
   };
 }

@@ -45,7 +45,13 @@ pub fn parse_pinned_flake(prefetched: &str, metadata: &str) -> Option<PinnedFlak
     let escape = |value: &str| super::directory(value).replacen("path:", "", 1);
     let mut reference = format!("path:{source}?narHash={}", escape(prefetched["hash"].as_str()?));
     let modified = revision.and(locked["lastModified"].as_u64()).map(|time| time.to_string());
-    for (key, value) in [("dir", below), ("rev", revision), ("lastModified", modified.as_deref())] {
+    let count = locked["revCount"].as_u64().map(|count| count.to_string());
+    for (key, value) in [
+        ("dir", below),
+        ("rev", revision),
+        ("lastModified", modified.as_deref()),
+        ("revCount", count.as_deref()),
+    ] {
         let _ = value.map(|value| write!(reference, "&{key}={}", escape(value)));
     }
     let directory = below.map_or(source.to_owned(), |below| format!("{source}/{below}"));

@@ -56,8 +56,14 @@ pub fn read_flake(flake: &Flake) -> Result<Option<Source>, CliError> {
     let (cache, key) = (locate_cache(&flake.dir), digest::of(command.argv.concat().as_bytes()));
     let cached =
         cache.as_ref().and_then(|path| Some(fs::read_to_string(path).ok()?.strip_prefix(&key)?.to_owned()));
+    let cached = cached.filter(|json| serde_json::from_str::<Value>(json).is_ok());
     let json = cached.clone().map_or_else(|| evaluate_json(&flake.name, &command), Ok)?;
     let document: Value = serde_json::from_str(&json).unwrap_or_default();
+    if let Some(refusal) = document["refusal"].as_str() {
+        return Err(CliError::new(ErrorKind::Configuration, format!("could not read {}: {refusal}", flake.name)).hint(
+            "Correct the flake, or list the members of each cluster in a nix8s.yaml, as docs/own-flake.md shows.",
+        ));
+    }
     if document.get("clusterConfig").is_some() {
         return convert_cluster_config(flake, &nix::make_paths_relative(&json, &pinned.directory)).map(Some);
     }
