@@ -20,6 +20,7 @@ use x509_cert::Version;
 use x509_cert::der;
 use x509_cert::der::Any;
 use x509_cert::der::Decode;
+use x509_cert::der::DecodePem;
 use x509_cert::der::Encode;
 use x509_cert::der::EncodePem;
 use x509_cert::der::Reader;
@@ -84,6 +85,74 @@ pub enum NotMade {
     /// There are no random numbers.
     #[error("this machine has no random number generator")]
     Random,
+}
+
+/// Why kubeadm cannot create a working cluster with the user's certificate authority.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnusableAuthority {
+    /// kubeadm publishes the certificate file.
+    #[error("pki.caCert must be a PEM certificate, without a private key")]
+    NoCertificate,
+    /// The controller manager would not start, and the API server would accept all clients of the parent CA.
+    #[error(
+        "pki.caCert has several certificates: keep only the certificate of the CA that signs, without its chain"
+    )]
+    Chain,
+    /// Clients would refuse every certificate that it signs.
+    #[error("pki.caCert is not the certificate of a CA: its basic constraints need CA:TRUE")]
+    NotAuthority,
+    /// It is not valid now.
+    #[error("pki.caCert has expired, or is not valid yet")]
+    NotValidNow,
+    /// kubeadm would take an unreadable key for a CA that signs elsewhere.
+    #[error(
+        "pki.caKey must be the private key of pki.caCert, as PEM without a passphrase: RSA with 2048 to 4096 bits, \
+         or ECDSA with P-256 or P-384"
+    )]
+    Key,
+}
+
+/// Checks the user's CA certificate, and its key if the key is at hand.
+pub fn check_own_authority(
+    certificate: &str,
+    key: Option<&Redacted>,
+    now: Timestamp,
+) -> Result<(), UnusableAuthority> {
+    let blocks = list_pem_blocks(certificate, "CERTIFICATE");
+    let parsed = match blocks.as_slice() {
+        _ if certificate.contains("PRIVATE KEY") => None,
+        [] => None,
+        [only] => Certificate::from_pem(only).ok(),
+        [_, _, ..] => return Err(UnusableAuthority::Chain),
+    };
+    let signed = parsed.ok_or(UnusableAuthority::NoCertificate)?.tbs_certificate;
+    if !signed.get::<BasicConstraints>().is_ok_and(|found| found.is_some_and(|(_, it)| it.ca)) {
+        return Err(UnusableAuthority::NotAuthority);
+    }
+    let Validity { not_before, not_after } = signed.validity;
+    if not_before.to_system_time() > (now + BEFORE_NOW).into() || not_after.to_system_time() < now.into() {
+        return Err(UnusableAuthority::NotValidNow);
+    }
+    let public = signed.subject_public_key_info.subject_public_key.raw_bytes();
+    let fits = |key: &Redacted| {
+        let blocks = list_pem_blocks(key.expose(), "PRIVATE KEY");
+        blocks
+            .first()
+            .is_some_and(|block| Key::read(&Redacted::new(*block), public, &SystemRandom::new()).is_ok())
+    };
+    if key.is_none_or(fits) { Ok(()) } else { Err(UnusableAuthority::Key) }
+}
+
+/// The blocks whose label ends with `label`. OpenSSL writes other blocks and plain text into the same files.
+fn list_pem_blocks<'a>(text: &'a str, label: &str) -> Vec<&'a str> {
+    let end = format!("{label}-----");
+    let cut = |(start, _)| {
+        let block: &str = &text[start..];
+        let last_line = block.find("-----END ")?;
+        let length = last_line + block[last_line..].lines().next()?.trim_end().len();
+        Some(&block[..length]).filter(|block| block.ends_with(&end))
+    };
+    text.match_indices("-----BEGIN ").filter_map(cut).collect()
 }
 
 /// The signer of a certificate.
@@ -281,6 +350,26 @@ mod tests {
         iO4WlXMuONY7eV7bW3DTAiEAhXUeh2T+z/TOT1/iyehfo3ZudVJMMza42cTKxGEI\n\
         Q8g=\n\
         -----END CERTIFICATE-----\n";
+
+    #[test]
+    fn an_authority_that_kubeadm_cannot_use_is_refused() {
+        let now = "2030-01-01T00:00:00Z".parse().unwrap();
+        let check = |certificate: &str, key: &str| {
+            check_own_authority(certificate, Some(&Redacted::new(key)), now).err()
+        };
+        let parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
+        let exported = format!("subject=CN = ca\n{CERTIFICATE}\n").replace('\n', "\r\n");
+        assert_eq!(check(&exported, &format!("{parameters}{KEY}")), None);
+        let (other, other_key) = unrelated("other").unwrap();
+        assert_eq!(check(&format!("{CERTIFICATE}{other}"), KEY), Some(UnusableAuthority::Chain));
+        assert_eq!(check(&format!("{CERTIFICATE}{KEY}"), KEY), Some(UnusableAuthority::NoCertificate));
+        assert_eq!(check("", KEY), Some(UnusableAuthority::NoCertificate));
+        assert_eq!(check(CERTIFICATE, other_key.expose()), Some(UnusableAuthority::Key));
+        assert_eq!(
+            check_own_authority(CERTIFICATE, None, Timestamp::UNIX_EPOCH),
+            Err(UnusableAuthority::NotValidNow)
+        );
+    }
 
     /// Whether OpenSSL accepts the last certificate if it trusts the first, given those in between.
     fn accepts(trusted: &str, between: &str, last: &str) -> Option<bool> {

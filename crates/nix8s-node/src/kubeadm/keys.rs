@@ -1,8 +1,10 @@
 //! The keys that the first control plane needs before `kubeadm init`.
 
+use jiff::Timestamp;
 use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
 use serde_json::json;
 
+use crate::certificate;
 use crate::error::NodeError;
 use crate::failed;
 use crate::machine::Machine;
@@ -27,15 +29,10 @@ pub fn create_encryption_key(machine: &Machine) -> Result<(), NodeError> {
     crate::files::write(machine, ENCRYPTION_FILE, configuration.to_string().as_bytes())
 }
 
-/// Writes the user's CA where kubeadm looks for an existing CA. kubeadm checks the certificate.
+/// Writes the user's CA where kubeadm looks for an existing CA.
 pub fn put_authority(machine: &Machine, [certificate, key]: &[String; 2]) -> Result<(), NodeError> {
-    // kubeadm publishes the certificate file, and would take an unreadable key for a CA that signs elsewhere.
-    if !certificate.contains("-----BEGIN CERTIFICATE-----") || certificate.contains("PRIVATE KEY") {
-        return Err(failed("pki.caCert must be a PEM certificate, without a private key"));
-    }
-    if !key.contains("PRIVATE KEY-----") || key.contains("ENCRYPTED") {
-        return Err(failed("pki.caKey must be a PEM private key, without a passphrase"));
-    }
+    certificate::check_own_authority(certificate, Some(&key.clone().into()), Timestamp::now())
+        .map_err(|why| failed(why.to_string()))?;
     [("ca.key", crate::file::PRIVATE, key), ("ca.crt", 0o644, certificate)].into_iter().try_for_each(
         |(name, mode, text)| {
             let path = format!("/etc/kubernetes/pki/{name}");

@@ -13,6 +13,7 @@ pub mod handover;
 pub mod host_key;
 pub mod known_clusters;
 pub mod known_hosts;
+pub mod own_authority;
 pub mod owner;
 pub mod parallel;
 pub mod project;

@@ -20,6 +20,7 @@ use crate::context::confirmation;
 use crate::context::confirmation::Approver;
 use crate::context::host_key;
 use crate::context::host_key::Accepted;
+use crate::context::own_authority;
 use crate::context::project;
 use crate::context::state_dir;
 use crate::context::suggest;
@@ -161,6 +162,7 @@ impl Job {
         let state = state_dir::open_to_plan(cx, &cluster.name, "apply")?;
         catch_up::prepare_run(cx, &cluster, &state)?;
         let history = state_dir::read_history(&state)?;
+        own_authority::ensure_authority_is_usable(cx, &cluster, &history)?;
         systems::prepare_systems(cx, &cluster, &history)?;
         let denied = match asked {
             Approver::Policy => approval::list_denied_risks(fleet.policy, approval, &history),

@@ -30,6 +30,7 @@ use crate::context::Cx;
 use crate::context::approval::ApprovalArgs;
 use crate::context::changed;
 use crate::context::environment;
+use crate::context::own_authority;
 use crate::context::parallel;
 use crate::context::state_dir;
 use crate::context::systems;
@@ -153,7 +154,9 @@ fn plan_cluster(
     state: &Arc<StateDir>,
     last: Option<LastObservation>,
 ) -> Result<PlannedCluster, CliError> {
-    systems::prepare_systems(cx, cluster, &state_dir::read_history(state)?)?;
+    let history = state_dir::read_history(state)?;
+    own_authority::ensure_authority_is_usable(cx, cluster, &history)?;
+    systems::prepare_systems(cx, cluster, &history)?;
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
     environment::build_runtime(cx.global)?.block_on(async {
         let mut world = environment::open_read_only(cx, cluster, state, approval)?;

@@ -178,3 +178,15 @@ fn a_chart_that_does_not_exist_is_a_warning_and_fails_the_full_validation() {
     project.write("charts/web/Chart.yaml", b"");
     assert_eq!(validate_fully(&project, &[]).code, 5, "Helm is not installed");
 }
+
+#[test]
+fn an_unusable_certificate_authority_stops_a_new_cluster_before_any_machine_is_asked() {
+    let project = Project::new(
+        "clusters: { prod: { version: '1.34', distribution: kubeadm, provisioner: manual, pki: { caCert: nix8s.yaml, caKey: nix8s.yaml },
+           members: { cp1: { role: control-plane, ip: 127.0.0.2 } } } }",
+    );
+    for args in [&["plan"][..], &["apply", "--yes"]] {
+        let ran = project.run(args);
+        assert!(ran.code == 3 && ran.all().contains("pki.caCert must be a PEM certificate"), "{}", ran.all());
+    }
+}
