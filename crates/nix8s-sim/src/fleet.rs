@@ -202,6 +202,7 @@ fn script(random: &mut Random, name: String, when: Moment, scope: Scope, content
     let place =
         if scope == Scope::Node && !early && random.chance(300) { RunsOn::Node } else { RunsOn::Local };
     Script {
+        settings: None,
         digest: format!("{name}-{content}"),
         name,
         when,

@@ -158,6 +158,7 @@ fn script(when: Moment, scope: Scope) -> Script {
         timeout: std::time::Duration::from_secs(300),
         on_failure: OnFailure::Stop,
         repeat: Repeat::Never,
+        settings: None,
         digest: "1".to_owned(),
     }
 }

@@ -103,6 +103,9 @@ pub struct Script {
     pub place: RunsOn,
     /// The command or the text of the script.
     pub body: Body,
+    /// The settings of an external provisioner. They may have passwords and references to secrets.
+    #[serde(skip)]
+    pub settings: Option<serde_json::Value>,
     /// Scripts that must run before it.
     pub deps: BTreeSet<String>,
     /// It runs only if this command exits with 0.

@@ -370,6 +370,8 @@ sentences! {
     [NeedsApproval] RemovalNeedsApproval { name: MachineName }
         "{name} would be removed, which policy does not approve: set `policy.remove: true`, or run `nix8s apply` on a terminal without \
          --yes";
+    [NeedsApproval] MayBeRunning { name: MachineName }
+        "{name} may be a running member that this computer cannot reach: if the cluster is new, `--erase all-new` lets your program create it";
     [NeedsApproval] ErasingNeedsApproval { name: MachineName }
         "{name} would be erased, which needs your approval: `--erase {name}`, or `nix8s apply` on a terminal without --yes";
     [NeedsApproval] TooManyAreAffected { count: u32, max: u32 }

@@ -129,7 +129,16 @@ fn find_creation<'a>(
         say_failed(cx, script, Some(view.name), failed, out);
         return None;
     }
-    (!bootstrap::is_done(history, &key)).then_some(Due { script, machine: Some(view.name), key })
+    if bootstrap::is_done(history, &key) {
+        return None;
+    }
+    // To a computer without state, a running cluster behind a broken VPN looks like a new cluster.
+    let knows_members = cx.api.is_some() || cx.seen.history.machines.values().any(|it| it.installs > 0);
+    if !knows_members && !cx.approval.erase_all_new && cx.erase_scope(view.name).is_none() {
+        out.wait(Some(view.name), Reason::MayBeRunning { name: view.name.clone() });
+        return None;
+    }
+    Some(Due { script, machine: Some(view.name), key })
 }
 
 /// Hooks of a machine that run because a step failed on it; reports those that failed themselves.

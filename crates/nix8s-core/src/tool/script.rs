@@ -37,6 +37,9 @@ pub const CONDITION_OF: &str = "NIX8S_CONDITION_OF";
 /// The variable with the name of the running user reconciler.
 pub const RECONCILER: &str = "NIX8S_RECONCILER";
 
+/// The variable with the settings of an external provisioner.
+pub const SETTINGS: &str = "NIX8S_SETTINGS";
+
 /// The variable that is set for a health check.
 pub const HEALTH_CHECK: &str = "NIX8S_HEALTH_CHECK";
 

@@ -34,6 +34,7 @@ pub fn script(name: &str, when: Moment) -> Script {
         timeout: Duration::from_secs(300),
         on_failure: OnFailure::Stop,
         repeat: Repeat::Never,
+        settings: None,
         digest: format!("{name}-1"),
     }
 }
@@ -392,6 +393,12 @@ fn an_external_provisioner_starts_only_a_new_silent_machine() {
     for (world, count) in [(blank(K3s, &["cp1", "w1"]), 1), (ready(K3s, &["cp1", "w1"]), 0)] {
         let mut world = with(world, vec![of_machines(script("create", Moment::Absent))]);
         world.silence("w1");
+        assert!(
+            !ids(&world).iter().any(|id| id.starts_with("script:")),
+            "the cluster may only be out of reach"
+        );
+        assert_eq!(world.planned().contains("may be a running member"), count == 1);
+        world.approval.erase_all_new = true;
         assert_eq!(ids(&world).iter().filter(|id| id.starts_with("script:create")).count(), count);
         run_scripts(&mut world);
         assert!(!ids(&world).iter().any(|id| id.starts_with("script:")));

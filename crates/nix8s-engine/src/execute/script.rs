@@ -52,6 +52,14 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
             .await
             .map_err(super::failure::transient)?;
     }
+    if let Some(mut settings) = script.settings.clone() {
+        for text in reference::list_strings_to_resolve(&mut settings) {
+            let resolved = user_secrets::resolve_with(world, text, reference::resolve_text).await;
+            resolved.map_err(super::failure::transient)?.expose().clone_into(text);
+        }
+        // Every user of this computer could read an argument.
+        command.environment.insert(script::SETTINGS.to_owned(), settings.to_string());
+    }
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => Ok(says(&output.stderr)),
         Ok(output) => Err(for_good(unknown_output("the script", &output))),

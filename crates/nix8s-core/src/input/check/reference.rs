@@ -69,7 +69,7 @@ fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
             let kind = document.at(&["provisioning", "terraform", "backend", "type"]).and_then(Tree::text);
             kind.is_some_and(|kind| find_backend_variable(&kind, key).is_some())
         }
-        ["bootstrap", .., "text"] => true,
+        ["bootstrap", .., "text"] | ["provisioning", "external", "settings", ..] => true,
         ["clusters", _, below @ ..] => matches!(
             below,
             ["helm", "repos", _]
@@ -83,6 +83,7 @@ fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
                 | ["secrets", "files", _, "content"]
                 | ["scripts", .., "text"]
                 | ["members", _, "scripts", .., "text"]
+                | ["members", _, "external", "settings", ..]
         ),
         _ => false,
     }

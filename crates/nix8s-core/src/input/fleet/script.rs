@@ -147,12 +147,10 @@ impl Reader<'_, '_> {
         let settings: serde_json::Value =
             entries.map(|entry| (entry.key.to_string(), json::value(&entry.tree))).collect();
         for (verb, when) in [("create", Moment::Absent), ("delete", Moment::After(Transition::Delete))] {
-            // Scripts are started by env(1), which takes further variables before the program.
-            let body = Body::Run(
-                [&[format!("NIX8S_SETTINGS={settings}")], &program[..], &[verb.to_owned()]].concat(),
-            );
+            let body = Body::Run([&program[..], &[verb.to_owned()]].concat());
             self.scripts.push(Script {
-                digest: digest_of(&body, &BTreeSet::new()),
+                digest: digest_of(&body, &[settings.to_string()].into()),
+                settings: Some(settings.clone()),
                 name: format!("external-{verb}"),
                 when,
                 scope: Scope::Node,
@@ -209,6 +207,7 @@ impl Reader<'_, '_> {
         let failures = [("stop", OnFailure::Stop), ("continue", OnFailure::Continue)];
         let repeats = [("each-apply", Repeat::EachApply)];
         self.scripts.push(Script {
+            settings: None,
             digest: digest_of(&body, &deps),
             name,
             when,

@@ -32,6 +32,7 @@ fn script(name: &str) -> Script {
         timeout: Duration::from_secs(300),
         on_failure: OnFailure::Stop,
         repeat: Repeat::Never,
+        settings: None,
         digest: "1".to_owned(),
     }
 }
@@ -74,6 +75,16 @@ async fn an_inline_script_runs_in_bash_with_the_documented_environment() {
         ["here: env NIX8S_SCRIPT=s NIX8S_WHEN=pre-join STATE_DIR= CLUSTER=c NODE=w1 NODE_IP=10.0.0.1 \
           KUBECONFIG=/k8s/kubeconfig DRY_RUN=0 bash {files}/script"]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_settings_of_a_provisioner_are_resolved_and_in_no_argument() {
+    let fakes = Fakes::new();
+    fakes.exec.on("secrets values", [says(r#"[{ "bmc": "hunter2-of-the-bmc" }, "salt"]"#)]);
+    let settings = Some(serde_json::json!({ "password": "${secret:bmc}" }));
+    let (carried, _) = run(&fakes, Script { settings, ..script("s") }, None).await;
+    assert_eq!((carried.failed, fakes.exec.ran("secrets values").len()), (0, 1));
+    assert!(fakes.exec.ran("password").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
