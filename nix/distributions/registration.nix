@@ -1,4 +1,5 @@
-# Labels and taints with which a machine registers its Node. Later changes are made to the Node itself.
+# The taints with which a machine registers its Node, and for k0s also the labels. k3s and kubeadm get the labels from
+# nix8s when the machine joins (`NodeMeta::list_registration_labels`). Later changes are made to the Node itself.
 { lib }:
 let
   # The only labels in Kubernetes' own namespaces that a kubelet may set; with others it does not start.

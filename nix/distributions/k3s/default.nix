@@ -88,10 +88,9 @@ in
     '';
   };
 
-  # k3s reads this file in addition to the role file. If the labels were flags, changing one would restart
-  # k3s, although it reads them only once.
+  # k3s reads this file in addition to the role file, which has the labels. If the taints were flags, changing a
+  # taint would restart k3s, although k3s reads them only once.
   environment.etc."nix8s/k3s-registration.yaml".text = builtins.toJSON {
-    node-label = registration.labels;
     node-taint = registration.taints;
   };
   systemd.tmpfiles.settings.nix8s = {

@@ -36,10 +36,9 @@ let
     present {
       inherit (node) name;
       criSocket = "unix:///run/containerd/containerd.sock";
+      # nix8s adds the labels when the machine joins, so a new label changes no system.
       kubeletExtraArgs = arguments (present {
         node-ip = ip;
-        node-labels =
-          if registration.labels == [ ] then null else lib.concatStringsSep "," registration.labels;
       });
     }
     # By default kubeadm adds its own taints. An empty list means none, and Cozystack's pods have to run on

@@ -299,7 +299,7 @@ in
     cluster.k3s.extraArgs.control-plane = [ "--kubelet-arg=x=a b%n$HOME" ];
   }) ''"--kubelet-arg=x=a b%%n$$HOME"'';
 
-  "labels and taints are for registration, and no flags" =
+  "taints are for registration and no flags, and labels are in no system" =
     let
       given.member.kubernetes = {
         labels = {
@@ -312,10 +312,6 @@ in
     in
     all [
       (t.equal (builtins.fromJSON (t.config given).environment.etc."nix8s/k3s-registration.yaml".text) {
-        node-label = [
-          "example.com/pool=general"
-          "topology.kubernetes.io/zone=a"
-        ];
         node-taint = [ "x=y:NoSchedule" ];
       })
       (t.equal (unit given) (unit { }))

@@ -168,7 +168,7 @@ in
       "kubelet.json"
     ])
   ];
-  "registration has labels that a kubelet may set, and taints in addition to kubeadm's own" =
+  "registration has no labels, and has taints in addition to kubeadm's own" =
     let
       registration =
         (documents {
@@ -186,10 +186,6 @@ in
         {
           name = "node-ip";
           value = "10.0.0.11";
-        }
-        {
-          name = "node-labels";
-          value = "example.com/pool=general";
         }
       ])
       (t.equal registration.taints [

@@ -245,6 +245,32 @@ pub struct NodeMeta {
     pub taints: BTreeSet<String>,
 }
 
+impl NodeMeta {
+    /// The labels with which a kubelet registers its Node, as `key=value`. A kubelet refuses to start with most labels in
+    /// Kubernetes' own namespaces (cmd/kubelet/app/options/options.go), so nix8s sets those labels on the Node afterwards.
+    pub fn list_registration_labels(&self) -> Vec<String> {
+        const ALLOWED: [&str; 5] = [
+            "kubernetes.io/arch",
+            "kubernetes.io/hostname",
+            "kubernetes.io/os",
+            "topology.kubernetes.io/region",
+            "topology.kubernetes.io/zone",
+        ];
+        let is_allowed = |key: &str| {
+            let namespace = format!(".{}", key.split_once('/').map_or("", |(namespace, _)| namespace));
+            let is_within = |domains: [&str; 2]| domains.iter().any(|domain| namespace.ends_with(domain));
+            ALLOWED.contains(&key)
+                || is_within([".kubelet.kubernetes.io", ".node.kubernetes.io"])
+                || !is_within([".kubernetes.io", ".k8s.io"])
+        };
+        self.labels
+            .iter()
+            .filter(|(key, _)| is_allowed(key))
+            .map(|(key, value)| format!("{key}={value}"))
+            .collect()
+    }
+}
+
 /// Disks of a machine by purpose, as device paths.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Disks {
@@ -307,4 +333,27 @@ pub enum EraseScope {
     Foreign,
     /// Data disks, too (`NODE:all`).
     All,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_registers_only_with_labels_that_a_kubelet_may_set() {
+        let keys = [
+            "rack",
+            "notk8s.io/a",
+            "k8s.io/a",
+            "node-role.kubernetes.io/worker",
+            "node.kubernetes.io/a",
+            "topology.kubernetes.io/zone",
+        ];
+        let labels = keys.map(|key| (key.to_owned(), "1".to_owned())).into();
+        let node = NodeMeta { labels, annotations: BTreeMap::new(), taints: BTreeSet::new() };
+        assert_eq!(
+            node.list_registration_labels(),
+            ["node.kubernetes.io/a=1", "notk8s.io/a=1", "rack=1", "topology.kubernetes.io/zone=1"]
+        );
+    }
 }

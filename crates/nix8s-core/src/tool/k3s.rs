@@ -11,14 +11,25 @@ pub const ROLE_FILE: &str = "/var/lib/nix8s/k3s.yaml";
 
 /// Makes the first server initialise the cluster.
 pub fn init(machine: &Machine) -> Command {
-    super::on_node::write(machine, ROLE_FILE, "cluster-init: true\n".to_owned())
+    write_role(machine, "cluster-init: true")
 }
 
 /// Makes a machine join through the server at this URL. A server that has joined needs the URL again if it
 /// loses its data. With data it starts from that; with neither data nor a URL it creates another cluster,
 /// with the same name and authorities (k3s, pkg/etcd/etcd.go, Start; k3s-io/k3s#13623).
 pub fn join(machine: &Machine, server: &str) -> Command {
-    super::on_node::write(machine, ROLE_FILE, format!("server: {server}\n"))
+    write_role(machine, &format!("server: {server}"))
+}
+
+/// k3s reads labels only when it registers the Node. They are in this file and in no system, so a new label changes no system.
+fn write_role(machine: &Machine, role: &str) -> Command {
+    let labels = machine.node.list_registration_labels();
+    let labels = if labels.is_empty() {
+        String::new()
+    } else {
+        format!("node-label: {}\n", serde_json::json!(labels))
+    };
+    super::on_node::write(machine, ROLE_FILE, format!("{role}\n{labels}"))
 }
 
 /// The URL of the server through which a machine with this role file joins.

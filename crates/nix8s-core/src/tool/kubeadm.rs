@@ -112,6 +112,10 @@ pub fn join(
             arguments.extend(["--certificate-key".to_owned(), key.to_owned()]);
         }
     }
+    let labels = machine.node.list_registration_labels();
+    if !labels.is_empty() {
+        arguments.extend(["--node-labels".to_owned(), labels.join(",")]);
+    }
     Command::on(machine, ["nix8s", "on-node", "kubeadm-join"], LONG).reading(arguments.join("\n"))
 }
 
@@ -124,13 +128,14 @@ pub fn join_configuration(arguments: &[&str], base: Option<&str>) -> Result<Stri
     let wrong = |why: &str| NotUnderstood { program: "kubeadm token create", why: why.to_owned() };
     let (mut endpoint, mut token, mut hashes, mut key, mut control_plane) =
         (None, None, Vec::new(), None, false);
-    let mut rest = arguments.iter();
+    let (mut rest, mut labels) = (arguments.iter(), None);
     while let Some(argument) = rest.next() {
         let mut value = || rest.next().copied().ok_or_else(|| wrong("an option has no value"));
         match *argument {
             "--token" => token = Some(value()?),
             "--discovery-token-ca-cert-hash" => hashes.push(value()?),
             "--certificate-key" => key = Some(value()?),
+            "--node-labels" => labels = Some(value()?),
             "--control-plane" => control_plane = true,
             other if other.starts_with('-') => {
                 return Err(wrong("it has an option that nix8s does not know"));
@@ -161,7 +166,27 @@ pub fn join_configuration(arguments: &[&str], base: Option<&str>) -> Result<Stri
             own.insert("certificateKey".to_owned(), key.into());
         }
     }
-    Ok(serde_json::Value::Object(configuration).to_string())
+    let mut configuration = serde_json::Value::Object(configuration);
+    if let Some(labels) = labels {
+        add_node_labels(&mut configuration, labels);
+    }
+    Ok(configuration.to_string())
+}
+
+/// Passes labels to the kubelet, unless the machine's system has labels of its own.
+fn add_node_labels(configuration: &mut serde_json::Value, labels: &str) {
+    let is_map = configuration["apiVersion"] == "kubeadm.k8s.io/v1beta3";
+    let arguments = &mut configuration["nodeRegistration"]["kubeletExtraArgs"];
+    if arguments.is_null() {
+        *arguments = if is_map { serde_json::json!({}) } else { serde_json::json!([]) };
+    }
+    if let Some(map) = arguments.as_object_mut() {
+        map.entry("node-labels").or_insert_with(|| labels.into());
+    } else if let Some(list) =
+        arguments.as_array_mut().filter(|list| list.iter().all(|it| it["name"] != "node-labels"))
+    {
+        list.push(serde_json::json!({ "name": "node-labels", "value": labels }));
+    }
 }
 
 /// Upgrades what kubeadm set up: on the first control plane the configuration of the whole cluster, on others
@@ -331,6 +356,17 @@ mod tests {
         assert_eq!(second["nodeRegistration"]["name"], "cp2");
         assert_eq!(second["controlPlane"]["certificateKey"], "k");
         assert_eq!(second["controlPlane"]["localAPIEndpoint"]["bindPort"], 6443);
+
+        let labelled = ["x", "--token", "t", "--node-labels", "a=b,c=d"];
+        let arguments = |base| {
+            read(&join_configuration(&labelled, base).unwrap())["nodeRegistration"]["kubeletExtraArgs"]
+                .clone()
+        };
+        assert_eq!(arguments(None), serde_json::json!([{ "name": "node-labels", "value": "a=b,c=d" }]));
+        assert_eq!(
+            arguments(Some(r#"{"apiVersion":"kubeadm.k8s.io/v1beta3"}"#)),
+            serde_json::json!({ "node-labels": "a=b,c=d" })
+        );
 
         for wrong in [
             &["--token"][..],
