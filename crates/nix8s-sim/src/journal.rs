@@ -108,6 +108,7 @@ impl Journal {
                 take_in(&mut world, record);
             }
         }
+        world.update_earlier_digests();
         world.take_changed();
         Ok(Some(world))
     }

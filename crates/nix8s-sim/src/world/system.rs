@@ -217,6 +217,19 @@ impl World {
         self.systems.insert(path, kind);
     }
 
+    /// Simulated systems of `cd5bc21` have no layout, and their digest of the disks includes the names of the disks. Real systems have
+    /// always had the same formula, so that difference must not look like other disks.
+    pub fn update_earlier_digests(&mut self) {
+        for (name, machine) in
+            self.fleet.machines.iter().filter(|(_, machine)| !machine.disks.layout.is_empty())
+        {
+            let running = self.hosts.get(name).and_then(|host| self.systems.get_mut(host.running()?));
+            if let Some(earlier) = running.filter(|running| running.system.layout.is_none()) {
+                Arc::make_mut(&mut earlier.system.parts).disks.clone_from(&machine.parts.disks);
+            }
+        }
+    }
+
     /// How a system is broken, if it is.
     pub fn poison_of(&self, path: &StorePath) -> Option<Poison> {
         self.common.poison.get(path).copied()

@@ -35,6 +35,8 @@ pub fn class_of(running: &System, wanted: &System) -> Class {
 pub fn differences(running: &System, wanted: &System) -> List {
     let (r, w) = (&running.parts, &wanted.parts);
     let is_upgrade = running.version != wanted.version;
+    // The digests leave out some parts, such as the activation script with the users.
+    let differs_elsewhere = running.path != wanted.path && r == w && !is_upgrade;
     let all = [
         ("Kubernetes", is_upgrade),
         ("Kubernetes settings", !is_upgrade && r.kubernetes != w.kubernetes),
@@ -42,7 +44,7 @@ pub fn differences(running: &System, wanted: &System) -> List {
         ("initrd", r.initrd != w.initrd),
         ("disks", r.disks != w.disks),
         ("network", r.network != w.network),
-        ("packages and settings", r.rest != w.rest),
+        ("packages and settings", r.rest != w.rest || differs_elsewhere),
     ];
     List::of(all.into_iter().filter_map(|(name, differs)| differs.then_some(name)))
 }
