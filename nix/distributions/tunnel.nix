@@ -14,16 +14,7 @@ let
   file = config.nix8s.membership.files."vxlan.nft".path;
   nft = lib.getExe' pkgs.nftables "nft";
 
-  # Whether packets may come from other addresses than those in the membership data.
-  isUncertain =
-    { network, ... }:
-    # In this case every interface requests an address.
-    (network.interface == null && network.mac == null && network.bonds == { })
-    || lib.any (link: link.addresses or [ ] != [ ]) (
-      builtins.attrValues network.bonds
-      ++ lib.optional (network.vlans ? ${toString network.interface}) network.vlans.${network.interface}
-    );
-  isElsewhere = !isFromMembers || lib.any isUncertain (builtins.attrValues cluster.machines);
+  isElsewhere = !isFromMembers || cluster.network.hasUnlistedAddresses;
 in
 {
   options.nix8s.tunnel = {

@@ -30,7 +30,13 @@ let
         modulesFor = args.nixosModulesFor;
       };
     in
-    removeAttrs all [ "fleet" ] // { nix8s = plain args.document; };
+    removeAttrs all [
+      "fleet"
+      "tracked"
+    ]
+    // {
+      nix8s = plain args.document;
+    };
   clusterNix = import ./cluster-nix.nix { inherit lib; };
   clusterConfigDocument = import ./cluster-config.nix { inherit lib; };
   ofClusterConfig =
@@ -131,6 +137,29 @@ in
         };
       }
     ]);
+
+  # The outputs of the flake that nix8s generates in `directory` for a project in YAML. Not for users' flakes.
+  fromGeneratedFiles =
+    directory:
+    let
+      read = name: builtins.readFile (directory + "/${name}");
+      all = systems {
+        inherit (checked [ { nix8s = builtins.fromJSON (read "document.json"); } ]) document;
+        root = directory + "/project";
+        visibleFiles = lib.mapAttrs (_: it: it.files) (builtins.fromJSON (read "sources.json")).machines;
+      };
+    in
+    removeAttrs all [
+      "fleet"
+      "tracked"
+    ]
+    // {
+      nix8s = plain all.fleet.document;
+      nix8sTracked = all.tracked // {
+        # Another process may have replaced the directory since nix8s read these files.
+        state = builtins.hashString "sha256" (read "sources.json" + read "flake.lock");
+      };
+    };
 
   # The outputs of a flake for a configuration from JSON or YAML; `modules` are further modules with the same
   # options, for values that only Nix can express; paths in the configuration are relative to `root`.

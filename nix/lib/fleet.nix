@@ -240,6 +240,16 @@ let
       };
     };
 
+  # Whether a machine's packets may come from other addresses than those in the membership data.
+  hasUnlistedAddresses =
+    { network, ... }:
+    # In this case every interface requests an address.
+    (network.interface == null && network.mac == null && network.bonds == { })
+    || lib.any (link: link.addresses or [ ] != [ ]) (
+      builtins.attrValues network.bonds
+      ++ lib.optional (network.vlans ? ${toString network.interface}) network.vlans.${network.interface}
+    );
+
   haPorts.haproxy = 8443;
 
   cluster =
@@ -360,6 +370,9 @@ let
       }
       {
         secrets.file = "secrets/${name}.yaml";
+        # Every system depends on the list of a cluster's keys, so sections that no system reads are always present.
+        backup = { };
+        localStorage = { };
         etcd.snapshot.s3 = null;
         cozystack.enable = hasCozystack;
       }
@@ -379,6 +392,11 @@ let
         mesh = given.network.mesh or defaults.cluster.network.mesh;
         cni = given.network.cni or null;
         inherit connects;
+        # Modules read these two facts instead of all machines, so a new member does not make nix8s evaluate the other members.
+        hasUnlistedAddresses = lib.any hasUnlistedAddresses (builtins.attrValues machines);
+        hasFurtherInterfaces = lib.any (node: node.network.interfaces != { }) (
+          builtins.attrValues machines
+        );
       };
       ha = {
         inherit mode port firstServer;

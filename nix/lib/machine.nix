@@ -4,10 +4,26 @@
   nixpkgs,
   disko,
   lib,
+  # The files and directories of the project that each machine's modules refer to; null for a project that is a flake.
+  visibleFiles ? null,
 }:
 let
   distributions = import ../distributions;
   ha = import ../ha;
+
+  # A copy of a machine's own files. The path of the copy does not change when another file of the flake changes.
+  copyFiles =
+    root: node:
+    let
+      files = visibleFiles.${node.name} or null;
+      isRelated = a: b: lib.hasPrefix "${a}/" "${b}/" || lib.hasPrefix "${b}/" "${a}/";
+    in
+    builtins.path {
+      path = root;
+      name = "project";
+      filter =
+        path: _: files == null || lib.any (isRelated (lib.removePrefix "${toString root}/" path)) files;
+    };
 
   modules =
     {
@@ -20,6 +36,7 @@ let
       ...
     }:
     let
+      project = if visibleFiles == null then root else copyFiles root node;
       kubernetes = lib.optionals (node.role != "none") (
         [
           distributions.${cluster.distribution}.module
@@ -33,7 +50,7 @@ let
         let
           given = fleet.document.provisioning.${node.provisioner}.hardwareConfig or null;
           dir = if builtins.isString given then given else "hardware";
-          file = root + "/${dir}/${node.name}.nix";
+          file = project + "/${dir}/${node.name}.nix";
           isLaidOut = node.disko != null || (node.install != null && node.install.disks.main != null);
           # Found by searching the text: option values are known only after all modules were evaluated, and
           # these definitions would conflict before.
@@ -56,7 +73,7 @@ let
         else if root == null then
           throw "clusters.${cluster.name}.members.${node.member}.nixosModules: ${module} is a string, relative to an unknown directory. Write a path, ./${module}, or pass root."
         else
-          root + "/${module}";
+          project + "/${module}";
     in
     [
       disko.nixosModules.disko

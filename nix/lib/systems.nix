@@ -18,10 +18,19 @@ in
   modulesFor ? { },
   root ? null,
   inputs ? null,
+  visibleFiles ? null,
 }:
 let
-  machine =
-    args: (import ./machine.nix { inherit nixpkgs disko lib; }).system ({ inherit inputs; } // args);
+  assemble = import ./machine.nix {
+    inherit
+      nixpkgs
+      disko
+      lib
+      visibleFiles
+      ;
+  };
+  machine = args: assemble.system ({ inherit inputs; } // args);
+  describe = import ./describe.nix { inherit lib; };
   wanted = fleet { inherit document; };
 
   configurations =
@@ -228,7 +237,7 @@ let
         _: cluster:
         lib.mapAttrs (_: node: {
           inherit (node) ssh;
-          arguments = (import ./machine.nix { inherit nixpkgs disko lib; }).arguments {
+          arguments = assemble.arguments {
             inherit
               cluster
               node
@@ -288,9 +297,14 @@ in
       // configured;
   nix8sConfigurations = each lib.id;
   nix8sBuilds = each (configuration: configuration.config.system.build.toplevel);
-  nix8sSystems = each (configuration: {
-    path = configuration.config.system.build.toplevel.outPath;
-    inherit (configuration.config.nix8s.system) parts version layout;
-    needs = import ./needs.nix { inherit lib; } configuration;
-  });
+  nix8sSystems = each describe;
+  tracked = import ./tracked.nix { inherit lib; } {
+    resolve =
+      name: current:
+      fleet {
+        inherit document;
+        versions.${name} = current;
+      };
+    describe = arguments: describe (machine (arguments // { inherit modulesFor root; }));
+  };
 }

@@ -75,9 +75,5 @@ in
   nixosConfigurations = systems // versions.${cluster.version};
   nix8sConfigurations = each (system: system);
   nix8sBuilds = each (system: system.config.system.build.toplevel);
-  nix8sSystems = each (system: {
-    path = system.config.system.build.toplevel.outPath;
-    inherit (system.config.nix8s.system) parts version layout;
-    needs = import ../lib/needs.nix { inherit (system.pkgs) lib; } system;
-  });
+  nix8sSystems = each (system: import ../lib/describe.nix { inherit (system.pkgs) lib; } system);
 }

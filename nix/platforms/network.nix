@@ -75,9 +75,7 @@ in
         nix8s.tunnel = lib.mkIf (own.tunnel != null) {
           port = own.tunnel;
           # Flannel takes the card with the default route.
-          isFromMembers =
-            cni != "flannel"
-            || lib.all (machine: machine.network.interfaces == { }) (builtins.attrValues cluster.machines);
+          isFromMembers = cni != "flannel" || !cluster.network.hasFurtherInterfaces;
         };
       }
     ]

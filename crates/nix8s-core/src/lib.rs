@@ -15,6 +15,7 @@ pub mod distribution;
 pub mod doctor;
 pub mod effect;
 pub mod end_of_support;
+pub mod evaluation;
 pub mod event;
 pub mod export;
 pub mod fit;

@@ -8,6 +8,12 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 use serde_json::json;
 
+use crate::evaluation::module_files::ProjectFiles;
+use crate::evaluation::module_files::has_file;
+use crate::evaluation::module_files::list_files_below;
+use crate::evaluation::sources::Sources;
+use crate::evaluation::sources::VisibleFiles;
+use crate::evaluation::sources::digest_files;
 use crate::input::check::module::topmost;
 use crate::model::Cluster;
 use crate::model::DEFAULT_NIXPKGS;
@@ -44,13 +50,39 @@ pub fn files(document: &Json) -> BTreeMap<String, String> {
     (import ./nix/lib {{
       inherit nixpkgs disko;
       package = import ./nix/lib/program.nix {{ inherit nixpkgs; folder = ./{PROGRAMS}; }};
-    }}).fromDocument
-      (builtins.fromJSON (builtins.readFile ./document.json))
-      {{ root = ./{PROJECT}; }};
+    }}).fromGeneratedFiles ./.;
 }}
 "
     );
     [("flake.nix".to_owned(), flake), ("document.json".to_owned(), text)].into_iter().collect()
+}
+
+/// Computes the digests of a generated flake. `flake` has all of its files except for the lock file.
+pub fn digest_sources(document: &Json, cluster: &Cluster, flake: &ProjectFiles<'_>) -> Sources {
+    let prefix = format!("{PROJECT}/");
+    let project: ProjectFiles<'_> = flake
+        .iter()
+        .filter_map(|(path, bytes)| Some((path.strip_prefix(&prefix)?.to_owned(), *bytes)))
+        .collect();
+    // The machines of a template usually have the same modules.
+    let mut known: BTreeMap<Vec<&str>, VisibleFiles> = BTreeMap::new();
+    let mut machines = BTreeMap::new();
+    for machine in cluster.machines.values() {
+        let member = &document["clusters"][cluster.name.as_str()]["members"][machine.member.as_str()];
+        let modules = member["nixosModules"].as_array().into_iter().flatten().filter_map(Json::as_str);
+        let hardware = machine.hardware.as_deref().filter(|file| has_file(&project, file));
+        let visible = known
+            .entry(modules.chain(hardware).collect())
+            .or_insert_with_key(|modules| VisibleFiles::of_modules(&project, modules.iter().copied()));
+        machines.insert(machine.name.clone(), visible.clone());
+    }
+    // The lock file has the release of nixpkgs, so only the rest of flake.nix counts as a file of nix8s.
+    let template = files(&Json::Null).remove("flake.nix").unwrap_or_default();
+    Sources {
+        nix8s: digest_files(list_files_below(flake, "nix").chain([("flake.nix", template.as_bytes())])),
+        all: digest_files(flake.iter().map(|(path, bytes)| (path, *bytes))),
+        machines,
+    }
 }
 
 /// The generated `flake.nix` of a cluster with `systemsFrom`, which adds the outputs for nix8s to the user's flake.

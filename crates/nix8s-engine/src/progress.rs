@@ -1,9 +1,12 @@
 //! Progress messages of a run: one stream for text, live lines and JSON.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use nix8s_core::event::Failure;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::MachineName;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
@@ -13,6 +16,13 @@ use crate::ending::Ending;
 /// One message.
 #[derive(Debug, Clone)]
 pub enum Progress {
+    /// An observation takes a while.
+    Observing {
+        /// The observed cluster.
+        cluster: ClusterName,
+        /// What the observation is doing.
+        activity: Activity,
+    },
     /// An observation has led to a plan, which is carried out now.
     CycleBegan {
         /// The number of the cycle, from 1.
@@ -95,6 +105,25 @@ pub enum Progress {
     Ended {
         /// How it ended.
         ending: Ending,
+    },
+}
+
+/// The slow parts of an observation.
+#[derive(Debug, Clone)]
+pub enum Activity {
+    /// Some machines have not answered within two seconds.
+    Probing {
+        /// Those machines.
+        silent: Vec<MachineName>,
+    },
+    /// Nix is evaluating systems.
+    Evaluating {
+        /// The number of finished systems.
+        done: usize,
+        /// The number of systems that could not be reused.
+        total: usize,
+        /// The time since the evaluation began.
+        elapsed: Duration,
     },
 }
 

@@ -83,9 +83,6 @@ pub struct Command {
     /// What runs instead on a machine that does not have nix8s yet: a script for sh(1). Without it, nix8s is
     /// copied to the machine first.
     pub instead: Option<&'static str>,
-    /// The systems that it evaluates, if it does: such an evaluation is pure, so its result can be cached and
-    /// its work can be divided.
-    pub evaluates: Option<nix::Evaluates>,
     /// Whether it may create another deploy key.
     pub changes_keys: bool,
     /// The file that is copied to the machine instead of running a program. `argv` then only describes the command.
@@ -202,7 +199,6 @@ impl Command {
             log: None,
             saves: None,
             instead: None,
-            evaluates: None,
             changes_keys: false,
             upload: None,
         }

@@ -8,6 +8,7 @@ mod own_flake;
 mod platforms;
 mod refusal;
 mod refused_package;
+mod tracked;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -21,6 +22,7 @@ use super::error_message::permanent;
 use super::error_message::transient;
 use super::json;
 use crate::model::Cluster;
+use crate::model::ClusterName;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Role;
@@ -33,6 +35,7 @@ pub use needs::*;
 pub use own_flake::*;
 pub use platforms::*;
 pub use refusal::*;
+pub use tracked::*;
 
 /// The Nix function that turns any value into JSON: paths become strings and are not copied to the store, and
 /// values that JSON cannot express are marked.
@@ -52,31 +55,39 @@ pub const INSTALL_ADVICE: &str = "Install Nix 2.19 or newer from https://nixos.o
 pub struct Evaluates {
     /// The flake to evaluate.
     pub flake: String,
-    /// Its output, a map by machine.
-    pub output: String,
-    /// The machines in it.
+    /// The cluster.
+    pub cluster: ClusterName,
+    /// The Kubernetes version to evaluate with, which may be an intermediate version during an upgrade.
+    pub version: Version,
+    /// The machines.
     pub machines: Vec<MachineName>,
 }
 
-/// Evaluates every system of a cluster at once, as JSON; `version` is the Kubernetes version to evaluate
-/// with, which may be an intermediate one during an upgrade.
-pub fn evaluate(flake: &str, cluster: &Cluster, version: &Version) -> Command {
-    let output = format!("nix8sSystems.{}.\"{version}\"", cluster.name);
-    let machines = cluster.machines.keys().cloned().collect();
-    let evaluates = Evaluates { flake: flake.to_owned(), output, machines };
-    Command { evaluates: Some(evaluates.clone()), ..evaluates.command(&[]) }
-}
-
-/// Evaluates only one machine, to find out whether there are systems with that version at all; `None` if no
-/// machine has a system.
-pub fn evaluate_one(flake: &str, cluster: &Cluster, version: &Version) -> Option<Command> {
-    let runs_kubernetes = |machine: &&Arc<Machine>| machine.role != Role::None && !machine.skip;
-    let machine = cluster.machines.values().find(runs_kubernetes)?;
-    let evaluates = evaluate(flake, cluster, version).evaluates?;
-    Some(evaluates.of(std::slice::from_ref(&machine.name)))
-}
-
 impl Evaluates {
+    /// All systems of a cluster.
+    pub fn of_cluster(flake: &str, cluster: &Cluster, version: &Version) -> Self {
+        let machines = cluster.machines.keys().cloned().collect();
+        Self { flake: flake.to_owned(), cluster: cluster.name.clone(), version: version.clone(), machines }
+    }
+
+    /// The system of one member, which shows whether there are systems with this version at all. `None` if no machine runs
+    /// Kubernetes.
+    pub fn of_one_member(flake: &str, cluster: &Cluster, version: &Version) -> Option<Self> {
+        let runs_kubernetes = |machine: &&Arc<Machine>| machine.role != Role::None && !machine.skip;
+        let machines = vec![cluster.machines.values().find(runs_kubernetes)?.name.clone()];
+        Some(Self { machines, ..Self::of_cluster(flake, cluster, version) })
+    }
+
+    /// The flake's attribute with the systems, which is a map by machine.
+    pub fn format_output(&self) -> String {
+        format!("nix8sSystems.{}.\"{}\"", self.cluster, self.version)
+    }
+
+    /// The command that evaluates the whole attribute, and prints it as JSON.
+    pub fn of_all(&self) -> Command {
+        self.command(&[])
+    }
+
     /// The command that evaluates only these machines, in a separate evaluator.
     pub fn of(&self, machines: &[MachineName]) -> Command {
         let names = machines.iter().map(|name| format!("{} ", quoted(name.as_str()))).collect::<String>();
@@ -97,7 +108,7 @@ impl Evaluates {
     }
 
     fn command(&self, more: &[&str]) -> Command {
-        let attribute = format!("{}#{}", self.flake, self.output);
+        let attribute = format!("{}#{}", self.flake, self.format_output());
         let argv = ["nix", "eval"]
             .into_iter()
             .chain(FLAKES)
@@ -127,19 +138,7 @@ pub fn metadata(flake: &str) -> Command {
     )
 }
 
-/// A string, derived from the output of [`metadata`], that changes whenever anything changes that is
-/// evaluated; `None` if a part of it has no hash.
-pub fn fingerprint(stdout: &str) -> Option<String> {
-    let all: serde_json::Value = serde_json::from_str(stdout).ok()?;
-    let source = all["locked"]["narHash"].as_str()?;
-    let nodes = all["locks"]["nodes"].as_object()?;
-    let unlocked =
-        |node: &serde_json::Value| !node["locked"].is_null() && node["locked"]["narHash"].as_str().is_none();
-    let is_locked = !nodes.values().any(unlocked);
-    is_locked.then(|| crate::digest::sha256(format!("{source}\n{}", all["locks"]).as_bytes()))
-}
-
-/// Reads what [`evaluate`] printed.
+/// Reads what [`Evaluates::of_all`] printed.
 ///
 /// # Errors
 /// If it is not a map from machine to system.
@@ -342,20 +341,6 @@ mod tests {
             "warning: unable to download 'https://x'; retrying in 300 ms\nerror: syntax error, unexpected '}'"
         ));
         assert!(!is_refused("error: builder for '/nix/store/a.drv' failed with exit code 1"));
-    }
-
-    #[test]
-    fn a_fingerprint_covers_the_source_and_the_lock() {
-        let of = |source: &str, input: &str| {
-            fingerprint(&format!(
-                r#"{{"locked":{{"narHash":"{source}"}},"locks":{{"nodes":{{"root":{{}},"nixpkgs":{{"locked":{{{input}}}}}}}}}}}"#
-            ))
-        };
-        let one = of("a", r#""narHash":"b""#).unwrap();
-        assert_eq!(of("a", r#""narHash":"b""#).as_ref(), Some(&one));
-        assert_ne!(of("c", r#""narHash":"b""#).unwrap(), one);
-        assert_ne!(of("a", r#""narHash":"d""#).unwrap(), one);
-        assert_eq!(of("a", r#""rev":"b""#), None);
     }
 
     #[test]

@@ -18,6 +18,7 @@ use async_trait::async_trait;
 use jiff::Timestamp;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
+use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
@@ -36,6 +37,7 @@ use crate::execute::Limits;
 use crate::execute::WINDOW_MIN;
 use crate::execute::execute;
 use crate::observe::observe;
+use crate::observe::system_changes::describe_system_changes;
 use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::sharing::Direction;
@@ -102,7 +104,7 @@ impl Report {
 #[async_trait]
 pub trait Approves: Send {
     /// Whether to carry out this plan and the steps that are expected to follow. `risk` is the highest of them.
-    async fn ask(&mut self, plan: &Plan, forecast: &[Step], risk: Risk) -> Answer;
+    async fn ask(&mut self, plan: &Plan, forecast: &[Step], systems: &[SystemChange], risk: Risk) -> Answer;
 }
 
 /// The answer.
@@ -122,7 +124,13 @@ pub struct PreApproved(pub Risk);
 
 #[async_trait]
 impl Approves for PreApproved {
-    async fn ask(&mut self, _plan: &Plan, _forecast: &[Step], risk: Risk) -> Answer {
+    async fn ask(
+        &mut self,
+        _plan: &Plan,
+        _forecast: &[Step],
+        _systems: &[SystemChange],
+        risk: Risk,
+    ) -> Answer {
         if risk <= self.0 { Answer::UpTo(self.0) } else { Answer::No }
     }
 }
@@ -393,7 +401,8 @@ impl<'a> Run<'a> {
         }
         let forecast = reconcile::forecast(&self.world.cluster, seen.clone(), plan, &self.world.approval);
         let risk = forecast.iter().map(|step| step.risk).max().unwrap_or(Risk::None).max(risk_now);
-        match approver.ask(plan, &forecast, risk).await {
+        let systems = describe_system_changes(&self.world, seen, plan, &forecast).await;
+        match approver.ask(plan, &forecast, &systems, risk).await {
             Answer::UpTo(covered) if covered >= risk_now => {
                 self.covered = Some(covered);
                 Ok(covered)

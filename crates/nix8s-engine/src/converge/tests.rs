@@ -111,7 +111,13 @@ struct Asked {
 
 #[async_trait]
 impl Approves for Asked {
-    async fn ask(&mut self, _plan: &Plan, _forecast: &[Step], _risk: Risk) -> Answer {
+    async fn ask(
+        &mut self,
+        _plan: &Plan,
+        _forecast: &[Step],
+        _systems: &[SystemChange],
+        _risk: Risk,
+    ) -> Answer {
         self.times += 1;
         self.answer
     }

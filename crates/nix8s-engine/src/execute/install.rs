@@ -40,6 +40,7 @@ use super::failure::transient;
 use super::failure::unknown_output;
 use super::join;
 use super::system::ensure_planned_system;
+use super::system::find_derivation;
 use crate::state::layout;
 use crate::world::World;
 
@@ -183,7 +184,12 @@ async fn built(
     }
     let mut paths = Vec::new();
     for part in nixos_anywhere::attributes(&cluster.anywhere) {
-        let command = nix::build_part(&world.flake, &cluster.name, name, version, part);
+        let derivation =
+            if part == "toplevel" { find_derivation(world, name, install.system).await } else { None };
+        let command = match derivation {
+            Some(derivation) => nix::build_derivation(&derivation),
+            None => nix::build_part(&world.flake, &cluster.name, name, version, part),
+        };
         let doing = if part == "toplevel" { "building its system" } else { "building its disk layout" };
         let output = run(world, doing, &command).await?;
         paths.push(nix::built(&output.stdout).map_err(|e| permanent(e.to_string()))?);

@@ -39,6 +39,7 @@ use super::failure::unknown_output;
 use super::kubelet::renew_certificate;
 use crate::observe::machine::inspect;
 use crate::port::ExecError;
+use crate::state::evaluations::find_evaluation;
 use crate::world::World;
 
 /// How long a machine may take to answer again after a switch: it boots, waits ten minutes for a confirmation that does
@@ -47,7 +48,10 @@ const COMES_BACK: Duration = Duration::from_secs(1800);
 
 /// Builds a system on this computer; the result must be the planned one.
 pub async fn build(world: &World, name: &MachineName, system: &StorePath, version: &Version) -> StepResult {
-    let command = nix::build(&world.flake, &world.cluster.name, name, version);
+    let command = match find_derivation(world, name, system).await {
+        Some(derivation) => nix::build_derivation(&derivation),
+        None => nix::build(&world.flake, &world.cluster.name, name, version),
+    };
     let output = run(world, "building its system", &command).await?;
     let built = nix::built(&output.stdout).map_err(|e| permanent(e.to_string()))?;
     ensure_planned_system(system, &built)?;
@@ -63,15 +67,26 @@ pub async fn build_on_machine(
     version: &Version,
 ) -> StepResult {
     let machine = machine(world, name)?;
-    let command = nix::instantiate(&world.flake, &world.cluster.name, name, version);
-    let output = run(world, "evaluating its system", &command).await?;
-    let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
-    ensure_planned_system(system, &derivation.system)?;
-    run(world, "copying the derivation of its system", &nix::copy_derivation(machine, &derivation.file))
-        .await?;
-    run(world, "building its system on the machine", &nix::build_on_machine(machine, &derivation.file))
-        .await?;
+    let derivation = match find_derivation(world, name, system).await {
+        Some(derivation) => derivation,
+        None => {
+            let command = nix::instantiate(&world.flake, &world.cluster.name, name, version);
+            let output = run(world, "evaluating its system", &command).await?;
+            let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
+            ensure_planned_system(system, &derivation.system)?;
+            derivation.file
+        }
+    };
+    run(world, "copying the derivation of its system", &nix::copy_derivation(machine, &derivation)).await?;
+    run(world, "building its system on the machine", &nix::build_on_machine(machine, &derivation)).await?;
     Ok(None)
+}
+
+/// The derivation from the evaluation for the plan, if the derivation is still in the Nix store.
+pub async fn find_derivation(world: &World, name: &MachineName, system: &StorePath) -> Option<StorePath> {
+    let derivation = find_evaluation(world.ports.store.root()?, name, system)?.derivation?;
+    let found = world.exec(&nix::find_derivation(&derivation)).await;
+    found.is_ok_and(|output| output.status == 0).then_some(derivation)
 }
 
 /// Fails if a build produces another system than the plan showed.

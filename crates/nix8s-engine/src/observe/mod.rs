@@ -6,12 +6,19 @@ pub(crate) mod machine;
 mod objects;
 pub(crate) mod platform;
 pub mod survey;
+pub mod system_changes;
+mod systems;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::join;
@@ -33,15 +40,14 @@ use nix8s_core::observed::Known;
 use nix8s_core::observed::KubeconfigSeen;
 use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Observed;
-use nix8s_core::observed::System;
-use nix8s_core::reconcile::next_version;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::lima;
-use nix8s_core::tool::nix;
 use nix8s_core::tool::secrets;
+use tokio::sync::watch;
 
 use crate::port::KubeError;
+use crate::progress::Activity;
 use crate::progress::Observer;
 use crate::progress::Progress;
 use crate::sharing::Sharing;
@@ -52,6 +58,15 @@ use crate::state::layout;
 use crate::user_secrets;
 use crate::world::REQUEST;
 use crate::world::World;
+use systems::Systems;
+use systems::Unevaluated;
+use systems::Watching;
+use systems::classify_machines;
+use systems::find_wanted_systems;
+use systems::warn_about_other_release;
+
+/// How long machines may be silent before nix8s reports them.
+const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Observes everything, imports the decisions of other computers, and records what changed. Returns the facts with the
 /// updated history.
@@ -64,10 +79,17 @@ pub async fn observe(
     sharing: &mut Sharing,
     hear: &mut dyn Observer,
 ) -> io::Result<Observed> {
-    let (mut seen, mut warnings) = inspect(world, journal.history()).await;
+    let (direction, cluster, shared) =
+        (sharing.direction(), world.cluster.name.clone(), Mutex::new(&mut *hear));
+    let report = |activity| {
+        let progress = Progress::Observing { cluster: cluster.clone(), activity };
+        shared.lock().unwrap_or_else(PoisonError::into_inner).hear(&progress);
+    };
+    let watching = Watching { direction, report: &report };
+    let (mut seen, mut warnings) = inspect_and_report(world, journal.history(), watching).await;
     if sharing.exchange_after_probes(world, journal, &seen.machines).await? {
         // The history decides which machines and objects are observed.
-        (seen, warnings) = inspect(world, journal.history()).await;
+        (seen, warnings) = inspect_and_report(world, journal.history(), watching).await;
     }
     world.know_members(seen.api.known());
     for text in warnings {
@@ -83,6 +105,14 @@ pub async fn observe(
 
 /// Observes everything and records nothing, for commands that only read; also returns warnings for the user.
 pub async fn inspect(world: &World, history: &History) -> (Observed, Vec<String>) {
+    inspect_and_report(world, history, Watching::QUIETLY).await
+}
+
+async fn inspect_and_report(
+    world: &World,
+    history: &History,
+    watching: Watching<'_>,
+) -> (Observed, Vec<String>) {
     let at = world.ports.clock.now();
     let cluster = &world.cluster;
     if is_left_alone(cluster, history) {
@@ -93,10 +123,17 @@ pub async fn inspect(world: &World, history: &History) -> (Observed, Vec<String>
         let (machines, api) = join(machines(world, history), api(world)).await;
         return (Observed { machines, api, ..unasked(world, history, at) }, Vec::new());
     }
+    let (announce, states) = watch::channel(None);
+    let probes = async {
+        let machines = probe_machines(world, history, watching).await;
+        announce.send_replace(Some(classify_machines(world, history, &machines)));
+        machines
+    };
     let ((machines, (mut api, systems, objects)), (secrets, kubeconfig), build_platforms) = join3(
-        join(machines(world, history), async {
+        join(probes, async {
             let api = api(world).await;
-            let (systems, objects) = join(systems(world, &api), objects::inspect(world, history, &api)).await;
+            let systems = find_wanted_systems(world, &api, states, watching);
+            let (systems, objects) = join(systems, objects::inspect(world, history, &api)).await;
             (api, systems, objects)
         }),
         join(
@@ -159,8 +196,11 @@ pub async fn recall(
     let known = observed_machines(&world.cluster, history);
     machines.retain(|name, _| known.contains(name));
     let secrets = asked(world, secrets::check(&world.cluster.name), secrets::checked);
-    let (systems, secrets, build_platforms) =
-        join3(systems(world, &api), secrets, build_platforms::inspect(world)).await;
+    // No machine is contacted, so no machine is asked for the record of its evaluation.
+    let mut states = classify_machines(world, history, &machines);
+    Arc::make_mut(&mut states).retain(|_, state| state.running().is_none());
+    let systems = find_wanted_systems(world, &api, watch::channel(Some(states)).1, Watching::QUIETLY);
+    let (systems, secrets, build_platforms) = join3(systems, secrets, build_platforms::inspect(world)).await;
     let mut warnings = Vec::new();
     let outside = Outside { at, machines, api, kubeconfig };
     let seen = together(outside, systems, secrets, history, &mut warnings);
@@ -197,7 +237,7 @@ fn together(
         Err(Unevaluated { error, lasts: true }) => (Known::Unknown, Some(error)),
         wanted => (note(wanted.map_err(|why| why.to_string()), warnings), None),
     };
-    warnings.extend(wanted.known().and_then(|systems| other_release(&wanted_version, systems)));
+    warnings.extend(wanted.known().and_then(|systems| warn_about_other_release(&wanted_version, systems)));
     let secrets = note(secrets, warnings);
     let history = history.clone();
     let (backup, created) = (Times::default(), Created::default());
@@ -264,25 +304,39 @@ pub fn observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTre
 
 /// Looks at the machines, and at nothing else.
 pub async fn machines(world: &World, history: &History) -> BTreeMap<MachineName, MachineSeen> {
-    let names = observed_machines(&world.cluster, history);
-    let at_once = world.cluster.concurrency().observe.max(1);
-    stream::iter(names)
-        .map(|name| async move { (name.clone(), machine::inspect(world, name).await) })
-        .buffer_unordered(at_once)
-        .collect::<BTreeMap<_, _>>()
-        .await
+    probe_machines(world, history, Watching::QUIETLY).await
 }
 
-type Systems = BTreeMap<MachineName, System>;
-
-/// Why there are no systems.
-#[derive(Debug, thiserror::Error)]
-#[error("the systems could not be evaluated: {error}")]
-struct Unevaluated {
-    /// Nix's message.
-    error: String,
-    /// Whether it persists until the configuration is changed.
-    lasts: bool,
+/// Probes all machines. A machine that is switched off takes ten seconds to time out, so silent machines are reported early.
+async fn probe_machines(
+    world: &World,
+    history: &History,
+    watching: Watching<'_>,
+) -> BTreeMap<MachineName, MachineSeen> {
+    let names = observed_machines(&world.cluster, history);
+    let at_once = world.cluster.concurrency().observe.max(1);
+    let mut probes = stream::iter(names.iter().copied())
+        .map(|name| async move { (name.clone(), machine::inspect(world, name).await) })
+        .buffer_unordered(at_once);
+    let (mut seen, mut patience, mut is_patient) = (BTreeMap::new(), pin!(world.sleep(PATIENCE)), true);
+    loop {
+        tokio::select! {
+            biased;
+            // The stream keeps its running probes when this future is dropped.
+            next = probes.next() => match next {
+                Some((name, machine)) => drop(seen.insert(name, machine)),
+                None => return seen,
+            },
+            () = &mut patience, if is_patient => {
+                is_patient = false;
+                // Later machines have only just been asked.
+                let silent: Vec<_> = names.iter().take(at_once).filter(|name| !seen.contains_key(**name)).map(|name| (*name).clone()).collect();
+                if !silent.is_empty() {
+                    (watching.report)(Activity::Probing { silent });
+                }
+            }
+        }
+    }
 }
 
 async fn api(world: &World) -> Known<ApiSeen> {
@@ -297,64 +351,6 @@ async fn api(world: &World) -> Known<ApiSeen> {
         Ok::<_, KubeError>(api)
     };
     observation.await.map_or(Known::Unknown, Known::Known)
-}
-
-/// The systems that machines should run, and the version that they are evaluated at. Before the first step of an
-/// upgrade over several versions, the package of the last version is checked, so that a missing one is not found
-/// halfway.
-async fn systems(world: &World, api: &Known<ApiSeen>) -> (Version, Result<Systems, Unevaluated>) {
-    let (version, end) = (next_version(&world.cluster, api), &world.cluster.version);
-    let later = nix::evaluate_one(&world.flake, &world.cluster, end).filter(|_| version.minor < end.minor);
-    if let Some(command) = later
-        && let Err(why) = evaluated(world, &command, end).await
-        && why.lasts
-    {
-        return (version, Err(why));
-    }
-    let all = nix::evaluate(&world.flake, &world.cluster, &version);
-    let systems = evaluated(world, &all, &version).await.and_then(|stdout| {
-        nix::evaluated(&stdout).map_err(|why| Unevaluated { error: why.to_string(), lasts: false })
-    });
-    (version, systems)
-}
-
-/// Warns if nixpkgs has another patch release than the configured one. Nix reports that only when it evaluates the
-/// configuration for the first time.
-fn other_release(configured: &Version, systems: &Systems) -> Option<String> {
-    let mut packages = systems.values().filter_map(|system| system.version.as_ref());
-    let package = packages.find(|package| !configured.is_met_by(package))?;
-    Some(format!(
-        "Kubernetes {configured} is configured, and nixpkgs has {package}, which the machines run: set `version` to \
-         that, or use a nixpkgs with {configured}"
-    ))
-}
-
-/// The output of an evaluation at a version.
-async fn evaluated(
-    world: &World,
-    command: &nix8s_core::tool::Command,
-    version: &Version,
-) -> Result<String, Unevaluated> {
-    match world.exec(command).await {
-        Ok(output) if output.status == 0 => Ok(output.stdout),
-        Ok(output) if nix::refusal(&output) == nix::Refusal::NoOutput => Err(Unevaluated {
-            error: format!(
-                "the flake has no systems of {} with Kubernetes {version}: correct `version`, or add the cluster to the \
-                 flake. Nix says: {}",
-                world.cluster.name,
-                nix::error(&output.stderr)
-            ),
-            lasts: true,
-        }),
-        Ok(output) => Err(match nix::explain_download_failure(&output.stderr) {
-            Some(failure) => Unevaluated { error: failure.to_string(), lasts: failure.is_misconfigured },
-            None => Unevaluated {
-                error: nix::evaluation_error(&output.stderr).unwrap_or_else(|| nix::error(&output.stderr)),
-                lasts: nix::is_refused(&output.stderr),
-            },
-        }),
-        Err(error) => Err(Unevaluated { error: error.to_string(), lasts: false }),
-    }
 }
 
 /// Runs a command and parses its answer; the error is a warning for the user.

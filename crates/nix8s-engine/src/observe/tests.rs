@@ -14,7 +14,7 @@ use nix8s_core::observed::Reach;
 use nix8s_core::observed::System;
 
 use super::observe;
-use super::other_release;
+use super::systems::warn_about_other_release;
 use crate::port::ExecError;
 use crate::port::Store;
 use crate::state::journal::Journal;
@@ -85,7 +85,7 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
             layout: None,
             needs: None,
         };
-        other_release(&configured.parse().unwrap(), &[(name("w1"), system)].into())
+        warn_about_other_release(&configured.parse().unwrap(), &[(name("w1"), system)].into())
     };
     assert_eq!(["1.35", "v1.35.2", "v1.35.2+k3s1"].map(warning), [const { None }; 3]);
     let reported = warning("v1.35.99+k3s1").unwrap();

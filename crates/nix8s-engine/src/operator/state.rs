@@ -65,6 +65,7 @@ const LEFT_OUT: &[&str] = &[
     layout::WAKE_ASKED,
     layout::HANDOVER,
     layout::EVALUATED,
+    layout::EVALUATIONS,
     layout::FLAKE,
     layout::RUNNING,
     layout::RECONCILERS,

@@ -7,6 +7,8 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::ssh::Why;
 use nix8s_core::tool::ssh::denied_advice;
 
+use super::systems::SystemsRequest;
+
 /// Runs commands.
 #[async_trait]
 pub trait Exec: Send + Sync {
@@ -27,6 +29,11 @@ pub trait Exec: Send + Sync {
             result = self.run(command) => Some(result),
             () = stop => None,
         }
+    }
+
+    /// Answers as the request's command would. An evaluation is pure, so an implementation may reuse results and divide the work.
+    async fn evaluate_systems(&self, request: &SystemsRequest<'_>) -> Result<Output, ExecError> {
+        self.run(request.command).await
     }
 }
 

@@ -7,6 +7,7 @@ mod kube_error;
 pub mod objects;
 pub mod rng;
 pub mod store;
+pub mod systems;
 
 use std::sync::Arc;
 

@@ -42,6 +42,7 @@ use super::programs::find_own_binary;
 use super::ssh_options::Ways;
 use crate::port::Exec;
 use crate::port::ExecError;
+use crate::port::systems::SystemsRequest;
 use connect::Connections;
 use connect::Errand;
 use connect::Watched;
@@ -326,18 +327,15 @@ impl Exec for Machines {
         to_its_end(self, command).await
     }
 
+    async fn evaluate_systems(&self, request: &SystemsRequest<'_>) -> Result<Output, ExecError> {
+        evaluate::answer_request(self, &self.here, &self.state, request).await
+    }
+
     async fn run_until(
         &self,
         command: &Command,
         stop: BoxFuture<'_, ()>,
     ) -> Option<Result<Output, ExecError>> {
-        if let Some(systems) = &command.evaluates {
-            return tokio::select! {
-                biased;
-                outcome = evaluate::run(&self.here, &self.state, systems) => Some(outcome),
-                () = stop => None,
-            };
-        }
         match &command.on {
             Host::Here => match self.completed(command) {
                 Ok(mut completed) => {

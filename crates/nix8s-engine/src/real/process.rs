@@ -25,8 +25,10 @@ use nix8s_core::tool::Output;
 use nix8s_core::tool::PROGRAMS;
 use nix8s_core::tool::SHORT;
 use nix8s_core::tool::script::is_users;
+use tokio::io::AsyncBufReadExt;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
+use tokio::io::BufReader;
 use tokio::process::Child;
 use tokio::process::ChildStdin;
 
@@ -106,12 +108,35 @@ pub(super) struct Ended {
     pub(super) has_read_nothing: bool,
 }
 
+/// Receives each line of a program's standard error at once, and says whether the line belongs in the program's output.
+type LineFilter<'a> = &'a (dyn Fn(&str) -> bool + Sync);
+
 impl Processes {
+    /// Runs a command that reports its progress on standard error.
+    pub(super) async fn run_filtering_stderr(
+        &self,
+        command: &Command,
+        filter: LineFilter<'_>,
+    ) -> Result<Output, ExecError> {
+        let ended = self.feed_and_filter(command, Input::None, Some(filter), std::future::pending()).await;
+        ended.expect("only a stop leaves no answer, and none is asked for").map(|ended| ended.output)
+    }
+
     /// Runs a command on this computer, whatever machine it is for.
     pub(super) async fn feed(
         &self,
         command: &Command,
         input: Input<'_>,
+        stop: impl Future<Output = ()> + Unpin + Send,
+    ) -> Option<Result<Ended, ExecError>> {
+        self.feed_and_filter(command, input, None, stop).await
+    }
+
+    async fn feed_and_filter(
+        &self,
+        command: &Command,
+        input: Input<'_>,
+        filter: Option<LineFilter<'_>>,
         stop: impl Future<Output = ()> + Unpin + Send,
     ) -> Option<Result<Ended, ExecError>> {
         let failed = |stderr: String| {
@@ -128,7 +153,7 @@ impl Processes {
         };
         match Running::start(command, input, &self.directory, self.record.as_ref()) {
             Ok(running) => {
-                let taken = Taken { log: log.as_ref(), saved: saved.as_ref() };
+                let taken = Taken { log: log.as_ref(), saved: saved.as_ref(), filter };
                 let ended = running.end(command, input, taken, stop).await?;
                 ended.map_or_else(
                     |error| failed(format!("could not wait for {}: {error}", program(command))),
@@ -178,6 +203,8 @@ struct Taken<'a> {
     log: Option<&'a File>,
     /// Receives standard output.
     saved: Option<&'a File>,
+    /// Receives standard error.
+    filter: Option<LineFilter<'a>>,
 }
 
 fn program(command: &Command) -> &str {
@@ -261,7 +288,7 @@ impl Running {
         mut self,
         command: &Command,
         input: Input<'_>,
-        Taken { log, saved }: Taken<'_>,
+        Taken { log, saved, filter }: Taken<'_>,
         stop: impl Future<Output = ()> + Unpin + Send,
     ) -> Option<io::Result<Ended>> {
         let answer = if saved.is_some() { 0 } else { answer_max(command) };
@@ -271,7 +298,9 @@ impl Running {
         };
         let complained = Tail::new(TAIL_MAX, log);
         let (stdout, stderr) = (self.child.stdout.take(), self.child.stderr.take());
-        let mut read = std::pin::pin!(async { tokio::join!(printed.read(stdout), complained.read(stderr)) });
+        let mut read = std::pin::pin!(async {
+            tokio::join!(printed.read(stdout), complained.read_lines(stderr, filter))
+        });
         let (stdin, left) = self.pipe.take().unzip();
         let mut write = std::pin::pin!(async {
             if let (Some(stdin), Some(left)) = (stdin, &left) {
@@ -363,6 +392,18 @@ impl<'a> Tail<'a> {
 
     fn has_overflowed(&self) -> bool {
         self.must_be_complete && self.bytes.lock().unwrap_or_else(PoisonError::into_inner).len() > self.max
+    }
+
+    async fn read_lines(&self, from: Option<impl AsyncRead + Unpin>, filter: Option<LineFilter<'_>>) {
+        let Some(filter) = filter else { return self.read(from).await };
+        let Some(from) = from else { return };
+        let (mut from, mut line) = (BufReader::new(from), Vec::new());
+        while let Ok(1..) = from.read_until(b'\n', &mut line).await {
+            if filter(String::from_utf8_lossy(&line).trim_end()) {
+                self.read(Some(line.as_slice())).await;
+            }
+            line.clear();
+        }
     }
 
     async fn read(&self, from: Option<impl AsyncRead + Unpin>) {

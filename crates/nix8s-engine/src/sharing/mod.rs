@@ -127,6 +127,11 @@ impl Sharing {
         })
     }
 
+    /// Whether this exchange may write to the machines.
+    pub fn direction(&self) -> Direction {
+        self.direction
+    }
+
     /// Whether the user has asked for an empty cluster by destroying the previous cluster.
     pub fn follows_destroy(&self) -> bool {
         self.record.as_ref().is_some_and(|record| record.follows_destroy)

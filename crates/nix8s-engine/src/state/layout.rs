@@ -67,8 +67,10 @@ pub const RUNNING: &str = "running";
 /// Systems that failed their health checks.
 pub const BAD_SYSTEMS: &str = "bad-systems.json";
 
-/// The last evaluated systems: a cache.
+/// The index of the evaluated systems: a cache.
 pub const EVALUATED: &str = "evaluated.json";
+/// The recent evaluations, with one file for each machine: a cache.
+pub const EVALUATIONS: &str = "evaluations";
 /// The NixOS release that each machine was installed with.
 pub const RELEASES: &str = "releases.json";
 /// The flake that nix8s builds systems from if the project has none.
@@ -77,6 +79,11 @@ pub const FLAKE: &str = "flake";
 /// The status of a user's own reconciler.
 pub fn reconciler(name: &str) -> String {
     format!("{RECONCILERS}/{name}.json")
+}
+
+/// The recent evaluations of a machine.
+pub fn evaluations(machine: &MachineName) -> String {
+    format!("{EVALUATIONS}/{machine}.json")
 }
 
 /// Such a program, by its process id.

@@ -3,6 +3,7 @@
 pub mod copy;
 pub mod created;
 pub mod dir;
+pub mod evaluations;
 pub mod export;
 pub mod file;
 pub mod forget;

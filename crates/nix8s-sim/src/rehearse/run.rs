@@ -307,6 +307,7 @@ impl Observer for RunObserver<'_> {
                 failed.message.clone_from(&failure.message);
             }
             Progress::StepHeld { .. }
+            | Progress::Observing { .. }
             | Progress::StepRunning { .. }
             | Progress::StepSkipped { .. }
             | Progress::Waiting { .. }

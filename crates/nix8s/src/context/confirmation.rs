@@ -5,6 +5,7 @@ use std::io::IsTerminal;
 
 use async_trait::async_trait;
 use nix8s_core::approval::Risk;
+use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::model::Cluster;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
@@ -67,8 +68,8 @@ fn detect_terminal_approver() -> Approver {
 
 #[async_trait]
 impl Approves for Asker<'_> {
-    async fn ask(&mut self, plan: &Plan, forecast: &[Step], risk: Risk) -> Answer {
-        self.show(plan, forecast);
+    async fn ask(&mut self, plan: &Plan, forecast: &[Step], systems: &[SystemChange], risk: Risk) -> Answer {
+        self.show(plan, forecast, systems);
         match self.asked {
             Approver::NoTerminal => Answer::No,
             Approver::Policy => Answer::UpTo(Risk::Erases),
@@ -79,8 +80,8 @@ impl Approves for Asker<'_> {
 
 impl Asker<'_> {
     /// Prints a plan and the steps that are expected to follow.
-    pub fn show(&self, plan: &Plan, forecast: &[Step]) {
-        let view = View { cluster: self.cluster, changed: self.changed, plan, forecast };
+    pub fn show(&self, plan: &Plan, forecast: &[Step], systems: &[SystemChange]) {
+        let view = View { cluster: self.cluster, changed: self.changed, plan, forecast, systems };
         match self.out.format {
             Format::Text => {
                 let plan = plans::render(&[view], self.out.detail, self.out.paint);

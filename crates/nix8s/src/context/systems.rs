@@ -8,6 +8,7 @@ use std::path::PathBuf;
 
 use include_dir::Dir;
 use include_dir::include_dir;
+use nix8s_core::evaluation::sources::SOURCES_FILE;
 use nix8s_core::history::History;
 use nix8s_core::input::check::module;
 use nix8s_core::model::Cluster;
@@ -315,6 +316,10 @@ pub fn write_flake(
         let is_users = path.starts_with(PROJECT);
         !(is_users && (keys.contains(path) || source::exposed::is_key(&decode_all(bytes))))
     });
+    let named_files =
+        files.iter().map(|(path, bytes)| (path.to_string_lossy().into_owned(), bytes.as_slice()));
+    let sources = project_flake::digest_sources(&document, cluster, &named_files.collect());
+    files.insert(SOURCES_FILE.into(), serde_json::to_vec(&sources).expect("digests are plain data"));
     if let Ok(lock) = fs::read(project.join(LOCK)) {
         if let Err(error) = serde_json::from_slice::<serde_json::Value>(&lock) {
             return Err(CliError::new(ErrorKind::Configuration, format!("{LOCK} is damaged: {error}")).hint(

@@ -180,10 +180,16 @@ fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
     let report = converge_cluster(cx, &cluster, &state, approval.clone(), asked, None)?;
     // What policy does not allow unattended can be approved on a terminal.
     if let (Ending::NeedsApproval { .. }, Approver::Person) = (&report.ending, asked)
-        && let PlannedCluster { changed, plan, forecast, over_limit: Some(count) } =
+        && let PlannedCluster { changed, plan, forecast, systems, over_limit: Some(count) } =
             plan::plan_with_approval(cx, &cluster, &approval)?
     {
-        let view = View { cluster: &cluster, changed: &changed, plan: &plan, forecast: &forecast };
+        let view = View {
+            cluster: &cluster,
+            changed: &changed,
+            plan: &plan,
+            forecast: &forecast,
+            systems: &systems,
+        };
         cx.out.data(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
         let risk = plan.steps.iter().chain(&forecast).map(|step| step.risk).max().unwrap_or(Risk::Interrupts);
         confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;

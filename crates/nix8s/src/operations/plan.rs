@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
 use nix8s_core::effect::ResolvedBy;
+use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::plan::Plan;
@@ -15,6 +16,7 @@ use nix8s_core::reconcile;
 use nix8s_engine::observe::observe;
 use nix8s_engine::observe::observed_machines;
 use nix8s_engine::observe::recall;
+use nix8s_engine::observe::system_changes::describe_system_changes;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::sharing::Direction;
 use nix8s_engine::sharing::Sharing;
@@ -39,6 +41,7 @@ use crate::error::ErrorKind;
 use crate::output::Detail;
 use crate::output::clean;
 use crate::report::names::count;
+use crate::report::phases::ActivityLines;
 use crate::report::view::View;
 use crate::report::words;
 
@@ -50,6 +53,8 @@ pub struct PlannedCluster {
     pub plan: Plan,
     /// The expected following steps until the cluster has converged.
     pub forecast: Vec<Step>,
+    /// What changes in the systems of the machines.
+    pub systems: Vec<SystemChange>,
     /// The number of affected machines, if it is more than the flags and policy allow.
     pub over_limit: Option<u32>,
 }
@@ -57,7 +62,13 @@ pub struct PlannedCluster {
 impl PlannedCluster {
     /// What describes it.
     pub fn view<'a>(&'a self, cluster: &'a Cluster) -> View<'a> {
-        View { cluster, changed: &self.changed, plan: &self.plan, forecast: &self.forecast }
+        View {
+            cluster,
+            changed: &self.changed,
+            plan: &self.plan,
+            forecast: &self.forecast,
+            systems: &self.systems,
+        }
     }
 
     /// Whether the cluster differs from its configuration, even if nothing can be done about that now.
@@ -170,11 +181,18 @@ fn plan_cluster(
         let warn = |text: &str| {
             cx.out.say(&format!("{} {}: {}", cx.out.paint_err.yellow("warning:"), cluster.name, clean(text)));
         };
+        let mut activities = ActivityLines::default();
+        let shows_activity = !cx.global.simulate && cx.out.detail != Detail::Quiet;
         let mut hear = |progress: &Progress| {
             if let Progress::Warning { text } = progress {
                 warn(text);
+            } else if let Progress::Observing { cluster, activity } = progress
+                && let Some(line) = activities.format_line(cluster, activity).filter(|_| shows_activity)
+            {
+                cx.out.say(&line);
             }
         };
+        let asks_machines = last.is_none() && !cx.global.simulate;
         let seen = match last {
             None => observe(&mut world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?,
             Some(last) => {
@@ -189,9 +207,15 @@ fn plan_cluster(
         let approval =
             Approval { max_affected: over_limit.or(world.approval.max_affected), ..world.approval.clone() };
         let mut plan = reconcile::plan(cluster, &seen, now, &approval);
+        // The forecast consumes its observation, and a copy of a large simulated fleet would be costly.
+        let current = asks_machines.then(|| seen.clone());
         let forecast = reconcile::forecast(cluster, seen, &plan, &approval);
+        let systems = match current {
+            Some(seen) => describe_system_changes(&world, &seen, &plan, &forecast).await,
+            None => Vec::new(),
+        };
         plan.waits.extend(over_limit.map(|count| Wait::new(None, Reason::ApplyWillAsk { count }, None)));
         state_dir::print_warnings(cx, state);
-        Ok(PlannedCluster { changed, plan, forecast, over_limit })
+        Ok(PlannedCluster { changed, plan, forecast, systems, over_limit })
     })
 }

@@ -91,8 +91,7 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
         cx.out.say(&format!("Evaluating {} of {}.", count(names.len(), "system"), cluster.name));
     }
     let flake = ScratchFlake::create(cx, cluster)?;
-    let systems =
-        nix::evaluate(&flake.reference, cluster, &cluster.version).evaluates.expect("it is an evaluation");
+    let systems = Evaluates::of_cluster(&flake.reference, cluster, &cluster.version);
     let mut checks = Vec::new();
     for group in names.chunks(MACHINES_PER_EVALUATOR) {
         let group_error = find_error(&systems, group)?;

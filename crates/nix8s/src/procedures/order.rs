@@ -60,8 +60,11 @@ impl<'o> Order<'o> {
         let (approved, preview) = self.prepare_plan()?;
         let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
         if cx.out.format == Format::Json || cx.global.verbose {
-            Asker { screen: &screen, out: cx.out, cluster, changed: &[], asked: Approver::Policy }
-                .show(&approved.procedure.plan, &[]);
+            Asker { screen: &screen, out: cx.out, cluster, changed: &[], asked: Approver::Policy }.show(
+                &approved.procedure.plan,
+                &[],
+                &[],
+            );
         }
         if approved.procedure.record.is_some() {
             confirmation::confirm_by_name(

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use nix8s_boot::news::News;
 use nix8s_core::doctor::Finding;
 use nix8s_core::effect::EffectKind;
+use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::Failure;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
@@ -133,6 +134,9 @@ pub struct ClusterPlan<'a> {
     pub waits: &'a [Wait],
     /// The steps that are expected to follow.
     pub forecast: &'a [Step],
+    /// What changes in the systems of the machines.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub systems: &'a [SystemChange],
     pub impact: Impact<'a>,
 }
 
@@ -157,7 +161,7 @@ pub struct RequestOutput<'a> {
 
 /// A plan with its forecast.
 pub fn convert_plan(view: View<'_>) -> ClusterPlan<'_> {
-    let View { cluster, changed, plan, forecast } = view;
+    let View { cluster, changed, plan, forecast, systems } = view;
     ClusterPlan {
         cluster: &cluster.name,
         at: plan.at,
@@ -165,6 +169,7 @@ pub fn convert_plan(view: View<'_>) -> ClusterPlan<'_> {
         steps: &plan.steps,
         waits: &plan.waits,
         forecast,
+        systems,
         impact: impact::of(view),
     }
 }
@@ -190,7 +195,7 @@ pub fn convert_progress(progress: &Progress) -> Option<Message<'_>> {
         Progress::Waiting { waits, until } => Message::Waiting { until: *until, waits },
         Progress::Rested { ending, until } => Message::Rested { until: *until, ending },
         Progress::Warning { text } => Message::Warning { text },
-        Progress::StepRunning { .. } | Progress::Ended { .. } => return None,
+        Progress::Observing { .. } | Progress::StepRunning { .. } | Progress::Ended { .. } => return None,
     })
 }
 

@@ -22,6 +22,7 @@ use crate::output::clean;
 use crate::report::elapsed::format_elapsed_suffix;
 use crate::report::event::subject;
 use crate::report::names::count;
+use crate::report::phases::PhaseCounts;
 use crate::report::waits;
 
 /// For which steps the start is printed.
@@ -46,17 +47,27 @@ pub struct Lines {
     warned: [Vec<String>; 2],
     /// The last ending that was printed for a paused loop.
     rested: Option<&'static str>,
+    phases: PhaseCounts,
 }
 
 impl Lines {
     /// A formatter that has not printed anything yet.
     pub fn new(paint: Paint, detail: Detail, starts: Starts) -> Self {
-        Self { paint, detail, starts, reported: Vec::new(), warned: Default::default(), rested: None }
+        Self {
+            paint,
+            detail,
+            starts,
+            reported: Vec::new(),
+            warned: Default::default(),
+            rested: None,
+            phases: PhaseCounts::default(),
+        }
     }
 
     /// The line for a message, unless it is left out.
     pub fn line(&mut self, progress: &Progress) -> Option<String> {
         let paint = self.paint;
+        self.phases.hear(progress);
         match progress {
             Progress::CycleBegan { cycle, plan } => {
                 let [before, now] = &mut self.warned;
@@ -100,8 +111,12 @@ impl Lines {
                     if self.is_printed(step) { String::new() } else { format!(" {}", why(step, paint)) };
                 let note = note.as_ref().map(|note| format!(": {}", clean(note))).unwrap_or_default();
                 let took = format_elapsed_suffix(*took_ms);
+                // Live lines show the count themselves.
+                let phase =
+                    self.phases.format_phase(step.effect.kind(), *at).filter(|_| self.starts == Starts::Long);
+                let phase = phase.map(|phase| format!("; {phase}")).unwrap_or_default();
                 Some(format!(
-                    "{} {}    {}{note}{took}{why}",
+                    "{} {}    {}{note}{took}{why}{phase}",
                     time(*at, paint),
                     paint.green("done"),
                     subject(&step.effect, paint)
@@ -129,7 +144,7 @@ impl Lines {
                 (is_news || self.detail == Detail::Verbose)
                     .then(|| format!("{} {}", paint.yellow("warning:"), clean(text)))
             }
-            Progress::Ended { .. } => None,
+            Progress::Observing { .. } | Progress::Ended { .. } => None,
         }
     }
 

@@ -17,6 +17,7 @@ use crate::output::clean;
 use crate::report::event::subject;
 use crate::report::lines;
 use crate::report::names::count;
+use crate::report::phases::PhaseCounts;
 use crate::report::waits;
 
 /// How many running steps have their own line: more would push other output off the screen.
@@ -37,6 +38,7 @@ pub struct Live {
     paint: Paint,
     running: BTreeMap<StepId, Running>,
     done: usize,
+    phases: PhaseCounts,
     waits: String,
     now: Option<Timestamp>,
 }
@@ -50,6 +52,7 @@ impl Live {
             paint,
             running: BTreeMap::new(),
             done: 0,
+            phases: PhaseCounts::default(),
             waits: String::new(),
             now: None,
         }
@@ -67,6 +70,7 @@ impl Live {
 
     /// Updates the live lines for a message.
     pub fn hear(&mut self, progress: &Progress) {
+        self.phases.hear(progress);
         match progress {
             Progress::CycleBegan { plan, .. } => {
                 self.now = Some(plan.at);
@@ -96,7 +100,7 @@ impl Live {
             Progress::Rested { ending, until } => {
                 self.waits = format!("until {}: {}", lines::clock(*until), ending.as_str());
             }
-            Progress::StepSkipped { .. } | Progress::Warning { .. } => {}
+            Progress::Observing { .. } | Progress::StepSkipped { .. } | Progress::Warning { .. } => {}
             Progress::Ended { .. } => {
                 self.running.clear();
                 let _ = self.bars.clear();
@@ -146,6 +150,8 @@ impl Live {
                 count(self.running.len() - RUNNING_MAX, "more step")
             ));
         }
+        let phases = self.now.map(|now| self.phases.format_unfinished(now)).unwrap_or_default();
+        texts.extend(phases.into_iter().map(|phase| format!("  {phase}")));
         let now = self.now.map(lines::clock).unwrap_or_default();
         let waits = if self.running.is_empty() && !self.waits.is_empty() {
             format!(", {} {}", paint.yellow("waits"), self.waits)

@@ -18,6 +18,7 @@ use crate::report::impact;
 use crate::report::names;
 use crate::report::names::count;
 use crate::report::objects;
+use crate::report::systems;
 use crate::report::view::View;
 use crate::report::waits;
 use crate::report::words;
@@ -37,6 +38,14 @@ pub fn body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
         let _ = writeln!(out, "\n  {}", paint.bold("changed in the configuration"));
         for line in view.changed {
             let _ = writeln!(out, "    {}", clean(line));
+        }
+    }
+    if !view.systems.is_empty() {
+        let _ = writeln!(out, "\n  {}", paint.bold("changed in the systems"));
+        for line in
+            view.systems.iter().flat_map(|change| systems::format_change(change, view.cluster, detail))
+        {
+            let _ = writeln!(out, "    {}", clean(&line));
         }
     }
     let impact = impact::lines(view, detail);
@@ -304,7 +313,7 @@ mod tests {
     }
 
     fn shown(cluster: &Cluster, plan: &Plan, forecast: &[Step], detail: Detail) -> String {
-        render(&[View { cluster, changed: &[], plan, forecast }], detail, Paint::PLAIN)
+        render(&[View { cluster, changed: &[], plan, forecast, systems: &[] }], detail, Paint::PLAIN)
     }
 
     #[test]

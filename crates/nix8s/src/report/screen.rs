@@ -18,6 +18,7 @@ use crate::report::json::Message;
 use crate::report::lines::Lines;
 use crate::report::lines::Starts;
 use crate::report::live::Live;
+use crate::report::phases::ActivityLines;
 
 /// Shows a run. All output during a run goes through it, so that it never mixes with live lines.
 pub struct Screen<'a> {
@@ -27,6 +28,8 @@ pub struct Screen<'a> {
 
 struct Inner {
     lines: Lines,
+    /// `None` if the activities of observations are not shown.
+    activities: Option<ActivityLines>,
     live: Option<Live>,
     began: Option<Timestamp>,
     last: Option<Timestamp>,
@@ -54,7 +57,8 @@ impl<'a> Screen<'a> {
             (Detail::Quiet | Detail::Normal, Time::Passes, true) | (_, Time::Jumps, _) => Starts::None,
         };
         let lines = Lines::new(out.paint, out.detail, starts);
-        Self { out, inner: Mutex::new(Inner { lines, live, began: None, last: None }) }
+        let activities = (time == Time::Passes && out.detail != Detail::Quiet).then(ActivityLines::default);
+        Self { out, inner: Mutex::new(Inner { lines, activities, live, began: None, last: None }) }
     }
 
     /// Writes data between the messages.
@@ -114,6 +118,12 @@ impl<'a> Screen<'a> {
                 if let Some(live) = &mut inner.live {
                     live.hear(progress);
                 }
+                if let Progress::Observing { cluster, activity } = progress
+                    && let Some(line) =
+                        inner.activities.as_mut().and_then(|it| it.format_line(cluster, activity))
+                {
+                    inner.aside(|| self.out.say(&line));
+                }
                 let quiet = self.out.detail == Detail::Quiet && !matters(progress);
                 if let Some(line) = inner.lines.line(progress).filter(|_| !quiet) {
                     inner.aside(|| self.out.data(&format!("{line}\n")));
@@ -136,7 +146,8 @@ impl Inner {
 fn matters(progress: &Progress) -> bool {
     match progress {
         Progress::StepFailed { .. } | Progress::StepHeld { .. } | Progress::Warning { .. } => true,
-        Progress::CycleBegan { .. }
+        Progress::Observing { .. }
+        | Progress::CycleBegan { .. }
         | Progress::StepStarted { .. }
         | Progress::StepRunning { .. }
         | Progress::StepDone { .. }
@@ -155,7 +166,8 @@ fn time(progress: &Progress) -> Option<Timestamp> {
         | Progress::StepRunning { at, .. }
         | Progress::StepDone { at, .. }
         | Progress::StepFailed { at, .. } => Some(*at),
-        Progress::StepSkipped { .. }
+        Progress::Observing { .. }
+        | Progress::StepSkipped { .. }
         | Progress::Waiting { .. }
         | Progress::Rested { .. }
         | Progress::Warning { .. }

@@ -1,5 +1,6 @@
 //! A plan together with the data that is needed to describe it.
 
+use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::model::Cluster;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
@@ -14,4 +15,6 @@ pub struct View<'a> {
     pub plan: &'a Plan,
     /// The expected following steps.
     pub forecast: &'a [Step],
+    /// What changes in the systems of the machines.
+    pub systems: &'a [SystemChange],
 }

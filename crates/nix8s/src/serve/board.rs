@@ -117,6 +117,7 @@ impl Board {
             }
             Progress::StepStarted { .. }
             | Progress::StepHeld { .. }
+            | Progress::Observing { .. }
             | Progress::StepRunning { .. }
             | Progress::Waiting { .. }
             | Progress::Warning { .. }

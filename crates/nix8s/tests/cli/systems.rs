@@ -6,16 +6,18 @@ use crate::project::Project;
 use crate::project::Ran;
 use crate::project::SMALL;
 
-/// Records its arguments, creates a lock file with the version in a file, and evaluates to nothing.
+/// Records its arguments, creates a lock file with the version in a file, and evaluates to one system for all machines.
 const NIX: &str = r#"here=${0%/*}
 echo "$*" >> "$here/asked"
 for last; do :; done
+system='{"path":"/nix/store/a","version":null,"parts":{"kernel":"","initrd":"","kubernetes":"","disks":"","network":"","rest":""}}'
 case "$*" in
   *"flake metadata"*) read -r sum rest <<END
 $(/usr/bin/cksum "${last#path:}/document.json")
 END
     echo "{\"locked\":{\"narHash\":\"$sum\"},\"locks\":{\"nodes\":{}}}" ;;
   *"flake lock"*|*"flake update"*) /bin/cp "$here/lock" "${last#path:}/flake.lock" ;;
+  *"inherit (all)"*) echo "{\"prod-cp1\":$system,\"prod-w1\":$system,\"prod-w2\":$system}" ;;
   *) echo '{}' ;;
 esac"#;
 
@@ -73,7 +75,7 @@ fn a_project_in_yaml_gets_a_flake_and_a_lock_and_is_evaluated_when_it_changes() 
     let eval = format!(
         "eval --json {flake}#nix8sSystems.prod.\"1.30\" --option eval-cache false --apply all: {{ inherit (all) \"prod-cp1\" \"prod-w1\" \"prod-w2\" ; }}"
     );
-    assert_eq!(asked(&project), [format!("flake lock {flake}"), metadata.clone(), eval]);
+    assert_eq!(asked(&project), [format!("flake lock {flake}"), metadata.clone(), eval, metadata.clone()]);
 
     let files = project.state("prod");
     let has = |name: &str| files.keys().any(|path| path.ends_with(name));
@@ -103,7 +105,7 @@ fn a_project_in_yaml_gets_a_flake_and_a_lock_and_is_evaluated_when_it_changes() 
     assert_eq!(asked(&project), [metadata]);
     project.write("nix8s.yaml", yaml.replace("eth0", "eno1").as_bytes());
     assert_eq!(run(&project, &["plan", "prod"]).code, 0);
-    assert_eq!(asked(&project).len(), 2);
+    assert_eq!(asked(&project).len(), 3);
     assert_eq!(document(&project)["clusters"]["prod"]["members"]["w1"]["network"]["interface"], "eno1");
 }
 
@@ -194,7 +196,13 @@ fn a_package_that_nixpkgs_refuses_blocks_the_plan_with_advice() {
     let refusal = "error:\n … while evaluating the attribute 'drvPath'\n\n error: Refusing to evaluate package \
         'k3s-1.34.9+k3s1' in /a.nix:4 because it is marked as insecure\n\n export NIXPKGS_ALLOW_INSECURE=1";
     project.write("bin/refusal", refusal.as_bytes());
-    project.programs(&[("nix", &NIX.replace("echo '{}'", r#"/bin/cat "$here/refusal" >&2; exit 1"#))]);
+    project.programs(&[(
+        "nix",
+        &NIX.replace(
+            r#"echo "{\"prod-cp1\":$system,\"prod-w1\":$system,\"prod-w2\":$system}""#,
+            r#"/bin/cat "$here/refusal" >&2; exit 1"#,
+        ),
+    )]);
     let printed = run(&project, &["plan"]).all().split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
         "no-system",

@@ -26,11 +26,22 @@ fn say(lab: &Lab, options: &str) {
     fs::write(file, text).unwrap();
 }
 
+/// Installs a version of a small package on every machine, with a module that imports the lab's module.
+fn install_tool(lab: &Lab, version: &str) {
+    let [module, original] = ["host.nix", "container.nix"].map(|name| lab.home().join("project").join(name));
+    if !original.exists() {
+        fs::rename(&module, original).unwrap();
+    }
+    let package = format!("pkgs.writeShellScriptBin \"tool-{version}\" \"\"");
+    fs::write(module, format!("{{ pkgs, ... }}: {{ imports = [ ./container.nix ]; environment.systemPackages = [ ({package}) ]; }}")).unwrap();
+}
+
 #[test]
 fn a_project_in_yaml_becomes_a_cluster_of_nixos() {
     let Some(lab) = Lab::with_nixos_or_skip(&["cp1", "w1"]) else { return };
     let kubernetes = lab.kubernetes();
     nix8s(&lab, &["init", "other"], 0);
+    install_tool(&lab, "1.0");
     nix8s(&lab, &["secrets", "generate"], 0);
     nix8s(&lab, &["apply", "--yes"], 0);
     const READY: &str =
@@ -38,6 +49,27 @@ fn a_project_in_yaml_becomes_a_cluster_of_nixos() {
     kubernetes.wait_until("/api/v1/nodes", READY);
     let again = nix8s(&lab, &["apply", "--yes"], 0);
     assert!(again.contains("nothing was done"), "{again}");
+
+    // A label is in no system, and another computer learns from the machines that their systems are current.
+    let file = lab.home().join("project/nix8s.yaml");
+    fs::write(&file, fs::read_to_string(&file).unwrap().replace("labels: { ", "labels: { rack: r1, "))
+        .unwrap();
+    for state in [&[][..], &["--state-dir", "elsewhere"]] {
+        let plan = nix8s(&lab, &[&["plan"], state].concat(), 0);
+        assert!(!plan.contains("evaluating") && !plan.contains("build"), "{plan}");
+    }
+    assert!(lab.host("w1").read("/var/lib/nix8s/k3s.yaml").unwrap().contains("example.com/lab=yes"));
+
+    // The plan names the source of the change, the packages, and the services that restart.
+    install_tool(&lab, "1.1");
+    say(&lab, "services: { openssh: { settings: { MaxSessions: 20 } } }");
+    let plan = nix8s(&lab, &["plan"], 0);
+    assert!(
+        plan.contains("changed by the configuration\n      tool  1.0 -> 1.1\n      restarts or reloads "),
+        "{plan}"
+    );
+    assert!(plan.contains("sshd.service") && !plan.contains("k3s.service"), "{plan}");
+    assert_eq!(plan.matches("changed by").count(), 1, "machines with the same change are shown once: {plan}");
 
     // An error from Nix is reported immediately, and nothing changes.
     let w1 = lab.host("w1");
@@ -53,7 +85,8 @@ fn a_project_in_yaml_becomes_a_cluster_of_nixos() {
     assert_eq!(w1.sh("cat /etc/hello"), "one");
     let boot = w1.sh("cat /proc/sys/kernel/random/boot_id");
     say(&lab, "environment: { etc: { hello: { text: one } } }, boot: { kernelParams: [quiet] }");
-    nix8s(&lab, &["apply", "--yes"], 0);
+    let applied = nix8s(&lab, &["apply", "--yes"], 0);
+    assert!(applied.contains("needs a reboot") && applied.contains("copied 2 of 2 systems"), "{applied}");
     assert_ne!(w1.sh("cat /proc/sys/kernel/random/boot_id"), boot);
     assert_eq!(w1.sh("systemctl list-units --failed --no-legend"), "");
 

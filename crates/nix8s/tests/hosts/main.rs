@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
 mod doctor;
+mod evaluation;
 mod kubeadm;
 mod place;
 mod project;

@@ -13,7 +13,7 @@ use crate::place::operator;
 const MAC: &str = "system = aarch64-darwin\nextra-platforms =";
 
 /// Writes a project with one machine outside Kubernetes. `settings` are added to its cluster.
-fn configure(lab: &Lab, release: &str, settings: &str, policy: &str) {
+pub fn configure(lab: &Lab, release: &str, settings: &str, policy: &str) {
     let systems = format!(
         r#"{{ "prod": {{ "versions": ["1.36"], "machines": {{ "prod-w1": {{ "release": "{release}" }} }} }} }}"#
     );
@@ -38,7 +38,7 @@ clusters:
 }
 
 #[track_caller]
-fn run(lab: &Lab, nix_config: &str, args: &[&str], code: i32) -> String {
+pub fn run(lab: &Lab, nix_config: &str, args: &[&str], code: i32) -> String {
     let mut command = Command::new(NIX8S);
     command
         .args(args)

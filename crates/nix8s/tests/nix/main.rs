@@ -4,6 +4,7 @@
 //! Nix, the tests print SKIPPED.
 
 mod boot_order;
+mod cache;
 mod checks;
 mod designs;
 mod documents;
@@ -11,6 +12,7 @@ mod examples;
 mod firmware;
 mod kubeadm;
 mod lab;
+mod project;
 mod refusals;
 mod secrets;
 

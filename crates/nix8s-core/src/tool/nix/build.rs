@@ -24,6 +24,20 @@ pub fn build(flake: &str, cluster: &ClusterName, machine: &MachineName, version:
     Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
 }
 
+/// Succeeds if the store has this derivation, which the garbage collector may have deleted.
+pub fn find_derivation(derivation: &StorePath) -> Command {
+    Command::here(
+        ["nix", "path-info"].into_iter().chain(FLAKES).chain(["--offline", derivation.as_str()]),
+        Duration::from_secs(60),
+    )
+}
+
+/// Builds the derivation of a system without evaluating anything, and prints the system's path.
+pub fn build_derivation(derivation: &StorePath) -> Command {
+    let build = ["--no-link", "--print-out-paths", &format!("{derivation}^out")];
+    Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
+}
+
 /// Builds a part of a machine's configuration (`config.system.build.PART`) and prints its path.
 pub fn build_part(
     flake: &str,

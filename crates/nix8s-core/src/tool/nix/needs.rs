@@ -22,9 +22,7 @@ pub fn evaluate_needs(flake: &str, cluster: &Cluster, machines: &[MachineName]) 
     let select = format!(
         "all: builtins.mapAttrs (_: one: {{ needs = one.needs or null; }}) {{ inherit (all) {names}; }}"
     );
-    let output = format!("nix8sSystems.{}.\"{}\"", cluster.name, cluster.version);
-    Evaluates { flake: flake.to_owned(), output, machines: Vec::new() }
-        .command(&[KEEPS_LOCK, "--apply", &select])
+    Evaluates::of_cluster(flake, cluster, &cluster.version).command(&[KEEPS_LOCK, "--apply", &select])
 }
 
 /// Reads what [`evaluate_needs`] printed. A flake that is locked to an earlier nix8s reports no needs.

@@ -1,6 +1,7 @@
 //! `nix8s on-node …`: the commands that nix8s runs on machines.
 
 mod confirm;
+pub mod contents;
 pub mod discover;
 mod equipment;
 mod facts;

@@ -31,7 +31,7 @@ type Alike = (When, EffectKind, Risk, BTreeSet<usize>);
 
 /// The steps of a plan and of its forecast.
 pub fn plan(view: View<'_>) -> Graph {
-    let View { cluster, changed: _, plan, forecast } = view;
+    let View { cluster, plan, forecast, .. } = view;
     let mut groups: Vec<(Alike, Vec<&Step>)> = Vec::new();
     let mut known: BTreeMap<Alike, usize> = BTreeMap::new();
     let mut by_id: BTreeMap<&str, usize> = BTreeMap::new();
