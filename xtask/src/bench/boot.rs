@@ -3,13 +3,11 @@
 use std::path::Path;
 use std::process::Command;
 use std::process::Stdio;
-use std::time::Duration;
 
 use super::Report;
 use super::hosts::NAMESPACES;
 use super::hosts::is_possible;
 use super::scratch::Scratch;
-use super::table::Figure;
 
 /// Programs that the measurement needs, and the Debian packages that contain them.
 const PROGRAMS: &[(&str, &str)] = &[
@@ -41,21 +39,8 @@ pub fn boot(scratch: &Scratch, report: &mut Report) {
         Ok(output) => output,
         Err(why) => return report.row("the boot server", Err(format!("could not run unshare: {why}")), None),
     };
-    for line in String::from_utf8_lossy(&output.stdout).lines() {
-        if let [what, unit, value, limit] = line.split('\t').collect::<Vec<_>>()[..] {
-            report.row(what, figure(unit, value).ok_or_else(|| "no result".to_owned()), figure(unit, limit));
-        }
-    }
+    report.add_printed_rows(&String::from_utf8_lossy(&output.stdout));
     if !output.status.success() {
         report.row("the boot server", Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()), None);
-    }
-}
-
-fn figure(unit: &str, value: &str) -> Option<Figure> {
-    match unit {
-        "seconds" => Duration::try_from_secs_f64(value.parse().ok()?).ok().map(Figure::Time),
-        "bytes" => value.parse().ok().map(Figure::Bytes),
-        "ratio" => value.parse().ok().map(Figure::Ratio),
-        _ => value.parse().ok().map(Figure::Count),
     }
 }

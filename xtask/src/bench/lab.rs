@@ -1,4 +1,4 @@
-//! The figures that tests measure on a real k3s cluster in the lab.
+//! The figures that tests measure with real programs, mostly in the lab.
 
 use super::Report;
 use super::measure::Failure;
@@ -9,9 +9,9 @@ use super::table::Figure;
 /// The promised limit for the time of a restore, relative to the steps by hand.
 const RESTORE_RATIO_MAX: f64 = 1.2;
 
-/// Runs an ignored test of clusters, and returns its output; `None` if this computer cannot run the test.
-fn run_lab_test(name: &str, settings: &[&str]) -> Option<Result<String, Failure>> {
-    let test = ["--workspace", "--test", "clusters", "--", "--ignored", "--nocapture", name];
+/// Runs an ignored test of one test file, and returns its output; `None` if this computer cannot run the test.
+fn run_lab_test(file: &str, name: &str, settings: &[&str]) -> Option<Result<String, Failure>> {
+    let test = ["--workspace", "--test", file, "--", "--ignored", "--nocapture", name];
     let output = cargo(&[&["test"], settings, &test].concat());
     let text =
         output.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned());
@@ -26,7 +26,7 @@ fn run_lab_test(name: &str, settings: &[&str]) -> Option<Result<String, Failure>
 /// Compares `nix8s restore` with the same steps by hand. The test uses the debug build, which only makes nix8s slower.
 pub fn compare_restores(_scratch: &Scratch, report: &mut Report) {
     const WHAT: &str = "restore of 10000 objects, relative to the steps by hand";
-    let Some(text) = run_lab_test("speed::a_restore", &[]) else { return };
+    let Some(text) = run_lab_test("clusters", "speed::a_restore", &[]) else { return };
     let read_ratio = |line: &str| line.strip_suffix(" times as long")?.rsplit(' ').next()?.parse().ok();
     let ratio = text.and_then(|text| text.lines().find_map(read_ratio).ok_or(text));
     report.row(WHAT, ratio.map(Figure::Ratio), Some(Figure::Ratio(RESTORE_RATIO_MAX)));
@@ -35,7 +35,7 @@ pub fn compare_restores(_scratch: &Scratch, report: &mut Report) {
 /// Measures what 20 unchanged charts cost the published binary.
 pub fn measure_charts(scratch: &Scratch, report: &mut Report) {
     let binary = format!("--config=env.NIX8S_BINARY={:?}", scratch.binary());
-    let Some(text) = run_lab_test("chart_speed::", &[&binary]) else { return };
+    let Some(text) = run_lab_test("clusters", "chart_speed::", &[&binary]) else { return };
     let read = |label: &str| {
         let text = text.clone()?;
         text.lines().find_map(|line| line.strip_prefix(label)?.parse().ok()).ok_or(text)
@@ -51,4 +51,15 @@ pub fn measure_charts(scratch: &Scratch, report: &mut Report) {
         read("idle with charts: ").map(Figure::PercentOfCore),
         Some(Figure::PercentOfCore(1.0)),
     );
+}
+
+/// Measures how long plans wait for Nix. The tests use the debug build, which only makes nix8s slower.
+pub fn measure_evaluation(_scratch: &Scratch, report: &mut Report) {
+    for (file, name) in [("nix", "speed::"), ("clusters", "plan_speed::")] {
+        match run_lab_test(file, name, &[]) {
+            Some(Ok(text)) if text.contains("test result: ok") => report.add_printed_rows(&text),
+            Some(Ok(why) | Err(why)) => report.row(name, Err(why), None),
+            None => {}
+        }
+    }
 }

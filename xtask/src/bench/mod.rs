@@ -56,6 +56,7 @@ const GROUPS: &[Group] = &[
     Group { name: "converging", run: converging },
     Group { name: "hosts", run: hosts::hosts },
     Group { name: "again", run: again::again },
+    Group { name: "evaluation", run: lab::measure_evaluation },
     Group { name: "restore", run: lab::compare_restores },
     Group { name: "charts", run: lab::measure_charts },
     Group { name: "boot", run: boot::boot },
@@ -102,6 +103,19 @@ impl Report {
         println!("{row}");
         self.rows += 1;
         self.over += usize::from(!row.is_ok());
+    }
+
+    /// Reports each line that has a description, a unit, a value and a limit, separated by tabs. The limit may be empty.
+    fn add_printed_rows(&mut self, text: &str) {
+        for line in text.lines() {
+            if let [what, unit, value, limit] = line.split('\t').collect::<Vec<_>>()[..] {
+                self.row(
+                    what,
+                    Figure::parse(unit, value).ok_or_else(|| "no result".to_owned()),
+                    Figure::parse(unit, limit),
+                );
+            }
+        }
     }
 
     /// Reports a time and a memory size.

@@ -30,6 +30,16 @@ pub struct Row {
 }
 
 impl Figure {
+    /// Parses a value that a script or a test has printed with its unit.
+    pub fn parse(unit: &str, value: &str) -> Option<Self> {
+        match unit {
+            "seconds" => Duration::try_from_secs_f64(value.parse().ok()?).ok().map(Self::Time),
+            "bytes" => value.parse().ok().map(Self::Bytes),
+            "ratio" => value.parse().ok().map(Self::Ratio),
+            _ => value.parse().ok().map(Self::Count),
+        }
+    }
+
     /// A number for comparisons; only figures of the same kind are compared.
     #[expect(clippy::cast_precision_loss, reason = "bytes and counts here are far below 2^52")]
     fn size(&self) -> f64 {

@@ -32,6 +32,7 @@ mod node;
 mod object_speed;
 #[path = "../hosts/place.rs"]
 mod place;
+mod plan_speed;
 mod protected;
 mod real;
 mod recovery;

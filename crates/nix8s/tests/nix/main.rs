@@ -15,6 +15,7 @@ mod lab;
 mod project;
 mod refusals;
 mod secrets;
+mod speed;
 
 use std::path::Path;
 use std::path::PathBuf;

@@ -137,7 +137,12 @@ http() {
 reports() {
   for kind in report-kept report; do
     read -r rate latency <<< "$(with nix8s 8443 client "$machines" $kind 10000)"
-    row "10,000 reports, $([ $kind = report ] && echo 'a TLS handshake each' || echo 'on 32 connections')" seconds "$(ratio 10000 "$rate")" 2
+    if [ $kind = report ]; then
+      # Handshakes are limited by the processors, and installers send far fewer of them.
+      row '10,000 reports, a TLS handshake each' seconds "$(ratio 10000 "$rate")"
+    else
+      row '10,000 reports, on 32 connections' seconds "$(ratio 10000 "$rate")" 2
+    fi
     row '  p99' seconds "$(ratio "$latency" 1000)" 0.025
   done
 }
