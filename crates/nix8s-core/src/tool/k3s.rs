@@ -21,7 +21,23 @@ pub fn join(machine: &Machine, server: &str) -> Command {
     write_role(machine, &format!("server: {server}"))
 }
 
-/// k3s reads labels only when it registers the Node. They are in this file and in no system, so a new label changes no system.
+/// Removes the labels from the role file. k3s sets them on the Node again at every start (pkg/agent/run.go, updateMutableLabels),
+/// which would bring back labels that the user has changed or removed since.
+pub fn forget_labels(machine: &Machine) -> Command {
+    Command::on(machine, ["sh", "-c", FORGET_LABELS, ROLE_FILE], super::SHORT)
+}
+
+/// The script of [`forget_labels`].
+pub const FORGET_LABELS: &str = r#"grep -qs ^node-label: "$0" || exit 0
+umask 077
+grep -v ^node-label: "$0" >"$0.new" && sync "$0.new" && mv "$0.new" "$0""#;
+
+/// Gives a server that has joined the URL for joining again. Its Node has its labels already.
+pub fn rejoin(machine: &Machine, server: &str) -> Command {
+    super::on_node::write(machine, ROLE_FILE, format!("server: {server}\n"))
+}
+
+/// The Node registers with the labels in this file. The labels are in no system, so a new label changes no system.
 fn write_role(machine: &Machine, role: &str) -> Command {
     let labels = machine.node.list_registration_labels();
     let labels = if labels.is_empty() {

@@ -6,9 +6,11 @@ use nix8s_core::backup::LastBackup;
 use nix8s_core::backup::with_checked;
 use nix8s_core::backup::with_made;
 use nix8s_core::effect::MetadataPatch;
+use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
 use nix8s_core::secret::Secret;
 use nix8s_core::tool::backup;
+use nix8s_core::tool::k3s;
 use nix8s_core::tool::on_node;
 use nix8s_core::tool::secrets;
 
@@ -52,6 +54,10 @@ pub async fn write_membership(
 pub async fn set_metadata(world: &World, name: &MachineName, patch: &MetadataPatch) -> StepResult {
     let result = world.kube(REQUEST, world.ports.kube.set_metadata(name, patch)).await;
     result.map_err(|e| from_kube("setting labels, taints and annotations", &e))?;
+    if let Some(machine) = world.machine(name).filter(|_| world.cluster.distribution == Distribution::K3s) {
+        // The Node of a machine that is down can be labelled too. The next change of its labels tries this again.
+        let _ = world.exec(&k3s::forget_labels(machine)).await;
+    }
     Ok(None)
 }
 

@@ -173,7 +173,7 @@ fn api(server: &Machine) -> Result<String, Failure> {
 
 /// Tells a k3s server that has joined which server to join again if it loses its data.
 pub async fn rejoins(world: &World, name: &MachineName, server: &MachineName) -> Result<(), Failure> {
-    let command = k3s::join(machine(world, name)?, &api(machine(world, server)?)?);
+    let command = k3s::rejoin(machine(world, name)?, &api(machine(world, server)?)?);
     run(world, "telling k3s which server to join if it loses its data", &command).await?;
     Ok(())
 }

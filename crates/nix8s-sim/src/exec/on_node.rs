@@ -74,6 +74,8 @@ impl SimExec {
             ["nix8s", "on-node", "write", path] => {
                 self.effect(&to, (0, 2), |w, m| write(w, m, path, stdin)).await
             }
+            // The simulated k3s does not read labels.
+            ["sh", "-c", k3s::FORGET_LABELS, _] => Ok(prints("")),
             ["nix8s", "on-node", "read", path] => self.effect(&to, (0, 2), |w, m| read(w, m, path)).await,
             ["nix8s", "on-node", "adopt"] => self.effect(&to, (0, 2), |w, m| adopt(w, m, &stdin)).await,
             ["nix8s", "on-node", "confirm"] => self.effect(&to, (0, 2), |w, m| confirm(w, m, &stdin)).await,

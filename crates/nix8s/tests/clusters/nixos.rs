@@ -58,7 +58,10 @@ fn a_project_in_yaml_becomes_a_cluster_of_nixos() {
         let plan = nix8s(&lab, &[&["plan"], state].concat(), 0);
         assert!(!plan.contains("evaluating") && !plan.contains("build"), "{plan}");
     }
-    assert!(lab.host("w1").read("/var/lib/nix8s/k3s.yaml").unwrap().contains("example.com/lab=yes"));
+    assert!(
+        !lab.host("w1").read("/var/lib/nix8s/k3s.yaml").unwrap().contains("label"),
+        "k3s would restore old labels"
+    );
 
     // The plan names the source of the change, the packages, and the services that restart.
     install_tool(&lab, "1.1");
