@@ -3,19 +3,19 @@
 { config, pkgs, ... }@configuration:
 let
   inherit (config.system.build) toplevel;
-  unitOf = name: config.systemd.units."${name}.service";
-  services = lib.filterAttrs (
-    name: service: service.enable && (unitOf name).text != null
-  ) config.systemd.services;
+  readUnit = service: config.systemd.units.${service.name}.text or null;
+  services = builtins.filter (service: service.enable && readUnit service != null) (
+    builtins.attrValues config.systemd.services
+  );
   # `nix8s-kubelet` restarts the kubelet in place of the switch.
   isInterrupted =
-    name: service: service.restartIfChanged || service.reloadIfChanged || name == "kubelet";
+    service: service.restartIfChanged || service.reloadIfChanged || service.name == "kubelet.service";
 
   # The name of a derivation follows its hash.
   listUsedPackages =
-    name: _:
+    service:
     map (file: lib.removeSuffix ".drv" (builtins.substring 33 (-1) (baseNameOf file))) (
-      builtins.attrNames (builtins.getContext (unitOf name).text)
+      builtins.attrNames (builtins.getContext (readUnit service))
     );
   packages = config.environment.systemPackages ++ [
     config.boot.kernelPackages.kernel
@@ -33,11 +33,12 @@ in
   contents = {
     nixos = config.system.nixos.version;
     packages = builtins.filter (name: builtins.match ".*-[0-9].*" name != null) (
-      map (package: package.name or "") packages
-      ++ lib.concatLists (lib.mapAttrsToList listUsedPackages services)
+      map (package: package.name or "") packages ++ lib.concatMap listUsedPackages services
     );
-    units = lib.mapAttrs' (
-      name: _: lib.nameValuePair "${name}.service" (builtins.hashString "sha256" (unitOf name).text)
-    ) (lib.filterAttrs isInterrupted services);
+    units = lib.listToAttrs (
+      map (service: lib.nameValuePair service.name (builtins.hashString "sha256" (readUnit service))) (
+        builtins.filter isInterrupted services
+      )
+    );
   };
 }

@@ -17,13 +17,19 @@ let
     let
       files = visibleFiles.${node.name} or null;
       isRelated = a: b: lib.hasPrefix "${a}/" "${b}/" || lib.hasPrefix "${b}/" "${a}/";
+      prefix = "${toString root}/";
+      copy = builtins.path {
+        path = root;
+        name = "project";
+        filter =
+          path: _:
+          files == null
+          || !lib.hasPrefix prefix path
+          || lib.any (isRelated (lib.removePrefix prefix path)) (files ++ [ "README" ]);
+      };
     in
-    builtins.path {
-      path = root;
-      name = "project";
-      filter =
-        path: _: files == null || lib.any (isRelated (lib.removePrefix "${toString root}/" path)) files;
-    };
+    # This file evaluates to its directory. A module that is named by a string would differ from the same module in `imports`.
+    import "${copy}/README";
 
   modules =
     {

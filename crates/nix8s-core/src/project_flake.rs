@@ -46,8 +46,9 @@ pub fn files(document: &Json) -> BTreeMap<String, String> {
   inputs.disko.url = \"github:nix-community/disko\";
   inputs.disko.inputs.nixpkgs.follows = \"nixpkgs\";
 
+  # nix8s's files are copied, so that no system can contain the path of this flake, which changes with every setting.
   outputs = {{ self, nixpkgs, disko }}:
-    (import ./nix/lib {{
+    (import \"${{builtins.path {{ path = ./nix; name = \"nix8s\"; }}}}/lib\" {{
       inherit nixpkgs disko;
       package = import ./nix/lib/program.nix {{ inherit nixpkgs; folder = ./{PROGRAMS}; }};
     }}).fromGeneratedFiles ./.;
@@ -80,7 +81,9 @@ pub fn digest_sources(document: &Json, cluster: &Cluster, flake: &ProjectFiles<'
     let template = files(&Json::Null).remove("flake.nix").unwrap_or_default();
     Sources {
         nix8s: digest_files(list_files_below(flake, "nix").chain([("flake.nix", template.as_bytes())])),
-        all: digest_files(flake.iter().map(|(path, bytes)| (path, *bytes))),
+        all: digest_files(
+            flake.iter().filter(|(path, _)| !path.starts_with("nix/")).map(|(path, bytes)| (path, *bytes)),
+        ),
         machines,
     }
 }

@@ -116,6 +116,11 @@ pub enum Activity {
         /// Those machines.
         silent: Vec<MachineName>,
     },
+    /// The systems of some new machines were left out, because the machines do not answer.
+    Postponed {
+        /// The number of those machines.
+        machines: usize,
+    },
     /// Nix is evaluating systems.
     Evaluating {
         /// The number of finished systems.

@@ -78,6 +78,12 @@ fn find_references(project: &ProjectFiles<'_>, file: &str, text: &str) -> Option
             if is_extended || !exists(&path) {
                 return None;
             }
+            // A module may append to the name later, as in `base + ".local"`.
+            let longer = project
+                .range(path.clone()..)
+                .map(|(file, _)| file)
+                .take_while(|file| file.starts_with(&path));
+            references.extend(longer.filter(|file| !file[path.len()..].starts_with('/')).cloned());
             references.push(path);
         }
     }
@@ -122,7 +128,10 @@ mod tests {
             reach("{ imports = [ ./b.nix ]; }").unwrap(),
             ["modules/a.nix", "modules/b.nix", "shared/c.nix"]
         );
-        assert_eq!(reach("{ imports = [./gpu]; }").unwrap(), ["modules/a.nix", "modules/gpu"]);
+        assert_eq!(
+            reach("{ imports = [./gpu]; }").unwrap(),
+            ["modules/a.nix", "modules/gpu", "modules/gpu.txt"]
+        );
         assert_eq!(reach("import gpu/default.nix").unwrap(), ["modules/a.nix", "modules/gpu/default.nix"]);
     }
 

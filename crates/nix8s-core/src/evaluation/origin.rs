@@ -31,8 +31,10 @@ pub struct Origin {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ChangeSource {
-    /// A setting, a NixOS module or the user's flake has changed.
+    /// A setting or a NixOS module has changed.
     Configuration,
+    /// A file or the revision of the user's flake has changed. That includes the lock file.
+    Flake,
     /// Another nixpkgs is locked.
     Nixpkgs,
     /// Another input, such as disko, is locked at another revision.
@@ -79,14 +81,14 @@ impl Origin {
 
     /// Lists the inputs that differ from those of an earlier system.
     pub fn list_changes_since(&self, earlier: &Self) -> Vec<ChangeSource> {
-        // A setting that only one system has read says nothing: another version of nix8s reads other settings.
-        let is_changed =
-            |(name, digest): (&String, &String)| earlier.settings.get(name).is_some_and(|it| it != digest);
+        // Another version of nix8s reads other settings, and may add keys.
+        let is_comparable = |name: &str| self.nix8s == earlier.nix8s || !name.starts_with("keys");
+        let is_changed = |(name, digest): (&String, &String)| {
+            is_comparable(name) && earlier.settings.get(name).is_some_and(|it| it != digest)
+        };
+        let own = if self.settings.is_empty() { ChangeSource::Flake } else { ChangeSource::Configuration };
         let sources = [
-            (
-                ChangeSource::Configuration,
-                self.files != earlier.files || self.settings.iter().any(is_changed),
-            ),
+            (own, self.files != earlier.files || self.settings.iter().any(is_changed)),
             (ChangeSource::Nixpkgs, self.nixpkgs != earlier.nixpkgs),
             (ChangeSource::Inputs, self.inputs != earlier.inputs),
             (ChangeSource::Nix8s, self.nix8s != earlier.nix8s),
@@ -203,8 +205,8 @@ mod tests {
             read_metadata(source, nixpkgs).unwrap().list_changes_since(&first)
         };
         assert_eq!(compare(&json!({ "narHash": "a", "rev": "1", "url": "file:///b" }), &nixpkgs), []);
-        assert_eq!(compare(&json!({ "narHash": "c", "rev": "1" }), &nixpkgs), [ChangeSource::Configuration]);
-        assert_eq!(compare(&json!({ "narHash": "a", "rev": "2" }), &nixpkgs), [ChangeSource::Configuration]);
+        assert_eq!(compare(&json!({ "narHash": "c", "rev": "1" }), &nixpkgs), [ChangeSource::Flake]);
+        assert_eq!(compare(&json!({ "narHash": "a", "rev": "2" }), &nixpkgs), [ChangeSource::Flake]);
         assert_eq!(compare(&source, &json!({ "narHash": "d" })), [ChangeSource::Nixpkgs]);
         assert_eq!(read_metadata(&source, &json!({ "rev": "b" })), None);
     }

@@ -21,9 +21,9 @@ pub const SOURCES_FILE: &str = "sources.json";
 pub struct Sources {
     /// The digest of nix8s's own Nix files.
     pub nix8s: String,
-    /// The digest of all files of the flake, except for the lock file.
+    /// The digest of the flake's other files, except for the lock file.
     pub all: String,
-    /// The project's files that each machine can see.
+    /// The project's files that each machine can see. Empty if the flake only wraps the user's flake.
     pub machines: BTreeMap<MachineName, VisibleFiles>,
 }
 

@@ -179,7 +179,7 @@ async fn built(
         let command = nix::instantiate(&world.flake, &cluster.name, name, &cluster.version);
         let output = run(world, "evaluating its system", &command).await?;
         let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
-        ensure_planned_system(install.system, &derivation.system)?;
+        ensure_planned_system(world, name, install.system, &derivation.system)?;
         return Ok(None);
     }
     let mut paths = Vec::new();
@@ -195,7 +195,7 @@ async fn built(
         paths.push(nix::built(&output.stdout).map_err(|e| permanent(e.to_string()))?);
     }
     let paths: [StorePath; 2] = paths.try_into().expect("there are two parts");
-    ensure_planned_system(install.system, &paths[1])?;
+    ensure_planned_system(world, name, install.system, &paths[1])?;
     Ok(Some(paths))
 }
 

@@ -40,6 +40,7 @@ use super::kubelet::renew_certificate;
 use crate::observe::machine::inspect;
 use crate::port::ExecError;
 use crate::state::evaluations::find_evaluation;
+use crate::state::layout;
 use crate::world::World;
 
 /// How long a machine may take to answer again after a switch: it boots, waits ten minutes for a confirmation that does
@@ -54,7 +55,7 @@ pub async fn build(world: &World, name: &MachineName, system: &StorePath, versio
     };
     let output = run(world, "building its system", &command).await?;
     let built = nix::built(&output.stdout).map_err(|e| permanent(e.to_string()))?;
-    ensure_planned_system(system, &built)?;
+    ensure_planned_system(world, name, system, &built)?;
     Ok(None)
 }
 
@@ -73,7 +74,7 @@ pub async fn build_on_machine(
             let command = nix::instantiate(&world.flake, &world.cluster.name, name, version);
             let output = run(world, "evaluating its system", &command).await?;
             let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
-            ensure_planned_system(system, &derivation.system)?;
+            ensure_planned_system(world, name, system, &derivation.system)?;
             derivation.file
         }
     };
@@ -90,9 +91,18 @@ pub async fn find_derivation(world: &World, name: &MachineName, system: &StorePa
 }
 
 /// Fails if a build produces another system than the plan showed.
-pub fn ensure_planned_system(planned: &StorePath, built: &StorePath) -> Result<(), Failure> {
+pub fn ensure_planned_system(
+    world: &World,
+    name: &MachineName,
+    planned: &StorePath,
+    built: &StorePath,
+) -> Result<(), Failure> {
     if built == planned {
         return Ok(());
+    }
+    // The next plan must not reuse the system. If the files stay, the same error names the same advice again.
+    for file in [layout::evaluations(name), layout::EVALUATED.to_owned()] {
+        let _ = world.ports.store.remove(&file);
     }
     let message = format!("evaluating gave {planned} and building gave {built}");
     Err(hint(permanent(message), "make the configuration pure if it is not, then `nix8s node retry`"))

@@ -112,6 +112,10 @@ pub async fn find_wanted_systems(
     let systems = stdout.and_then(|stdout| {
         nix::evaluated(&stdout).map_err(|why| Unevaluated { error: why.to_string(), lasts: false })
     });
+    let machines = systems.as_ref().map_or(0, |systems| all.machines.len().saturating_sub(systems.len()));
+    if machines > 0 {
+        (watching.report)(Activity::Postponed { machines });
+    }
     (version, systems)
 }
 

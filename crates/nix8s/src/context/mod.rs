@@ -8,6 +8,7 @@ pub mod confirmation;
 mod discarding_store;
 pub mod environment;
 pub mod exclusive;
+pub mod flake_files;
 mod former_cluster;
 pub mod handover;
 pub mod host_key;

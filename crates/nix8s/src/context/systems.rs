@@ -6,9 +6,9 @@ use std::io;
 use std::path::Path;
 use std::path::PathBuf;
 
-use include_dir::Dir;
-use include_dir::include_dir;
 use nix8s_core::evaluation::sources::SOURCES_FILE;
+use nix8s_core::evaluation::sources::Sources;
+use nix8s_core::evaluation::sources::digest_files;
 use nix8s_core::history::History;
 use nix8s_core::input::check::module;
 use nix8s_core::model::Cluster;
@@ -35,16 +35,13 @@ use crate::computer::nix_failure;
 use crate::computer::real_time;
 use crate::computer::user_file;
 use crate::context::Cx;
+use crate::context::flake_files::list_shipped_files;
+use crate::context::flake_files::read_tree;
+use crate::context::flake_files::replace_directory;
 use crate::context::sources;
 use crate::context::state_dir::find_state_base;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-
-/// nix8s's own Nix files.
-static NIX: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../nix");
-
-/// Those that are only needed to develop nix8s.
-const ONLY_FOR_DEVELOPMENT: [&str; 1] = ["tests"];
 
 /// The user's flake with the systems, if there is one.
 pub fn find_user_flake(cx: &Cx<'_>) -> io::Result<Option<PathBuf>> {
@@ -187,7 +184,14 @@ pub fn wrap_own_flake(cx: &Cx<'_>, cluster: &Cluster, dir: &Path) -> Result<(), 
     let own = sources::derived::pin_flake(&project)?;
     let mut files: BTreeMap<_, _> =
         list_shipped_files().map(|(path, bytes)| (Path::new("nix").join(path), bytes.to_vec())).collect();
-    files.insert("flake.nix".into(), project_flake::wrap_own_flake(&own, cluster).into_bytes());
+    let wrapper = project_flake::wrap_own_flake(&own, cluster).into_bytes();
+    let sources = Sources {
+        nix8s: digest_files(list_shipped_files().map(|(path, bytes)| (path.to_string_lossy(), bytes))),
+        all: digest_files([("flake.nix", wrapper.as_slice())]),
+        machines: BTreeMap::new(),
+    };
+    files.insert(SOURCES_FILE.into(), serde_json::to_vec(&sources).expect("digests are plain data"));
+    files.insert("flake.nix".into(), wrapper);
     replace_directory(dir, &files)
         .map_err(|error| explain_file_error(format!("could not write {}", dir.display()), error))?;
     let Some(link) = sources::derived::locate_cache(&project).map(|cache| cache.with_extension("source"))
@@ -300,10 +304,10 @@ pub fn write_flake(
     for (path, bytes) in list_shipped_files() {
         files.insert(Path::new("nix").join(path), bytes.to_vec());
     }
-    // Nix does not accept a missing directory.
+    // `nix/lib/machine.nix` imports this file to get the directory as a path.
     files.insert(
         Path::new(PROJECT).join("README"),
-        b"What the configuration names of its directory.\n".to_vec(),
+        b"# The files of the project that the configuration names.\n./.\n".to_vec(),
     );
     for name in named {
         let from = project.join(&name);
@@ -373,60 +377,6 @@ fn pin_state_versions(
     written.map_err(|error| explain_file_error(format!("could not write {}", place.display()), error))
 }
 
-/// nix8s's Nix files that users need, by path.
-pub fn list_shipped_files() -> impl Iterator<Item = (&'static Path, &'static [u8])> {
-    collect_shipped_files(&NIX).into_iter().map(|file| (file.path(), file.contents()))
-}
-
-fn collect_shipped_files<'d>(dir: &'d Dir<'d>) -> Vec<&'d include_dir::File<'d>> {
-    let below =
-        dir.dirs().filter(|dir| !ONLY_FOR_DEVELOPMENT.iter().any(|name| dir.path() == Path::new(name)));
-    dir.files().chain(below.flat_map(collect_shipped_files)).collect()
-}
-
-/// Reads a file, or all files in a directory. Links to directories are not followed.
-fn read_tree(from: &Path, to: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) -> io::Result<()> {
-    if fs::symlink_metadata(from)?.is_dir() {
-        for entry in fs::read_dir(from)? {
-            let entry = entry?;
-            read_tree(&entry.path(), &to.join(entry.file_name()), files)?;
-        }
-        return Ok(());
-    }
-    files.insert(to.to_owned(), fs::read(from)?);
-    Ok(())
-}
-
-/// Replaces the content of a directory by these files, all at once.
-fn replace_directory(dir: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> io::Result<()> {
-    // `plan` may run several times at once, also next to `run`.
-    let _held = dir.parent().map(file::hold).transpose()?;
-    let mut there = BTreeMap::new();
-    // If the directory cannot be read, it is written again.
-    let read = read_tree(dir, Path::new(""), &mut there);
-    let lock = Path::new("flake.lock");
-    if !files.contains_key(lock) {
-        there.remove(lock);
-    }
-    if read.is_ok() && there == *files {
-        return Ok(());
-    }
-    // A process that was killed has left it.
-    let new = dir.with_extension("new");
-    if new.exists() {
-        fs::remove_dir_all(&new)?;
-    }
-    for (path, bytes) in files {
-        let path = new.join(path);
-        fs::create_dir_all(path.parent().unwrap_or(&new))?;
-        fs::write(path, bytes)?;
-    }
-    if dir.exists() {
-        fs::remove_dir_all(dir)?;
-    }
-    fs::rename(&new, dir)
-}
-
 /// The inputs in a lock file, as text.
 pub fn describe_lock(lock: &str) -> String {
     let input = |name| {
@@ -464,30 +414,4 @@ pub fn run_nix(command: &Command, doing: &str) -> Result<String, CliError> {
 /// The error for a file that could not be read or written.
 pub fn explain_file_error(message: impl Into<String>, error: io::Error) -> CliError {
     CliError::new(ErrorKind::File, message).because(error)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn several_plans_write_the_flake_at_the_same_time() {
-        let state = tempfile::tempdir().unwrap();
-        let dir = state.path().join("flake");
-        // What a killed process has left.
-        fs::create_dir(state.path().join("flake.new")).unwrap();
-        std::thread::scope(|scope| {
-            for number in 0..8_u8 {
-                let dir = &dir;
-                scope.spawn(move || {
-                    let files =
-                        ["flake.nix", "nix/module.nix"].map(|name| (PathBuf::from(name), vec![number]));
-                    replace_directory(dir, &files.into()).unwrap();
-                });
-            }
-        });
-        let of = |name: &str| fs::read(dir.join(name)).unwrap();
-        assert_eq!(of("flake.nix"), of("nix/module.nix"), "all files are of one plan");
-        assert_eq!(fs::read_dir(state.path()).unwrap().count(), 1);
-    }
 }

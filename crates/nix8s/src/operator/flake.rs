@@ -13,6 +13,7 @@ use nix8s_core::project_flake::SHIPPED;
 use nix8s_core::project_flake::Wanted;
 use nix8s_core::tool::nix;
 
+use crate::context::flake_files;
 use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -46,7 +47,7 @@ pub fn wrap_flake(
     };
     files.insert(FLAKE.to_owned(), project_flake::around(&inputs, wanted).into_bytes());
     files.insert(OWN.to_owned(), own.into_bytes());
-    for (path, bytes) in systems::list_shipped_files() {
+    for (path, bytes) in flake_files::list_shipped_files() {
         files.insert(format!("{SHIPPED}/{}", path.display()), bytes.to_vec());
     }
     Ok(())

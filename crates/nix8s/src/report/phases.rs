@@ -25,6 +25,7 @@ pub struct ActivityLines {
     printed_at: Duration,
     /// The machines of the last line about silent machines. A loop would repeat that line in every round.
     silent: Vec<MachineName>,
+    has_mentioned_postponed: bool,
 }
 
 impl ActivityLines {
@@ -37,6 +38,14 @@ impl ActivityLines {
                 format!(
                     "no answer yet from {}",
                     names::list(&silent.iter().collect::<Vec<_>>(), Detail::Normal)
+                )
+            }
+            Activity::Postponed { .. } if self.has_mentioned_postponed => return None,
+            Activity::Postponed { machines } => {
+                self.has_mentioned_postponed = true;
+                format!(
+                    "skipped evaluating {} with no answer; `nix8s validate --full` checks all systems",
+                    count(*machines, "machine")
                 )
             }
             Activity::Evaluating { done: 0, total, .. } => {

@@ -49,6 +49,7 @@ pub fn format_change(change: &SystemChange, cluster: &Cluster, detail: Detail) -
 fn name_source(source: ChangeSource) -> &'static str {
     match source {
         ChangeSource::Configuration => "the configuration",
+        ChangeSource::Flake => "your flake",
         ChangeSource::Nixpkgs => "another nixpkgs",
         ChangeSource::Inputs => "other locked inputs",
         ChangeSource::Nix8s => "another version of nix8s",

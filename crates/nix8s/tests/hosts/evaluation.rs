@@ -15,7 +15,10 @@ fn a_second_computer_evaluates_only_what_the_machine_does_not_run() {
     let host = lab.host("prod-w1");
     host.cut();
     let silent = run(&lab, "", &["plan"], 0);
-    assert!(silent.contains("no answer yet from prod-w1") && !silent.contains("evaluating"), "{silent}");
+    assert!(
+        silent.contains("no answer yet from prod-w1") && silent.contains("skipped evaluating 1 machine"),
+        "{silent}"
+    );
     host.reconnect();
     assert!(run(&lab, "", &["apply", "--yes"], 0).contains("evaluating 1 system"));
     // The first run has added the secrets to the flake's directory.

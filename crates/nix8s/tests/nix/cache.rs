@@ -45,6 +45,32 @@ fn a_change_evaluates_only_the_machines_that_it_affects() {
     assert_eq!(project.read_planned_systems(), project.evaluate_afresh());
 }
 
+#[test]
+fn modules_keep_their_identity_in_the_copy_of_the_project() {
+    let Some(project) = YamlProject::create() else { return };
+    let mut document = configure_cluster(0);
+    let modules = [
+        ("common", "{ lib, ... }: { options.site.rack = lib.mkOption { default = \"a\"; }; }"),
+        ("broken", "{ assertions = [ { assertion = false; message = \"this module is disabled\"; } ]; }"),
+        (
+            "user",
+            "{ config, options, lib, ... }: { imports = [ ./common.nix ]; disabledModules = [ ./broken.nix ];
+            environment.etc.rack.text = config.site.rack + toString options.nix8s.tunnel.port.declarations;
+            systemd.services.backup.name = lib.mkForce \"renamed.service\"; }",
+        ),
+    ];
+    let mut paths = vec![STAND_IN.to_owned()];
+    for (name, text) in modules {
+        paths.push(format!("./modules/{name}.nix"));
+        project.write(&format!("modules/{name}.nix"), text);
+    }
+    document["nodes"]["small"]["nixosModules"] = paths.into();
+    assert_eq!(project.plan(&document), 1);
+    document["nodes"]["small"]["kubernetes"] = json!({ "labels": { "rack": "r1" } });
+    assert_eq!(project.plan(&document), 0);
+    assert_eq!(project.read_planned_systems(), project.evaluate_afresh());
+}
+
 /// Bodies of a module that depend on something outside of the module's own text.
 const MODULES: [&str; 9] = [
     "\"plain\"",

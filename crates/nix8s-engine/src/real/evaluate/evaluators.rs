@@ -68,7 +68,7 @@ pub async fn evaluate_tracked(
         match output.status {
             0 if finished == group.len() => Ok(()),
             0 => {
-                let stderr = "error: the configuration was changed during the evaluation".to_owned();
+                let stderr = "error: the configuration was changed during the evaluation, or another program wrote into the output of Nix".to_owned();
                 Err(Failed::Refused(Output { status: 1, stdout: String::new(), stderr }))
             }
             _ => Err(Failed::Refused(output)),
@@ -150,7 +150,7 @@ async fn run_evaluators<'m, F: Future<Output = Result<(), Failed>>>(
 /// spends much of its time collecting.
 fn size_heap(mut command: Command) -> Command {
     const VARIABLE: &str = "GC_INITIAL_HEAP_SIZE";
-    if std::env::var_os(VARIABLE).is_none() && read_available_memory().is_none_or(|bytes| bytes >= MEMORY) {
+    if std::env::var_os(VARIABLE).is_none() && read_available_memory().is_some_and(|bytes| bytes >= MEMORY) {
         command.environment.insert(VARIABLE.to_owned(), (MEMORY / 6 * 5).to_string());
     }
     command
@@ -170,10 +170,16 @@ fn count_evaluators() -> usize {
     processors.min(fit.unwrap_or(processors)).max(1)
 }
 
+/// The free memory on Linux, within the limit of a container.
 fn read_available_memory() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
     let kib = text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.split_whitespace().next())?;
-    Some(kib.parse::<u64>().ok()? << 10)
+    let read_limit = |file| std::fs::read_to_string(file).ok()?.trim().parse::<u64>().ok();
+    let limits = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"]
+        .into_iter()
+        .filter_map(read_limit);
+    // A quarter of the limit stays for nix8s itself.
+    limits.map(|limit| limit / 4 * 3).chain([kib.parse::<u64>().ok()? << 10]).min()
 }
 
 #[cfg(test)]

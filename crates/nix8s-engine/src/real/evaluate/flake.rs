@@ -44,14 +44,17 @@ impl LockedFlake {
 
     fn read_generated(directory: &Path) -> Option<Self> {
         let read = |name| std::fs::read_to_string(directory.join(name)).ok();
-        let (text, lock) = (read(SOURCES_FILE)?, read("flake.lock")?);
+        let text = read(SOURCES_FILE)?;
         let sources: Sources = serde_json::from_str(&text).ok()?;
+        // A wrapper has no inputs: its flake.nix has the hash of the user's flake.
+        let is_wrapper = sources.machines.is_empty();
+        let lock = read("flake.lock").or_else(|| is_wrapper.then(|| r#"{"nodes":{}}"#.to_owned()))?;
         let origin = Origin::of_flake(&serde_json::from_str(&lock).ok()?, sources.all.clone())?;
         Some(Self {
             // `nix8sTracked.state` is the same digest.
             digest: digest::sha256(format!("{text}{lock}").as_bytes()),
             origin: Origin { nix8s: sources.nix8s.clone(), ..origin },
-            sources: Some(sources),
+            sources: (!is_wrapper).then_some(sources),
         })
     }
 

@@ -15,9 +15,11 @@ use futures_util::future::select;
 use nix8s_core::evaluation::origin::CurrentInputs;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
+use nix8s_core::observed::System;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::nix::Evaluates;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::process::Processes;
@@ -90,7 +92,7 @@ async fn find_systems(
     }
     let states = request.wait_for_machines().await;
     let search = Search { here, state, request, states: &states, found: Mutex::default() };
-    known.retain(|name, entry| !entry.is_from_machine || search.believes(name, &entry.system));
+    known.retain(|name, entry| search.is_usable(name, &entry.system, entry.is_from_machine));
     let mut missing = search.list_needed_machines();
     missing.retain(|name| !known.contains_key(name));
     let mut outcome = Ok(());
@@ -153,10 +155,11 @@ impl Search<'_> {
         Some(&self.states.get(name)?.running()?.path)
     }
 
-    /// Whether a system that a machine has reported still counts. Only such a system can be wrong, and nothing builds the system
-    /// that a machine runs already.
-    fn believes(&self, name: &MachineName, system: &Value) -> bool {
-        self.find_running_path(name).is_some_and(|path| system["path"] == path.as_str())
+    /// Whether a cached system is undamaged and can be believed. A machine may report anything, so its report counts only for the
+    /// system that the machine runs, which nothing has to build.
+    fn is_usable(&self, name: &MachineName, system: &Value, is_from_machine: bool) -> bool {
+        System::deserialize(system)
+            .is_ok_and(|system| !is_from_machine || self.find_running_path(name) == Some(&system.path))
     }
 
     fn accept(&self, name: &MachineName, evaluation: &Evaluation) {
@@ -166,7 +169,7 @@ impl Search<'_> {
     /// Looks for an earlier evaluation with the same inputs, and returns whether there is one.
     fn reuse_cached(&self, name: &MachineName, inputs: &mut CurrentInputs) -> bool {
         let earlier = read_evaluations(self.state, name);
-        let mut usable = earlier.iter().filter(|it| !it.is_from_machine || self.believes(name, &it.system));
+        let mut usable = earlier.iter().filter(|it| self.is_usable(name, &it.system, it.is_from_machine));
         usable.find(|it| inputs.would_reproduce(name, &it.origin)).map(|it| self.accept(name, it)).is_some()
     }
 
