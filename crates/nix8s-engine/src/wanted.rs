@@ -15,6 +15,7 @@ use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::digest_selection;
+use nix8s_core::objects::drop_fields_of_kubernetes;
 use nix8s_core::objects::keep_filled_placeholders;
 use nix8s_core::objects::keep_generated;
 use nix8s_core::objects::keep_ignored_fields;
@@ -144,6 +145,7 @@ impl WantedObject {
     /// The object to apply over the live object, without undoing what other controllers may set.
     pub fn fit_to(&self, live: Option<&Value>) -> Value {
         let mut object = self.object.clone();
+        drop_fields_of_kubernetes(&mut object);
         if let Some(live) = live {
             keep_generated(&mut object, live, &self.generated);
             keep_ignored_fields(&mut object, live, &self.ignored);

@@ -114,7 +114,13 @@ pub fn restore_generated_values(
         let Some(value) = field.path.iter().try_fold(first, |value, part| part.find_mut_in(value)) else {
             continue;
         };
-        if let Some(former) = field.former.as_ref().filter(|_| !field.texts.is_partly_random()) {
+        let follows_configuration = field.texts.is_partly_random()
+            || field
+                .texts
+                .former
+                .as_ref()
+                .is_some_and(|former| replacements.wraps_password(&field.texts.first, former));
+        if let Some(former) = field.former.as_ref().filter(|_| !follows_configuration) {
             value.clone_from(former);
         } else if let Some(text) = replacements.rewrite(&field.texts.first) {
             *value = if field.is_base64 { STANDARD.encode(text) } else { text }.into();
@@ -222,6 +228,26 @@ mod tests {
             restored,
             json!({ "password": "OLD", "random": hash(".OLD"), "configured": hash("sNEW") })
         );
+    }
+
+    #[test]
+    fn encoded_and_hashed_copies_of_a_password_agree_with_the_password() {
+        let render = |user: &str, password: &str| {
+            let (login, sum) =
+                (STANDARD.encode(format!("{user}:{password}")), crate::digest::sha256(password.as_bytes()));
+            json!({ "password": password, "login": login, "header": format!("Basic {login}"), "edited": login, "sum": sum })
+        };
+        let (mut first, second, mut former) =
+            (render("bob", "1111111111"), render("bob", "2222222222"), render("ann", "0000000000"));
+        former.as_object_mut().unwrap().remove("sum");
+        let mut expected = render("bob", "0000000000");
+        for object in [&mut former, &mut expected] {
+            object["edited"] = STANDARD.encode("me:by-hand").into();
+        }
+        first["edited"] = STANDARD.encode("other:1111111111").into();
+        let mut renderings = [Renderings { first: &mut first, second: &second, former: vec![former] }];
+        restore_generated_values(&mut renderings, Timestamp::UNIX_EPOCH, |_, _| false);
+        assert_eq!(first, expected);
     }
 
     #[test]

@@ -59,6 +59,7 @@ pub use outline::ChartOutline;
 pub use outline::digest_selection;
 pub use owner::FIELD_MANAGER;
 pub use owner::FieldManager;
+pub use owner::drop_fields_of_kubernetes;
 pub use owner::give_a_field;
 pub use owner::is_applied_by_nix8s;
 pub use owner::is_client_side_applied;

@@ -129,6 +129,21 @@ pub fn keep_filled_placeholders(object: &mut Value, live: &Value) {
     }
 }
 
+/// Removes the empty fields that Kubernetes fills itself. Applying them again would take all permissions from an aggregated role, and the
+/// API server refuses to unbind a claim.
+pub fn drop_fields_of_kubernetes(object: &mut Value) {
+    let (parent, key) = match object["kind"].as_str() {
+        Some("ClusterRole") if object["aggregationRule"].is_object() => ("", "rules"),
+        Some("PersistentVolumeClaim") => ("/spec", "volumeName"),
+        _ => return,
+    };
+    if let Some(fields) = object.pointer_mut(parent).and_then(Value::as_object_mut)
+        && fields.get(key).is_some_and(|value| [Value::Null, json!(""), json!([])].contains(value))
+    {
+        fields.remove(key);
+    }
+}
+
 /// Keeps the CA bundles that a controller has injected into webhooks, CRDs and APIServices. Manifests ship placeholders there, and
 /// MetalLB's placeholder is even a real certificate.
 pub fn keep_injected_bundles(object: &mut Value, live: Option<&Value>) {
@@ -231,6 +246,19 @@ mod tests {
             json!({ "kind": "Secret", "data": { "filled": "", "edited": "", "configured": "own" } });
         keep_filled_placeholders(&mut secret, &live);
         assert_eq!(secret["data"], json!({ "filled": "live", "edited": "", "configured": "own" }));
+    }
+
+    #[test]
+    fn only_empty_fields_that_kubernetes_fills_are_dropped() {
+        let is_changed = |object: Value| {
+            let mut dropped = object.clone();
+            drop_fields_of_kubernetes(&mut dropped);
+            dropped != object
+        };
+        assert!(is_changed(json!({ "kind": "ClusterRole", "aggregationRule": {}, "rules": [] })));
+        assert!(!is_changed(json!({ "kind": "ClusterRole", "rules": [] })));
+        assert!(is_changed(json!({ "kind": "PersistentVolumeClaim", "spec": { "volumeName": "" } })));
+        assert!(!is_changed(json!({ "kind": "PersistentVolumeClaim", "spec": { "volumeName": "data" } })));
     }
 
     #[test]

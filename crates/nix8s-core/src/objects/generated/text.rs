@@ -5,8 +5,12 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 use regex_lite::Captures;
 use regex_lite::Regex;
+
+use crate::digest;
 
 /// A bcrypt hash, or the output of `randAlphaNum`, `uuidv4` or `b64enc`.
 static WORD: LazyLock<Regex> = LazyLock::new(|| {
@@ -29,6 +33,10 @@ fn is_hash(word: &str) -> bool {
 
 fn list_words(text: &str) -> Vec<&str> {
     WORD.find_iter(text).map(|word| word.as_str()).collect()
+}
+
+fn decode_word(word: &str) -> Option<String> {
+    String::from_utf8(STANDARD_NO_PAD.decode(word.trim_end_matches('=')).ok()?).ok()
 }
 
 impl Texts {
@@ -93,12 +101,43 @@ impl<'t> Replacements<'t> {
         Self(known)
     }
 
+    fn list_passwords(&self) -> impl Iterator<Item = (&'t str, &'t str)> {
+        self.0.iter().map(|(new, former)| (*new, *former)).filter(|(new, _)| new.len() >= RANDOM_MIN)
+    }
+
+    /// If a word is the SHA-256 of a new password, or base64 around a new password, returns that word for the former password.
+    fn derive_word(&self, word: &str) -> Option<String> {
+        let decoded = decode_word(word).unwrap_or_default();
+        self.list_passwords().find_map(|(new, former)| {
+            if word.len() == 64 && digest::sha256(new.as_bytes()) == word {
+                return Some(digest::sha256(former.as_bytes()));
+            }
+            // The padding is no part of the word, and has to fit afterwards.
+            (decoded.contains(new) && new.len() % 3 == former.len() % 3)
+                .then(|| STANDARD_NO_PAD.encode(decoded.replace(new, former)))
+        })
+    }
+
+    /// Whether both values are base64 around the same password, such as `user:password`. The rest of such a value follows the configuration.
+    pub fn wraps_password(&self, new: &str, former: &str) -> bool {
+        let decoded = decode_word(former).unwrap_or_default();
+        self.list_passwords().any(|(_, password)| decoded.contains(password))
+            && self.derive_word(new.trim_end_matches('=')).is_some()
+    }
+
     /// The string with the values of the running release, or `None` if nothing is replaced.
     pub fn rewrite(&self, text: &str) -> Option<String> {
-        let find_former = |new: &str| self.0.get(new).map(|former| (*former).to_owned());
+        let find_former = |new: &str| {
+            self.0
+                .get(new)
+                .filter(|former| !self.wraps_password(new, former))
+                .map(|former| (*former).to_owned())
+        };
         let by_words = || {
             WORD.replace_all(text, |word: &Captures<'_>| {
-                find_former(&word[0]).unwrap_or_else(|| word[0].to_owned())
+                find_former(&word[0])
+                    .or_else(|| self.derive_word(&word[0]))
+                    .unwrap_or_else(|| word[0].to_owned())
             })
             .into_owned()
         };
