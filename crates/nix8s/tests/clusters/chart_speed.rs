@@ -100,7 +100,9 @@ fn unchanged_charts_are_measured() {
 
     write_charts(&lab);
     let configure = |name: &str| {
-        format!("{name}: {{ chart: ~/charts/{name}, namespace: {name}, createNamespace: true, wait: false }}")
+        format!(
+            "{name}: {{ chart: ../charts/{name}, namespace: {name}, createNamespace: true, wait: false }}"
+        )
     };
     let charts: Vec<_> = sh(&lab, "ls ~/charts").lines().map(configure).collect();
     set(&lab, "helm", &format!("{{ charts: {{ {} }} }}", charts.join(", ")));
