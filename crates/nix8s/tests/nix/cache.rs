@@ -97,7 +97,7 @@ fn change_project(project: &mut YamlProject, document: &mut Value, kind: u8, val
         // This changes the firewall of the other machines.
         3 => {
             members["cp1"]["network"] =
-                if value.is_multiple_of(2) { json!({}) } else { json!({ "interface": null }) }
+                if value.is_multiple_of(2) { json!({}) } else { json!({ "interface": null, "dhcp": true }) }
         }
         4 => document["nodes"]["large"]["boot"] = json!({ "kernelParams": [format!("panic={}", value % 2)] }),
         5 => document["clusters"]["prod"]["backup"] = json!({ "keep": value + 1 }),
