@@ -216,6 +216,9 @@ pub struct Probe {
     /// When the certificate authority of the cluster expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authority_end: Option<Timestamp>,
+    /// Whether this control plane still trusts the CA from before a rotation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trusts_former_authority: bool,
     /// The etcd members, as its local etcd reports them; only if that answers.
     pub etcd: Option<Vec<EtcdMember>>,
     /// The version of its etcd, if that answers.
@@ -289,6 +292,7 @@ impl Probe {
             certificates_end: None,
             kubelet_end: None,
             authority_end: None,
+            trusts_former_authority: false,
             etcd: None,
             etcd_version: None,
             etcd_data: None,

@@ -17,7 +17,17 @@ pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let first = probes().filter_map(|(name, probe)| Some((probe.first_expiry(facts.at)?, name))).min();
     let first = first.map(|(end, name)| certificate(name, end, facts.at));
     let signer = probes().filter_map(|(_, probe)| probe.authority_end).min();
-    first.into_iter().chain(signer.map(|end| authority(cluster, end, facts.at))).collect()
+    let former = probes()
+        .any(|(_, probe)| probe.trusts_former_authority)
+        .then(|| warn_about_former_authority(cluster));
+    first.into_iter().chain(signer.map(|end| authority(cluster, end, facts.at))).chain(former).collect()
+}
+
+fn warn_about_former_authority(cluster: &Cluster) -> Finding {
+    let text = "the former certificate authorities are still trusted, so earlier kubeconfigs still work";
+    let advice =
+        format!("When all users have new kubeconfigs, run `nix8s certs rotate {} --finish`.", cluster.name);
+    Finding::warning(Check::Certificates, text, advice)
 }
 
 fn certificate(machine: &MachineName, end: Timestamp, now: Timestamp) -> Finding {

@@ -32,6 +32,8 @@ sentences! {
     [Skipped] IsSkippedInDestroy { name: MachineName } "{name} is skipped and keeps running: `skip` is set";
     [Tombstone] WasRemoved { name: MachineName } "{name} was removed: `nix8s node undelete {name}` adds it again";
     [AsAsked] IsPaused { name: MachineName } "{name} is paused until `nix8s node undrain {name}`";
+    [AsAsked] FormerAuthorityIsTrusted { cluster: String }
+        "{cluster} still trusts its former CAs: when all users have new kubeconfigs, run `nix8s certs rotate {cluster} --finish`";
     [AsAsked] NeedNotAnswer { name: MachineName } "{name} does not answer, and need not (`provisioning.manual.waitForSsh`)";
     [AsAsked] MayBeForeign { name: MachineName, os: String }
         "{name} runs {os}, which is not checked (`provisioning.manual.validateNixos`)";

@@ -47,6 +47,8 @@ pub enum Refusal {
     UnfitBackup { backup: String, why: String },
     #[error("{0} cannot be restored: it is a backup of another cluster with this name")]
     OtherCluster(String),
+    #[error("this backup is already restored on {on}, and {missing} has not joined yet")]
+    AlreadyRestored { on: MachineName, missing: MachineName },
     #[error("the control planes would have different keys for encrypted objects")]
     KeysDiffer,
     #[error(
@@ -104,6 +106,9 @@ impl Refusal {
             Self::UnfitBackup { .. } => "`nix8s backup list` shows the other backups.".to_owned(),
             Self::OtherCluster(_) => format!(
                 "`nix8s backup list` shows others. If {cluster} was created again to take that cluster's place, add `--other-cluster`."
+            ),
+            Self::AlreadyRestored { on, .. } => format!(
+                "`nix8s apply` lets the control planes join. To restore the backup again, and lose all changes since the restore, add `--on {on}`."
             ),
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
             Self::WouldStayNewer(name) => format!("Start it again; or, if it is gone for good, run `nix8s node delete --lost {name}`."),

@@ -78,6 +78,7 @@ pub fn plan_restore(
     let first = preferred.filter_map(|name| survey.find(name)).chain(&survey.control_planes).next();
     let first = first.expect("a control plane answers");
     ensure_backup_fits(cluster, survey, first, &request)?;
+    ensure_not_just_restored(cluster, survey, &request)?;
 
     let record = survey.make_restart_record(cluster, first.name(), Some(backup));
     let mut sequence = Sequence::new(cluster, survey, "restore", Some(record));
@@ -172,6 +173,27 @@ fn ensure_backup_fits(
         return Err(Refusal::OtherCluster(request.name.to_owned()));
     }
     Ok(())
+}
+
+/// The control planes join after the record has ended. A user who repeats a command that was killed then must not lose the writes that
+/// the restored cluster has accepted.
+fn ensure_not_just_restored(
+    cluster: &Cluster,
+    survey: &Survey,
+    request: &RestoreRequest<'_>,
+) -> Result<(), Refusal> {
+    let record =
+        survey.find_finished_restore(cluster, request.manifest.at).filter(|_| request.chosen.is_none());
+    let Some(first) = record.and_then(|record| survey.find(&record.on)).filter(|first| first.is_serving())
+    else {
+        return Ok(());
+    };
+    match survey.others(first.name()).find(|other| !other.is_serving()) {
+        Some(other) => {
+            Err(Refusal::AlreadyRestored { on: first.name().clone(), missing: other.name().clone() })
+        }
+        None => Ok(()),
+    }
 }
 
 /// The credentials of these workers are newer than the backup, so the workers have to join again.

@@ -94,6 +94,15 @@ impl Survey {
         procedure::find_unfinished(&cluster.name, self.records())
     }
 
+    /// The latest procedure, if that procedure is a finished restore of the backup with this time.
+    pub fn find_finished_restore(&self, cluster: &Cluster, at: Timestamp) -> Option<&ProcedureRecord> {
+        let own = self.records().filter(|record| record.cluster == cluster.name);
+        own.max_by_key(|record| (record.sequence, record.stage)).filter(|record| {
+            record.stage == ProcedureStage::Finished
+                && record.backup.as_ref().is_some_and(|backup| backup.at == at)
+        })
+    }
+
     /// The unfinished restore or recovery. These two procedures supersede a rotation, which cannot finish in a broken cluster.
     pub(super) fn find_unfinished_restart(&self, cluster: &Cluster) -> Option<&ProcedureRecord> {
         self.find_unfinished(cluster).filter(|record| record.rotates.is_none())

@@ -28,6 +28,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if let Some(reason) = taken_down_in_part(cx) {
         return out.wait(None, reason);
     }
+    if cx.views.values().any(|view| view.probe.is_some_and(|probe| probe.trusts_former_authority)) {
+        out.wait(None, Reason::FormerAuthorityIsTrusted { cluster: cx.cluster.name.to_string() });
+    }
     match exists(cx) {
         Exists::Yes => join(cx, out),
         Exists::No => initialise(cx, out),

@@ -138,9 +138,18 @@ pub(super) fn expected(
     probed: Timestamp,
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let comes = |wait: &Wait| wait.until.is_none() && resolves_itself(wait.cause);
+    let comes =
+        |wait: &Wait| (wait.until.is_none() && resolves_itself(wait.cause)) || awaits_starting_node(wait);
     let pause = (now.duration_since(moved) / 2).max(now.duration_since(probed)).max(EXPECTED_MIN);
     waits.iter().any(comes).then(|| now + pause)
+}
+
+/// Whether the wait ends as soon as a node is Ready or an etcd member is healthy. After a join, that takes seconds.
+fn awaits_starting_node(wait: &Wait) -> bool {
+    matches!(
+        wait.reason,
+        Some(Reason::MayRecover { .. } | Reason::MembersAreIll { .. } | Reason::NoControlPlaneToJoin { .. })
+    )
 }
 
 /// When to observe again: after the interval, or when the earliest wait ends, whichever is first. The interval is
@@ -162,6 +171,14 @@ mod tests {
     use nix8s_core::model::MachineName;
 
     use super::*;
+
+    #[test]
+    fn a_node_that_has_just_joined_is_observed_again_within_seconds() {
+        let (name, now): (MachineName, _) = ("cp2".parse().unwrap(), Timestamp::UNIX_EPOCH);
+        let reason = Reason::MayRecover { name: name.clone(), why: nix8s_core::plan::Purpose::NotReady };
+        let wait = Wait::new(Some(name), reason, Some(now + Duration::from_secs(30)));
+        assert_eq!(expected(&[wait], now, now, now), Some(now + EXPECTED_MIN));
+    }
 
     #[test]
     fn a_new_cluster_waits_for_a_booting_machine_and_not_for_an_unknown_host_key() {

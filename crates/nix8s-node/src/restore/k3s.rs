@@ -4,13 +4,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 use std::path::PathBuf;
-use std::time::Duration;
 use std::time::Instant;
 
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::k3s;
 
 use super::BEGINS;
+use super::POLL;
 use super::keep;
 use super::restore_etcd;
 use crate::archive;
@@ -133,7 +133,7 @@ fn copies_to_bucket(unit: &str) -> Option<String> {
 fn ends(machine: &Machine) -> bool {
     let begun = Instant::now();
     while begun.elapsed() < BEGINS {
-        std::thread::sleep(Duration::from_secs(1));
+        std::thread::sleep(POLL);
         let show = ["systemctl", "show", "--property=ActiveState,Job,ExecMainStatus", "k3s.service"];
         if let Some(status) = machine.output_of(&show).as_deref().and_then(exit_status) {
             return status == "0" && machine.at(HAS_RESET).exists();

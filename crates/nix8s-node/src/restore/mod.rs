@@ -116,7 +116,10 @@ pub fn restore(machine: &Machine, distribution: Distribution, name: &str) -> Res
         Distribution::Kubeadm => kubeadm::restore(machine, &directory)?,
         Distribution::K0s => k0s::restore(machine, &directory)?,
     }
-    forget_others(machine, distribution, name)
+    forget_others(machine, distribution, name)?;
+    // `apply` and `run` hold the Lease while they make a backup. Another computer would wait a minute for that run.
+    let lease = ["--namespace=kube-system", "delete", "lease", "nix8s", "--ignore-not-found"];
+    machine.status(&words(&backup::kubectl(distribution, &lease))).map(drop)
 }
 
 /// The mode of files that every user of a machine may read.
@@ -255,6 +258,9 @@ const ALONE: &str = r#"etcd_find "$1" && [ "$(etcd_ctl member list | grep -vc ',
 /// How long restarting a cluster may take: etcd and the API server start during that time.
 const BEGINS: Duration = Duration::from_secs(600);
 
+/// The pause between two checks while the cluster restarts. The API is down meanwhile, so every pause prolongs the outage.
+const POLL: Duration = Duration::from_millis(500);
+
 /// Deletes the Nodes of all other control planes, which are no longer in etcd: they join again.
 fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Result<(), NodeError> {
     let kubectl = |words: &[&str]| backup::kubectl(distribution, words);
@@ -266,7 +272,7 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
             None if begun.elapsed() > BEGINS => {
                 return Err(failed("the API server of the cluster did not come back"));
             }
-            None => std::thread::sleep(Duration::from_secs(2)),
+            None => std::thread::sleep(POLL),
         }
     };
     let others: Vec<&str> = reported.lines().filter(|node| node.strip_prefix("node/") != Some(own)).collect();

@@ -157,6 +157,9 @@ fn wait_untrue(
         Cause::Skipped => {
             wait.machine.as_ref().is_some_and(|n| world.fleet.machines.get(n).is_some_and(|m| m.skip))
         }
+        Cause::AsAsked if wait.machine.is_none() => {
+            world.hosts.values().any(|host| host.kube.authority.former.is_some())
+        }
         // A reboot will activate or undo something.
         Cause::AsAsked => host.is_some_and(|m| {
             let (installed, held) = (m.installed.as_ref(), m.held.as_ref());

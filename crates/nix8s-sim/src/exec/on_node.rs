@@ -213,6 +213,7 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         },
         kubelet_end: None,
         authority_end: None,
+        trusts_former_authority: kube.datastore.is_some() && kube.authority.former.is_some(),
         certificates_end: kube.certificates_end.and_then(|end| Timestamp::from_millisecond(end).ok()),
         etcd: world.members_seen_by(host),
         etcd_data: None,

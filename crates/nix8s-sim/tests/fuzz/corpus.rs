@@ -153,6 +153,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         certificates_end: None,
         kubelet_end: None,
         authority_end: None,
+        trusts_former_authority: false,
         etcd: None,
         etcd_data: None,
         etcd_version: None,

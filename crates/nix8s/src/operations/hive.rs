@@ -121,7 +121,7 @@ pub fn run_colmena(
     };
     let _held = (verb == "apply").then(|| exclusive::acquire_lease(cx, cluster, &state)).transpose()?;
     if verb == "apply" {
-        super::refusal::ensure_none_is_unfinished(cx, cluster, &state)?;
+        super::refusal::ensure_none_is_unfinished(cx, cluster)?;
     }
     let version =
         real_time::block_on(real_time::open_local_exec().run(&colmena::version()))?.map_err(missing)?.stdout;

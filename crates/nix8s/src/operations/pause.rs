@@ -29,6 +29,7 @@ pub fn drain_machine(
     timeout: Duration,
 ) -> Result<(Option<String>, Option<ApiSeen>), CliError> {
     let name = &found.machine.name;
+    super::refusal::ensure_none_is_unfinished(cx, &found.cluster)?;
     run_in_world(cx, found, async |world| {
         let held = |why: &str| cx.out.say(&format!("{name}: {why}"));
         let note = execute::pause(world, name, timeout, held)

@@ -5,26 +5,36 @@ use std::sync::Arc;
 use nix8s_core::approval::Approval;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
+use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure_plan::Refusal;
 use nix8s_engine::observe::survey::find_unfinished_procedure;
-use nix8s_engine::state::dir::StateDir;
 
 use crate::context::Cx;
 use crate::context::environment;
+use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
 /// Fails while a procedure is unfinished, for commands that change machines without a plan.
-pub fn ensure_none_is_unfinished(
+pub fn ensure_none_is_unfinished(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(), CliError> {
+    refuse_unfinished(cx, cluster, |_| true)
+}
+
+/// Fails while a restore is unfinished. A new backup could hold the very data that the restore replaces. That backup would become
+/// `newest`, and could push the wanted backup out of `backup.keep`.
+pub fn ensure_no_restore_is_unfinished(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(), CliError> {
+    refuse_unfinished(cx, cluster, |record| record.backup.is_some())
+}
+
+fn refuse_unfinished(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
-    state: &Arc<StateDir>,
+    is_obstacle: fn(&ProcedureRecord) -> bool,
 ) -> Result<(), CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
     environment::build_runtime(cx.global)?.block_on(async {
-        let record =
-            find_unfinished_procedure(&environment::open_read_only(cx, cluster, state, Approval::default())?)
-                .await;
-        record.map_or(Ok(()), |record| {
+        let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
+        find_unfinished_procedure(&world).await.filter(is_obstacle).map_or(Ok(()), |record| {
             Err(explain_refusal(&cluster.name, &Refusal::Unfinished(Box::new(record))))
         })
     })

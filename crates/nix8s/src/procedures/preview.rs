@@ -156,6 +156,12 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
         lines.push(format!("  {others}: Kubernetes is removed, then they join again"));
     }
     lines.push("  workers keep their pods; the API is unavailable for some minutes".to_owned());
+    if survey.find_finished_restore(&world.cluster, manifest.at).is_some() {
+        lines.push(
+            "An earlier restore of this backup has finished. This command restores the backup a second time."
+                .to_owned(),
+        );
+    }
     match list_creation_times(world, survey, &[KINDS]).await {
         Some(objects) if objects.iter().all(|(created, _)| *created <= manifest.at) => {
             lines.push("No namespace, workload, service or volume claim was created since. Changes made since are lost.".to_owned());

@@ -14,6 +14,11 @@ const DELIVER: &str = "secrets deliver prod --yes --simulate";
 
 /// A copy of the project in which the command was killed soon after its checkpoint.
 fn kill_after_checkpoint(project: &Project, line: &str) -> Project {
+    kill_after_line(project, line, &["credentials exist", "has restarted"])
+}
+
+/// A copy of the project in which the command was killed soon after it had printed one of these texts.
+fn kill_after_line(project: &Project, line: &str, texts: &[&str]) -> Project {
     let kill_at = |moment: u32| {
         let copy = copy_project(project);
         let output = copy
@@ -23,7 +28,7 @@ fn kill_after_checkpoint(project: &Project, line: &str) -> Project {
             .unwrap();
         assert_eq!(output.status.code(), None, "{output:?}");
         let stdout = String::from_utf8_lossy(&output.stdout);
-        (stdout.contains("credentials exist") || stdout.contains("has restarted")).then_some(copy)
+        texts.iter().any(|text| stdout.contains(text)).then_some(copy)
     };
     (40..).step_by(12).find_map(kill_at).unwrap()
 }
@@ -67,7 +72,8 @@ fn a_killed_procedure_blocks_apply_and_names_the_command_that_finishes_it() {
         (DELIVER, "`nix8s secrets deliver prod"),
     ] {
         let killed = kill_after_checkpoint(&project, line);
-        for command in ["status", "doctor", "apply --yes"] {
+        let backup = (line == RESTORE).then_some("backup now");
+        for command in ["status", "doctor", "apply --yes", "node drain w1"].into_iter().chain(backup) {
             let output = run(&killed, &format!("{command} --simulate")).all();
             assert!(output.contains(advice), "{command}: {output}");
         }
@@ -106,4 +112,38 @@ fn a_restore_takes_an_upgrade_back() {
         assert!(run_checked(&project, RESTORE).contains("return to Kubernetes 1.35"));
         run_checked(&project, "plan --simulate --detailed-exitcode");
     }
+}
+
+#[test]
+fn a_rotation_is_reported_until_it_is_finished_also_if_a_worker_was_left_out() {
+    const REMINDER: &str = "`nix8s certs rotate prod --finish";
+    let project = install_cluster("k3s", 3);
+    let list_reminders = || {
+        ["status", "plan", "doctor"]
+            .map(|command| run(&project, &format!("{command} --simulate")).all().contains(REMINDER))
+    };
+    run_checked(&project, "simulate power-off w1");
+    assert_eq!(run(&project, ROTATE).code, 1);
+    assert_eq!(list_reminders(), [true; 3]);
+    run_checked(&project, "simulate power-on w1");
+    run_checked(&project, ROTATE);
+    assert_eq!(list_reminders(), [true; 3]);
+    run_checked(&project, "plan --simulate --detailed-exitcode");
+    run_checked(&project, &format!("{ROTATE} --finish"));
+    assert_eq!(list_reminders(), [false; 3]);
+}
+
+#[test]
+fn a_restore_that_was_killed_during_the_joins_is_not_carried_out_again() {
+    let project = install_cluster("k3s", 3);
+    run_checked(&project, "backup now --simulate");
+    let killed = kill_after_line(&project, RESTORE, &["join as control plane"]);
+    let refused = run(&killed, RESTORE);
+    assert!(
+        refused.code == 4 && refused.stderr.contains("already restored on prod-cp1"),
+        "{}",
+        refused.all()
+    );
+    run_checked(&killed, "apply --yes --simulate");
+    assert!(run_checked(&killed, RESTORE).contains("a second time"));
 }

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use super::equipment::parse_equipment;
 use super::lsblk::BlockDevice;
 use super::lsblk::BlockDevices;
+use crate::authority::Trust;
 use crate::authority::certificate;
 use crate::hardware::Disk;
 use crate::hardware::Hardware;
@@ -87,6 +88,10 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         certificates_end: facts.certificates().filter_map(|pem| certificate::ends(&pem)).min(),
         kubelet_end: facts.whole("kubelet-certificate").and_then(|pem| certificate::ends(&pem)),
         authority_end: facts.whole("authority").and_then(|pem| certificate::ends(&pem)),
+        trusts_former_authority: facts
+            .whole("authority")
+            .and_then(|pem| Trust::of(&pem))
+            .is_some_and(|trust| trust.former),
         etcd: facts.etcd(),
         etcd_version: facts.etcd_version(),
         etcd_data: facts.etcd_data(),
@@ -407,6 +412,9 @@ mod tests {
         // During a rotation, the authority that signs is the first.
         let authority = probe(&format!("= authority\n{other}{one}")).authority_end;
         assert_eq!(authority, certificate::ends(certificate::ENDS_2028));
+        assert!(probe(&format!("= authority\n{other}{other}{one}")).trusts_former_authority);
+        // An intermediate CA is followed by its root, which is no former CA.
+        assert!(!probe(&format!("= authority\n{other}{one}")).trusts_former_authority);
         // A running kubelet renews its own, so that one is separate.
         let kubelet = probe(&format!("= kubelet-certificate\n{one}"));
         assert_eq!(

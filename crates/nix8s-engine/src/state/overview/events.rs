@@ -1,15 +1,20 @@
 //! Brings a stored overview up to date with later events.
 
 use jiff::Timestamp;
+use nix8s_core::authority::Goal;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::Action;
+use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
+use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
+use nix8s_core::procedure::Credentials;
 use nix8s_core::procedure::ProcedureAction;
+use nix8s_core::procedure::ProcedureRecord;
 use nix8s_core::procedure::ProcedureStage;
 
 use super::ErrorOverview;
@@ -51,10 +56,7 @@ impl Overview {
             What::Done { effect, .. } => {
                 self.moves(effect, done(effect), event.at);
                 if let Effect::Procedure { action: ProcedureAction::Record(record), .. } = effect {
-                    self.waits.clear();
-                    self.waits.extend(
-                        (record.stage != ProcedureStage::Finished).then(|| Wait::for_unfinished(record)),
-                    );
+                    self.take_in_record(record);
                 }
                 if let Some(machine) = self.machine(effect) {
                     machine.errors.retain(|error| error.step != effect.kind());
@@ -109,6 +111,21 @@ impl Overview {
             | What::Renew { .. }
             | What::Migrated { .. } => {}
         }
+    }
+
+    /// A procedure replaces all waits, except for the reminder of a CA rotation: no observation follows a rotation that leaves a worker out.
+    fn take_in_record(&mut self, record: &ProcedureRecord) {
+        let reason = Reason::FormerAuthorityIsTrusted { cluster: self.cluster.to_string() };
+        let reminder = Wait::new(None, reason, None);
+        let is_trusted = match (record.rotates, record.stage) {
+            (Some(Credentials::Authorities(Goal::New)), ProcedureStage::Committed) => {
+                self.distribution != Distribution::K0s
+            }
+            (Some(Credentials::Authorities(Goal::NewAlone)), ProcedureStage::Committed) => false,
+            _ => self.waits.iter().any(|wait| wait.text == reminder.text),
+        };
+        let unfinished = (record.stage != ProcedureStage::Finished).then(|| Wait::for_unfinished(record));
+        self.waits = unfinished.into_iter().chain(is_trusted.then_some(reminder)).collect();
     }
 
     fn set_leaves(&mut self, name: &MachineName, leaves: bool) {

@@ -9,6 +9,7 @@ use crate::context::project;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::refusal::ensure_no_restore_is_unfinished;
 use crate::output::Format;
 use crate::report::words::sentence_list;
 
@@ -46,6 +47,7 @@ pub fn run(cx: &Cx<'_>, args: &NowArgs) -> Result<Exit, CliError> {
         let message = format!("{} has no such control plane", cluster.name);
         return Err(CliError::new(ErrorKind::Usage, message));
     }
+    ensure_no_restore_is_unfinished(cx, &cluster)?;
     let last = backups::create_backup(cx, &cluster, candidates)?;
     match cx.out.format {
         Format::Json => cx.out.json(&last),
