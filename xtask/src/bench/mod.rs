@@ -3,6 +3,7 @@
 
 mod again;
 mod boot;
+mod events;
 mod fleet;
 mod hosts;
 mod lab;
@@ -54,6 +55,7 @@ const GROUPS: &[Group] = &[
     Group { name: "replan", run: replan },
     Group { name: "converged", run: converged },
     Group { name: "converging", run: converging },
+    Group { name: "events", run: events::compare_log_lengths },
     Group { name: "hosts", run: hosts::hosts },
     Group { name: "again", run: again::again },
     Group { name: "evaluation", run: lab::measure_evaluation },

@@ -75,7 +75,8 @@ impl Scratch {
         }
     }
 
-    fn state(&self, name: &str) -> PathBuf {
+    /// The directory of a state.
+    pub fn state(&self, name: &str) -> PathBuf {
         self.directory.join(format!("state-{name}"))
     }
 

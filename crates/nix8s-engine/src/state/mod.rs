@@ -14,6 +14,7 @@ pub mod lock;
 pub mod log;
 pub mod marker;
 pub mod memory;
+pub mod newest_events;
 pub mod older;
 pub mod overview;
 pub mod reconciler_status;

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
+use jiff::Timestamp;
+use nix8s_core::event::Event;
 use nix8s_core::input;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
@@ -38,7 +40,7 @@ use crate::report::words;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s report --simulate > prod.html             its state, and every run
+  nix8s report --simulate > prod.html             its state, and 100 runs
   nix8s report prod --simulate --out prod.html
   nix8s report --simulate --run last > last.html  the last run only
 
@@ -51,7 +53,7 @@ pub struct ReportArgs {
     /// The cluster; may be left out when there is only one
     #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
-    /// Only this run: its id as in `events -o json`, or `last`
+    /// Only this run: its id as in `events -o json`, or `last`; or `all` [default: the newest 100, and all with `-o json`]
     #[arg(long, value_name = "RUN", add = ArgValueCandidates::new(complete::list_runs))]
     run: Option<String>,
     /// Write to this file instead of stdout
@@ -70,11 +72,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
         let message = format!("{} has not been checked yet", remembered.name);
         return Err(CliError::new(ErrorKind::NotKnownYet, message));
     };
-    let events =
-        remembered.state.events().map_err(|error| state_dir::explain_io_error(&remembered.state, error))?;
-    let is_under_way = remembered.is_worked_on();
-    let runs = if is_under_way { history::under_way(&events, overview.at) } else { history::runs(&events) };
-    let runs = chosen(runs, run.as_deref())?;
+    let (runs, has_earlier_runs) = read_runs(cx, &remembered, overview.at, run.as_deref())?;
     let configured = configured(cx, &remembered.name);
     let planned: Option<(Arc<Cluster>, PlannedCluster)> = match configured {
         Some(cluster) if cx.global.simulate => {
@@ -88,6 +86,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
         Format::Text => html::page(&Page {
             overview: &overview,
             runs: &runs,
+            has_earlier_runs,
             plan: planned.as_ref().map(|(_, planned)| html::Planned {
                 steps: &planned.plan.steps,
                 forecast: &planned.forecast,
@@ -132,9 +131,36 @@ fn only(cx: &Cx<'_>, name: Option<&str>) -> Result<Option<RecordedCluster>, CliE
     Ok(clusters.pop())
 }
 
+/// The runs for `--run`, and whether earlier runs are left out without the user's asking.
+fn read_runs(
+    cx: &Cx<'_>,
+    cluster: &RecordedCluster,
+    now: Timestamp,
+    which: Option<&str>,
+) -> Result<(Vec<Run>, bool), CliError> {
+    let is_under_way = cluster.is_worked_on();
+    let list_runs =
+        |events: &[Event]| if is_under_way { history::under_way(events, now) } else { history::runs(events) };
+    let recent = cluster.read_recent_events()?;
+    let (runs, has_earlier_runs) = (list_runs(&recent), history::has_earlier_events(&recent));
+    let is_enough = match which {
+        // Programs count on getting every run.
+        None => cx.out.format == Format::Text,
+        Some("all") => false,
+        Some("last") => runs.iter().any(|run| run.spans().next().is_some()),
+        Some(id) => runs.iter().any(|run| run.id == id && !run.is_between),
+    };
+    if is_enough || !has_earlier_runs {
+        return Ok((chosen(runs, which)?, has_earlier_runs && which.is_none()));
+    }
+    let events =
+        cluster.state.events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
+    Ok((chosen(list_runs(&events), which)?, false))
+}
+
 fn chosen(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
     match which {
-        None => Ok(runs),
+        None | Some("all") => Ok(runs),
         // Requests between runs are not meant by `last`.
         Some("last") => {
             let last = runs.iter().rposition(|run| run.spans().next().is_some());
@@ -144,7 +170,12 @@ fn chosen(runs: Vec<Run>, which: Option<&str>) -> Result<Vec<Run>, CliError> {
             Some(run) => Ok(vec![run.clone()]),
             None => {
                 let ids = runs.into_iter().filter(|run| !run.is_between).map(|run| run.id).collect();
-                Err(suggest::explain_unknown_name_among("run", id, ids, &["last".to_owned()]))
+                Err(suggest::explain_unknown_name_among(
+                    "run",
+                    id,
+                    ids,
+                    &["last".to_owned(), "all".to_owned()],
+                ))
             }
         },
     }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
+use nix8s_core::event::Event;
+use nix8s_core::event::What;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
@@ -12,6 +14,7 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::layout;
 use nix8s_engine::state::lock::held_by;
+use nix8s_engine::state::newest_events::NewestEvents;
 use nix8s_engine::state::overview;
 use nix8s_engine::state::overview::Overview;
 
@@ -25,6 +28,13 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::report::words;
 
+/// How many runs a page covers: four days of hourly backups.
+const RECENT_RUNS: usize = 100;
+
+/// The limit for the events of these runs, because a run of `nix8s run` lasts as long as anything is blocked. The installation of
+/// 4,500 machines has fewer events.
+const RECENT_EVENTS_MAX: usize = 100_000;
+
 /// A cluster with recorded state.
 #[derive(Clone)]
 pub struct RecordedCluster {
@@ -37,6 +47,22 @@ impl RecordedCluster {
     /// The last observation of the cluster.
     pub fn read_overview(&self) -> Result<Option<Overview>, CliError> {
         overview::read(&*self.state).map_err(|error| state_dir::explain_io_error(&self.state, error))
+    }
+
+    /// The events of the newest runs, oldest first.
+    pub fn read_recent_events(&self) -> Result<Vec<Event>, CliError> {
+        let unreadable = |error| state_dir::explain_io_error(&self.state, error);
+        let (mut events, mut runs) = (Vec::new(), 0);
+        for event in NewestEvents::open(&self.state).map_err(unreadable)?.take(RECENT_EVENTS_MAX) {
+            let event = event.map_err(unreadable)?;
+            runs += usize::from(matches!(event.what, What::RunStarted { .. }));
+            events.push(event);
+            if runs == RECENT_RUNS {
+                break;
+            }
+        }
+        events.reverse();
+        Ok(events)
     }
 
     /// Whether a process works on it now.
@@ -118,7 +144,8 @@ fn list_recorded_names(cx: &Cx<'_>) -> Result<Vec<ClusterName>, CliError> {
 /// Prints a message when there is nothing to show.
 pub fn print_no_state(cx: &Cx<'_>) {
     // Clusters whose state was imported from another tool have events, but no observation.
-    let begun = |cluster: &RecordedCluster| cluster.state.events().is_ok_and(|events| !events.is_empty());
+    let begun =
+        |cluster: &RecordedCluster| NewestEvents::open(&cluster.state).is_ok_and(|log| log.end.seq > 0);
     let unseen = open_clusters(cx, None).unwrap_or_default().into_iter().filter(begun);
     let unseen: Vec<String> = unseen.map(|cluster| cluster.name.to_string()).collect();
     if open_clusters(cx, None)

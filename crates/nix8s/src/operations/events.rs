@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use nix8s_core::event::Event;
 use nix8s_core::model::ClusterName;
-use nix8s_engine::port::Store;
+use nix8s_core::model::MachineName;
+use nix8s_engine::state::newest_events::NewestEvents;
 
 use crate::context::Cx;
 use crate::context::known_clusters;
@@ -39,58 +40,77 @@ pub fn stream_events(
     let EventQuery { cluster, node, last, follow } = *query;
     // With `--follow`, a configured cluster without state is waited for.
     let begins = |name: &str| follow && known_clusters::list_configured_names(cx).contains(name);
-    let read_all = || match known_clusters::open_clusters(cx, cluster) {
+    let open_clusters = || match known_clusters::open_clusters(cx, cluster) {
         Err(_) if cluster.is_some_and(begins) => Ok(Vec::new()),
-        found => read_logs(cx, found?),
+        found => found,
     };
-    let all = read_all()?;
-    if all.is_empty() && !follow && cx.out.format == Format::Text {
+    let mut reader = LogReader { node, ends: BTreeMap::new(), other_machines: BTreeSet::new() };
+    // One event is enough to show that the machine exists.
+    let recorded = reader.read_logs(cx, open_clusters()?, last.map(|last| last.max(1)))?;
+    let is_empty = reader.count_logs() == 0;
+    if is_empty && !follow && cx.out.format == Format::Text {
         known_clusters::print_no_state(cx);
     }
-    if let Some(node) = node
-        && !(follow && all.is_empty())
-    {
-        refuse_unknown_machine(&all, node)?;
+    if let Some(node) = node.filter(|_| recorded.is_empty() && !(follow && is_empty)) {
+        return Err(explain_unknown_machine(&reader.other_machines, node));
     }
-    // The number of events of each cluster that were printed.
-    let mut shown: BTreeMap<ClusterName, usize> = BTreeMap::new();
-    let mut show = |all: Vec<(ClusterName, Event)>, last: Option<usize>| {
-        let mut counts: BTreeMap<ClusterName, usize> = BTreeMap::new();
-        let mut new: Vec<(ClusterName, Event)> = Vec::new();
-        for (cluster, event) in all {
-            let count = counts.entry(cluster.clone()).or_default();
-            *count += 1;
-            if *count > shown.get(&cluster).copied().unwrap_or_default() {
-                new.push((cluster, event));
-            }
-        }
-        // Each cluster's log is sorted already: a stable sort keeps the order of events with the same time.
-        new.sort_by_key(|(_, event)| event.at);
-        new.retain(|(cluster, event)| node.is_none_or(|node| is_about_machine(cluster, event, node)));
-        let skipped = last.map_or(0, |last| new.len().saturating_sub(last));
-        print(&new[skipped..], counts.len() > 1);
-        shown = counts;
-    };
-    show(all, last);
+    let skipped = last.map_or(0, |last| recorded.len().saturating_sub(last));
+    print(&recorded[skipped..], reader.count_logs() > 1);
     if !follow {
         return Ok(Exit::Done);
     }
+    drop(recorded);
     watch::watch_state(cx, || {
-        show(read_all()?, None);
+        let new = reader.read_logs(cx, open_clusters()?, None)?;
+        print(&new, reader.count_logs() > 1);
         Ok(())
     })
 }
 
-/// Every event of these clusters, one log after the other.
-fn read_logs(cx: &Cx<'_>, clusters: Vec<RecordedCluster>) -> Result<Vec<(ClusterName, Event)>, CliError> {
-    let mut all = Vec::new();
-    for cluster in clusters {
-        let events =
-            cluster.state.events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
-        state_dir::print_warnings(cx, &cluster.state);
-        all.extend(events.into_iter().map(|event| (cluster.name.clone(), event)));
+/// Reads each event once, from the end of its log.
+struct LogReader<'q> {
+    node: Option<&'q str>,
+    /// The number of the last event that was read, for each cluster.
+    ends: BTreeMap<ClusterName, u64>,
+    /// The machines whose events were passed over.
+    other_machines: BTreeSet<(ClusterName, MachineName)>,
+}
+
+impl LogReader<'_> {
+    /// The new events, oldest first: at most `limit` events of each cluster.
+    fn read_logs(
+        &mut self,
+        cx: &Cx<'_>,
+        clusters: Vec<RecordedCluster>,
+        limit: Option<usize>,
+    ) -> Result<Vec<(ClusterName, Event)>, CliError> {
+        let (mut all, ends) = (Vec::new(), std::mem::take(&mut self.ends));
+        for RecordedCluster { name, state } in clusters {
+            let unreadable = |error| state_dir::explain_io_error(&state, error);
+            let (mut newest, first) = (NewestEvents::open(&state).map_err(unreadable)?, all.len());
+            self.ends.insert(name.clone(), newest.end.seq);
+            while limit.is_none_or(|limit| all.len() - first < limit)
+                && let Some(event) = newest.next().transpose().map_err(unreadable)?
+                && ends.get(&name).is_none_or(|end| event.seq > *end)
+            {
+                if self.node.is_none_or(|node| is_about_machine(&name, &event, node)) {
+                    all.push((name.clone(), event));
+                } else if let Some(machine) = event::machine(&event.what) {
+                    self.other_machines.insert((name.clone(), machine.clone()));
+                }
+            }
+            all[first..].reverse();
+            state_dir::print_warnings(cx, &state);
+        }
+        // A stable sort keeps the order of events with the same time.
+        all.sort_by_key(|(_, event)| event.at);
+        Ok(all)
     }
-    Ok(all)
+
+    /// The number of clusters that have events.
+    fn count_logs(&self) -> usize {
+        self.ends.values().filter(|end| **end > 0).count()
+    }
 }
 
 /// The member name of an event's machine.
@@ -105,20 +125,16 @@ fn is_about_machine(cluster: &ClusterName, event: &Event, node: &str) -> bool {
     })
 }
 
-fn refuse_unknown_machine(all: &[(ClusterName, Event)], node: &str) -> Result<(), CliError> {
-    if all.iter().any(|(cluster, event)| is_about_machine(cluster, event, node)) {
-        return Ok(());
-    }
-    let machines = || all.iter().filter_map(|(cluster, event)| Some((cluster, event::machine(&event.what)?)));
-    let names: BTreeSet<String> = machines().map(|(_, machine)| machine.to_string()).collect();
-    let members: BTreeSet<String> = machines()
+fn explain_unknown_machine(machines: &BTreeSet<(ClusterName, MachineName)>, node: &str) -> CliError {
+    let names: BTreeSet<String> = machines.iter().map(|(_, machine)| machine.to_string()).collect();
+    let members: BTreeSet<String> = machines
+        .iter()
         .filter_map(|(cluster, machine)| strip_cluster_name(cluster, machine.as_str()).map(str::to_owned))
         .collect();
-    let members: Vec<String> = members.into_iter().collect();
-    Err(suggest::explain_unknown_name_among(
+    suggest::explain_unknown_name_among(
         "machine with events",
         node,
-        names.into_iter().collect(),
-        &members,
-    ))
+        Vec::from_iter(names),
+        &Vec::from_iter(members),
+    )
 }

@@ -334,6 +334,11 @@ pub fn under_way(events: &[Event], now: Timestamp) -> Vec<Run> {
     runs
 }
 
+/// Whether the log has earlier events than these.
+pub fn has_earlier_events(events: &[Event]) -> bool {
+    events.first().is_some_and(|event| event.seq > 1)
+}
+
 /// The runs in these events, oldest first.
 pub fn runs(events: &[Event]) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();

@@ -163,3 +163,27 @@ fn nothing_of_a_report_is_wider_than_a_phone_or_a_screen() {
     let wide = page.replace("</main>", "<div style='width:2000px'>wide</div></main>");
     assert!(width_in(browser, &project, &wide, 390) > 390, "what is too wide is noticed");
 }
+
+#[test]
+fn a_page_covers_the_newest_runs_and_programs_get_all_runs() {
+    use crate::recover::run_checked;
+    let project = Project::new(crate::project::SMALL);
+    run_checked(&project, "apply --simulate --yes");
+    let path = project.path().join("state/prod.sim/events.jsonl");
+    let mut log = std::fs::read_to_string(&path).unwrap();
+    let first = log.lines().count() + 1;
+    for seq in first..first + 150 {
+        let what = serde_json::json!({ "run-started": { "command": "run" } });
+        let event = serde_json::json!({ "v": 1, "seq": seq, "at": "2027-01-01T00:00:00Z", "run": seq.to_string(), "what": what });
+        log += &format!("{event}\n");
+    }
+    std::fs::write(path, log).unwrap();
+    let page = run_checked(&project, "report --simulate");
+    assert!(page.contains("80 earlier runs") && page.contains("--run all"), "{page}");
+    assert!(run_checked(&project, "report --simulate --run all").contains("131 earlier runs"));
+    assert!(run_checked(&project, "report --simulate --run last").contains("converged"));
+    assert_eq!(
+        project.run(&["report", "--simulate", "-o", "json"]).json()["runs"].as_array().unwrap().len(),
+        151
+    );
+}

@@ -8,6 +8,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::plan::Wait;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::layout;
+use nix8s_engine::state::newest_events::NewestEvents;
 use serde::Deserialize;
 
 use crate::catch_up;
@@ -66,9 +67,12 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         format!("the next apply rolls out its system again{by}")
     }));
     asked.extend(history.reinstall.map(|_| "the next apply erases it and installs it again".to_owned()));
-    let mut events = store.events().map_err(unreadable)?;
-    events.retain(|event| event::machine(&event.what) == Some(&found.machine));
-    let newest = events.split_off(events.len().saturating_sub(EVENTS_MAX));
+    let is_about_others = |event: &Event| event::machine(&event.what) != Some(&found.machine);
+    let events = NewestEvents::open(store)
+        .map_err(unreadable)?
+        .filter(|event| !event.as_ref().is_ok_and(is_about_others));
+    let mut newest: Vec<Event> = events.take(EVENTS_MAX).collect::<Result<_, _>>().map_err(unreadable)?;
+    newest.reverse();
     let waits: Vec<&Wait> =
         found.overview.waits.iter().filter(|wait| wait.machine.as_ref() == Some(&found.machine)).collect();
     match cx.out.format {

@@ -134,7 +134,7 @@ fn part(page: &Page<'_>) -> Markup {
             (parts::waits(page.overview))
             (parts::machines(page.overview))
             (history(page.runs.get(last..).unwrap_or_default()))
-            p { a href={ "/clusters/" (page.overview.cluster) } { "Its plan and all of its runs" } }
+            p { a href={ "/clusters/" (page.overview.cluster) } { "Its plan and its recent runs" } }
         }
     }
 }

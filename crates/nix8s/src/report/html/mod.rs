@@ -45,6 +45,8 @@ pub struct Page<'a> {
     pub overview: &'a Overview,
     /// Its runs, oldest first.
     pub runs: &'a [Run],
+    /// Whether the event log has earlier runs than these.
+    pub has_earlier_runs: bool,
     /// The plan, if it is known.
     pub plan: Option<Planned<'a>>,
     /// Whether these machines are simulated.
@@ -110,6 +112,11 @@ pub fn heading(page: &Page<'_>) -> Markup {
             p.notice.bad-edge role="alert" { b { "All changes are blocked: " } (prose(&wait.text)) "." }
         }
         (cards(overview, runs))
+        @if let Some(first) = runs.first().filter(|_| page.has_earlier_runs) {
+            p.soft {
+                "This page covers the runs since " (status::date(first.from)) ". " code { "nix8s report --run all" } " also has the earlier runs."
+            }
+        }
     }
 }
 

@@ -73,7 +73,7 @@ fn shown(message: &str) -> String {
         message: message.to_owned(),
     });
     let runs = history::runs(&events(message));
-    page(&Page { overview: &overview, runs: &runs, plan: None, is_simulated: true })
+    page(&Page { overview: &overview, runs: &runs, has_earlier_runs: false, plan: None, is_simulated: true })
 }
 
 #[test]
@@ -107,8 +107,14 @@ fn an_unfinished_procedure_is_announced_in_the_heading_with_its_command() {
     let record = serde_json::json!({ "cluster": "prod", "sequence": 1, "stage": "begun", "on": "cp1", "lost": ["cp2"] });
     let mut overview = overview();
     overview.waits.push(Wait::for_unfinished(&serde_json::from_value(record).unwrap()));
-    let text =
-        heading(&Page { overview: &overview, runs: &[], plan: None, is_simulated: false }).into_string();
+    let text = heading(&Page {
+        overview: &overview,
+        runs: &[],
+        has_earlier_runs: false,
+        plan: None,
+        is_simulated: false,
+    })
+    .into_string();
     assert!(text.contains("a recovery of prod is unfinished"), "{text}");
     assert!(text.contains("<code>nix8s recover prod --lost cp2</code>"), "{text}");
 }

@@ -13,7 +13,6 @@ use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use nix8s_core::plan::Plan;
-use nix8s_engine::port::Store as _;
 use nix8s_engine::state::overview::Overview;
 
 use crate::context::Cx;
@@ -40,13 +39,20 @@ use crate::serve::site::Site;
 struct Seen {
     overview: Overview,
     runs: Vec<Run>,
+    has_earlier_runs: bool,
     plan: Option<Arc<Plan>>,
 }
 
 impl Seen {
     fn page(&self, cx: &Cx<'_>) -> Page<'_> {
         let plan = self.plan.as_ref().map(|plan| Planned { steps: &plan.steps, forecast: &[] });
-        Page { overview: &self.overview, runs: &self.runs, plan, is_simulated: cx.global.simulate }
+        Page {
+            overview: &self.overview,
+            runs: &self.runs,
+            has_earlier_runs: self.has_earlier_runs,
+            plan,
+            is_simulated: cx.global.simulate,
+        }
     }
 }
 
@@ -60,8 +66,7 @@ fn read_cluster(
     let cluster = RecordedCluster { name: name.clone(), state: state_dir::open_to_read(cx, name)? };
     known_clusters::ensure_owned_by_project(cx, Some(fleet), &cluster)?;
     let Some(overview) = cluster.read_overview()? else { return Ok(None) };
-    let events =
-        cluster.state.events().map_err(|error| state_dir::explain_io_error(&cluster.state, error))?;
+    let events = cluster.read_recent_events()?;
     let runs = if cluster.is_worked_on() {
         // In a simulation, the time is that of the last observation.
         let now = if cx.global.simulate { overview.at } else { Timestamp::now() };
@@ -70,7 +75,12 @@ fn read_cluster(
         history::runs(&events)
     };
     let board = site.board.as_ref().map(|board| board.get()).filter(|board| board.cluster == name.as_str());
-    Ok(Some(Seen { overview, runs, plan: board.and_then(|board| board.plan) }))
+    Ok(Some(Seen {
+        overview,
+        runs,
+        has_earlier_runs: history::has_earlier_events(&events),
+        plan: board.and_then(|board| board.plan),
+    }))
 }
 
 /// The start page, with all clusters.
