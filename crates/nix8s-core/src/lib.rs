@@ -38,6 +38,7 @@ pub mod project_flake;
 pub mod provision;
 pub mod reconcile;
 pub mod redacted;
+pub mod saved_plan;
 pub mod secret;
 pub mod setting;
 pub mod shared_record;

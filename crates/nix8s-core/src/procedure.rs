@@ -221,7 +221,8 @@ pub fn find_unfinished<'r>(
     latest.filter(|record| record.stage != ProcedureStage::Finished)
 }
 
-fn quote_for_shell(word: &str) -> String {
+/// Quotes a word of a command that the user will paste into a shell.
+pub fn quote_for_shell(word: &str) -> String {
     let is_plain = word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/._-:@".contains(&byte));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }

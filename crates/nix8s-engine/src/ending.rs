@@ -40,6 +40,11 @@ pub enum Ending {
         /// The highest risk in the plan.
         risk: Risk,
     },
+    /// The cluster or the project no longer matches the saved plan.
+    Outdated {
+        /// What has changed.
+        differences: Vec<String>,
+    },
     /// The plan broke a rule, which is a bug in nix8s. None of it was carried out.
     Bug {
         /// The rules that it broke, and how.
@@ -58,6 +63,7 @@ impl Ending {
             Self::TimedOut { .. } => "timed-out",
             Self::Interrupted => "interrupted",
             Self::Refused { .. } => "refused",
+            Self::Outdated { .. } => "outdated",
             Self::Bug { .. } => "bug",
         }
     }

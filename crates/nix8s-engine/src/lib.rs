@@ -14,6 +14,7 @@ pub mod procedure;
 pub mod progress;
 pub mod real;
 pub mod redaction;
+pub mod saved_plan;
 pub mod sharing;
 pub mod source;
 pub mod state;

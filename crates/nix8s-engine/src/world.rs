@@ -19,6 +19,7 @@ use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::ApiSeen;
+use nix8s_core::saved_plan::SavedCluster;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::lima;
@@ -52,6 +53,8 @@ pub struct World {
     pub former: Arc<BTreeMap<MachineName, Arc<Machine>>>,
     /// The secret inputs of a procedure.
     pub supplies: Supplies,
+    /// The saved plan that the run must stay within.
+    pub saved_plan: Option<Arc<SavedCluster>>,
     membership: Arc<Mutex<Arc<Membership>>>,
     objects: Arc<Mutex<Arc<Wanted>>>,
 }
@@ -74,6 +77,7 @@ impl World {
             run,
             former,
             supplies: Supplies::default(),
+            saved_plan: None,
             membership,
             objects,
         })

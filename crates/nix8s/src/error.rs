@@ -134,11 +134,13 @@ pub enum ErrorKind {
     HostKey,
     /// Ctrl-C, or a termination signal.
     Interrupted,
+    /// A saved plan is damaged, outdated, or for something else.
+    SavedPlan,
 }
 
 impl ErrorKind {
     /// Every kind, by its code.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Usage,
         Self::Configuration,
         Self::File,
@@ -158,6 +160,7 @@ impl ErrorKind {
         Self::RolledBack,
         Self::HostKey,
         Self::Interrupted,
+        Self::SavedPlan,
     ];
 
     /// The code, from `N8S-0200` on, and a short title.
@@ -182,6 +185,7 @@ impl ErrorKind {
             Self::RolledBack => ("N8S-0217", "a machine rolled back to the previous system"),
             Self::HostKey => ("N8S-0218", "a host key is not the expected one"),
             Self::Interrupted => ("N8S-0219", "the command was interrupted"),
+            Self::SavedPlan => ("N8S-0220", "the saved plan cannot be used"),
         }
     }
 
@@ -213,6 +217,7 @@ impl ErrorKind {
             | Self::Rule
             | Self::Secrets
             | Self::MachineRefused
+            | Self::SavedPlan
             | Self::HostKey => Exit::Refused,
             Self::RolledBack => Exit::RolledBack,
             Self::Interrupted => Exit::Interrupted,

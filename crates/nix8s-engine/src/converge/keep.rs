@@ -90,6 +90,7 @@ async fn round(world: &World, wake: &Wake, stop: &mut Stop, hear: &mut dyn Obser
             | Ending::NeedsApproval { .. }
             | Ending::WaitsOutside { .. }
             | Ending::TimedOut { .. }
+            | Ending::Outdated { .. }
             | Ending::Refused { .. } => {}
         }
         if run.rest(ending, stop, hear).await.is_some() {

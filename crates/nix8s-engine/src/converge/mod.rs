@@ -40,6 +40,7 @@ use crate::observe::observe;
 use crate::observe::system_changes::describe_system_changes;
 use crate::progress::Observer;
 use crate::progress::Progress;
+use crate::saved_plan;
 use crate::sharing::Direction;
 use crate::sharing::Sharing;
 use crate::state::journal::Journal;
@@ -340,9 +341,8 @@ impl<'a> Run<'a> {
         let cycle = self.report.cycles;
         let before = self.plan.replace(plan.clone());
         hear.hear(&Progress::CycleBegan { cycle, plan: plan.clone() });
-        let violations = check(&world.cluster, &seen, &plan, &world.approval);
-        if !violations.is_empty() {
-            return Ok(Some(Ending::Bug { violations }));
+        if let Some(ending) = self.check_plan(&seen, &plan).await {
+            return Ok(Some(ending));
         }
         // A loop that only waits is recorded too: users search the log for what it waits for.
         if self.began.is_some() || plan.steps.is_empty() {
@@ -386,6 +386,17 @@ impl<'a> Run<'a> {
         self.report.rolled_back.extend(carried.bad);
         self.moved = world.ports.clock.now();
         if stop.level() != Level::Go { Ok(Some(Ending::Interrupted)) } else { Ok(None) }
+    }
+
+    /// Ends the run if the plan breaks a safety rule, or goes beyond the saved plan.
+    async fn check_plan(&self, seen: &Observed, plan: &Plan) -> Option<Ending> {
+        let violations = check(&self.world.cluster, seen, plan, &self.world.approval);
+        if !violations.is_empty() {
+            return Some(Ending::Bug { violations });
+        }
+        let has_begun = self.report.done + self.report.failed > 0;
+        let differences = saved_plan::list_differences(&self.world, seen, plan, has_begun).await;
+        (!differences.is_empty()).then_some(Ending::Outdated { differences })
     }
 
     async fn approved_risk(

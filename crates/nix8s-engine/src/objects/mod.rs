@@ -20,6 +20,7 @@ pub use inventory::keep as keep_inventory;
 pub use inventory::read as inventory;
 pub use live::Live;
 pub use place::read_object;
+pub use print::read_sources;
 pub use render::render_wanted_objects;
 pub use sets::compare_sets;
 pub use unready::explain;

@@ -54,3 +54,13 @@ pub async fn print_sets(world: &World, intact: &Outlines<'_>) -> Result<PrintedS
     }
     Ok(printed)
 }
+
+/// The manifests and charts that the last observation has compared, or fresh ones if the API server has not answered yet.
+pub async fn read_sources(world: &World) -> Result<Vec<Arc<PrintedSet>>, String> {
+    let sets = world.objects().printed.sets.clone();
+    if !sets.is_empty() || world.cluster.objects.is_empty() {
+        return Ok(sets);
+    }
+    let printed = print_sets(world, &Outlines::new()).await;
+    printed.map(|printed| printed.sets).map_err(|cause| format!("nix8s objects: {cause}"))
+}

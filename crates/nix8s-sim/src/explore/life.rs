@@ -424,6 +424,7 @@ fn waits_of(ending: &Ending) -> Vec<Wait> {
         | Ending::InPart { .. }
         | Ending::Interrupted
         | Ending::Refused { .. }
+        | Ending::Outdated { .. }
         | Ending::Bug { .. } => Vec::new(),
     }
 }

@@ -229,6 +229,7 @@ fn end(sim: &Simulation, ended: std::io::Result<Report>, run: &mut Run) -> End {
             until: None,
             reason: None,
         }]),
+        Ending::Outdated { .. } => unreachable!("a rehearsal follows no saved plan"),
         Ending::Bug { violations } => {
             let broken = violations.iter().map(|v| {
                 format!("rule {} ({}), {}: {}", v.rule.row().number, v.rule.row().name, v.step, v.text)

@@ -1,6 +1,7 @@
 //! `nix8s apply`: shows the plan, asks for approval, and changes machines until they are as configured.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap_complete::engine::ArgValueCandidates;
@@ -17,6 +18,7 @@ use crate::error::Exit;
 use crate::operations::apply_clusters::Request;
 use crate::operations::apply_clusters::apply_clusters;
 use crate::operations::apply_clusters::preview_clusters;
+use crate::operations::saved_plan::open_plan;
 use crate::serve::apply::apply_while_serving;
 use crate::serve::boot_server::Audience;
 
@@ -28,6 +30,7 @@ Examples:
   nix8s apply --simulate --pace 1                  slow enough to watch
   nix8s apply --simulate --erase w3:foreign        even if it contains data
   nix8s apply --simulate --phase provisioning      only install
+  nix8s apply --plan prod.plan                     a saved plan, and no more
   nix8s apply --serve                              with network boot
 
 Ctrl-C finishes the running steps and stops; a second Ctrl-C stops at once. In both cases `apply` resumes later.";
@@ -45,6 +48,9 @@ pub struct ApplyArgs {
     /// Only show the plan, as `nix8s plan` does
     #[arg(long, conflicts_with_all = ["serve", "accept_host_key", "phase"])]
     dry_run: bool,
+    /// Carry out the plan that `nix8s plan --out` has saved, and refuse if that plan is outdated
+    #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
+    plan: Option<PathBuf>,
     /// Give up after this time, for example 30m [default: reconciler.timeout]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
@@ -72,7 +78,8 @@ pub struct ApplyArgs {
 pub fn run(cx: &Cx<'_>, args: &ApplyArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let ApplyArgs {
-        clusters,
+        mut clusters,
+        plan,
         yes,
         dry_run,
         serve_all,
@@ -83,7 +90,12 @@ pub fn run(cx: &Cx<'_>, args: &ApplyArgs) -> Result<Exit, CliError> {
         listen,
         approval,
     } = args.clone();
-    let request = Request { clusters, yes, timeout, phase, accept_host_key, approval };
+    let saved_plans = plan.map(|path| open_plan(cx, &path, &fleet, (&clusters, &approval))).transpose()?;
+    if let Some(saved_plans) = saved_plans.as_ref().filter(|_| clusters.is_empty()) {
+        clusters = saved_plans.keys().map(ToString::to_string).collect();
+    }
+    let saved_plans = saved_plans.unwrap_or_default();
+    let request = Request { clusters, yes, timeout, phase, accept_host_key, approval, saved_plans };
     if dry_run {
         preview_clusters(cx, &request, &fleet)
     } else if serve {

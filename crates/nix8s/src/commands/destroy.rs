@@ -69,7 +69,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
         | Ending::InPart { waits } => {
             return Err(left(cx, &cluster, waits));
         }
-        Ending::Interrupted | Ending::Refused { .. } | Ending::Bug { .. } => {
+        Ending::Interrupted | Ending::Refused { .. } | Ending::Outdated { .. } | Ending::Bug { .. } => {
             return apply::choose_exit_code(&report, Approver::Policy, &cluster);
         }
     }

@@ -1,5 +1,7 @@
 //! `nix8s plan`: shows the changes that `apply` would make.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
@@ -11,15 +13,21 @@ use crate::context::complete;
 use crate::context::parallel;
 use crate::context::project;
 use crate::context::unconfigured;
+use crate::context::unconfigured::LeftoverCluster;
 use crate::error::CliError;
+use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::clusters::PlanOutput;
+use crate::operations::plan::plan_for_saving;
 use crate::operations::plan::plan_in_parallel;
 use crate::operations::plan::plan_offline;
 use crate::operations::plan::plan_with_flags;
+use crate::operations::saved_plan;
 use crate::output::Format;
+use crate::output::Paint;
 use crate::report::json as document;
 use crate::report::json::VERSION;
+use crate::report::markdown::render_markdown;
 use crate::report::plans;
 use crate::report::plans::PlanText;
 
@@ -30,6 +38,8 @@ Examples:
   nix8s plan prod --simulate --offline     from the last observation
   nix8s plan prod --simulate --erase w3:foreign
                                            with approval to erase w3
+  nix8s plan prod --out prod.plan          save it for `apply --plan`
+  nix8s plan prod --markdown               for a pull request
   nix8s plan --simulate --detailed-exitcode -q
                                            2 if the cluster differs
 
@@ -49,6 +59,12 @@ pub struct PlanArgs {
     /// Plan from the last observation of `apply` or `run`, without contacting machines or the API server
     #[arg(long)]
     offline: bool,
+    /// Also save the plan in this file, for `nix8s apply --plan`
+    #[arg(long, value_name = "FILE", conflicts_with = "offline")]
+    out: Option<PathBuf>,
+    /// Print the plan as Markdown, for example for a pull request
+    #[arg(long)]
+    markdown: bool,
     #[command(flatten)]
     approval: ApprovalArgs,
 }
@@ -64,10 +80,15 @@ pub enum When {
 
 /// Prints the plan.
 pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
-    let PlanArgs { cluster, detailed_exitcode, offline, approval } = args;
+    let PlanArgs { cluster, detailed_exitcode, offline, out, markdown, approval } = args;
+    if *markdown && cx.out.format == Format::Json {
+        return Err(CliError::new(ErrorKind::Usage, "--markdown and `-o json` exclude each other"));
+    }
+    out.as_deref().map(saved_plan::ensure_plan_may_be_written).transpose()?;
+    let paint = if *markdown { Paint::PLAIN } else { cx.out.paint };
     let fleet = project::load_fleet(cx)?;
     // The names of machines are only unique in their own cluster.
-    let clusters = if approval.names_machines() {
+    let clusters = if approval.names_machines() || (out.is_some() && fleet.clusters.is_empty()) {
         vec![project::select_cluster(&fleet, cluster.as_deref())?]
     } else {
         project::select_clusters(&fleet, cluster.as_deref())?
@@ -77,12 +98,14 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     let describe = |cx: &Cx<'_>, cluster: &Arc<Cluster>| {
         let planned = if *offline {
             plan_offline(cx, cluster, approval)
+        } else if out.is_some() {
+            plan_for_saving(cx, cluster, approval)
         } else {
             plan_with_flags(cx, cluster, approval)
         }?;
         let view = planned.view(cluster);
         let shown = match cx.out.format {
-            Format::Text => Shown::Text(described.text(view, cx.out.detail, cx.out.paint)),
+            Format::Text => Shown::Text(described.text(view, cx.out.detail, paint)),
             Format::Json => {
                 Shown::Json(serde_json::to_value(document::convert_plan(view)).expect("a plan has text keys"))
             }
@@ -92,16 +115,17 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
             Some(When::Now) => !planned.plan.steps.is_empty(),
             None => false,
         };
-        Ok((shown, something))
+        Ok((shown, something, planned.saved.map(|saved| (cluster.name.clone(), saved))))
     };
-    let described: Vec<(Shown, bool)> = if *offline {
+    let described: Vec<(Shown, bool, _)> = if *offline {
         parallel::map_in_parallel(cx, &clusters, describe).into_iter().collect::<Result<_, CliError>>()?
     } else {
         plan_in_parallel(cx, &clusters, describe)?
     };
-    let something = described.iter().any(|(_, something)| *something);
-    let (mut texts, mut documents) = (Vec::new(), Vec::new());
-    for (shown, _) in described {
+    let something = described.iter().any(|(_, something, _)| *something);
+    let (mut texts, mut documents, mut saved_plans) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for (shown, _, saved) in described {
+        saved_plans.extend(saved);
         match shown {
             Shown::Text(text) => texts.push(text),
             Shown::Json(document) => documents.push(document),
@@ -110,20 +134,35 @@ pub fn run(cx: &Cx<'_>, args: &PlanArgs) -> Result<Exit, CliError> {
     let configured = fleet.clusters.keys().map(ToString::to_string).collect();
     let gone = if cluster.is_none() { unconfigured::find_leftovers(cx, &configured) } else { Vec::new() };
     let something = something || (!gone.is_empty() && *detailed_exitcode == Some(When::Differs));
-    match cx.out.format {
-        Format::Text => {
-            cx.out.data(&plans::join(texts, cx.out.detail, cx.out.paint));
-            gone.iter().for_each(|gone| cx.out.data(&gone.format_line()));
-        }
-        Format::Json => {
-            cx.out.json(&PlanOutput { version: VERSION, plans: documents, gone });
-        }
+    print_plans(cx, *markdown, (texts, documents), gone);
+    if let Some(path) = out {
+        let command = saved_plan::write_plan(cx, path, approval, saved_plans)?;
+        cx.out.say(&format!("The plan is saved. To carry it out, run `{command}`."));
     }
     if cx.global.simulate {
         project::mention_unchecked(cx);
     }
 
     Ok(if something { Exit::Changes } else { Exit::Done })
+}
+
+fn print_plans(
+    cx: &Cx<'_>,
+    is_markdown: bool,
+    (texts, documents): (Vec<PlanText>, Vec<serde_json::Value>),
+    gone: Vec<LeftoverCluster>,
+) {
+    let notes: String = gone.iter().map(LeftoverCluster::format_line).collect();
+    match cx.out.format {
+        Format::Text if is_markdown => {
+            let headlines: Vec<String> =
+                texts.iter().filter_map(PlanText::headline).map(str::to_owned).collect();
+            let text = plans::join(texts, cx.out.detail, Paint::PLAIN) + &notes;
+            cx.out.data(&render_markdown(&headlines, &text, cx.global.simulate));
+        }
+        Format::Text => cx.out.data(&(plans::join(texts, cx.out.detail, cx.out.paint) + &notes)),
+        Format::Json => cx.out.json(&PlanOutput { version: VERSION, plans: documents, gone }),
+    }
 }
 
 /// How a cluster's plan is printed.

@@ -74,7 +74,8 @@ fn write_temporary_file(path: &Path, bytes: &[u8]) -> io::Result<NamedTempFile> 
     Ok(file)
 }
 
-fn explain_existing_file(path: &Path) -> CliError {
+/// The error for a file that nix8s does not overwrite.
+pub fn explain_existing_file(path: &Path) -> CliError {
     CliError::new(ErrorKind::Exists, format!("{} already exists and was not changed", path.display()))
         .hint("Choose another file, or move that one away.")
 }

@@ -61,6 +61,12 @@ impl ApprovalArgs {
         !self.nodes.is_empty() || self.erase.iter().any(|what| what != "all-new")
     }
 
+    /// Each `--node` and `--erase` with its value. These flags decide which steps are planned.
+    pub fn list_machine_flags(&self) -> BTreeSet<String> {
+        let nodes = self.nodes.iter().map(|node| format!("--node {node}"));
+        nodes.chain(self.erase.iter().map(|what| format!("--erase {what}"))).collect()
+    }
+
     /// These flags as they are typed, each with a space before it.
     pub fn format_flags(&self) -> String {
         let Self { nodes, erase, max_affected } = self;

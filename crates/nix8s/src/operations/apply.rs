@@ -7,6 +7,7 @@ use std::time::Instant;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::model::Cluster;
+use nix8s_core::saved_plan::SavedCluster;
 use nix8s_engine::converge;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::Report;
@@ -26,31 +27,51 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::saved_plan::explain_outdated_plan;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
 use crate::report::summary;
 use crate::report::summary::Run;
 use crate::report::words;
 
-/// Carries out the steps that `approval` allows, and prints the result, unless a cluster is being taken down.
+/// Everything that approves or limits a run.
+#[derive(Clone)]
+pub struct RunApproval {
+    /// What flags and policy allow.
+    pub approval: Approval,
+    /// Who confirms the plan.
+    pub asked: Approver,
+    /// The risk that is confirmed already.
+    pub covered: Option<Risk>,
+    /// The saved plan that the run must stay within.
+    pub saved_plan: Option<Arc<SavedCluster>>,
+}
+
+impl RunApproval {
+    /// The approval of a run that the user has already confirmed up to this risk.
+    pub fn confirmed(approval: Approval, risk: Risk) -> Self {
+        Self { approval, asked: Approver::Policy, covered: Some(risk), saved_plan: None }
+    }
+}
+
+/// Carries out the steps that the user approves, and prints the result, unless a cluster is being taken down.
 pub fn converge_cluster(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
     state: &Arc<StateDir>,
-    approval: Approval,
-    asked: Approver,
-    covered: Option<Risk>,
+    RunApproval { approval, asked, covered, saved_plan }: RunApproval,
 ) -> Result<Report, CliError> {
     let began = Instant::now();
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
-    let destroys = approval.destroy;
+    let (destroys, is_saved) = (approval.destroy, saved_plan.is_some());
     // A user who takes a cluster down is waiting, and should soon see which machines do not answer.
     let (command, patience) =
         if destroys { ("destroy", Duration::from_secs(30)) } else { ("apply", PATIENCE) };
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
     let mut stop = signal::stop_on_signal(screen.teller())?;
     let report = environment::build_runtime(cx.global)?.block_on(async {
-        let environment = environment::open_for_changes(cx, cluster, state, approval)?;
+        let mut environment = environment::open_for_changes(cx, cluster, state, approval)?;
+        environment.world.saved_plan = saved_plan;
         let world = &environment.world;
         let settings = Settings { command: command.to_owned(), covered, patience };
         let mut asker = Asker { screen: &screen, out: cx.out, cluster, changed: &changed, asked };
@@ -74,7 +95,14 @@ pub fn converge_cluster(
         })
     })?;
     if !destroys {
-        let run = Run { cluster, report: &report, took_ms: screen.took_ms(), real: began.elapsed(), state };
+        let run = Run {
+            cluster,
+            report: &report,
+            took_ms: screen.took_ms(),
+            real: began.elapsed(),
+            state,
+            is_saved,
+        };
         summary::show(cx.out, &run);
         if report.ending == Ending::Converged {
             changed::save_converged_config(cx, &changed::resolve_cluster_config(cx, &cluster.name)?, state);
@@ -89,6 +117,7 @@ pub fn choose_exit_code(report: &Report, asked: Approver, cluster: &Cluster) -> 
     match &report.ending {
         Ending::Interrupted => Ok(Exit::Interrupted),
         Ending::Refused { .. } => Err(confirmation::explain_refusal(asked, confirmation::BY_POLICY)),
+        Ending::Outdated { differences } => Err(explain_outdated_plan(name, differences)),
         Ending::Bug { violations } => {
             let broken: Vec<String> = violations
                 .iter()

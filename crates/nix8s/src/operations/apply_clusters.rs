@@ -1,14 +1,16 @@
 //! Applies one cluster or several: takes their locks, asks for approval, and converges one after the other.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::phase_name;
+use nix8s_core::saved_plan::SavedCluster;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
 
@@ -28,6 +30,7 @@ use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::operations::apply::RunApproval;
 use crate::operations::apply::choose_exit_code;
 use crate::operations::apply::converge_cluster;
 use crate::operations::plan;
@@ -55,6 +58,8 @@ pub struct Request {
     pub accept_host_key: Vec<Accepted>,
     /// The flags that approve changes.
     pub approval: ApprovalArgs,
+    /// The saved plans that the runs must stay within.
+    pub saved_plans: BTreeMap<ClusterName, SavedCluster>,
 }
 
 /// Applies the clusters. After a simulation, it names the checks that the simulation leaves out.
@@ -143,7 +148,7 @@ fn select_named_clusters(
 struct Job {
     cluster: Arc<Cluster>,
     state: Arc<StateDir>,
-    approval: Approval,
+    run: RunApproval,
 }
 
 impl Job {
@@ -170,18 +175,19 @@ impl Job {
         };
         let mut approval = approval.build_approval(&cluster, &history, denied)?;
         approval.phase = phase.as_deref().map(|name| find_phase(&cluster, name)).transpose()?;
-        Ok(Self { cluster, state, approval })
+        let saved_plan = args.saved_plans.get(&cluster.name).cloned().map(Arc::new);
+        Ok(Self { cluster, state, run: RunApproval { approval, asked, covered: None, saved_plan } })
     }
 }
 
 /// Applies one cluster. The plan is made once, and what was shown is what the user approves.
 fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
-    let Job { cluster, state, mut approval } = job;
-    let report = converge_cluster(cx, &cluster, &state, approval.clone(), asked, None)?;
+    let Job { cluster, state, mut run } = job;
+    let report = converge_cluster(cx, &cluster, &state, run.clone())?;
     // What policy does not allow unattended can be approved on a terminal.
     if let (Ending::NeedsApproval { .. }, Approver::Person) = (&report.ending, asked)
-        && let PlannedCluster { changed, plan, forecast, systems, over_limit: Some(count) } =
-            plan::plan_with_approval(cx, &cluster, &approval)?
+        && let PlannedCluster { changed, plan, forecast, systems, over_limit: Some(count), .. } =
+            plan::plan_with_approval(cx, &cluster, &run.approval)?
     {
         let view = View {
             cluster: &cluster,
@@ -193,8 +199,8 @@ fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
         cx.out.data(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
         let risk = plan.steps.iter().chain(&forecast).map(|step| step.risk).max().unwrap_or(Risk::Interrupts);
         confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
-        approval.max_affected = Some(count);
-        let report = converge_cluster(cx, &cluster, &state, approval, asked, Some(risk))?;
+        run.approval.max_affected = Some(count);
+        let report = converge_cluster(cx, &cluster, &state, RunApproval { covered: Some(risk), ..run })?;
         return choose_exit_code(&report, asked, &cluster);
     }
     choose_exit_code(&report, asked, &cluster)
@@ -240,8 +246,8 @@ fn apply_several(
         Approver::Policy => None,
         Approver::Person | Approver::NoTerminal => confirm_all_plans(cx, &mut jobs, asked)?,
     };
-    for Job { cluster, state, approval } in jobs {
-        let outcome = converge_cluster(cx, &cluster, &state, approval, asked, covered);
+    for Job { cluster, state, run } in jobs {
+        let outcome = converge_cluster(cx, &cluster, &state, RunApproval { covered, ..run });
         if note(outcome.and_then(|report| choose_exit_code(&report, asked, &cluster))) == Exit::Interrupted {
             break;
         }
@@ -252,7 +258,7 @@ fn apply_several(
 /// Shows all plans and asks once. The answer approves their highest risk, and the number of machines that they affect.
 fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<Option<Risk>, CliError> {
     let plans = plan::plan_in_parallel(cx, jobs, |cx, job| {
-        plan::plan_with_approval(cx, &job.cluster, &job.approval)
+        plan::plan_with_approval(cx, &job.cluster, &job.run.approval)
     })?;
     let views: Vec<View<'_>> =
         jobs.iter().zip(&plans).map(|(job, planned)| planned.view(&job.cluster)).collect();
@@ -261,7 +267,7 @@ fn confirm_all_plans(cx: &Cx<'_>, jobs: &mut [Job], asked: Approver) -> Result<O
     let Some(risk) = steps().map(|step| step.risk).max() else { return Ok(None) };
     confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
     for (job, planned) in jobs.iter_mut().zip(&plans) {
-        job.approval.max_affected = planned.over_limit.or(job.approval.max_affected);
+        job.run.approval.max_affected = planned.over_limit.or(job.run.approval.max_affected);
     }
     Ok(Some(risk))
 }

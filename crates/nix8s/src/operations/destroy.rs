@@ -15,7 +15,6 @@ use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::export;
 
 use crate::context::Cx;
-use crate::context::confirmation::Approver;
 use crate::context::owner;
 use crate::context::state_dir;
 use crate::error::CliError;
@@ -35,7 +34,7 @@ pub fn destroy_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Arc<State
     }
     let approval = Approval { destroy: true, ..Approval::default() };
     let report =
-        apply::converge_cluster(cx, cluster, &state, approval, Approver::Policy, Some(Risk::Removes))?;
+        apply::converge_cluster(cx, cluster, &state, apply::RunApproval::confirmed(approval, Risk::Removes))?;
     Ok((state, report))
 }
 

@@ -22,6 +22,7 @@ pub mod refusal;
 pub mod rehearse;
 pub mod requests;
 pub mod reset;
+pub mod saved_plan;
 pub mod secrets;
 pub mod simulate;
 pub mod support;

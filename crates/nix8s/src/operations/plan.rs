@@ -1,5 +1,6 @@
 //! Observes a cluster and plans its changes, without carrying them out.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -8,16 +9,19 @@ use nix8s_core::effect::ResolvedBy;
 use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
+use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::reconcile;
+use nix8s_core::saved_plan::SavedCluster;
 use nix8s_engine::observe::observe;
 use nix8s_engine::observe::observed_machines;
 use nix8s_engine::observe::recall;
 use nix8s_engine::observe::system_changes::describe_system_changes;
 use nix8s_engine::progress::Progress;
+use nix8s_engine::saved_plan::digest_new_sources;
 use nix8s_engine::sharing::Direction;
 use nix8s_engine::sharing::Sharing;
 use nix8s_engine::state::dir::StateDir;
@@ -25,6 +29,7 @@ use nix8s_engine::state::journal::Journal;
 use nix8s_engine::state::last_observation;
 use nix8s_engine::state::last_observation::LastObservation;
 use nix8s_engine::state::marker;
+use nix8s_engine::world::World;
 
 use crate::catch_up;
 use crate::computer::askpass;
@@ -38,6 +43,7 @@ use crate::context::state_dir;
 use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::operations::saved_plan;
 use crate::output::Detail;
 use crate::output::clean;
 use crate::report::names::count;
@@ -57,6 +63,15 @@ pub struct PlannedCluster {
     pub systems: Vec<SystemChange>,
     /// The number of affected machines, if it is more than the flags and policy allow.
     pub over_limit: Option<u32>,
+    /// The record for a plan file; only [`plan_for_saving`] makes it.
+    pub saved: Option<SavedCluster>,
+}
+
+/// Where the facts of a plan come from, and what becomes of the plan.
+enum Mode {
+    Observe,
+    ObserveAndSave,
+    Recall(Box<LastObservation>),
 }
 
 impl PlannedCluster {
@@ -97,10 +112,28 @@ pub fn plan_with_flags(
     cluster: &Arc<Cluster>,
     flags: &ApprovalArgs,
 ) -> Result<PlannedCluster, CliError> {
+    catch_up_and_plan(cx, cluster, flags, Mode::Observe)
+}
+
+/// Plans like [`plan_with_flags`], and also makes the record for a plan file.
+pub fn plan_for_saving(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    flags: &ApprovalArgs,
+) -> Result<PlannedCluster, CliError> {
+    catch_up_and_plan(cx, cluster, flags, Mode::ObserveAndSave)
+}
+
+fn catch_up_and_plan(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    flags: &ApprovalArgs,
+    mode: Mode,
+) -> Result<PlannedCluster, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     catch_up::import_unknown_machines(cx, cluster, &state)?;
     let approval = flags.build_approval(cluster, &state_dir::read_history(&state)?, BTreeSet::new())?;
-    plan_cluster(cx, cluster, approval, &state, None)
+    plan_cluster(cx, cluster, approval, &state, mode)
 }
 
 /// Observes a cluster and plans with the approval of an `apply` that has started.
@@ -110,7 +143,7 @@ pub fn plan_with_approval(
     approval: &Approval,
 ) -> Result<PlannedCluster, CliError> {
     let state = state_dir::open_to_read(cx, &cluster.name)?;
-    plan_cluster(cx, cluster, approval.clone(), &state, None)
+    plan_cluster(cx, cluster, approval.clone(), &state, Mode::Observe)
 }
 
 /// Plans from the last recorded observation, and prints its age.
@@ -154,7 +187,7 @@ pub fn plan_offline(
         cluster,
         approval.build_approval(cluster, &history, BTreeSet::new())?,
         &state,
-        Some(observation),
+        Mode::Recall(Box::new(observation)),
     )
 }
 
@@ -163,12 +196,14 @@ fn plan_cluster(
     cluster: &Arc<Cluster>,
     approval: Approval,
     state: &Arc<StateDir>,
-    last: Option<LastObservation>,
+    mode: Mode,
 ) -> Result<PlannedCluster, CliError> {
     let history = state_dir::read_history(state)?;
     own_authority::ensure_authority_is_usable(cx, cluster, &history)?;
     systems::prepare_systems(cx, cluster, &history)?;
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
+    let is_saved = matches!(mode, Mode::ObserveAndSave);
+    let settings = is_saved.then(|| saved_plan::digest_configuration(cx, &cluster.name)).transpose()?;
     environment::build_runtime(cx.global)?.block_on(async {
         let mut world = environment::open_read_only(cx, cluster, state, approval)?;
         let ports = world.ports.clone();
@@ -192,14 +227,13 @@ fn plan_cluster(
                 cx.out.say(&line);
             }
         };
-        let asks_machines = last.is_none() && !cx.global.simulate;
-        let seen = match last {
-            None => observe(&mut world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?,
-            Some(last) => {
-                let (seen, warnings) = recall(&world, journal.history(), last).await;
-                warnings.iter().for_each(|text| warn(text));
-                seen
-            }
+        let asks_machines = !matches!(mode, Mode::Recall(_)) && !cx.global.simulate;
+        let seen = if let Mode::Recall(last) = mode {
+            let (seen, warnings) = recall(&world, journal.history(), *last).await;
+            warnings.iter().for_each(|text| warn(text));
+            seen
+        } else {
+            observe(&mut world, &mut journal, &mut sharing, &mut hear).await.map_err(unreadable)?
         };
         let now = ports.clock.now();
         // Steps beyond the limit of policy are shown as well, because the user has to decide on them.
@@ -208,14 +242,37 @@ fn plan_cluster(
             Approval { max_affected: over_limit.or(world.approval.max_affected), ..world.approval.clone() };
         let mut plan = reconcile::plan(cluster, &seen, now, &approval);
         // The forecast consumes its observation, and a copy of a large simulated fleet would be costly.
-        let current = asks_machines.then(|| seen.clone());
+        let current = (asks_machines || is_saved).then(|| seen.clone());
         let forecast = reconcile::forecast(cluster, seen, &plan, &approval);
-        let systems = match current {
-            Some(seen) => describe_system_changes(&world, &seen, &plan, &forecast).await,
+        let systems = match current.as_ref().filter(|_| asks_machines) {
+            Some(seen) => describe_system_changes(&world, seen, &plan, &forecast).await,
             None => Vec::new(),
+        };
+        let saved = match current.zip(settings) {
+            Some(facts) => Some(record_plan(cx, &world, facts, plan.steps.iter().chain(&forecast)).await?),
+            None => None,
         };
         plan.waits.extend(over_limit.map(|count| Wait::new(None, Reason::ApplyWillAsk { count }, None)));
         state_dir::print_warnings(cx, state);
-        Ok(PlannedCluster { changed, plan, forecast, systems, over_limit })
+        Ok(PlannedCluster { changed, plan, forecast, systems, over_limit, saved })
     })
+}
+
+async fn record_plan(
+    cx: &Cx<'_>,
+    world: &World,
+    (seen, settings): (Observed, BTreeMap<String, String>),
+    steps: impl Iterator<Item = &Step>,
+) -> Result<SavedCluster, CliError> {
+    let Cluster { name, version, .. } = &*world.cluster;
+    let sources = digest_new_sources(world, &seen).await.map_err(|cause| {
+        CliError::new(ErrorKind::ProgramFailed, format!("the plan of {name} was not saved: {cause}"))
+    })?;
+    if seen.wanted_version.minor < version.minor {
+        let next = &seen.wanted_version;
+        cx.out.say(&format!(
+            "The saved plan takes {name} to Kubernetes {next}. Each further minor release needs a new plan."
+        ));
+    }
+    Ok(SavedCluster::record(&seen, steps, settings, sources))
 }

@@ -391,7 +391,9 @@ impl Worker {
             | Ending::NeedsApproval { waits }
             | Ending::TimedOut { waits }
             | Ending::InPart { waits } => waits.iter().map(|wait| wait.text.clone()).collect(),
-            Ending::Refused { .. } | Ending::Bug { .. } => vec![report.ending.as_str().to_owned()],
+            Ending::Refused { .. } | Ending::Outdated { .. } | Ending::Bug { .. } => {
+                vec![report.ending.as_str().to_owned()]
+            }
         };
         Err(CliError::new(ErrorKind::NotConverged, "not every machine is released yet").with_output(waits))
     }

@@ -96,9 +96,7 @@ impl<'o> Order<'o> {
             cx,
             &cluster,
             &state,
-            procedure::approve_rejoining(),
-            Approver::Policy,
-            Some(Risk::Interrupts),
+            apply::RunApproval::confirmed(procedure::approve_rejoining(), Risk::Interrupts),
         )?;
         for name in &approved.survey.lost {
             cx.out.say(&format!("{name} is still missing from etcd. If the machine has a new disk, run `nix8s node replace {name}`."));

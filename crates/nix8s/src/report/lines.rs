@@ -172,6 +172,7 @@ impl Lines {
             Ending::Converged
             | Ending::InPart { .. }
             | Ending::Interrupted
+            | Ending::Outdated { .. }
             | Ending::Refused { .. }
             | Ending::Bug { .. } => &[],
         };
@@ -190,6 +191,7 @@ impl Lines {
             Ending::InPart { .. } => "what was named is as configured".to_owned(),
             Ending::Converged
             | Ending::Interrupted
+            | Ending::Outdated { .. }
             | Ending::Refused { .. }
             | Ending::NeedsApproval { .. }
             | Ending::WaitsOutside { .. }

@@ -17,6 +17,7 @@ pub mod impact;
 pub mod json;
 pub mod lines;
 pub mod live;
+pub mod markdown;
 pub mod markup;
 pub mod names;
 pub mod note;

@@ -30,6 +30,13 @@ pub struct PlanText {
     busy: Option<Busy>,
 }
 
+impl PlanText {
+    /// The plan in one sentence; `None` if there is nothing to do.
+    pub fn headline(&self) -> Option<&str> {
+        self.busy.as_ref().map(|busy| busy.headline.as_str())
+    }
+}
+
 struct Busy {
     headline: String,
     /// Empty if there are too many clusters to show them in full.

@@ -31,6 +31,8 @@ pub struct Run<'a> {
     /// Its real duration.
     pub real: Duration,
     pub state: &'a StateDir,
+    /// Whether the run followed a saved plan.
+    pub is_saved: bool,
 }
 
 /// Prints how a run ended.
@@ -42,7 +44,7 @@ pub fn show(out: &Output, run: &Run<'_>) {
 }
 
 fn document<'a>(run: &Run<'a>) -> Message<'a> {
-    let Run { cluster, report, took_ms, real, state } = run;
+    let Run { cluster, report, took_ms, real, state, .. } = run;
     Message::Ended {
         version: VERSION,
         cluster: &cluster.name,
@@ -61,7 +63,7 @@ fn document<'a>(run: &Run<'a>) -> Message<'a> {
 
 fn text(output: &Output, run: &Run<'_>) -> String {
     let (detail, paint, is_simulated) = (output.detail, output.paint, output.simulate);
-    let Run { cluster, report, took_ms, real, state } = run;
+    let Run { cluster, report, took_ms, real, state, .. } = run;
     let mut out = String::new();
     let name = paint.bold(&cluster.name);
     let head = match &report.ending {
@@ -72,6 +74,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
         Ending::TimedOut { .. } => paint.red("did not get there in time"),
         Ending::Interrupted => paint.yellow("was interrupted"),
         Ending::Refused { .. } => paint.yellow("was left as it is"),
+        Ending::Outdated { .. } => paint.yellow("does not match the saved plan"),
         Ending::Bug { .. } => paint.red("was left as it is"),
     };
     let mut did = match report.done {
@@ -103,7 +106,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     for line in waits::lines(&open, detail, paint) {
         let _ = writeln!(out, "  {line}");
     }
-    if matches!(report.ending, Ending::Interrupted | Ending::TimedOut { .. }) {
+    if matches!(report.ending, Ending::Interrupted | Ending::TimedOut { .. } | Ending::Outdated { .. }) {
         out.extend(describe_cordons(state).map(|line| line + "\n"));
     }
     if detail == Detail::Quiet {
@@ -122,13 +125,15 @@ fn text(output: &Output, run: &Run<'_>) -> String {
             }
         }
         Ending::Interrupted => {
-            let _ = writeln!(out, "`nix8s apply` resumes; `nix8s status` shows where everything is.");
+            let command = if run.is_saved { "The same command" } else { "`nix8s apply`" };
+            let _ = writeln!(out, "{command} resumes; `nix8s status` shows where everything is.");
         }
         Ending::InPart { .. }
         | Ending::NeedsApproval { .. }
         | Ending::WaitsOutside { .. }
         | Ending::TimedOut { .. }
         | Ending::Refused { .. }
+        | Ending::Outdated { .. }
         | Ending::Bug { .. } => {}
     }
     out
@@ -148,7 +153,11 @@ fn waits(ending: &Ending) -> &[Wait] {
         | Ending::NeedsApproval { waits }
         | Ending::WaitsOutside { waits }
         | Ending::TimedOut { waits } => waits,
-        Ending::Converged | Ending::Interrupted | Ending::Refused { .. } | Ending::Bug { .. } => &[],
+        Ending::Converged
+        | Ending::Interrupted
+        | Ending::Refused { .. }
+        | Ending::Outdated { .. }
+        | Ending::Bug { .. } => &[],
     }
 }
 

@@ -47,7 +47,7 @@ pub fn apply_while_serving(
             let now = project::load_fleet(cx)?;
             let is_same =
                 serde_json::to_value(&now.clusters).ok() == serde_json::to_value(&fleet.clusters).ok();
-            if exit != Exit::Done || is_same {
+            if exit != Exit::Done || is_same || !args.saved_plans.is_empty() {
                 return Ok(exit);
             }
             // Machines that were approved meanwhile, for example.

@@ -111,6 +111,7 @@ impl Board {
                     | Ending::NeedsApproval { .. }
                     | Ending::WaitsOutside { .. }
                     | Ending::TimedOut { .. }
+                    | Ending::Outdated { .. }
                     | Ending::Interrupted
                     | Ending::Refused { .. } => {}
                 }

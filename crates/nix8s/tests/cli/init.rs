@@ -74,22 +74,38 @@ fn each_machine_of_a_new_configuration_has_a_disk_of_its_own() {
     }
 }
 
-/// The commands of the workflow must succeed for the project that it belongs to.
+/// Runs the shell of the workflow's steps as GitHub does, without the steps that install nix8s and post the comment.
 #[test]
-fn the_commands_of_the_workflow_succeed() {
+fn the_workflow_writes_the_plan_of_the_last_commit() {
     let project = empty();
     init(&project);
     let workflow = std::fs::read_to_string(project.path().join(".github/workflows/nix8s.yaml")).unwrap();
-    let lines = workflow.lines().filter_map(|line| line.trim().strip_prefix("run: nix8s "));
-    let commands: Vec<Vec<&str>> = lines.map(|line| line.split(' ').collect()).collect();
-    assert_eq!(
-        commands.iter().map(|command| command[0]).collect::<Vec<_>>(),
-        ["validate", "plan", "rehearse"]
+    let scripts =
+        workflow.split("      - ").filter_map(|step| step.split_once("run: ")).map(|(_, script)| script);
+    let steps: String = scripts
+        .filter(|script| !script.starts_with("cargo ") && !script.starts_with("gh "))
+        .map(|script| format!("(\n{})\n", script.trim_start_matches('|')))
+        .collect();
+    let commit = "git -c user.name=test -c user.email=test@example.org commit --quiet --all --message";
+    let script = format!(
+        "git init --quiet; git add nix8s.yaml; {commit} first\n\
+         sed -i.old 's/^nixpkgs: .*/nixpkgs: nixos-26.05/' nix8s.yaml; {commit} second\n\
+         GITHUB_SHA=$(git rev-parse HEAD) RUNNER_TEMP=. GITHUB_STEP_SUMMARY=summary\n\
+         nix8s() {{ \"$0\" \"$@\"; }}\n{steps}"
     );
-    for command in commands {
-        let ran = project.run(&command);
-        assert_eq!(ran.code, 0, "{command:?}: {}", ran.all());
-    }
+    let nix8s = project.command(&[]);
+    let mut shell = std::process::Command::new("bash");
+    shell.envs(nix8s.get_envs().filter_map(|(name, value)| Some((name, value?)))).current_dir(project.path());
+    shell.env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", project.path());
+    let ran = Ran::from(shell.args(["-ec", &script]).arg(nix8s.get_program()).output().unwrap());
+    assert_eq!(ran.code, 0, "{}", ran.all());
+    let summary = std::fs::read_to_string(project.path().join("summary")).unwrap();
+    assert!(
+        summary.starts_with("### nix8s plan")
+            && summary.contains("nixos-26.05")
+            && !summary.contains("installs"),
+        "{summary}"
+    );
 }
 
 #[test]

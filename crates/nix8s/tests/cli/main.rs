@@ -41,6 +41,7 @@ mod remote_build;
 mod report;
 mod reset;
 mod run;
+mod saved_plan;
 mod scripts;
 mod secrets;
 mod setup;

@@ -39,6 +39,7 @@ pages! {
     remove_cluster "docs/remove-cluster.md"
     restore "docs/restore.md"
     run "docs/run.md"
+    saved_plans "docs/saved-plans.md"
     secrets "docs/secrets.md"
     ssh "docs/ssh.md"
     team "docs/team.md"

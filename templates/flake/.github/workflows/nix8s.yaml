@@ -1,4 +1,4 @@
-# Checks each change before it is merged. No step connects to a machine or needs a secret.
+# Checks each change before it is merged, and posts its plan on the pull request. No step connects to a machine or needs a secret.
 name: clusters
 on:
   pull_request:
@@ -9,20 +9,45 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-latest
+    permissions:
+      contents: read
+      pull-requests: write
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 2
+          persist-credentials: false
       - uses: cachix/install-nix-action@v31
       - name: Install nix8s
         env:
           REPOSITORY: ${{ vars.NIX8S_REPOSITORY }}
         run: cargo install --locked --git "${REPOSITORY:?set the repository variable NIX8S_REPOSITORY to the Git URL that you cloned nix8s from}" nix8s
+      - name: Install the previous commit on simulated machines, so that the plan shows only this change
+        # The previous commit may have no valid project. The plan then shows a whole installation.
+        continue-on-error: true
+        env:
+          REPOSITORY: ${{ vars.NIX8S_REPOSITORY }}
+        run: |
+          trap 'git checkout --force --quiet "$GITHUB_SHA"' EXIT
+          git checkout --quiet HEAD^
+          sed -i -E "s#(nix8s.url = \")(git\+file|path):[^\"]*#\1git+$REPOSITORY#" flake.nix
+          nix8s apply --simulate --yes --quiet
       - name: Replace a path to nix8s on your computer with that URL
         env:
           REPOSITORY: ${{ vars.NIX8S_REPOSITORY }}
         run: sed -i -E "s#(nix8s.url = \")(git\+file|path):[^\"]*#\1git+$REPOSITORY#" flake.nix
       - name: Validate the configuration
         run: nix8s validate
-      - name: Plan an installation on simulated machines
-        run: nix8s plan --simulate
-      - name: Rehearse the installation with faults
+      - name: Plan the change on the simulated machines
+        run: nix8s plan --simulate --markdown > "$RUNNER_TEMP/plan.md"
+      - name: Show the plan in the summary of the job
+        run: cat "$RUNNER_TEMP/plan.md" >> "$GITHUB_STEP_SUMMARY"
+      - name: Post the plan on the pull request
+        # The token of a pull request from a fork or from Dependabot may not write comments.
+        if: github.event.pull_request.head.repo.full_name == github.repository && github.actor != 'dependabot[bot]'
+        env:
+          GH_TOKEN: ${{ github.token }}
+          NUMBER: ${{ github.event.pull_request.number }}
+        run: gh pr comment "$NUMBER" --repo "$GITHUB_REPOSITORY" --edit-last --create-if-none --body-file "$RUNNER_TEMP/plan.md"
+      - name: Rehearse the change with faults
         run: nix8s rehearse --simulate --runs 10 --faults some

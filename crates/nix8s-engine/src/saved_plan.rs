@@ -1,0 +1,79 @@
+//! Collects the facts for a saved plan, and compares a run with the saved plan that it follows.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use nix8s_core::effect::EffectKind;
+use nix8s_core::observed::Observed;
+use nix8s_core::plan::Plan;
+use nix8s_core::reconcile;
+use nix8s_core::saved_plan;
+use nix8s_core::saved_plan::ObjectSources;
+use nix8s_core::secret::Secret;
+use nix8s_core::tool::objects::PrintedSet;
+
+use crate::objects::read_sources;
+use crate::user_secrets;
+use crate::world::World;
+
+/// Digests the manifests and charts for a new saved plan.
+///
+/// # Errors
+/// The cause, if the objects or the secrets cannot be read.
+pub async fn digest_new_sources(world: &World, seen: &Observed) -> Result<ObjectSources, String> {
+    let sets = read_sources(world).await?;
+    let has_secrets = |set: &Arc<PrintedSet>| {
+        !set.encrypted.is_empty()
+            || set.chart.is_some()
+            || set.objects.iter().any(|object| object["kind"] == "Secret")
+    };
+    let has_salt = seen.secrets.known().is_some_and(|secrets| secrets.contains(&Secret::DeployKey));
+    digest_sets(world, &sets, has_salt && sets.iter().any(has_secrets)).await
+}
+
+async fn digest_sets(
+    world: &World,
+    sets: &[Arc<PrintedSet>],
+    is_salted: bool,
+) -> Result<ObjectSources, String> {
+    let salt = if is_salted { Some(user_secrets::load_values(world).await?.salt) } else { None };
+    Ok(saved_plan::digest_sources(sets.iter().map(Arc::as_ref), salt.as_ref()))
+}
+
+/// A failed download does not make a plan outdated, so it is tried again.
+async fn digest_current_sources(world: &World, is_salted: bool) -> Result<ObjectSources, String> {
+    const RETRIES: u32 = 3;
+    let digest = async || digest_sets(world, &read_sources(world).await?, is_salted).await;
+    for _ in 0..RETRIES {
+        if let Ok(sources) = digest().await {
+            return Ok(sources);
+        }
+        world.sleep(Duration::from_secs(2)).await;
+    }
+    digest().await
+}
+
+/// The reasons why the run may not go on with this plan; none if the run follows no saved plan. Before the first step, the forecast and
+/// all sources are compared too, so that an outdated plan is refused as a whole.
+pub(crate) async fn list_differences(
+    world: &World,
+    seen: &Observed,
+    plan: &Plan,
+    has_begun: bool,
+) -> Vec<String> {
+    let Some(saved) = &world.saved_plan else { return Vec::new() };
+    let mut sources = None;
+    if !has_begun || plan.steps.iter().any(|step| step.effect.kind() == EffectKind::ApplyObjects) {
+        match digest_current_sources(world, saved.sources.is_salted).await {
+            Ok(digests) => sources = Some(digests),
+            Err(cause) => return vec![format!("the manifests and charts could not be compared: {cause}")],
+        }
+    }
+    let forecast = if has_begun {
+        Vec::new()
+    } else {
+        reconcile::forecast(&world.cluster, seen.clone(), plan, &world.approval)
+    };
+    let differences = saved_plan::find_differences(saved, seen, sources.as_ref(), [&plan.steps, &forecast]);
+    differences.iter().map(ToString::to_string).collect()
+}

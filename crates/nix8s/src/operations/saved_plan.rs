@@ -1,0 +1,141 @@
+//! Writes and opens the files of saved plans.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use jiff::Timestamp;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::Fleet;
+use nix8s_core::procedure::quote_for_shell;
+use nix8s_core::saved_plan;
+use nix8s_core::saved_plan::SavedCluster;
+use nix8s_core::saved_plan::SavedPlan;
+use nix8s_core::value::List;
+
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::approval::ApprovalArgs;
+use crate::context::changed;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::output::clean;
+use crate::report::changed::SHARED;
+use crate::report::names::count;
+
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
+const PLAN_AGAIN: &str = "Save a new plan with `nix8s plan --out FILE`, and review it.";
+
+/// How many differences are listed before the rest is only counted.
+const DIFFERENCES_MAX: usize = 20;
+
+/// The digests of a cluster's current configuration.
+pub fn digest_configuration(
+    cx: &Cx<'_>,
+    cluster: &ClusterName,
+) -> Result<BTreeMap<String, String>, CliError> {
+    let configuration = changed::resolve_cluster_config(cx, cluster)?;
+    Ok(saved_plan::digest_settings(&configuration, &[("members", "members."), (SHARED, "")]))
+}
+
+/// Fails if saving a plan at this path would overwrite another kind of file.
+pub fn ensure_plan_may_be_written(path: &Path) -> Result<(), CliError> {
+    if path.as_os_str() == "-" || fs::metadata(path).is_ok_and(|there| !there.is_file()) {
+        return Err(CliError::new(
+            ErrorKind::Usage,
+            format!("--out needs a file, and {} is no file", path.display()),
+        ));
+    }
+    match fs::read(path) {
+        Ok(there) if !there.is_empty() && !SavedPlan::is_plan_file(&there) => {
+            Err(user_file::explain_existing_file(path))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Writes the file, and returns the command that applies the plan.
+pub fn write_plan(
+    cx: &Cx<'_>,
+    path: &Path,
+    flags: &ApprovalArgs,
+    clusters: BTreeMap<ClusterName, SavedCluster>,
+) -> Result<String, CliError> {
+    let plan = SavedPlan {
+        nix8s: RELEASE.to_owned(),
+        at: Timestamp::now(),
+        is_simulated: cx.global.simulate,
+        flags: flags.list_machine_flags(),
+        clusters,
+    };
+    user_file::replace_file(path, plan.encode().as_bytes())?;
+    Ok(format_apply_command(path, &plan))
+}
+
+fn format_apply_command(path: &Path, plan: &SavedPlan) -> String {
+    let flags: String = plan.flags.iter().map(|flag| format!(" {flag}")).collect();
+    clean(&format!("nix8s apply --plan {}{flags}", quote_for_shell(&path.to_string_lossy())))
+}
+
+/// Reads a saved plan, and checks everything that needs no machine. Returns the plans of the `named` clusters, or of all its clusters.
+pub fn open_plan(
+    cx: &Cx<'_>,
+    path: &Path,
+    fleet: &Fleet,
+    (named, flags): (&[String], &ApprovalArgs),
+) -> Result<BTreeMap<ClusterName, SavedCluster>, CliError> {
+    let file = path.display();
+    let refuse = |why: String| CliError::new(ErrorKind::SavedPlan, format!("{file} {}", clean(&why)));
+    let bytes = fs::read(path).map_err(|error| {
+        CliError::new(ErrorKind::File, format!("could not read the saved plan {file}")).because(error)
+    })?;
+    let mut plan = SavedPlan::decode(&bytes).map_err(|error| refuse(error.to_string()).hint(PLAN_AGAIN))?;
+    if plan.nix8s != RELEASE {
+        return Err(refuse(format!("was saved by nix8s {}, and this is nix8s {RELEASE}", plan.nix8s))
+            .hint(PLAN_AGAIN));
+    }
+    match (plan.is_simulated, cx.global.simulate) {
+        (true, false) => {
+            return Err(refuse("is a plan for simulated machines".to_owned())
+                .hint("Add --simulate, or save a plan without it."));
+        }
+        (false, true) => {
+            return Err(refuse("is a plan for real machines".to_owned()).hint("Leave out --simulate."));
+        }
+        (true, true) | (false, false) => {}
+    }
+    if plan.flags != flags.list_machine_flags() {
+        let hint = format!("Repeat the flags of the plan: `{}`.", format_apply_command(path, &plan));
+        return Err(refuse("was saved with other values for --node and --erase".to_owned()).hint(hint));
+    }
+    if let Some(name) = named.iter().find(|name| plan.clusters.keys().all(|saved| saved.as_str() != *name)) {
+        return Err(refuse(format!("has no plan for {name}, only for {}", List::of(plan.clusters.keys()))));
+    }
+    plan.clusters.retain(|name, _| named.is_empty() || named.contains(&name.to_string()));
+    for (name, saved) in &plan.clusters {
+        if !fleet.clusters.contains_key(name) {
+            return Err(refuse(format!(
+                "is a plan for the cluster {name}, which this project does not have"
+            ))
+            .hint(PLAN_AGAIN));
+        }
+        let differences = saved_plan::compare_configuration(saved, &digest_configuration(cx, name)?);
+        if !differences.is_empty() {
+            return Err(explain_outdated_plan(
+                name,
+                &differences.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            ));
+        }
+    }
+    Ok(plan.clusters)
+}
+
+/// The error for a plan that no longer matches its project or its cluster.
+pub fn explain_outdated_plan(cluster: &ClusterName, differences: &[String]) -> CliError {
+    let mut lines: Vec<String> = differences.iter().take(DIFFERENCES_MAX).cloned().collect();
+    let rest = differences.len() - lines.len();
+    lines.extend((rest > 0).then(|| format!("and {}", count(rest, "more difference"))));
+    CliError::new(ErrorKind::SavedPlan, format!("the saved plan of {cluster} is outdated"))
+        .with_output(lines)
+        .hint(PLAN_AGAIN)
+}
