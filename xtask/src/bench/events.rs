@@ -36,17 +36,7 @@ const TIMES: usize = 21;
 
 /// Measures the three readers of the event log.
 pub fn compare_log_lengths(scratch: &Scratch, report: &mut Report) {
-    let measure_readers = |months| {
-        let state = format!("events-{months}");
-        let config = write_history(scratch, &state, months)?;
-        let command = |words: &[&str]| scratch.simulated(&config, &state, words);
-        Ok([
-            measure_page(command(&["run", "--pace", "0.02"]))?,
-            measure::median(TIMES, &command(&["events", "--last", "20"]), &[0])?,
-            measure::median(TIMES, &command(&["report"]), &[0])?,
-        ])
-    };
-    let (month, decade) = match measure_readers(1).and_then(|month| Ok((month, measure_readers(120)?))) {
+    let [month, decade] = match measure_readers(scratch) {
         Ok(costs) => costs,
         Err(why) => return report.row("writing and reading ten years of events", Err(why), None),
     };
@@ -68,6 +58,28 @@ pub fn compare_log_lengths(scratch: &Scratch, report: &mut Report) {
             report.row(&row, Ok(Figure::Ratio(ratio)), Some(Figure::Ratio(RATIO_MAX)));
         }
     }
+}
+
+/// The costs of the three readers, for one month and for ten years. The two logs take turns, so that other load affects both alike.
+fn measure_readers(scratch: &Scratch) -> Result<[[Cost; 3]; 2], Failure> {
+    let mut logs = Vec::new();
+    for months in [1, 120] {
+        let state = format!("events-{months}");
+        logs.push((write_history(scratch, &state, months)?, state));
+    }
+    let mut costs: [[Vec<Result<Cost, Failure>>; 3]; 2] = Default::default();
+    for _ in 0..TIMES {
+        for ((config, state), [page, events, report]) in logs.iter().zip(&mut costs) {
+            let command = |words: &[&str]| scratch.simulated(config, state, words);
+            page.push(Ok(measure_page(command(&["run", "--pace", "0.02"]))?));
+            events.push(measure::once(&command(&["events", "--last", "20"]), &[0]));
+            report.push(measure::once(&command(&["report"]), &[0]));
+        }
+    }
+    let [month, decade] = costs.map(|[page, events, report]| {
+        Ok::<_, Failure>([measure::middle(page)?, measure::middle(events)?, measure::middle(report)?])
+    });
+    Ok([month?, decade?])
 }
 
 /// Installs and updates a simulated cluster, and repeats the events of the update for each month. Returns the configuration.
