@@ -186,6 +186,9 @@ pub enum Effect {
         machine: MachineName,
         /// The system to copy.
         system: StorePath,
+        /// The machine that sends the files that both systems share. This computer sends all other files.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        peer: Option<MachineName>,
     },
     /// Marks a node unschedulable, with an annotation of nix8s.
     Cordon {

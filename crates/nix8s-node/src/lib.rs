@@ -25,6 +25,7 @@ mod rollback;
 mod secret_files;
 mod switch;
 pub mod tls;
+mod transfer;
 mod turn;
 
 use std::io::Read;
@@ -97,6 +98,15 @@ enum Verb {
     /// Whether this is the machine on stdin
     #[command(after_help = EXAMPLES)]
     Confirm,
+    /// Prints those of the store paths on stdin that this machine lacks
+    #[command(after_help = EXAMPLES)]
+    MissingPaths,
+    /// Sends store paths to another machine, as stdin says
+    #[command(after_help = EXAMPLES)]
+    SendPaths,
+    /// Receives store paths from another machine, and checks them against the hashes on stdin
+    #[command(after_help = EXAMPLES)]
+    ReceivePaths,
     /// Activates a system, with a way back
     #[command(after_help = EXAMPLES)]
     Switch(switch::SwitchArgs),
@@ -287,6 +297,11 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::SecretFiles => secret_files::write_parcel(&machine, &from_stdin("a list of files")?),
         Verb::StaleUnits { forget } => secret_files::settle_units(&machine, *forget),
         Verb::Confirm => confirm(&machine),
+        Verb::MissingPaths => {
+            transfer::print_missing_paths(&machine, &from_stdin::<Vec<_>>("a list of paths")?)
+        }
+        Verb::SendPaths => transfer::send_paths(from_stdin("an order for a transfer")?),
+        Verb::ReceivePaths => transfer::receive_paths(&machine, from_stdin("an order for a transfer")?),
         Verb::Switch(args) => switch::switch(&machine, args),
         Verb::ConfirmSwitch { nonce } => switch::confirm(&machine, nonce),
         Verb::ConfirmBoot { system } => switch::confirm_boot(&machine, system),
@@ -355,7 +370,11 @@ fn find_exclusive_subject(verb: &Verb) -> Option<&'static str> {
         verb,
         Verb::Stop { .. } | Verb::Clean { .. } | Verb::CheckBackup | Verb::Restore(_) | Verb::GoOnAlone(_)
     );
-    needs_datastore.then_some("datastore").or(matches!(verb, Verb::BackUp).then_some("backup"))
+    match verb {
+        Verb::BackUp => Some("backup"),
+        Verb::ReceivePaths => Some("transfer"),
+        _ => needs_datastore.then_some("datastore"),
+    }
 }
 
 fn goal(alone: bool) -> Goal {

@@ -27,9 +27,20 @@ fn run_lab_test(file: &str, name: &str, settings: &[&str]) -> Option<Result<Stri
 pub fn compare_restores(_scratch: &Scratch, report: &mut Report) {
     const WHAT: &str = "restore of 10000 objects, relative to the steps by hand";
     let Some(text) = run_lab_test("clusters", "speed::a_restore", &[]) else { return };
-    let read_ratio = |line: &str| line.strip_suffix(" times as long")?.rsplit(' ').next()?.parse().ok();
-    let ratio = text.and_then(|text| text.lines().find_map(read_ratio).ok_or(text));
-    report.row(WHAT, ratio.map(Figure::Ratio), Some(Figure::Ratio(RESTORE_RATIO_MAX)));
+    report.row(WHAT, read_ratio(text, " times as long"), Some(Figure::Ratio(RESTORE_RATIO_MAX)));
+}
+
+/// Counts the bytes that this computer sends when 20 hosts get a system that is in no binary cache.
+pub fn count_sent_bytes(_scratch: &Scratch, report: &mut Report) {
+    const WHAT: &str = "bytes sent to update 20 machines, relative to the shared files";
+    let Some(text) = run_lab_test("hosts", "peers::twenty_machines", &[]) else { return };
+    report.row(WHAT, read_ratio(text, " times as many"), Some(Figure::Ratio(2.0)));
+}
+
+/// The number before these last words of a line.
+fn read_ratio(text: Result<String, Failure>, suffix: &str) -> Result<Figure, Failure> {
+    let read = |line: &str| line.strip_suffix(suffix)?.rsplit(' ').next()?.parse().ok();
+    text.and_then(|text| text.lines().find_map(read).map(Figure::Ratio).ok_or(text))
 }
 
 /// Measures what 20 unchanged charts cost the published binary.

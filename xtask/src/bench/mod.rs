@@ -61,6 +61,7 @@ const GROUPS: &[Group] = &[
     Group { name: "evaluation", run: lab::measure_evaluation },
     Group { name: "restore", run: lab::compare_restores },
     Group { name: "charts", run: lab::measure_charts },
+    Group { name: "peers", run: lab::count_sent_bytes },
     Group { name: "boot", run: boot::boot },
 ];
 

@@ -89,6 +89,7 @@ const ALLOWED: &[Allowed] = &[
             "serde",
             "serde_json",
             "sha2",
+            "socket2",
             "tar",
             "tempfile",
             "thiserror",

@@ -64,7 +64,7 @@ pub fn plan_way_back(cluster: &Cluster, seen: &Observed, last: &MachineName) -> 
                 version: seen.wanted_version.clone(),
                 remote,
             };
-            let copy = Effect::Copy { machine: machine.clone(), system: path.clone() };
+            let copy = Effect::Copy { machine: machine.clone(), system: path.clone(), peer: None };
             let after = vec![build.id()];
             back.prepare.push(make_step(build, Risk::None, &version.minor_only(), Vec::new()));
             if !remote {

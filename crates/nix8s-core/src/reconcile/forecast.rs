@@ -162,7 +162,7 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
             becomes_node(cluster, seen, machine, Role::ControlPlane);
         }
         Effect::Join { machine, role, .. } => becomes_node(cluster, seen, machine, *role),
-        Effect::Copy { machine, system } | Effect::Build { machine, system, remote: true, .. } => {
+        Effect::Copy { machine, system, .. } | Effect::Build { machine, system, remote: true, .. } => {
             change_probe(seen, machine, |probe| {
                 probe.copied.insert(system.clone());
             });

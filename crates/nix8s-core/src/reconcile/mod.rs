@@ -19,6 +19,7 @@ mod machine;
 mod membership_data;
 mod metadata;
 mod objects;
+mod peers;
 mod platform;
 mod removal;
 mod script;
@@ -272,7 +273,8 @@ fn plan_in(cx: &PlanContext<'_>) -> Plan {
         out.by(reconciler.name, reconciler.phase);
         (reconciler.plan)(cx, &mut out);
     }
-    let (steps, waits) = out.into_parts();
+    let (mut steps, waits) = out.into_parts();
+    peers::assign_peers(cx, &mut steps);
     Plan { cluster: cx.cluster.name.clone(), at: cx.now, steps, waits }
 }
 

@@ -278,7 +278,7 @@ pub(super) fn copied(
     let build = Effect::Build { machine: machine.clone(), system: wanted.path.clone(), version, remote };
     let mut links = vec![(build, changes(view, wanted))];
     if !remote {
-        links.push((Effect::Copy { machine, system: wanted.path.clone() }, Purpose::CopiedFirst));
+        links.push((Effect::Copy { machine, system: wanted.path.clone(), peer: None }, Purpose::CopiedFirst));
     }
     out.chain(Risk::None, links);
     cx.foresee

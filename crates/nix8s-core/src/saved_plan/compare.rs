@@ -121,7 +121,7 @@ fn compare_content(
     match effect {
         Effect::Install { machine, system, .. }
         | Effect::Build { machine, system, .. }
-        | Effect::Copy { machine, system }
+        | Effect::Copy { machine, system, .. }
         | Effect::UpgradeComponents { machine, system, .. }
         | Effect::Switch { machine, system, .. } => {
             let wanted = saved.machines.get(machine).and_then(|machine| machine.wanted.as_ref());

@@ -9,6 +9,7 @@ mod platforms;
 mod refusal;
 mod refused_package;
 mod tracked;
+mod transfer;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -36,6 +37,7 @@ pub use own_flake::*;
 pub use platforms::*;
 pub use refusal::*;
 pub use tracked::*;
+pub use transfer::*;
 
 /// The Nix function that turns any value into JSON: paths become strings and are not copied to the store, and
 /// values that JSON cannot express are marked.

@@ -16,6 +16,7 @@ mod etcd;
 mod faults;
 mod hardware;
 mod objects;
+mod peers;
 mod recovery;
 mod removals;
 mod replacements;

@@ -3,6 +3,7 @@
 mod access;
 mod blocked;
 mod cluster;
+mod copy;
 mod creation;
 mod failure;
 mod gates;
@@ -312,7 +313,9 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::Build { machine, system, version, remote: true } => {
             system::build_on_machine(world, machine, system, version).await
         }
-        Effect::Copy { machine, system } => system::copy(world, machine, system).await,
+        Effect::Copy { machine, system, peer } => {
+            copy::copy_system(world, machine, system, peer.as_ref()).await
+        }
         Effect::Cordon { machine } => pods::cordon(world, machine).await,
         Effect::Drain { machine, timeout } => pods::drain(world, machine, *timeout, hold).await,
         Effect::UpgradeComponents { machine, system, version, apply } => {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use nix8s_core::effect::Effect;
 use nix8s_core::effect::Lane;
 use nix8s_core::model::Concurrency;
 use nix8s_core::plan::Step;
@@ -23,6 +24,8 @@ struct Entry {
     step: Arc<Step>,
     waits_for: usize,
     followers: Vec<usize>,
+    /// The copies whose peer is the machine of this copy. Unlike followers, they also start if this copy fails.
+    receivers: Vec<usize>,
     /// It continues work that an earlier step of this plan began on the same machine.
     continues: bool,
     state: State,
@@ -58,6 +61,7 @@ impl Schedule {
                 step: Arc::new(step.clone()),
                 waits_for: step.after.len(),
                 followers: Vec::new(),
+                receivers: Vec::new(),
                 continues: false,
                 state: State::Left,
             })
@@ -67,6 +71,15 @@ impl Schedule {
                 entries[*before].followers.push(i);
                 entries[i].continues |= steps[*before].effect.machine() == step.effect.machine();
             }
+        }
+        let mut copies: BTreeMap<_, usize> = BTreeMap::new();
+        for (i, step) in steps.iter().enumerate() {
+            let Effect::Copy { machine, peer, .. } = &step.effect else { continue };
+            if let Some(of_peer) = peer.as_ref().and_then(|peer| copies.get(peer)) {
+                entries[*of_peer].receivers.push(i);
+                entries[i].waits_for += 1;
+            }
+            copies.insert(machine, i);
         }
         let lane = |free: usize| LaneState { ready: VecDeque::new(), free: free.max(1) };
         let lanes = BTreeMap::from([
@@ -121,7 +134,7 @@ impl Schedule {
             let entry = &mut self.entries[index];
             if entry.state == State::Left {
                 entry.state = State::Later;
-                queue.extend(&entry.followers);
+                queue.extend(entry.followers.iter().chain(&entry.receivers));
             }
         }
         let entries = &self.entries;
@@ -133,7 +146,13 @@ impl Schedule {
     /// Marks a step as done: steps that waited only for it can start.
     pub fn succeeded(&mut self, index: usize) {
         self.over(index);
-        for follower in std::mem::take(&mut self.entries[index].followers) {
+        let followers = std::mem::take(&mut self.entries[index].followers);
+        self.release(followers);
+    }
+
+    /// Notes that one predecessor of each of these steps has ended.
+    fn release(&mut self, followers: Vec<usize>) {
+        for follower in followers {
             let entry = &mut self.entries[follower];
             entry.waits_for -= 1;
             if entry.waits_for == 0 && entry.state == State::Left {
@@ -161,6 +180,8 @@ impl Schedule {
     fn over(&mut self, index: usize) {
         self.entries[index].state = State::Over;
         self.lane(index).free += 1;
+        let receivers = std::mem::take(&mut self.entries[index].receivers);
+        self.release(receivers);
     }
 
     fn drop_followers(&mut self, index: usize, why: &str) -> Vec<(Arc<Step>, String)> {
@@ -174,6 +195,8 @@ impl Schedule {
             entry.state = State::Over;
             dropped.push((entry.step.clone(), why.to_owned()));
             queue.append(&mut entry.followers);
+            let receivers = std::mem::take(&mut entry.receivers);
+            self.release(receivers);
         }
         dropped
     }

@@ -1,4 +1,4 @@
-//! Updates a machine's system: build, copy, switch with automatic rollback, and the related commands.
+//! Updates a machine's system: build, switch with automatic rollback, and the related commands.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -106,12 +106,6 @@ pub fn ensure_planned_system(
     }
     let message = format!("evaluating gave {planned} and building gave {built}");
     Err(hint(permanent(message), "make the configuration pure if it is not, then `nix8s node retry`"))
-}
-
-/// Copies a system's closure to its machine.
-pub async fn copy(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
-    run(world, "copying its system", &nix::copy(machine(world, name)?, system)).await?;
-    Ok(None)
 }
 
 /// Activates a copied system with automatic rollback: unless it is confirmed over a new connection, the machine rolls

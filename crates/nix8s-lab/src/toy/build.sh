@@ -5,6 +5,7 @@ mkdir -p "$out/bin" "$out/etc/units" "$out/etc/nix8s" "$out/sw/bin"
 ln -s "$kernel" "$out/kernel"
 ln -s "$initrd" "$out/initrd"
 ln -s "$kernel" "$out/kernel-modules"
+if [ -n "$shared" ]; then ln -s "$shared" "$out/shared"; fi
 echo "$release" > "$out/nixos-version"
 echo "$kernelParameters" > "$out/kernel-params"
 echo "$facts" > "$out/etc/nix8s/system.json"

@@ -22,6 +22,8 @@ let
     kubernetes = null;
     # Additional programs in the system, from `programs/`.
     programs = [ ];
+    # The size of a file with random bytes that all systems of a release share.
+    sharedBytes = 0;
   };
   unknown = builtins.attrNames (builtins.removeAttrs machine (builtins.attrNames defaults));
   wanted = if unknown == [ ] then defaults // machine else throw "${name}: no such settings: ${toString unknown}";
@@ -63,6 +65,11 @@ in
   toplevel = build "nixos-system-${name}-${wanted.release}" {
     args = [ "-eu" (file ./build.sh) ];
     inherit kernel initrd;
+    shared = if wanted.sharedBytes == 0 then "" else build "shared-${wanted.release}" {
+      # The file refers to itself, to a path that machines may have, and to a new path with a content address.
+      references = [ (placeholder "out") kernel (builtins.toFile "release" wanted.release) ];
+      args = [ "-euc" "{ head -c ${toString wanted.sharedBytes} /dev/urandom; echo $references; } > $out" ];
+    };
     # Systems without Kubernetes do not depend on its version.
     kubernetes = if kubernetes == null then "" else number;
     files = if kubernetes == null then "" else kubernetes.files;

@@ -13,6 +13,7 @@ mod secret;
 mod switch;
 mod terraform;
 mod this_computer;
+mod transfer;
 
 use std::sync::Arc;
 

@@ -113,6 +113,9 @@ impl SimExec {
                 if let Some(done) = self.run_secret_command(&to, command).await {
                     return done;
                 }
+                if let Some(done) = self.run_transfer_command(&to, command).await {
+                    return done;
+                }
                 self.kubeadm(&to, command).await.unwrap_or_else(|| Ok(unknown(command)))
             }
         }

@@ -31,6 +31,7 @@ use super::prints;
 use super::reach;
 use super::remote_build;
 use super::stdin;
+use super::transfer;
 use super::unknown;
 use super::words;
 use crate::object;
@@ -45,6 +46,7 @@ impl SimExec {
     pub(super) async fn here(&self, command: &Command) -> Result<Output, ExecError> {
         Ok(match words(command).as_slice() {
             ["nix", "eval", _, _, "--json", attribute] => self.evaluate(attribute).await,
+            ["nix", "path-info", .., system] => self.shared.with(|w| transfer::describe_closure(w, system)),
             ["nix", "config", "show", ..] => remote_build::show_settings(),
             ["nix", "eval", _, _, "--json", "--apply", _, attribute] => {
                 self.take("instantiate", (3, 10)).await;
@@ -223,8 +225,12 @@ impl SimExec {
                 return complained(1, format!("error: failed to start SSH connection to '{address}': {e}"));
             }
         };
+        // The files from a peer become a part of the system.
+        let received = self.shared.with(|w| {
+            transfer::find_shared_path(w, &path).filter(|it| w.hosts[&to.name].store.contains_key(it))
+        });
         let copied = self
-            .effect(&to, (10, 30), |w, name| {
+            .effect(&to, if received.is_some() { (1, 3) } else { (10, 30) }, |w, name| {
                 let now = w.now;
                 let Some(host) = w.host_mut(name) else { return complained(1, "error: no such machine") };
                 if host.os != Running::NixOs {
@@ -233,6 +239,7 @@ impl SimExec {
                 if now < host.full {
                     return complained(1, FULL);
                 }
+                host.store.retain(|stored, _| Some(stored) != received.as_ref());
                 host.store.entry(path).or_insert(now);
                 prints("")
             })

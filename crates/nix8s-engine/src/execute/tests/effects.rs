@@ -311,7 +311,7 @@ async fn a_build_that_is_not_what_was_evaluated_is_a_permanent_failure() {
 async fn a_command_that_hangs_is_stopped_at_its_time_limit() {
     let fakes = Fakes::new();
     fakes.exec.on("nix copy", [Reply::Hangs]);
-    let copy = Effect::Copy { machine: name("w1"), system: system("a") };
+    let copy = Effect::Copy { machine: name("w1"), system: system("a"), peer: None };
     let failure = failure(run(&fakes, Distribution::K3s, copy).await);
     assert_eq!(failure.message, "copying its system: no answer");
 }
@@ -320,7 +320,7 @@ async fn a_command_that_hangs_is_stopped_at_its_time_limit() {
 async fn a_missing_program_is_a_permanent_failure() {
     let fakes = Fakes::new();
     fakes.exec.on("nix copy", [Reply::Error(ExecError::Missing { program: "nix".to_owned() })]);
-    let copy = Effect::Copy { machine: name("w1"), system: system("a") };
+    let copy = Effect::Copy { machine: name("w1"), system: system("a"), peer: None };
     assert_eq!(failure(run(&fakes, Distribution::K3s, copy).await).class, FailureClass::Permanent);
 }
 

@@ -46,7 +46,7 @@ fn build(machine: &str) -> Effect {
 }
 
 fn copy(machine: &str) -> Effect {
-    Effect::Copy { machine: name(machine), system: system("a") }
+    Effect::Copy { machine: name(machine), system: system("a"), peer: None }
 }
 
 fn built(fakes: &Fakes) {
@@ -95,6 +95,41 @@ async fn a_failure_skips_only_the_steps_that_depend_on_it() {
     assert!(heard.contains(&"skipped cordon:w1: build:w1 failed".to_owned()), "{heard:?}");
     assert!(heard.contains(&"done copy:w2".to_owned()), "{heard:?}");
     assert!(fakes.exec.ran("--to ssh-ng://root@w1.test").is_empty());
+}
+
+fn copy_from(peer: &str, machine: &str) -> Effect {
+    Effect::Copy { machine: name(machine), system: system("a"), peer: Some(name(peer)) }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_waits_for_its_peer_but_not_for_later_builds() {
+    let fakes = Fakes::new();
+    fakes.exec.on(".#nix8sBuilds.c.\"v1.34.1\".w3", [Reply::Takes(Duration::from_secs(600))]);
+    built(&fakes);
+    fakes.exec.on("nix copy", [Reply::Takes(Duration::from_secs(10))]);
+    let world = fakes.world(cluster(Distribution::K3s, &["w1", "w2", "w3"]));
+    let plan = plan(&[
+        (build("w1"), &[]),
+        (copy("w1"), &[0]),
+        (build("w2"), &[]),
+        (copy_from("w1", "w2"), &[2]),
+        (build("w3"), &[]),
+    ]);
+    carry_out(&world, &plan, ANYTHING, &mut Stop::never()).await;
+    assert!(kinds(&fakes).ends_with(
+        &["done copy:w1", "started copy:w2", "done copy:w2", "failed build:w3"].map(str::to_owned)
+    ));
+}
+
+#[tokio::test(start_paused = true)]
+async fn this_computer_copies_the_system_if_the_peer_has_none() {
+    let fakes = Fakes::new();
+    fakes.exec.on("nix build", [fails(1, "boom")]);
+    let world = fakes.world(cluster(Distribution::K3s, &["w1", "w2"]));
+    let plan = plan(&[(build("w1"), &[]), (copy("w1"), &[0]), (copy_from("w1", "w2"), &[])]);
+    let (carried, _) = carry_out(&world, &plan, ANYTHING, &mut Stop::never()).await;
+    assert_eq!((carried.done, carried.failed, carried.skipped), (1, 1, 1));
+    assert_eq!(fakes.exec.ran("--to ssh-ng://root@w2.test").len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -58,7 +58,7 @@ async fn run(fakes: &Fakes, script: Script, machine: Option<&str>) -> (Execution
     let ports = &world.ports;
     let mut journal = Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).unwrap();
     let mut heard = Heard::default();
-    let copy = Effect::Copy { machine: name("w1"), system: system("a") };
+    let copy = Effect::Copy { machine: name("w1"), system: system("a"), peer: None };
     let plan = plan(&[(effect, &[]), (copy, &[0])]);
     let limits =
         Limits { covered: Risk::Erases, deadline: jiff::Timestamp::MAX, window: Duration::from_secs(3600) };

@@ -1,0 +1,142 @@
+//! Describes store paths, and transfers them from one machine to another.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::Serialize;
+
+use super::FLAKES;
+use crate::model::Machine;
+use crate::model::StorePath;
+use crate::redacted::Redacted;
+use crate::tool::Command;
+use crate::tool::NotUnderstood;
+use crate::tool::SHORT;
+use crate::tool::json;
+
+/// A transfer may take as long as a copy from this computer.
+const TRANSFER: Duration = Duration::from_secs(3600);
+
+/// What the Nix store of this computer knows about a path.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PathInfo {
+    /// The hash of the path's archive (NAR).
+    pub nar_hash: String,
+    /// The size of that archive in bytes.
+    pub nar_size: u64,
+    /// The paths that this path needs.
+    pub references: Vec<StorePath>,
+    /// The signatures of binary caches.
+    #[serde(default)]
+    pub signatures: Vec<String>,
+    /// The content address, if the path has such an address.
+    #[serde(default)]
+    pub ca: Option<String>,
+}
+
+/// A system with all paths that the system needs.
+pub type Closure = BTreeMap<StorePath, PathInfo>;
+
+/// The order for one end of a transfer, which the machine reads from standard input.
+#[derive(Serialize, Deserialize)]
+pub struct Transfer {
+    /// The address of the machine that gets this order.
+    pub own: SocketAddr,
+    /// The address of the other machine.
+    pub peer: SocketAddr,
+    /// The paths in the order of the transfer. Each path comes after its references.
+    pub paths: Vec<(StorePath, PathInfo)>,
+}
+
+/// Prints the closure of a system that was built on this computer.
+pub fn describe_closure(system: &StorePath) -> Command {
+    let options = ["--json", "--recursive", system.as_str()];
+    Command::here(["nix", "path-info"].into_iter().chain(FLAKES).chain(options), SHORT)
+}
+
+/// Reads the output of [`describe_closure`].
+///
+/// # Errors
+/// If the output has another format.
+pub fn parse_closure(stdout: &str) -> Result<Closure, NotUnderstood> {
+    json("nix path-info", stdout)
+}
+
+/// Prints those of the paths that are not in a machine's store, one path on each line.
+pub fn list_missing_paths(machine: &Machine, closure: &Closure) -> Command {
+    let paths = serde_json::to_string(&closure.keys().collect::<Vec<_>>()).expect("strings");
+    Command::on(machine, ["nix8s", "on-node", "missing-paths"], SHORT).reading(paths)
+}
+
+/// Selects the paths that the receiver lacks and the sender has, from the output of [`list_missing_paths`] on each machine.
+pub fn select_paths(closure: &Closure, [of_sender, of_receiver]: [&str; 2]) -> Vec<(StorePath, PathInfo)> {
+    let unavailable: BTreeSet<&str> = of_sender.lines().collect();
+    let mut left: BTreeSet<&str> = of_receiver.lines().filter(|path| !unavailable.contains(path)).collect();
+    let mut ordered = Vec::new();
+    for path in closure.keys() {
+        add_after_references(closure, path, &mut left, &mut ordered);
+    }
+    ordered
+}
+
+fn add_after_references(
+    closure: &Closure,
+    path: &StorePath,
+    left: &mut BTreeSet<&str>,
+    ordered: &mut Vec<(StorePath, PathInfo)>,
+) {
+    let Some(info) = closure.get(path).filter(|_| left.remove(path.as_str())) else { return };
+    for reference in &info.references {
+        add_after_references(closure, reference, left, ordered);
+    }
+    ordered.push((path.clone(), info.clone()));
+}
+
+/// Makes a machine send paths to its peer, encrypted with `key`.
+pub fn send_paths(machine: &Machine, transfer: &Transfer, key: &Redacted) -> Command {
+    build_transfer_command(machine, "send-paths", transfer, key)
+}
+
+/// Makes a machine receive paths from its peer. Nix on the machine accepts only paths that have the hashes in the order.
+pub fn receive_paths(machine: &Machine, transfer: &Transfer, key: &Redacted) -> Command {
+    build_transfer_command(machine, "receive-paths", transfer, key)
+}
+
+fn build_transfer_command(machine: &Machine, verb: &str, transfer: &Transfer, key: &Redacted) -> Command {
+    let order = serde_json::to_string(&(transfer, key.expose())).expect("plain data");
+    Command::on(machine, ["nix8s", "on-node", verb], TRANSFER).reading(order)
+}
+
+/// Renders the file that describes a path in a binary cache. `archive` is the name of the path's NAR file in that cache.
+pub fn render_narinfo(path: &StorePath, info: &PathInfo, archive: &str) -> String {
+    let PathInfo { nar_hash, nar_size, references, signatures, ca } = info;
+    let names: Vec<&str> =
+        references.iter().map(|it| it.as_str().trim_start_matches("/nix/store/")).collect();
+    let mut lines = vec![
+        format!("StorePath: {path}\nURL: {archive}\nCompression: none\n"),
+        format!("NarHash: {nar_hash}\nNarSize: {nar_size}\nReferences: {}\n", names.join(" ")),
+    ];
+    lines.extend(signatures.iter().map(|signature| format!("Sig: {signature}\n")));
+    lines.extend(ca.iter().map(|address| format!("CA: {address}\n")));
+    lines.concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_paths_of_the_closure_that_the_sender_has_are_sent_and_references_come_first() {
+        let info = |references: &[&str]| serde_json::json!({ "narHash": "sha256-x", "narSize": 1, "references": references, "ca": null });
+        let printed = serde_json::json!({
+            "a": info(&["a", "c", "there"]), "c": info(&["d"]), "d": info(&[]), "there": info(&[]), "own": info(&["a"]),
+        });
+        let closure = parse_closure(&printed.to_string()).unwrap();
+        let selected = select_paths(&closure, ["own\n", "a\nc\nd\nown\nsecret-of-the-sender\n"]);
+        assert_eq!(selected.iter().map(|(path, _)| path.as_str()).collect::<Vec<_>>(), ["d", "c", "a"]);
+    }
+}

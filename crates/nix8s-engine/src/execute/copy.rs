@@ -1,0 +1,80 @@
+//! Copies a system to its machine: the shared files from a peer, and all other files from this computer.
+
+use std::net::SocketAddr;
+use std::ops::Range;
+
+use futures_util::future::try_join;
+use nix8s_core::event::Failure;
+use nix8s_core::model::Machine;
+use nix8s_core::model::MachineName;
+use nix8s_core::model::StorePath;
+use nix8s_core::redacted::Redacted;
+use nix8s_core::tool::nix;
+use nix8s_core::tool::nix::Transfer;
+
+use super::StepResult;
+use super::access::machine;
+use super::failure::run;
+use super::failure::transient;
+use crate::world::World;
+
+/// This computer sends fewer bytes than this itself, because that is faster than connecting two machines.
+const TRANSFER_BYTES_MIN: u64 = 1 << 20;
+
+/// The ports for transfers end where Kubernetes' NodePorts begin, and are below the kernel's ephemeral ports.
+const PORTS: Range<u16> = 28000..30000;
+
+/// Copies a system's closure to its machine. The copy from this computer always runs, so a failed transfer fails no step.
+pub async fn copy_system(
+    world: &World,
+    name: &MachineName,
+    system: &StorePath,
+    peer: Option<&MachineName>,
+) -> StepResult {
+    let receiver = machine(world, name)?;
+    let note = match peer {
+        Some(peer) => transfer_from_peer(world, peer, receiver, system).await.unwrap_or_else(|failure| {
+            Some(format!(
+                "sent by this computer, because the transfer from {peer} failed: {}",
+                failure.message
+            ))
+        }),
+        None => None,
+    };
+    run(world, "copying its system", &nix::copy(receiver, system)).await?;
+    Ok(note)
+}
+
+/// Transfers the paths that the peer has and the receiver lacks.
+async fn transfer_from_peer(
+    world: &World,
+    peer: &MachineName,
+    receiver: &Machine,
+    system: &StorePath,
+) -> StepResult {
+    let sender = machine(world, peer)?;
+    let port = PORTS.start + u16::try_from(world.ports.rng.next() % PORTS.len() as u64).expect("a remainder");
+    let (source, target) = (find_address(sender, port)?, find_address(receiver, port)?);
+    let described = run(world, "listing the files of the system", &nix::describe_closure(system)).await?;
+    let closure = nix::parse_closure(&described.stdout).map_err(|error| transient(error.to_string()))?;
+    let ask = async |machine: &Machine| {
+        run(world, &format!("asking {}", machine.name), &nix::list_missing_paths(machine, &closure)).await
+    };
+    let (of_sender, of_receiver) = try_join(ask(sender), ask(receiver)).await?;
+    let paths = nix::select_paths(&closure, [&of_sender.stdout, &of_receiver.stdout]);
+    let bytes: u64 = paths.iter().map(|(_, info)| info.nar_size).sum();
+    if bytes < TRANSFER_BYTES_MIN {
+        return Ok(None);
+    }
+    let key: Redacted = [(); 4].map(|()| format!("{:016x}", world.ports.rng.next())).concat().into();
+    let send = nix::send_paths(sender, &Transfer { own: source, peer: target, paths: paths.clone() }, &key);
+    let receive = nix::receive_paths(receiver, &Transfer { own: target, peer: source, paths }, &key);
+    // If one end fails, the other command is dropped, which ends its process on the machine.
+    try_join(run(world, "receiving", &receive), run(world, "sending", &send)).await?;
+    Ok(Some(format!("{} MiB came from {peer}", bytes >> 20)))
+}
+
+fn find_address(machine: &Machine, port: u16) -> Result<SocketAddr, Failure> {
+    let ip = machine.ip.ok_or_else(|| transient(format!("{} has no IP address", machine.name)))?;
+    Ok(SocketAddr::new(ip, port))
+}
