@@ -10,7 +10,7 @@ let
   # A generated flake passes nix8s-node itself, or null.
   nodeProgramFor = system: (package system).node or (package system);
   inherit (import ./priority.nix { inherit lib; }) preferred;
-  inherit (import ./fleet.nix { inherit lib; }) fleet version;
+  inherit (import ./fleet.nix { inherit lib; }) fleet;
   images = import ../provisioners;
 in
 {
@@ -298,7 +298,7 @@ in
   nix8sConfigurations = each lib.id;
   nix8sBuilds = each (configuration: configuration.config.system.build.toplevel);
   nix8sSystems = each describe;
-  tracked = import ./tracked.nix { inherit lib; } {
+  tracked = import ./tracked.nix {
     resolve =
       name: current:
       fleet {

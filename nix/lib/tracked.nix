@@ -1,7 +1,6 @@
 # Evaluates systems, and reports which settings each system has read. Nix is lazy, so a system cannot depend on a setting that it
 # has not read, and nix8s reuses the system until one of the reported settings changes. The reports are traces, because a trace is
 # the only effect that reading a value can have. crates/nix8s-core/src/tool/nix/tracked.rs parses them.
-{ lib }:
 {
   # The resolved fleet, with this Kubernetes version in this cluster.
   resolve,
