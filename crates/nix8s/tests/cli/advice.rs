@@ -86,8 +86,8 @@ const TROUBLES: &[Trouble] = &[
     Trouble { story: &[], reported_by: "reset prod", sentence: "this computer forgets it" },
 ];
 
-/// These need virtual machines or real clusters (`tests/clusters/recovery.rs`), or are tested in `recover.rs`.
-const FOR_REAL_MACHINES: [&str; 3] = ["lima", "recover", "restore"];
+/// These need virtual machines or real clusters (`tests/clusters/recovery.rs`), or are tested in `recover.rs` and `procedures.rs`.
+const TESTED_ELSEWHERE: [&str; 4] = ["certs", "lima", "recover", "restore"];
 
 fn typed(project: &Project, line: &str) -> Ran {
     let words: Vec<&str> = line.split(' ').collect();
@@ -168,7 +168,7 @@ fn recommended_commands_solve_the_problem() {
             )
         });
         let mut commands = recommended(&text);
-        commands.retain(|command| !FOR_REAL_MACHINES.contains(&verb(command).as_str()));
+        commands.retain(|command| !TESTED_ELSEWHERE.contains(&verb(command).as_str()));
         assert!(!commands.is_empty(), "no way out: {text}");
         tried.extend(commands.iter().map(|command| verb(command)));
         let are_steps = text.contains("; then run `nix8s ");
@@ -206,7 +206,7 @@ fn recommended_commands_solve_the_problem() {
     }
     let observing = ["apply", "doctor", "logs", "secrets check"];
     let needs_more = ["node rebuild", "node retry"];
-    untried.retain(|verb| !FOR_REAL_MACHINES.contains(&verb.as_str()));
+    untried.retain(|verb| !TESTED_ELSEWHERE.contains(&verb.as_str()));
     untried.retain(|verb| !observing.contains(&verb.as_str()) && !needs_more.contains(&verb.as_str()));
     assert_eq!(untried, BTreeSet::new(), "these recommendations are not tested");
 }
