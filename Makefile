@@ -64,7 +64,7 @@ test-operator: needs-lab ## the operator in pods of a real cluster keeps another
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make
 	$(CARGO) test --workspace --locked --test operator -- --ignored pod::
 
-test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/lab.md (as root)
+test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/performance.md (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
 	$(CARGO) test --workspace --locked --test boot --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) $(ALONE) pod::)
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored $(ALONE)
