@@ -26,14 +26,14 @@ fn say(lab: &Lab, options: &str) {
     fs::write(file, text).unwrap();
 }
 
-/// Installs a version of a small package on every machine, with a module that imports the lab's module.
+/// Installs a version of a small package on every machine.
 fn install_tool(lab: &Lab, version: &str) {
-    let [module, original] = ["host.nix", "container.nix"].map(|name| lab.home().join("project").join(name));
-    if !original.exists() {
-        fs::rename(&module, original).unwrap();
-    }
+    let [module, file] = ["tool.nix", "nix8s.yaml"].map(|name| lab.home().join("project").join(name));
     let package = format!("pkgs.writeShellScriptBin \"tool-{version}\" \"\"");
-    fs::write(module, format!("{{ pkgs, ... }}: {{ imports = [ ./container.nix ]; environment.systemPackages = [ ({package}) ]; }}")).unwrap();
+    fs::write(module, format!("{{ pkgs, ... }}: {{ environment.systemPackages = [ ({package}) ]; }}"))
+        .unwrap();
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(file, text.replace("[./host.nix]", "[./host.nix, ./tool.nix]")).unwrap();
 }
 
 #[test]
