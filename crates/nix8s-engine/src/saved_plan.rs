@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::time::Duration;
+use std::collections::BTreeMap;
 
 use nix8s_core::effect::EffectKind;
 use nix8s_core::observed::Observed;
@@ -9,12 +10,13 @@ use nix8s_core::plan::Plan;
 use nix8s_core::reconcile;
 use nix8s_core::saved_plan;
 use nix8s_core::saved_plan::ObjectSources;
-use nix8s_core::secret::Secret;
 use nix8s_core::tool::objects::PrintedSet;
+use nix8s_core::objects::Inventory;
 
 use crate::objects::read_sources;
 use crate::user_secrets;
 use crate::world::World;
+use crate::objects;
 
 /// Digests the manifests and charts for a new saved plan.
 ///
@@ -27,23 +29,45 @@ pub async fn digest_new_sources(world: &World, seen: &Observed) -> Result<Object
             || set.chart.is_some()
             || set.objects.iter().any(|object| object["kind"] == "Secret")
     };
-    let has_salt = seen.secrets.known().is_some_and(|secrets| secrets.contains(&Secret::DeployKey));
-    digest_sets(world, &sets, has_salt && sets.iter().any(has_secrets)).await
+    let inventories = read_inventories(world, seen).await?;
+    let mut applied = inventories.values().flat_map(|inventory| &inventory.objects);
+    let had_secrets = applied.any(|applied| applied.has_secrets || applied.id.kind.is("", "Secret"));
+    let is_salted = saved_plan::has_salt(seen) && (had_secrets || sets.iter().any(has_secrets));
+    digest_sets(world, &sets, &inventories, is_salted).await
+}
+
+async fn read_inventories(world: &World, seen: &Observed) -> Result<BTreeMap<String, Inventory>, String> {
+    if seen.api.known().is_none_or(|api| api.objects.is_empty()) {
+        return Ok(BTreeMap::new());
+    }
+    objects::inventories(world).await.map_err(|error| error.to_string())
 }
 
 async fn digest_sets(
     world: &World,
     sets: &[Arc<PrintedSet>],
+    inventories: &BTreeMap<String, Inventory>,
     is_salted: bool,
 ) -> Result<ObjectSources, String> {
     let salt = if is_salted { Some(user_secrets::load_values(world).await?.salt) } else { None };
-    Ok(saved_plan::digest_sources(sets.iter().map(Arc::as_ref), salt.as_ref()))
+    Ok(saved_plan::digest_sources(sets.iter().map(Arc::as_ref), inventories, salt.as_ref()))
 }
 
-/// A failed download does not make a plan outdated, so it is tried again.
-async fn digest_current_sources(world: &World, is_salted: bool) -> Result<ObjectSources, String> {
+/// A failed download does not make a plan outdated, so it is tried again. The run's own steps change the inventories, so only
+/// the first observation of a run is passed as `first`.
+async fn digest_current_sources(
+    world: &World,
+    first: Option<&Observed>,
+    is_salted: bool,
+) -> Result<ObjectSources, String> {
     const RETRIES: u32 = 3;
-    let digest = async || digest_sets(world, &read_sources(world).await?, is_salted).await;
+    let digest = async || {
+        let inventories = match first {
+            Some(seen) => read_inventories(world, seen).await?,
+            None => BTreeMap::new(),
+        };
+        digest_sets(world, &read_sources(world).await?, &inventories, is_salted).await
+    };
     for _ in 0..RETRIES {
         if let Ok(sources) = digest().await {
             return Ok(sources);
@@ -64,7 +88,7 @@ pub(crate) async fn list_differences(
     let Some(saved) = &world.saved_plan else { return Vec::new() };
     let mut sources = None;
     if !has_begun || plan.steps.iter().any(|step| step.effect.kind() == EffectKind::ApplyObjects) {
-        match digest_current_sources(world, saved.sources.is_salted).await {
+        match digest_current_sources(world, (!has_begun).then_some(seen), saved.sources.is_salted).await {
             Ok(digests) => sources = Some(digests),
             Err(cause) => return vec![format!("the manifests and charts could not be compared: {cause}")],
         }

@@ -43,6 +43,8 @@ pub enum Difference {
     Hardware(MachineName),
     #[error("the content of {0} has changed, or could not be read")]
     Source(String),
+    #[error("other content of {0} has been applied to the cluster")]
+    Applied(String),
     #[error("the content of `secrets.files` has changed")]
     SecretFiles,
     #[error("{object} has changed in the cluster, and applying {set} would overwrite that change")]
@@ -75,7 +77,16 @@ pub fn find_differences(
             (saved.sources.digests.get(name) != Some(digest)).then(|| Difference::Source(name.clone())),
         );
     }
-    if !seen.secret_files.is_empty() && !seen.secret_files.values().eq(&saved.secret_files) {
+    for (name, digest) in sources.iter().flat_map(|sources| &sources.applied) {
+        let set = seen.api.known().and_then(|api| api.objects.get(name));
+        let overwrites = |change: &ObjectChange| matches!(change.does, ObjectAction::Change | ObjectAction::Replace);
+        let would_overwrite = set.is_some_and(|set| set.changes.iter().any(overwrites));
+        if would_overwrite && saved.sources.applied.get(name) != Some(digest) {
+            found.insert(Difference::Applied(name.clone()));
+        }
+    }
+    let are_files_known = !seen.secret_files.is_empty() && !saved.secret_files.is_empty();
+    if are_files_known && !seen.secret_files.values().eq(&saved.secret_files) {
         found.insert(Difference::SecretFiles);
     }
     found.extend(saved.machines.keys().filter_map(|name| compare_machine(saved, seen, name)));

@@ -18,3 +18,4 @@ pub use record::ObjectSources;
 pub use record::SavedCluster;
 pub use record::digest_settings;
 pub use record::digest_sources;
+pub use record::has_salt;

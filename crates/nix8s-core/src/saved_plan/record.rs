@@ -23,6 +23,8 @@ use crate::plan::Step;
 use crate::plan::StepId;
 use crate::redacted::Redacted;
 use crate::tool::objects::PrintedSet;
+use crate::objects::Inventory;
+use crate::secret::Secret;
 
 /// The saved plan of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,6 +69,9 @@ pub struct ObjectSources {
     pub is_salted: bool,
     /// The digest of each set that could be read.
     pub digests: BTreeMap<String, String>,
+    /// The digest of the content that was last applied to the cluster, for each set. Only the start of a run compares these digests.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub applied: BTreeMap<String, String>,
 }
 
 impl SavedCluster {
@@ -97,9 +102,15 @@ impl SavedCluster {
             sources,
             changes: sets().filter_map(|(name, set)| Some((name.clone(), record_changes(set)?))).collect(),
             leftovers: sets().flat_map(|(_, set)| &set.gone).map(name_object).collect(),
-            secret_files: seen.secret_files.values().cloned().collect(),
+            // The first run generates the salt, which changes all of these digests.
+            secret_files: seen.secret_files.values().filter(|_| has_salt(seen)).cloned().collect(),
         }
     }
+}
+
+/// Whether the cluster has the secret that salts digests.
+pub fn has_salt(seen: &Observed) -> bool {
+    seen.secrets.known().is_some_and(|secrets| secrets.contains(&Secret::DeployKey))
 }
 
 fn record_machine(seen: &Observed, name: &MachineName) -> SavedMachine {
@@ -169,16 +180,30 @@ pub fn digest_settings(configuration: &Value, groups: &[(&str, &str)]) -> BTreeM
     for (key, value) in settings.into_iter().filter(|(key, _)| key != "policy") {
         // A cluster and the whole project can have a key with the same name.
         let digest = digests.entry(key).or_default();
-        *digest = digest::of(format!("{digest}{value}").as_bytes());
+        *digest = digest::of(format!("{digest}{}", strip_source_hashes(&value.to_string())).as_bytes());
     }
     digests
+}
+
+/// A path in a flake begins with the hash of all the flake's files, which even the plan file changes. The content of such files is
+/// compared separately.
+fn strip_source_hashes(text: &str) -> String {
+    const STORE: &str = "/nix/store/";
+    let strip = |part| str::get(part, 32..).filter(|rest| rest.starts_with("-source/")).unwrap_or(part);
+    text.split(STORE).map(strip).collect::<Vec<_>>().join(STORE)
 }
 
 /// Digests manifests and charts, without the values that differ in every rendering.
 pub fn digest_sources<'s>(
     sets: impl IntoIterator<Item = &'s PrintedSet>,
+    inventories: &BTreeMap<String, Inventory>,
     salt: Option<&Redacted>,
 ) -> ObjectSources {
+    let digest = |content: Value| digest::sha256(json!([salt.map(Redacted::expose), content]).to_string().as_bytes());
+    let digest_inventory = |(name, inventory): (&String, &Inventory)| {
+        let contents = inventory.objects.iter().filter_map(|applied| Some(&applied.digests.as_ref()?.0));
+        (name.clone(), digest(json!(contents.collect::<BTreeSet<_>>())))
+    };
     let digest_set = |set: &PrintedSet| {
         let content = match &set.chart {
             Some(chart) => json!(chart.digest),
@@ -195,11 +220,8 @@ pub fn digest_sources<'s>(
                 Value::Array(objects)
             }
         };
-        (
-            set.name.clone(),
-            digest::sha256(json!([salt.map(Redacted::expose), content]).to_string().as_bytes()),
-        )
+        (set.name.clone(), digest(content))
     };
     let readable = sets.into_iter().filter(|set| set.error.is_none() || set.chart.is_some());
-    ObjectSources { is_salted: salt.is_some(), digests: readable.map(digest_set).collect() }
+    ObjectSources { is_salted: salt.is_some(), digests: readable.map(digest_set).collect(), applied: inventories.iter().map(digest_inventory).collect() }
 }

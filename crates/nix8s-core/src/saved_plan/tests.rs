@@ -82,6 +82,7 @@ fn digest(content: &str, random: &str, salt: &str) -> ObjectSources {
     let generated = BTreeMap::from([(0, vec!["/random".to_owned()])]);
     digest_sources(
         &[PrintedSet { name: SET.to_owned(), objects, generated, ..PrintedSet::default() }],
+        &BTreeMap::new(),
         Some(&salt.into()),
     )
 }
@@ -124,4 +125,31 @@ fn an_edited_manifest_or_module_outdates_the_plan() {
 #[test]
 fn a_digest_cannot_be_reproduced_without_the_salt() {
     assert_ne!(digest("old", "1", "salt"), digest("old", "1", "guess"));
+}
+
+#[test]
+fn a_plan_does_not_undo_newer_content_that_a_colleague_has_applied() {
+    let with_applied = |applied: &str| ObjectSources {
+        applied: BTreeMap::from([(SET.to_owned(), applied.to_owned())]),
+        ..digest("v2", "1", "salt")
+    };
+    let differs = observe("a", vec![make_change("a", "data.a")]);
+    let steps = [make_step(&differs, ApplyMethod::Direct)];
+    let saved = SavedCluster::record(&differs, &steps, BTreeMap::new(), with_applied("v1"));
+    let compare = |seen, applied| find_differences(&saved, seen, Some(&with_applied(applied)), [&[], &[]]);
+    assert_eq!(compare(&differs, "v1"), []);
+    assert_eq!(compare(&differs, "v3"), [super::Difference::Applied(SET.to_owned())]);
+    let is_done = observe("a", Vec::new());
+    assert_eq!(compare(&is_done, "v2"), []);
+}
+
+#[test]
+fn an_unrelated_file_of_a_flake_does_not_change_the_digest_of_a_path() {
+    let digest = |hash: &str, name: &str| {
+        let file = format!("/nix/store/{}-{name}", hash.repeat(32));
+        super::digest_settings(&json!({ "manifests": { "web": { "file": file } } }), &[])
+    };
+    assert_eq!(digest("a", "source/web.yaml"), digest("b", "source/web.yaml"));
+    assert_ne!(digest("a", "source/web.yaml"), digest("a", "source/shop.yaml"));
+    assert_ne!(digest("a", "web.yaml"), digest("b", "web.yaml"));
 }

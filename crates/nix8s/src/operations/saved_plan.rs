@@ -12,6 +12,8 @@ use nix8s_core::saved_plan;
 use nix8s_core::saved_plan::SavedCluster;
 use nix8s_core::saved_plan::SavedPlan;
 use nix8s_core::value::List;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::TerraformFiles;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -30,12 +32,13 @@ const PLAN_AGAIN: &str = "Save a new plan with `nix8s plan --out FILE`, and revi
 const DIFFERENCES_MAX: usize = 20;
 
 /// The digests of a cluster's current configuration.
-pub fn digest_configuration(
-    cx: &Cx<'_>,
-    cluster: &ClusterName,
-) -> Result<BTreeMap<String, String>, CliError> {
-    let configuration = changed::resolve_cluster_config(cx, cluster)?;
-    Ok(saved_plan::digest_settings(&configuration, &[("members", "members."), (SHARED, "")]))
+pub fn digest_configuration(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<String, String>, CliError> {
+    let configuration = changed::resolve_cluster_config(cx, &cluster.name)?;
+    let mut digests = saved_plan::digest_settings(&configuration, &[("members", "members."), (SHARED, "")]);
+    if let Some(TerraformFiles::Own { digest, .. }) = cluster.terraform.as_ref().map(|terraform| &terraform.files) {
+        digests.insert("provisioning.terraform.dir".to_owned(), digest.clone().unwrap_or_default());
+    }
+    Ok(digests)
 }
 
 /// Fails if saving a plan at this path would overwrite another kind of file.
@@ -113,13 +116,13 @@ pub fn open_plan(
     }
     plan.clusters.retain(|name, _| named.is_empty() || named.contains(&name.to_string()));
     for (name, saved) in &plan.clusters {
-        if !fleet.clusters.contains_key(name) {
+        let Some(cluster) = fleet.clusters.get(name) else {
             return Err(refuse(format!(
                 "is a plan for the cluster {name}, which this project does not have"
             ))
             .hint(PLAN_AGAIN));
-        }
-        let differences = saved_plan::compare_configuration(saved, &digest_configuration(cx, name)?);
+        };
+        let differences = saved_plan::compare_configuration(saved, &digest_configuration(cx, cluster)?);
         if !differences.is_empty() {
             return Err(explain_outdated_plan(
                 name,

@@ -83,7 +83,7 @@ fn the_workflow_writes_the_plan_of_the_last_commit() {
     let scripts =
         workflow.split("      - ").filter_map(|step| step.split_once("run: ")).map(|(_, script)| script);
     let steps: String = scripts
-        .filter(|script| !script.starts_with("cargo ") && !script.starts_with("gh "))
+        .filter(|script| !script.starts_with("cargo ") && !script.contains("gh api"))
         .map(|script| format!("(\n{})\n", script.trim_start_matches('|')))
         .collect();
     let commit = "git -c user.name=test -c user.email=test@example.org commit --quiet --all --message";

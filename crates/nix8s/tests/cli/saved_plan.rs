@@ -65,12 +65,19 @@ fn a_saved_plan_is_continued_after_two_kills_and_does_nothing_the_second_time() 
 #[test]
 fn a_plan_is_refused_after_the_project_or_the_cluster_has_changed() {
     let project = save_update();
-    let (newer, removal) = (copy_project(&project), copy_project(&project));
+    let [newer, switched, removal] = [(); 3].map(|()| copy_project(&project));
     configure(&newer, 3);
     assert_refused(&newer, APPLY, "`members.w1` has changed in the configuration");
     run_checked(&newer, "apply --simulate --yes");
     configure(&newer, 2);
-    assert_refused(&newer, APPLY, "prod-w1 has been switched from");
+    assert_refused(&newer, APPLY, "other content of manifests.a has been applied");
+
+    configure(&switched, 1);
+    let before = std::fs::read_to_string(switched.path().join("nix8s.yaml")).unwrap();
+    switched.write("nix8s.yaml", before.replace("panic=1", "panic=3").as_bytes());
+    run_checked(&switched, "apply --simulate --yes");
+    configure(&switched, 2);
+    assert_refused(&switched, APPLY, "prod-w1 has been switched from");
 
     run_checked(&removal, "node delete w2 --simulate");
     assert_refused(&removal, APPLY, "the step forget:prod-w2 is not in the saved plan");

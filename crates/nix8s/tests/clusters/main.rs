@@ -37,6 +37,7 @@ mod protected;
 mod real;
 mod recovery;
 mod removal;
+mod saved_plan;
 mod small;
 mod speed;
 mod team;

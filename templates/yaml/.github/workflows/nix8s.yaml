@@ -6,6 +6,10 @@ on:
     branches: [main]
 permissions:
   contents: read
+# A slow run for an earlier push must not overwrite the newer plan.
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
 jobs:
   check:
     runs-on: ubuntu-latest
@@ -40,6 +44,12 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
           NUMBER: ${{ github.event.pull_request.number }}
-        run: gh pr comment "$NUMBER" --repo "$GITHUB_REPOSITORY" --edit-last --create-if-none --body-file "$RUNNER_TEMP/plan.md"
+        # Other workflows comment under the same name, so the comment is found by its heading.
+        run: |
+          issues="repos/$GITHUB_REPOSITORY/issues"
+          plans='.[] | select(.user.login == "github-actions[bot]" and (.body | startswith("### nix8s plan"))) | .id'
+          id=$(gh api --paginate "$issues/$NUMBER/comments" --jq "$plans" | tail -n 1)
+          if [ -n "$id" ]; then set -- PATCH "$issues/comments/$id"; else set -- POST "$issues/$NUMBER/comments"; fi
+          gh api --silent --method "$1" "$2" --field body=@"$RUNNER_TEMP/plan.md"
       - name: Rehearse the change with faults
         run: nix8s rehearse --simulate --runs 10 --faults some

@@ -63,6 +63,17 @@ pub fn describe_closure(system: &StorePath) -> Command {
 /// # Errors
 /// If the output has another format.
 pub fn parse_closure(stdout: &str) -> Result<Closure, NotUnderstood> {
+    #[derive(Deserialize)]
+    struct Listed {
+        path: StorePath,
+        #[serde(flatten)]
+        info: PathInfo,
+    }
+    // Lix prints a list, as Nix did before 2.19.
+    if stdout.trim_start().starts_with('[') {
+        let listed: Vec<Listed> = json("nix path-info", stdout)?;
+        return Ok(listed.into_iter().map(|Listed { path, info }| (path, info)).collect());
+    }
     json("nix path-info", stdout)
 }
 
@@ -128,6 +139,14 @@ pub fn render_narinfo(path: &StorePath, info: &PathInfo, archive: &str) -> Strin
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_closure_is_read_in_the_formats_of_nix_and_lix() {
+        let info = r#""narHash": "sha256-a", "narSize": 8, "references": []"#;
+        let nix = parse_closure(&format!(r#"{{ "/nix/store/a-b": {{ {info} }} }}"#)).unwrap();
+        let lix = parse_closure(&format!(r#"[{{ "path": "/nix/store/a-b", {info}, "valid": true }}]"#)).unwrap();
+        assert_eq!((nix.len(), &nix), (1, &lix));
+    }
 
     #[test]
     fn only_paths_of_the_closure_that_the_sender_has_are_sent_and_references_come_first() {
