@@ -91,7 +91,10 @@ nodes:
 
   cloned:
     role: worker
-    install: { disk: /dev/disk/by-id/nvme-main }
+    install: { disk: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } }
+
+  by-rule:
+    install: { disks: { main: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } }
 
 clusters:
   full:
@@ -273,7 +276,7 @@ clusters:
             repeat: each-apply
       # `disk` is the same as `disks.main`, for machines with one disk.
       inline:
-        node: { extends: cloned, install: { disk: /dev/disk/by-id/nvme-inline } }
+        node: { extends: cloned, install: { disks: { main: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } } }
         ip: 10.0.0.21
         install: { disk: /dev/disk/by-id/nvme-other }
       # Everything of a template may be set on a member: here all that is left of the keys.
@@ -360,7 +363,7 @@ clusters:
       config: { featureGates: { NodeSwap: false } }
       apiServerAddresses: [api.kubeadm.example.com]
     members:
-      cp: { node: cloned, role: control-plane, ip: 10.1.0.11 }
+      cp: { node: by-rule, role: control-plane, ip: 10.1.0.11, install: { disk: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } }
 
   by-k0s:
     distribution: k0s
@@ -371,7 +374,7 @@ clusters:
       config: { spec: { telemetry: { enabled: false } } }
       apiServerAddresses: [api.k0s.example.com]
     members:
-      cp: { node: cloned, role: control-plane, ip: 10.2.0.11 }
+      cp: { role: control-plane, ip: 10.2.0.11, install: { disks: { main: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } } }
 
   by-flake:
     systemsFrom: nixosConfigurations
@@ -526,4 +529,5 @@ users:
     hashedPasswordFile: /etc/secrets/ops
     groups: [wheel]
 
+acknowledgedWarnings: [N8S-0108 clusters.planned]
 x-owner: the operations team

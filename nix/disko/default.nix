@@ -32,5 +32,6 @@
     ./etcd.nix
     ./loader.nix
     ./present.nix
+    ./rule.nix
   ];
 }

@@ -150,10 +150,8 @@ let
           builtins.head configured
         else if builtins.elem "lima" configured && isMadeForLima document cluster then
           "lima"
-        else if builtins.elem "nixos-anywhere" configured then
+        else if configured == [ ] || builtins.elem "nixos-anywhere" configured then
           "nixos-anywhere"
-        else if configured == [ ] then
-          throw "${path}: no provisioner is configured for this machine. Set provisioner on the member or its cluster, or configure one under provisioning."
         else
           throw "${path}: several provisioners are configured (${lib.concatStringsSep ", " configured}). Choose one with provisioner.";
       ips = lib.optionals (
@@ -164,7 +162,11 @@ let
       ) (lib.splitString "," (joined written.ip));
       # The configured address; null if it has to be discovered.
       ip = if ips == [ ] then null else builtins.head ips;
-      install = settings.install or { };
+      install = lib.recursiveUpdate (settings.install or { }) (
+        lib.optionalAttrs (builtins.isAttrs (settings.install.disks.main or null)) {
+          disks.main = import ../disko/rule-disk.nix;
+        }
+      );
       custom = (settings.disko or null) != null;
       disko =
         if !custom then

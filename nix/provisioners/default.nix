@@ -1,5 +1,5 @@
 # Systems for installing others, by name. `installer` and `iso` replace the system of one machine (in addition
-# to nix/nixos); `discovery` is for unknown machines, and is independent.
+# to nix/nixos); `discovery` and `generic` are for unknown machines, and are independent.
 #
 # Their `_module.args`, each null by default:
 #   nix8sPackage   nix8s itself, which reports the machine's hardware
@@ -7,6 +7,7 @@
 #   nix8sKeys      additional SSH public keys that may log in
 {
   discovery = ./discovery.nix;
+  generic = ./generic.nix;
   installer = ./installer.nix;
   iso = ./iso.nix;
 }

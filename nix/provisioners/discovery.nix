@@ -1,46 +1,13 @@
-# For unknown machines: requests an address by DHCP on every interface, and nix8s reports the hardware.
-{
-  lib,
-  pkgs,
-  modulesPath,
-  ...
-}:
+# The image that unknown machines boot over the network. nix8s reports their hardware.
+{ lib, ... }:
 let
   inherit (import ../lib/priority.nix { inherit lib; }) preferred;
-  serial = if pkgs.stdenv.hostPlatform.isx86 then "ttyS0" else "ttyAMA0";
-  hasOption = builtins.pathExists "${modulesPath}/hardware/all-hardware.nix";
 in
 {
   imports = [
-    ./firmware.nix
+    ./any-machine.nix
     ./netboot.nix
-  ]
-  ++ lib.optional (!hasOption) "${modulesPath}/profiles/all-hardware.nix";
+  ];
 
-  config = {
-    networking = {
-      hostName = preferred "nix8s-discovery";
-      useNetworkd = true;
-      useDHCP = false;
-    };
-    systemd.network = {
-      enable = true;
-      networks."40-nix8s" = {
-        matchConfig = {
-          Type = "ether";
-          Kind = "!*";
-        };
-        networkConfig.DHCP = "yes";
-        # Identifies machines by their hardware, even if they were cloned.
-        dhcpV4Config.ClientIdentifier = "mac";
-      };
-      wait-online.anyInterface = true;
-    };
-
-    boot.kernelParams = [
-      "console=${serial},115200n8"
-      "console=tty0"
-    ];
-  }
-  // lib.optionalAttrs hasOption { hardware.enableAllHardware = true; };
+  networking.hostName = preferred "nix8s-discovery";
 }

@@ -43,6 +43,7 @@ if [ -n "$MAC" ] && ! has_card "$MAC"; then
   stop "the network card of $NAME is $MAC, and this machine has none like that"
 fi
 for disk in $DISKS; do
+  [ "$disk" != /dev/disk/by-id/nix8s-system ] || stop "a rule selects the disk of $NAME, so install this machine with nix8s apply"
   [ -b "$disk" ] || stop "$NAME is installed on $disk, which is not here. There are: $(lsblk -dno PATH,SIZE,MODEL | paste -sd ';')"
 done
 # Names such as /dev/sda can mean another disk on each machine.

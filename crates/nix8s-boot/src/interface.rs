@@ -83,6 +83,11 @@ pub fn find(name: Option<&str>, ip: Option<Ipv4Addr>) -> Result<Interface, NoInt
     choose(all(name).map_err(NoInterface::List)?, name, ip)
 }
 
+/// The interfaces that are up, except for the loopback interface.
+pub fn list_active() -> std::io::Result<Vec<Interface>> {
+    Ok(all(None)?.into_iter().filter(|interface| interface.is_up).collect())
+}
+
 fn all(name: Option<&str>) -> std::io::Result<Vec<Interface>> {
     let all = getifaddrs()?;
     let leads_out = |flags: InterfaceFlags| !flags.contains(InterfaceFlags::IFF_LOOPBACK);

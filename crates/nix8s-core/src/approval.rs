@@ -33,6 +33,10 @@ pub struct Approval {
     pub erase: BTreeMap<MachineName, EraseScope>,
     /// Whether machines that were never provisioned may be erased, whatever runs on them (`--erase all-new`).
     pub erase_all_new: bool,
+    /// New machines whose disks the plan may offer to erase, as long as they show no sign of belonging to a cluster. The user must
+    /// confirm each such disk at a terminal.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub offered: BTreeSet<MachineName>,
     /// The only machines to work on, if given (`--node`); naming a machine also approves changing its role.
     pub nodes: Option<BTreeSet<MachineName>>,
     /// The only phase whose steps are started, if given (`--phase`).

@@ -3,15 +3,14 @@
 
 use std::net::IpAddr;
 
-use serde_json::Value;
+use serde_json::json;
 
-use crate::export;
+use crate::export::member::MemberFile;
 use crate::model::ClusterName;
 use crate::model::DiscoveryRule;
 use crate::model::MacAddr;
 use crate::model::MemberName;
 use crate::model::Role;
-use crate::tool::nix::quoted;
 use crate::tool::on_node::discover::Discovered;
 use crate::tool::on_node::discover::Firmware;
 
@@ -131,67 +130,27 @@ pub struct Proposal<'a> {
     pub disk: Option<&'a str>,
 }
 
-/// The configuration that makes it a member, as YAML. Text from the hardware is quoted or put into a one-line comment, so that it cannot
-/// be read as configuration (X-05).
-pub fn fragment(proposal: &Proposal<'_>) -> String {
-    let Proposal { cluster, member, .. } = proposal;
-    let line = |(path, value): (&str, String)| match (path.split_once('.'), Value::from(value)) {
-        (Some((table, key)), value) => format!("        {table}: {{ {key}: {value} }}\n"),
-        (None, value) => format!("        {path}: {value}\n"),
-    };
-    let lines: String = settings(proposal).map(line).collect();
-    // Quoted if YAML would read it as a number or a truth.
-    let key = |name: &str| {
-        if name.starts_with(char::is_numeric) || ["true", "false", "null"].contains(&name) {
-            format!("\"{name}\"")
-        } else {
-            name.to_owned()
+impl<'a> Proposal<'a> {
+    /// The configuration file that makes the machine a member.
+    pub fn to_file(&self) -> MemberFile<'a> {
+        let Self { cluster, member, template, ip, mac, hardware, role, disk } = *self;
+        let name = format!("{} {}", hardware.vendor, hardware.product);
+        let name: String = name.trim().chars().take(120).collect();
+        let settings = [
+            ("node", json!(template)),
+            ("provisioner", json!("pxe")),
+            ("ip", json!(ip)),
+            ("network.mac", json!(mac.to_string())),
+            ("role", json!(role)),
+            ("install.disk", json!(disk)),
+        ];
+        MemberFile {
+            cluster,
+            member,
+            comment: if name.is_empty() { hardware.to_string() } else { format!("{name}: {hardware}") },
+            settings: settings.into_iter().filter(|(_, value)| !value.is_null()).collect(),
         }
-    };
-    format!(
-        "{}clusters:\n  {}:\n    members:\n      {}:\n{lines}",
-        comment(proposal),
-        key(cluster.as_str()),
-        key(member.as_str())
-    )
-}
-
-/// The configuration that makes it a member, as a module for a flake.
-pub fn module(proposal: &Proposal<'_>) -> String {
-    let [cluster, member] = [proposal.cluster.as_str(), proposal.member.as_str()].map(export::nix::name);
-    let lines: String =
-        settings(proposal).map(|(path, value)| format!("    {path} = {};\n", quoted(&value))).collect();
-    format!("{}{{\n  nix8s.clusters.{cluster}.members.{member} = {{\n{lines}  }};\n}}\n", comment(proposal))
-}
-
-fn comment(proposal: &Proposal<'_>) -> String {
-    let hardware = proposal.hardware;
-    // YAML ends lines at further characters than ASCII has.
-    let name: String = format!("{} {}", hardware.vendor, hardware.product)
-        .chars()
-        .filter(|c| matches!(c, ' '..='~'))
-        .take(120)
-        .collect();
-    let name = if name.trim().is_empty() { String::new() } else { format!("{}: ", name.trim()) };
-    format!("# {name}{hardware}\n")
-}
-
-fn settings(proposal: &Proposal<'_>) -> impl Iterator<Item = (&'static str, String)> {
-    let Proposal { template, ip, mac, role, disk, .. } = proposal;
-    let role = role.map(|role| match role {
-        Role::ControlPlane => "control-plane",
-        Role::Worker => "worker",
-        Role::None => "none",
-    });
-    let all = [
-        ("node", Some((*template).to_owned())),
-        ("provisioner", Some("pxe".to_owned())),
-        ("ip", Some(ip.to_string())),
-        ("network.mac", Some(mac.to_string())),
-        ("role", role.map(str::to_owned)),
-        ("install.disk", disk.map(str::to_owned)),
-    ];
-    all.into_iter().filter_map(|(path, value)| Some((path, value?)))
+    }
 }
 
 #[cfg(test)]
@@ -267,22 +226,23 @@ mod tests {
             disk: Some("/dev/disk/by-id/x\" }, a: {"),
         };
         assert_eq!(
-            fragment(&proposal),
+            proposal.to_file().render_yaml(),
             r#"# Dell Inc.clusters: {} R640: 32 threads, 128 GB of memory, 960 GB
 clusters:
   prod:
     members:
       w7:
-        node: "storage"
-        provisioner: "pxe"
-        ip: "10.0.0.57"
+        node: storage
+        provisioner: pxe
+        ip: 10.0.0.57
         network: { mac: "52:54:00:12:34:56" }
-        role: "worker"
+        role: worker
         install: { disk: "/dev/disk/by-id/x\" }, a: {" }
 "#
         );
+        let member = "7".parse().unwrap();
         let module =
-            module(&Proposal { disk: Some("${x}\"; y = \""), member: &"7".parse().unwrap(), ..proposal });
+            Proposal { disk: Some("${x}\"; y = \""), member: &member, ..proposal }.to_file().render_nix();
         assert!(
             module.contains("  nix8s.clusters.prod.members.\"7\" = {\n    node = \"storage\";\n"),
             "{module}"

@@ -29,6 +29,7 @@ pub mod model;
 pub mod monitoring;
 pub mod objects;
 pub mod observed;
+pub mod onboarding;
 pub mod operator;
 pub mod plan;
 pub mod platform;

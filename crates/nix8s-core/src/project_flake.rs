@@ -172,8 +172,13 @@ pub fn local_inputs(lock: &str) -> Vec<String> {
 /// Whether a lock pins another branch of nixpkgs than this one. Nix ignores such an entry, and takes the newest revision of
 /// the branch for each evaluation.
 pub fn locks_other_branch(lock: &str, branch: &str) -> bool {
-    let lock: Json = serde_json::from_str(lock).unwrap_or_default();
-    lock["nodes"]["nixpkgs"]["original"]["ref"].as_str().is_some_and(|locked| locked != branch)
+    read_locked_branch(lock).is_some_and(|locked| locked != branch)
+}
+
+/// The branch of nixpkgs that a lock pins.
+pub fn read_locked_branch(lock: &str) -> Option<String> {
+    let lock: Json = serde_json::from_str(lock).ok()?;
+    lock["nodes"]["nixpkgs"]["original"]["ref"].as_str().map(str::to_owned)
 }
 
 /// What [`PROJECT`] must contain: the top-level file or directory of every module that the document names,

@@ -54,6 +54,9 @@ macro_rules! cases {
 }
 
 cases! {
+    acknowledged_warnings_are_left_out
+    errors_cannot_be_acknowledged
+    machines_under_nodes_get_the_corrected_configuration
     add_ons_fit_the_cluster
     secrets_are_only_where_they_stay_secret
     an_invalid_value_causes_one_message

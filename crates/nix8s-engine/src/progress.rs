@@ -1,6 +1,8 @@
 //! Progress messages of a run: one stream for text, live lines and JSON.
 
 use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -36,6 +38,8 @@ pub enum Progress {
         at: Timestamp,
         /// The step.
         step: Arc<Step>,
+        /// What the step is doing at the moment. The step updates this value while it runs.
+        phase: StepPhase,
     },
     /// A running step is blocked, and was not before, or by something else.
     StepHeld {
@@ -106,6 +110,33 @@ pub enum Progress {
         /// How it ended.
         ending: Ending,
     },
+}
+
+tokio::task_local! {
+    /// The phase of the step that is being polled.
+    static PHASE: StepPhase;
+}
+
+/// What a running step is doing, such as "building its system". Phases are only for display, and are not recorded.
+#[derive(Debug, Clone, Default)]
+pub struct StepPhase(Arc<Mutex<String>>);
+
+impl StepPhase {
+    /// The present phase, which is empty if the step has named none.
+    pub fn read(&self) -> String {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Runs a step, whose calls of [`Self::enter`] then change this phase.
+    pub(crate) fn follow<F: Future>(self, step: F) -> impl Future<Output = F::Output> {
+        PHASE.scope(self, step)
+    }
+
+    /// Sets the phase of the calling step. Outside of a step, nothing happens.
+    pub(crate) fn enter(text: &str) {
+        let _ = PHASE
+            .try_with(|phase| text.clone_into(&mut phase.0.lock().unwrap_or_else(PoisonError::into_inner)));
+    }
 }
 
 /// The slow parts of an observation.

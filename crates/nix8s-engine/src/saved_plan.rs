@@ -1,22 +1,22 @@
 //! Collects the facts for a saved plan, and compares a run with the saved plan that it follows.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use std::collections::BTreeMap;
 
 use nix8s_core::effect::EffectKind;
+use nix8s_core::objects::Inventory;
 use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::reconcile;
 use nix8s_core::saved_plan;
 use nix8s_core::saved_plan::ObjectSources;
 use nix8s_core::tool::objects::PrintedSet;
-use nix8s_core::objects::Inventory;
 
+use crate::objects;
 use crate::objects::read_sources;
 use crate::user_secrets;
 use crate::world::World;
-use crate::objects;
 
 /// Digests the manifests and charts for a new saved plan.
 ///

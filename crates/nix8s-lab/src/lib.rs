@@ -22,6 +22,7 @@ mod operator;
 mod programs;
 mod server;
 mod space;
+mod terminal;
 mod toy;
 mod vip;
 mod virtual_machine;

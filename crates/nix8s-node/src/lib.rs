@@ -34,6 +34,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use machine::Machine;
 use nix8s_core::authority::Goal;
+use nix8s_core::hardware::RULE_DISK;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::StorePath;
 use nix8s_core::observed::Mark;
@@ -383,12 +384,29 @@ fn goal(alone: bool) -> Goal {
 
 fn confirm(machine: &Machine) -> Result<(), NodeError> {
     let expected = from_stdin::<Expected>("a machine")?;
-    let differs = expected.differs(&machine.probe()?);
+    let mut probe = machine.probe()?;
+    if expected.erase.iter().any(|path| path == RULE_DISK) {
+        link_rule_disk(machine, expected.find_rule_disk(&probe))?;
+        probe = machine.probe()?;
+    }
+    let differs = expected.differs(&probe);
     if differs.is_empty() {
         print!("{}", files::host_key(machine).unwrap_or_default());
         return Ok(());
     }
     Err(NodeError::new(ErrorKind::Refused, differs.join("; ")))
+}
+
+/// Gives the planned disk the path that its system was evaluated with. A link of an earlier attempt is removed in any case.
+fn link_rule_disk(machine: &Machine, device: Option<&str>) -> Result<(), NodeError> {
+    let link = machine.at(RULE_DISK);
+    let _ = std::fs::remove_file(&link);
+    let Some(device) = device else { return Ok(()) };
+    let linked = link
+        .parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .and_then(|()| std::os::unix::fs::symlink(device, &link));
+    linked.map_err(|error| failed(format!("could not link {RULE_DISK} to {device}")).because(error))
 }
 
 fn stdin() -> Result<String, NodeError> {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use nix8s_core::hardware::DiskDetails;
+use nix8s_core::hardware::RULE_DISK;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::MacAddr;
@@ -52,7 +54,13 @@ pub fn host_for(seed: u64, machine: &Machine) -> Host {
         if path != by_id {
             paths.push(by_id);
         }
-        all.push(SimDisk { paths, serial, size: TERABYTE + at as u64, content: Content::Empty, data });
+        // A simulated machine has the disk that its rule asks for.
+        let rule = disks.rule.clone().filter(|_| path == RULE_DISK).unwrap_or_default();
+        let size =
+            rule.min_gb.or(rule.max_gb).map_or(TERABYTE, |gigabytes| gigabytes * 1_000_000_000) + at as u64;
+        let details =
+            DiskDetails { model: rule.model.unwrap_or_default(), kind: rule.kind, ..DiskDetails::default() };
+        all.push(SimDisk { paths, serial, size, content: Content::Empty, data, details });
     }
     Host {
         name: machine.name.clone(),

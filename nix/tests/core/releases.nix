@@ -213,6 +213,8 @@ let
   listCases =
     number: release:
     let
+      nixosSystem =
+        arguments: release.nixpkgs.lib.nixosSystem arguments // { givenModules = arguments.modules; };
       t = import ../harness.nix {
         inherit (release.nixpkgs) lib;
         # Marks the module of disko, whose definitions are not listed.
@@ -222,8 +224,7 @@ let
         };
         nixpkgs = release.nixpkgs // {
           lib = release.nixpkgs.lib // {
-            nixosSystem =
-              arguments: release.nixpkgs.lib.nixosSystem arguments // { givenModules = arguments.modules; };
+            inherit nixosSystem;
           };
         };
       };
@@ -236,6 +237,15 @@ let
         "the network installer" = images.c-m-installer;
         "the ISO image" = images.c-m-iso;
         "the discovery image" = images.c-discovery;
+        "the generic installer" = nixosSystem {
+          modules = [
+            (import ../../provisioners).generic
+            {
+              nixpkgs.hostPlatform = "x86_64-linux";
+              _module.args.nix8sKeys = [ "ssh-ed25519 AAAA" ];
+            }
+          ];
+        };
       };
     in
     lib.mapAttrs' (name: lib.nameValuePair "NixOS ${number}: ${name}") (

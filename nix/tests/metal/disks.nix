@@ -445,6 +445,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
           "boot-order.sh"
           "default.nix"
           "parts.nix"
+          "rule-disk.nix"
           "stops.nix"
         ])
       ) (builtins.attrNames (builtins.readDir directory));

@@ -98,6 +98,30 @@ each "X-07: there is no login without a key" (
   ]
 )
 // {
+  "images/the generic installer has the user's key, no shell, and announces itself" =
+    let
+      inherit
+        (nixpkgs.lib.nixosSystem {
+          modules = [
+            images.generic
+            {
+              nixpkgs.hostPlatform = "x86_64-linux";
+              _module.args.nix8sKeys = [ key ];
+            }
+          ];
+        })
+        config
+        ;
+    in
+    first [
+      (built config [ "isoImage" ])
+      (t.equal config.warnings [ ])
+      (t.equal config.users.users.root.openssh.authorizedKeys.keys [ key ])
+      (t.equal config.users.users.root.hashedPassword "!")
+      (t.equal config.services.getty.autologinUser null)
+      (t.equal config.networking.firewall.allowedUDPPorts [ 5353 ])
+      (t.equal config.isoImage.volumeID "NIX8S-INSTALLER")
+    ];
   "images/the console of a stick installs, and gives no shell" =
     let
       inherit (configs.iso.systemd) services;
@@ -318,6 +342,7 @@ each "X-07: there is no login without a key" (
         name:
         lib.hasSuffix ".nix" name
         && !(builtins.elem name [
+          "any-machine.nix"
           "default.nix"
           "firmware.nix"
           "image.nix"

@@ -116,7 +116,7 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Findin
         Reach::UnknownKey { fingerprint } => problem(
             format!("the SSH host key of {name} is not known yet: it shows {fingerprint}"),
             format!(
-                "Compare it with the one on its console, then run `nix8s apply --accept-host-key {name}={fingerprint}`, or set `ssh.hostKey`."
+                "Compare the key with the machine's screen. `nix8s apply` asks about all new keys at once; without a terminal, add `--accept-host-key {name}={fingerprint}`."
             ),
         ),
         Reach::Denied { reported } => {

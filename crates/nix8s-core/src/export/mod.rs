@@ -2,6 +2,7 @@
 
 pub mod cluster_nix;
 pub mod colmena;
+pub mod member;
 pub mod nix;
 pub mod yaml;
 

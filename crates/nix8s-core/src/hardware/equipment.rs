@@ -24,6 +24,14 @@ pub struct Equipment {
     pub memory: Option<u64>,
     /// Network cards and the interfaces on top of them, by name.
     pub interfaces: BTreeMap<String, Interface>,
+    /// The router of the preferred default route.
+    pub gateway: Option<IpAddr>,
+    /// The DNS servers, without a local stub resolver.
+    pub nameservers: Vec<IpAddr>,
+    /// The prefix length of each address.
+    pub prefix_lengths: BTreeMap<IpAddr, u8>,
+    /// The addresses that are leased from a DHCP server.
+    pub leased: BTreeSet<IpAddr>,
     /// The loadable modules that drive a disk (`/dev/sda`) or a network card (`eno1`) and all of its controllers.
     /// Drivers that are built into the kernel are left out.
     pub drivers: BTreeMap<String, BTreeSet<String>>,

@@ -9,6 +9,7 @@ pub mod fleet;
 pub mod get;
 pub mod hide;
 mod inline_objects;
+mod machines_in_nodes;
 pub mod manifest;
 pub mod merge;
 pub mod resolve;
@@ -118,6 +119,8 @@ fn read(sources: &[Source]) -> (Tree, Report) {
         }
     }
     let mut document = merge::merge(parts, &mut report);
+    machines_in_nodes::report_and_remove(&mut document, &mut report);
+    report.acknowledge(get::texts(&document, &["acknowledgedWarnings"]));
     schema::validate::check(&document, &schema::DOCUMENT, &Path::Root, &mut report);
     schema::coerce::coerce(&mut document, &schema::DOCUMENT);
     deprecated_keys::rewrite(&mut document, &mut report);

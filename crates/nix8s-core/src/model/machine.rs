@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
+use super::DiskRule;
 use super::MacAddr;
 use super::MachineName;
 use super::MemberName;
@@ -276,6 +277,9 @@ impl NodeMeta {
 pub struct Disks {
     /// The system disk.
     pub main: Option<String>,
+    /// The rule that selects the system disk. `main` is then [`crate::hardware::RULE_DISK`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rule: Option<DiskRule>,
     /// With the profile `raid`, the mirror of the system disk: the first of `install.disks.data`.
     #[serde(default)]
     pub mirror: Option<String>,

@@ -3,6 +3,7 @@
 pub mod anywhere;
 pub mod backup;
 pub mod cluster;
+mod disk_rule;
 pub mod machine;
 pub mod objects;
 pub mod pxe;
@@ -20,6 +21,7 @@ use serde::Serialize;
 pub use anywhere::*;
 pub use backup::*;
 pub use cluster::*;
+pub use disk_rule::DiskRule;
 pub use machine::*;
 pub use objects::*;
 pub use pxe::*;

@@ -30,7 +30,11 @@ impl Probe {
     /// configured disk, whatever is on it.
     fn other_disk<'a>(&'a self, configured: &'a Disks) -> Option<OtherLayout<'a>> {
         // Both disks of a mirror have the system, also while one of them is being replaced.
-        let wanted = configured.main.as_deref().filter(|_| configured.mirror.is_none())?;
+        // A rule only counts during an installation.
+        let wanted = configured
+            .main
+            .as_deref()
+            .filter(|_| configured.mirror.is_none() && configured.rule.is_none())?;
         let disks = &self.hardware.disks;
         let has = |disk: &Disk, path: &str| disk.paths.iter().any(|known| known == path);
         if disks.iter().find(|disk| has(disk, wanted))?.content == DiskContent::Managed {

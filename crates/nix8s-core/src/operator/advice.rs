@@ -86,7 +86,7 @@ mod tests {
         let name = || "w1".parse::<MachineName>().unwrap();
         let reasons = [
             Reason::RunsSomethingElse { name: name(), os: "Debian".into() },
-            Reason::DisksAreUsed { name: name() },
+            Reason::DisksAreUsed { name: name(), content: "data (ext4)".into() },
             Reason::DataDiskIsUsed { name: name(), path: "/dev/sdb".into() },
             Reason::HostKeyChanged { name: name(), fingerprint: "SHA256:a".into() },
             Reason::HostKeyUnknown { name: name(), fingerprint: "SHA256:a".into() },
@@ -95,7 +95,7 @@ mod tests {
             .map(|reason| for_object(&reason.to_string(), Kind::NixosConfiguration, &Metadata::default()));
         insta::assert_snapshot!(advised.join("\n"), @r"
         w1 runs Debian: erase it with `nix8s.io/approve=erase/w1`
-        the disks of w1 contain data that nix8s did not create: erase them with `nix8s.io/approve=erase-foreign/w1`
+        the disks of w1 contain data (ext4): erase them with `nix8s.io/approve=erase-foreign/w1`
         /dev/sdb of w1 is configured as a data disk, and contains data that nix8s did not create: remove it from install.disks.data, or erase it with `nix8s.io/approve=erase-all/w1`
         the SSH host key of w1 has changed to SHA256:a: if you changed it, set `spec.hostKey` of its Machine to that key. If not, another machine may be using its address
         the SSH host key of w1 is not known yet: compare SHA256:a with the one on its console, then set `spec.hostKey` of its Machine to that key

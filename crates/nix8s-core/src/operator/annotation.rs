@@ -167,7 +167,7 @@ pub fn asked(wait: &Wait) -> Option<String> {
         | Reason::WasInstalled { name, .. }
         | Reason::HasOurLayout { name }
         | Reason::RunsSomethingElse { name, .. } => format!("erase/{name}"),
-        Reason::DisksAreUsed { name } => format!("erase-foreign/{name}"),
+        Reason::DisksAreUsed { name, .. } => format!("erase-foreign/{name}"),
         Reason::DataDiskIsUsed { name, .. } => format!("erase-all/{name}"),
         _ => return None,
     };

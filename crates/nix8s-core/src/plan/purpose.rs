@@ -15,7 +15,7 @@ sentences! {
     OneSecretIsMissing "1 secret of the cluster does not exist yet";
     SecretsAreMissing { count: usize } "{count} secrets of the cluster do not exist yet";
     EraseIsNamed { os: String } "approved by name; it was installed before and runs {os}";
-    EraseIsAllowed { os: String } "it runs {os}, and erasing it is approved";
+    EraseIsAllowed { os: String } "the machine runs {os}, and its disks may hold data";
     IsNew { os: String } "it is new, and runs {os} from its image";
     DisksAreFree { os: String } "it runs {os} and its disks are free";
     InstallationWasBrokenOff { os: String } "it runs {os}; its installation was interrupted before the first boot";
@@ -130,4 +130,38 @@ sentences! {
     ObjectsAreNotConfigured "it is no longer configured";
     ScriptHere { when: String } "{when}, on this computer";
     ScriptOnMachine { when: String } "{when}, on the machine";
+}
+
+impl Purpose {
+    /// Whether the reason only repeats what its step implies. Such a reason is printed with `-v` only.
+    pub fn is_obvious(&self) -> bool {
+        matches!(
+            self,
+            Self::OneSecretIsMissing
+                | Self::SecretsAreMissing { .. }
+                | Self::DisksAreFree { .. }
+                | Self::DoesNotExistYet
+                | Self::OneBegins
+                | Self::NoDatastore
+                | Self::ControlPlaneJoins { .. }
+                | Self::WorkerJoins { .. }
+                | Self::NoMembershipData
+                | Self::JoinsWithoutData { .. }
+                | Self::NotAMemberYet
+                | Self::ShouldRun { .. }
+                | Self::CopiedFirst
+                | Self::PodsMoveFirst
+                | Self::PodsMayReturn
+                | Self::HealthChecks
+                | Self::NotCheckedYet
+                | Self::IsReadyAgain
+                | Self::HasLeft
+                | Self::NodeMetadata { .. }
+                | Self::NodeMetadataIsNoted
+                | Self::KubeconfigMissing
+                | Self::NotInstalled
+                | Self::ObjectsAreMissing
+                | Self::ObjectsDiffer
+        )
+    }
 }

@@ -150,8 +150,7 @@ sentences! {
     [NeedsErase] HasOurLayout { name: MachineName }
         "the disks of {name} have the layout of an installation by nix8s, of an unknown machine: boot from the disk, or erase it with \
          `--erase {name}`";
-    [NeedsErase] DisksAreUsed { name: MachineName }
-        "the disks of {name} contain data that nix8s did not create: erase them with `--erase {name}:foreign`";
+    [NeedsErase] DisksAreUsed { name: MachineName, content: String } "the disks of {name} contain {content}: erase them with `--erase {name}:foreign`";
     [NeedsErase] RunsSomethingElse { name: MachineName, os: String }
         "{name} runs {os}: erase it with `--erase {name}` (or `--erase all-new`)";
     [NeedsErase] IsLaidOutOtherwise { name: MachineName, key: String, wanted: String, is: String }
@@ -170,6 +169,10 @@ sentences! {
          password and set `ssh.sudo: passwordless`";
     [WrongSystem] DiskIsMissing { name: MachineName, path: String, has: DiskSizes }
         "{name} should be installed on {path}, and has no such disk: it has {has}";
+    [WrongHardware] HasNoDisk { name: MachineName } "{name} reports no disk: check the cables and the storage mode in its firmware";
+    [WrongHardware] DiskRuleMatchesNone { name: MachineName, has: List } "the rule in `install.disk` matches no disk of {name}, which has {has}";
+    [WrongHardware] DiskRuleMatchesSeveral { name: MachineName, matches: List }
+        "the rule in `install.disk` matches several disks of {name}: {matches}. Narrow the rule, or name the disk by its path";
     [WrongHardware] DoesNotFit { name: MachineName, misfits: MisfitList } "{name} {misfits}";
     [WrongHardware] DoesNotFitAlone { name: MachineName, misfits: MisfitList, member: String }
         "{name} {misfits}. Put new settings under `members.{member}`, because a template also changes the machines that already run";
@@ -231,8 +234,7 @@ sentences! {
     [Unknown] EtcdIsUnknown { name: MachineName } "{name} waits: no control plane could report the state of etcd";
     [Unknown] VoteIsUnknown { name: MachineName }
         "{name} is not restarted: etcd may need its vote, and no control plane could report the state of etcd";
-    [Unknown] DataIsUnknown { name: MachineName }
-        "{name} has etcd data, and no control plane could report whether it is a member";
+    [Unknown] DataIsUnknown { name: MachineName } "{name} has etcd data, and no control plane could report whether it is a member";
     [Unknown] LeavesWhenEtcdIsKnown { name: MachineName }
         "{name} is removed once a control plane can report whether it is an etcd member";
     [NeedsApproval] NoMemberIsLeft { name: MachineName, cluster: String }
@@ -292,8 +294,7 @@ sentences! {
     [Earlier] ChangesGoToWorkers { name: MachineName, other: MachineName } "{name} follows {other}: workers are changed first";
     [Earlier] ChangesGoToControlPlanes { name: MachineName, other: MachineName }
         "{name} follows {other}: control planes are changed first";
-    [Earlier] FirstServerLast { name: MachineName, other: MachineName }
-        "{name} follows {other}: the first server is changed last";
+    [Earlier] FirstServerLast { name: MachineName, other: MachineName } "{name} follows {other}: the first server is changed last";
     [Earlier] IsForeseenLater { name: MachineName } "{name} follows later";
     [Earlier] IsNotCopied { name: MachineName } "{name} waits until its new system is built and copied";
     [Earlier] StepsBetween { name: MachineName, runs: Version, next: Version, wanted: Version }
@@ -330,8 +331,7 @@ sentences! {
     [Earlier] PhaseOfAllIsNotOver { phase: String, before: String, script: String }
         "{phase} follows the phase {before}, whose script {script} is not done";
     [Earlier] ObjectsComeAfter { set: String, before: String } "{set} is applied after {before}";
-    [Earlier] ObjectsNeedNetwork { network: String }
-        "other objects of the configuration are applied once {network} connects pods";
+    [Earlier] ObjectsNeedNetwork { network: String } "other objects of the configuration are applied once {network} connects pods";
     [Earlier] ObjectsComeLast "objects of the configuration are applied once the machines that can join have joined";
     [Unavailable] OthersAreDown { name: MachineName, others: Several, max: u32 }
         "{name} waits for {others}: at most {max} may be down at once";
@@ -406,6 +406,7 @@ sentences! {
     [BackOff] IsTriedAgain { step: EffectKind, subject: String, message: String, attempt: u32, most: u32 }
         "{step} failed on {subject} (attempt {attempt} of {most}) and will be retried: {message}";
     [BackOff] IsRollingBack { name: MachineName } "{name} is rolling back an unconfirmed switch; its update follows";
+    [BackOff] NodeStarts { name: MachineName } "{name} has joined, and is becoming Ready";
     [BackOff] MayRecover { name: MachineName, why: Purpose } "{name} is given time to recover: {why}";
     [BackOff] NodeIsStillReady { name: MachineName } "Kubernetes has been removed from {name}, and its node is still Ready";
     [BackOff] ObjectsAreTriedAgain { set: String, message: String, attempt: u32, most: u32 }

@@ -34,6 +34,20 @@ impl Wait {
         Self { machine, cause: reason.cause(), text: reason.to_string(), until, reason: Some(reason) }
     }
 
+    /// Whether the wait is part of an ordinary installation or rollout, and ends without the user. A wait from disk has only its text.
+    pub fn is_routine(&self) -> bool {
+        let is_starting = |name: &MachineName| {
+            let reasons = [
+                Reason::ClusterIsNotStarted { name: name.clone() },
+                Reason::FirstStart { name: name.clone() },
+                Reason::NodeStarts { name: name.clone() },
+            ];
+            reasons.iter().any(|reason| reason.cause() == self.cause && reason.to_string() == self.text)
+        };
+        matches!(self.cause, Cause::Earlier | Cause::Pause | Cause::Unavailable)
+            || self.machine.as_ref().is_some_and(is_starting)
+    }
+
     /// Reports that an unfinished procedure blocks the whole cluster.
     pub fn for_unfinished(record: &ProcedureRecord) -> Self {
         let (procedure, cluster) = (record.noun(), record.cluster.to_string());

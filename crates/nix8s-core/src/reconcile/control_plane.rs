@@ -39,7 +39,14 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             if let Some(reason) = lost_majority(cx).or_else(|| majority_without_data(cx)) {
                 return out.wait(None, reason);
             }
-            restart_first(cx, out);
+            // Without a kubeconfig, the API server has not been asked yet. It is suspect only if no kubeconfig can be fetched.
+            let mut failures =
+                cx.views.values().map(|view| &view.history.failures).chain([&cx.seen.history.failures]);
+            if !matches!(reason, Reason::NoKubeconfig { .. })
+                || failures.any(|failed| failed.contains_key(&EffectKind::FetchKubeconfig))
+            {
+                restart_first(cx, out);
+            }
             out.wait(None, reason);
         }
     }

@@ -1,6 +1,7 @@
 //! Keeps machines working whose system is the wanted one: restarts those that are not Ready, a few times and one
 //! control plane at a time, renews certificates, and finishes interrupted upgrades.
 
+use jiff::SignedDuration;
 use jiff::Timestamp;
 
 use super::assessment::context::PlanContext;
@@ -17,6 +18,9 @@ use crate::observed::votes;
 use crate::plan::Day;
 use crate::plan::Purpose;
 use crate::plan::Reason;
+
+/// A new node is not Ready until its pod network runs, which is no sign of trouble at first.
+const FIRST_READY: SignedDuration = SignedDuration::from_mins(1);
 
 /// What to do about a node that is not Ready.
 enum Heal {
@@ -100,7 +104,15 @@ pub fn plan(
         Heal::Until(until) => {
             // It may recover before that.
             let until = until.min(cx.next_observation());
-            out.wait_until(Some(name), Reason::MayRecover { name: name.clone(), why }, until);
+            let has_just_joined =
+                view.history.joined.as_ref().is_some_and(|joined| cx.now < joined.at + FIRST_READY);
+            let reason = match why {
+                Purpose::NotReady if has_just_joined && view.history.restarts.is_none() => {
+                    Reason::NodeStarts { name: name.clone() }
+                }
+                why => Reason::MayRecover { name: name.clone(), why },
+            };
+            out.wait_until(Some(name), reason, until);
         }
         Heal::Exhausted => {
             out.wait(Some(name), Reason::RestartsDidNotHelp { name: name.clone(), why });

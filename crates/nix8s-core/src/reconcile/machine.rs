@@ -1,6 +1,7 @@
 //! machine: installs machines without a system, adopts those that have one, and reports why others wait.
 
 use super::assessment::context::PlanContext;
+use super::assessment::disk::find_unresolved_rule;
 use super::assessment::disk::missing_disk;
 use super::assessment::hardware::find_install_block;
 use super::assessment::situation::Situation;
@@ -146,6 +147,9 @@ fn cannot_be_installed(cx: &PlanContext<'_>, view: &MachineView<'_>, machine: &M
     let accepts_root = is_installer && matches!(machine.provisioner, Provisioner::Iso | Provisioner::Pxe);
     if by_anywhere && machine.ssh.sudo == Sudo::Password && !accepts_root {
         return Some(Reason::SudoAsks { name });
+    }
+    if let Some(reason) = find_unresolved_rule(view) {
+        return Some(reason);
     }
     if is_installer && let Some(reason) = missing_disk(cx, view) {
         return Some(reason);

@@ -39,6 +39,7 @@ use crate::plan::Plan;
 use crate::plan::Wait;
 use crate::procedure::find_unfinished;
 
+pub use assessment::change::differences;
 use assessment::context::PlanContext;
 use assessment::facts::Facts;
 use assessment::facts::When;

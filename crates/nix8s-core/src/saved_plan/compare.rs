@@ -79,7 +79,8 @@ pub fn find_differences(
     }
     for (name, digest) in sources.iter().flat_map(|sources| &sources.applied) {
         let set = seen.api.known().and_then(|api| api.objects.get(name));
-        let overwrites = |change: &ObjectChange| matches!(change.does, ObjectAction::Change | ObjectAction::Replace);
+        let overwrites =
+            |change: &ObjectChange| matches!(change.does, ObjectAction::Change | ObjectAction::Replace);
         let would_overwrite = set.is_some_and(|set| set.changes.iter().any(overwrites));
         if would_overwrite && saved.sources.applied.get(name) != Some(digest) {
             found.insert(Difference::Applied(name.clone()));

@@ -15,6 +15,7 @@ use crate::model::MachineName;
 use crate::model::StorePath;
 use crate::model::Version;
 use crate::objects::ApplyMethod;
+use crate::objects::Inventory;
 use crate::objects::ObjectAction;
 use crate::objects::ObjectId;
 use crate::objects::SetSeen;
@@ -22,9 +23,8 @@ use crate::observed::Observed;
 use crate::plan::Step;
 use crate::plan::StepId;
 use crate::redacted::Redacted;
-use crate::tool::objects::PrintedSet;
-use crate::objects::Inventory;
 use crate::secret::Secret;
+use crate::tool::objects::PrintedSet;
 
 /// The saved plan of one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -199,7 +199,8 @@ pub fn digest_sources<'s>(
     inventories: &BTreeMap<String, Inventory>,
     salt: Option<&Redacted>,
 ) -> ObjectSources {
-    let digest = |content: Value| digest::sha256(json!([salt.map(Redacted::expose), content]).to_string().as_bytes());
+    let digest =
+        |content: Value| digest::sha256(json!([salt.map(Redacted::expose), content]).to_string().as_bytes());
     let digest_inventory = |(name, inventory): (&String, &Inventory)| {
         let contents = inventory.objects.iter().filter_map(|applied| Some(&applied.digests.as_ref()?.0));
         (name.clone(), digest(json!(contents.collect::<BTreeSet<_>>())))
@@ -223,5 +224,9 @@ pub fn digest_sources<'s>(
         (set.name.clone(), digest(content))
     };
     let readable = sets.into_iter().filter(|set| set.error.is_none() || set.chart.is_some());
-    ObjectSources { is_salted: salt.is_some(), digests: readable.map(digest_set).collect(), applied: inventories.iter().map(digest_inventory).collect() }
+    ObjectSources {
+        is_salted: salt.is_some(),
+        digests: readable.map(digest_set).collect(),
+        applied: inventories.iter().map(digest_inventory).collect(),
+    }
 }

@@ -87,6 +87,8 @@ forms! {
     BOOT_SIZE = "a size of at least 256M such as 1G", |t| only(parse_size(t).is_ok_and(|bytes| bytes >= 256 << 20));
     /// A block device.
     DEVICE = "an absolute device path of plain characters such as /dev/disk/by-id/nvme-…", device;
+    /// An entry of `acknowledgedWarnings`. The codes of warnings begin with N8S-01.
+    WARNING = "the code of a warning such as N8S-0110, optionally followed by a space and the path of a key", |t| only(!t.chars().any(char::is_control) && t.split(' ').next().and_then(crate::syntax::code::find).is_some_and(|code| t.starts_with(code.id) && code.id.starts_with("N8S-01")));
     /// A file, on this computer or on a machine.
     FILE = "a path such as ./keys/deploy or /etc/key", file;
     /// A relative path in the project.
@@ -274,6 +276,12 @@ fn device(text: &str) -> Result<(), Option<String>> {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"/-_.:+@=,#".contains(&b);
     let Some(rest) = text.strip_prefix("/dev/") else {
         let is_name = !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric());
+        if matches!(text, "auto" | "any" | "default") {
+            return Err(Some(
+                "for the system disk, write a rule: {} for the only built-in disk, or { type: nvme }"
+                    .to_owned(),
+            ));
+        }
         return Err(is_name.then(|| format!("write /dev/{text}")));
     };
     let good = !rest.is_empty() && text.len() <= 255 && text.bytes().all(plain);

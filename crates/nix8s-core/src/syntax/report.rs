@@ -33,6 +33,8 @@ pub struct Report {
     odd: Vec<(Span, String)>,
     /// Codes already reported, by place: a problem of a template is not repeated for each of its members.
     reported: BTreeSet<(Span, &'static str)>,
+    /// The entries of `acknowledgedWarnings`: a code, and optionally the path of a key.
+    acknowledged: Vec<String>,
 }
 
 /// A problem to report.
@@ -195,9 +197,27 @@ impl Report {
                 _ => !(invalid.starts_with("nodes.") && path.ends_with(".version")),
             }
         };
-        if !self.invalid_values.iter().any(may_cause) {
+        let covers = |entry: &String| match entry.split_once(' ') {
+            None => entry == problem.code,
+            Some((code, key)) => {
+                let path = problem.path.to_string();
+                code == problem.code
+                    && path
+                        .strip_prefix(key)
+                        .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+            }
+        };
+        if !self.invalid_values.iter().any(may_cause) && !self.acknowledged.iter().any(covers) {
             self.keep(Severity::Warning, problem);
         }
+    }
+
+    /// Leaves out the warnings that the user has acknowledged, including those that were already reported.
+    pub fn acknowledge(&mut self, entries: Vec<String>) {
+        self.kept.retain(|(_, problem)| {
+            problem.severity == Severity::Error || !entries.iter().any(|entry| entry == problem.code)
+        });
+        self.acknowledged = entries;
     }
 
     /// Whether there are no errors, so that the fleet is valid.

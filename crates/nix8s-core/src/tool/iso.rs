@@ -4,19 +4,50 @@ use std::time::Duration;
 
 use super::Command;
 use super::nix::FLAKES;
+use super::nix::quoted;
 use crate::digest;
 use crate::model::Machine;
 
-/// Builds the image of a machine or, without one, of all machines of its cluster (`nix/provisioners/iso.nix`), with a link to its
-/// directory.
-pub fn build(flake: &str, cluster: &str, machine: Option<&Machine>, link: &str) -> Command {
-    let configuration = match machine {
+/// The name of the image that needs no configuration (`nix/provisioners/generic.nix`).
+pub const GENERIC: &str = "installer";
+
+/// The name under `nixosConfigurations` of the image of a machine or, without a machine, of its whole cluster (`nix/provisioners/iso.nix`).
+pub fn name_configuration(cluster: &str, machine: Option<&Machine>) -> String {
+    match machine {
         Some(machine) => format!("{cluster}-{}-iso", machine.member),
         None => format!("{cluster}-iso"),
-    };
+    }
+}
+
+/// Builds an image, with a link to its directory.
+pub fn build(flake: &str, configuration: &str, link: &str) -> Command {
     let attribute = format!("{flake}#nixosConfigurations.\"{configuration}\".config.system.build.isoImage");
     let build = ["--out-link", link, "--print-out-paths", &attribute];
     Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
+}
+
+/// The `flake.nix` of the generic image, next to the Nix files of nix8s. It has the inputs of a project, so a project's lock file fits.
+pub fn render_generic_flake(nixpkgs: &str, system: &str, keys: &[String]) -> String {
+    let keys: Vec<String> = keys.iter().map(|key| quoted(key)).collect();
+    format!(
+        "{{
+  inputs.nixpkgs.url = {};
+  inputs.disko.url = \"github:nix-community/disko\";
+  inputs.disko.inputs.nixpkgs.follows = \"nixpkgs\";
+  outputs = {{ nixpkgs, ... }}: {{
+    nixosConfigurations.{GENERIC} = nixpkgs.lib.nixosSystem {{
+      modules = [
+        (import ./nix/provisioners).generic
+        {{ nixpkgs.hostPlatform = {}; _module.args.nix8sKeys = [ {} ]; }}
+      ];
+    }};
+  }};
+}}
+",
+        quoted(&format!("github:NixOS/nixpkgs/{nixpkgs}")),
+        quoted(system),
+        keys.join(" ")
+    )
 }
 
 /// Where an ISO 9660 image has its label (ECMA-119, section 8.4): nothing before this place matters here.

@@ -23,6 +23,7 @@ pub mod kubeadm;
 pub mod kubectl;
 pub mod kustomize;
 pub mod lima;
+pub mod neighbours;
 pub mod nix;
 pub mod nixos_anywhere;
 pub mod objects;
@@ -177,7 +178,17 @@ impl Command {
         argv: impl IntoIterator<Item = S>,
         timeout: Duration,
     ) -> Self {
-        let on = Host::Machine { name: machine.name.clone(), ssh: machine.ssh.clone() };
+        Self::over_ssh(&machine.name, &machine.ssh, argv, timeout)
+    }
+
+    /// A command on a machine that need not be in the configuration.
+    pub fn over_ssh<S: Into<String>>(
+        name: &MachineName,
+        ssh: &Ssh,
+        argv: impl IntoIterator<Item = S>,
+        timeout: Duration,
+    ) -> Self {
+        let on = Host::Machine { name: name.clone(), ssh: ssh.clone() };
         Self::new(on, argv.into_iter().map(Into::into).collect(), timeout)
     }
 

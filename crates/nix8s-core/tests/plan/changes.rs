@@ -303,7 +303,7 @@ fn a_node_that_is_not_ready_is_restarted_within_a_limit() {
     let mut world = cluster(K3s);
     world.node("w1").ready = false;
     world.history("w1").not_ready_since = Some(now() - SignedDuration::from_mins(1));
-    assert_snapshot!(world.planned(), @"- BackOff: w1 is given time to recover: its node is not Ready");
+    assert_snapshot!(world.planned(), @"- BackOff: w1 has joined, and is becoming Ready");
     world.history("w1").not_ready_since = Some(now() - SignedDuration::from_mins(5));
     assert_snapshot!(world.planned(), @"restart:w1: its node is not Ready");
     let last = now() - SignedDuration::from_mins(5);
@@ -412,6 +412,7 @@ fn a_machine_keeps_its_system_if_the_new_one_needs_another_disk_layout() {
 #[test]
 fn a_machine_keeps_its_system_if_another_system_disk_is_configured() {
     let disk = |path: &str, content| Disk {
+        details: Default::default(),
         paths: vec![format!("/dev/{path}"), format!("/dev/disk/by-id/{path}")],
         serial: path.to_owned(),
         size: 1 << 40,

@@ -55,9 +55,9 @@ fn row_7_a_new_machine_that_does_not_answer_is_waited_for() {
 fn row_8_an_installer_with_other_data_needs_approval() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     world.probe("w1").hardware.disks[0].content = DiskContent::Foreign;
-    assert_snapshot!(about_w1(&world), @"- NeedsErase: the disks of w1 contain data that nix8s did not create: erase them with `--erase w1:foreign`");
+    assert_snapshot!(about_w1(&world), @"- NeedsErase: the disks of w1 contain unknown data: erase them with `--erase w1:foreign`");
     world.approval.erase.insert(name("w1"), EraseScope::Foreign);
-    assert_snapshot!(about_w1(&world), @"install:w1 [Erases]: it runs an installer, and erasing it is approved  after generate-secrets");
+    assert_snapshot!(about_w1(&world), @"install:w1 [Erases]: the machine runs an installer, and its disks may hold data  after generate-secrets");
 }
 
 #[test]
@@ -65,6 +65,7 @@ fn row_8_content_of_a_data_disk_needs_its_own_approval() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     Arc::make_mut(&mut world.machine("w1").disks).data = vec!["/dev/disk/by-id/data".to_owned()];
     let data = Disk {
+        details: Default::default(),
         paths: vec!["/dev/sdb".to_owned(), "/dev/disk/by-id/data".to_owned()],
         serial: "D1".to_owned(),
         size: 1000,
@@ -148,7 +149,7 @@ fn row_9_another_system_needs_approval() {
     world.probe("w1").os = Os::Foreign("Debian GNU/Linux 12".to_owned());
     assert_snapshot!(about_w1(&world), @"- NeedsErase: w1 runs Debian GNU/Linux 12: erase it with `--erase w1` (or `--erase all-new`)");
     world.approval.erase_all_new = true;
-    assert_snapshot!(about_w1(&world), @"install:w1 [Erases]: it runs Debian GNU/Linux 12, and erasing it is approved  after generate-secrets");
+    assert_snapshot!(about_w1(&world), @"install:w1 [Erases]: the machine runs Debian GNU/Linux 12, and its disks may hold data  after generate-secrets");
     // A disk with the layout of nix8s is not new, whatever runs on the machine.
     world.probe("w1").hardware.disks[0].content = DiskContent::Managed;
     assert!(
@@ -280,4 +281,22 @@ fn a_machine_that_boots_over_the_network_is_awaited_and_then_installed_like_othe
     assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: switch it on and let it boot over the network, while `nix8s pxe serve` or `nix8s apply --serve` runs");
     world.machine("w1").ssh.host = None;
     assert_snapshot!(about_w1(&world), @"- NotThereYet: w1 does not answer yet: switch it on and let it boot over the network, while `nix8s pxe serve` or `nix8s apply --serve` runs");
+}
+
+#[test]
+fn an_offer_to_erase_ends_when_the_machine_shows_kubernetes() {
+    let mut world = blank(K3s, &["cp1", "w1"]);
+    world.probe("w1").os = Os::Foreign("Debian GNU/Linux 12".to_owned());
+    world.approval.offered.insert("w1".parse().unwrap());
+    assert!(about_w1(&world).starts_with("install:w1 [Erases]"), "{}", about_w1(&world));
+    world
+        .seen
+        .machines
+        .get_mut(&"w1".parse::<nix8s_core::model::MachineName>().unwrap())
+        .unwrap()
+        .probe
+        .as_mut()
+        .unwrap()
+        .kubelet = true;
+    assert!(about_w1(&world).starts_with("- NeedsErase"), "{}", about_w1(&world));
 }

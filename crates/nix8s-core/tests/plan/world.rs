@@ -85,6 +85,7 @@ fn machine(n: &str, i: usize) -> Machine {
 
 fn hardware(n: &str) -> Hardware {
     let disk = Disk {
+        details: Default::default(),
         paths: vec!["/dev/disk/by-id/main".to_owned()],
         serial: format!("serial-{n}"),
         size: 1 << 40,

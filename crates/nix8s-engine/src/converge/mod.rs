@@ -1,5 +1,6 @@
 //! The loop: observe, plan, check, ask for approval and carry out, until nothing is left or nothing can progress.
 
+mod approval;
 mod catch_up;
 mod claim;
 mod keep;
@@ -14,18 +15,18 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+pub use approval::Answer;
+pub use approval::Approves;
+pub use approval::PreApproved;
 use jiff::Timestamp;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
-use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
 use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
-use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::plan::check;
 use nix8s_core::reconcile;
@@ -98,41 +99,6 @@ impl Report {
             rolled_back: Vec::new(),
             reconcilers: Vec::new(),
         }
-    }
-}
-
-/// Asks the user, or policy, whether a plan may be carried out.
-#[async_trait]
-pub trait Approves: Send {
-    /// Whether to carry out this plan and the steps that are expected to follow. `risk` is the highest of them.
-    async fn ask(&mut self, plan: &Plan, forecast: &[Step], systems: &[SystemChange], risk: Risk) -> Answer;
-}
-
-/// The answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
-    /// Yes, and everything else up to this risk.
-    UpTo(Risk),
-    /// It is not approved.
-    No,
-    /// The user ended the run instead.
-    Interrupted,
-}
-
-/// Approval that was given in advance.
-#[derive(Debug, Clone, Copy)]
-pub struct PreApproved(pub Risk);
-
-#[async_trait]
-impl Approves for PreApproved {
-    async fn ask(
-        &mut self,
-        _plan: &Plan,
-        _forecast: &[Step],
-        _systems: &[SystemChange],
-        risk: Risk,
-    ) -> Answer {
-        if risk <= self.0 { Answer::UpTo(self.0) } else { Answer::No }
     }
 }
 
@@ -406,7 +372,8 @@ impl<'a> Run<'a> {
         approver: &mut dyn Approves,
     ) -> Result<Risk, Ending> {
         let risk_now = plan.steps.iter().map(|step| step.risk).max().unwrap_or(Risk::None);
-        let is_shown_first = plan.steps.iter().any(|step| step.effect.is_shown_first());
+        let is_shown_first =
+            plan.steps.iter().any(|step| step.effect.is_shown_first()) || approver.must_ask_again(plan);
         if let Some(covered) = self.covered.filter(|covered| risk_now <= *covered && !is_shown_first) {
             return Ok(covered);
         }

@@ -148,7 +148,12 @@ pub(super) fn expected(
 fn awaits_starting_node(wait: &Wait) -> bool {
     matches!(
         wait.reason,
-        Some(Reason::MayRecover { .. } | Reason::MembersAreIll { .. } | Reason::NoControlPlaneToJoin { .. })
+        Some(
+            Reason::NodeStarts { .. }
+                | Reason::MayRecover { .. }
+                | Reason::MembersAreIll { .. }
+                | Reason::NoControlPlaneToJoin { .. }
+        )
     )
 }
 

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use jiff::Timestamp;
 use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::Effect;
+use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::What;
 use nix8s_core::model::Distribution;
 use nix8s_core::plan::Plan;

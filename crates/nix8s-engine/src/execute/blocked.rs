@@ -5,6 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::sync::mpsc;
 
+use crate::progress::StepPhase;
+
 /// A running step that is blocked.
 pub struct BlockedStep {
     /// The step's index in the schedule.
@@ -42,6 +44,7 @@ impl ObstacleReporter {
 
     /// Updates the current obstacle.
     pub fn is(&mut self, why: &str, now: Timestamp) {
+        StepPhase::enter(why);
         let since = match self.since.take() {
             Some((before, since)) if before == why => since,
             Some(_) | None => now,

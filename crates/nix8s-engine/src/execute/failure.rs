@@ -11,6 +11,7 @@ use nix8s_core::tool::nix;
 
 use crate::port::ExecError;
 use crate::port::KubeError;
+use crate::progress::StepPhase;
 use crate::world::World;
 
 /// A retry may succeed.
@@ -105,6 +106,7 @@ pub fn unknown_output(doing: &str, output: &Output) -> Failure {
 /// # Errors
 /// When it did not.
 pub async fn run(world: &World, doing: &str, command: &Command) -> Result<Output, Failure> {
+    StepPhase::enter(doing);
     match world.exec(command).await {
         Ok(output) if output.status == 0 => Ok(output),
         Ok(output) => Err(from_output(doing, command, &output)),

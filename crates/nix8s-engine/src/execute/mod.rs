@@ -53,6 +53,7 @@ use schedule::Schedule;
 
 use crate::progress::Observer;
 use crate::progress::Progress;
+use crate::progress::StepPhase;
 use crate::redaction::redact_in_place;
 use crate::state::journal::Journal;
 use crate::stop::Level;
@@ -120,9 +121,10 @@ pub async fn execute(
         let is_late = world.ports.clock.now() >= limits.deadline;
         if level == Level::Go && !is_late {
             let begun = begin(world, journal, &mut schedule, limits.covered, hear, &mut carried)?;
-            watched.add(&begun, world.ports.clock.now());
-            running
-                .extend(begun.into_iter().map(|(index, step)| carry_out(world, index, step, says.clone())));
+            for (index, step, phase) in begun {
+                watched.add(index, Arc::clone(&step), world.ports.clock.now());
+                running.push(phase.follow(carry_out(world, index, step, says.clone())));
+            }
         }
         if running.is_empty() {
             break;
@@ -187,11 +189,11 @@ fn begin(
     covered: Risk,
     hear: &mut dyn Observer,
     carried: &mut ExecutionResult,
-) -> io::Result<Vec<(usize, Arc<Step>)>> {
+) -> io::Result<Vec<(usize, Arc<Step>, StepPhase)>> {
     let mut begun = Vec::new();
     while let Some((index, step)) = schedule.next() {
         if step.risk <= covered {
-            begun.push((index, step));
+            begun.push((index, step, StepPhase::default()));
             continue;
         }
         for (step, why) in schedule.drop_with_followers(index, "it needs more approval than was given") {
@@ -199,10 +201,10 @@ fn begin(
             hear.hear(&Progress::StepSkipped { step, why });
         }
     }
-    journal.record(begun.iter().map(|(_, step)| What::Started { effect: step.effect.clone() }))?;
+    journal.record(begun.iter().map(|(_, step, _)| What::Started { effect: step.effect.clone() }))?;
     let at = world.ports.clock.now();
-    for (_, step) in &begun {
-        hear.hear(&Progress::StepStarted { at, step: step.clone() });
+    for (_, step, phase) in &begun {
+        hear.hear(&Progress::StepStarted { at, step: step.clone(), phase: phase.clone() });
     }
     Ok(begun)
 }

@@ -38,11 +38,11 @@ pub struct RunningSteps {
 }
 
 impl RunningSteps {
-    pub fn add(&mut self, begun: &[(usize, Arc<Step>)], now: Timestamp) {
+    pub fn add(&mut self, index: usize, step: Arc<Step>, now: Timestamp) {
         if self.steps.is_empty() {
             self.next_report = now + REPORT_INTERVAL;
         }
-        self.steps.extend(begun.iter().map(|(index, step)| (*index, (Arc::clone(step), now))));
+        self.steps.insert(index, (step, now));
     }
 
     pub fn remove(&mut self, index: usize) {

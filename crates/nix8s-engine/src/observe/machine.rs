@@ -22,7 +22,10 @@ pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSe
     };
     let reach = match world.exec(&on_node::probe(machine)).await {
         Ok(output) if output.status == 0 => match on_node::probed(&output.stdout) {
-            Ok(probe) => return (MachineSeen { reach: Reach::Answered, probe: Some(probe) }, None),
+            Ok(mut probe) => {
+                machine.disks.rule.iter().for_each(|rule| rule.mark_selected_disk(&mut probe.hardware.disks));
+                return (MachineSeen { reach: Reach::Answered, probe: Some(probe) }, None);
+            }
             // It answered, but with an unknown result: no decision may depend on that.
             Err(error) => return nothing(Reach::Unknown, Some(error.to_string())),
         },

@@ -35,6 +35,7 @@ use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
+use nix8s_core::reconcile::differences;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
@@ -148,6 +149,12 @@ pub struct MachineOverview {
     pub etcd_data: Option<EtcdData>,
     /// The system that should run.
     pub wanted: Option<StorePath>,
+    /// The parts in which the wanted system differs from the running system, for display.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub changes: String,
+    /// The address or the host name at which nix8s reaches the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<String>,
     /// Steps that have failed since they last succeeded.
     pub errors: Vec<ErrorOverview>,
     /// The running step and its obstacle.
@@ -306,6 +313,12 @@ fn overview(
             certificates_end: probe.and_then(|probe| probe.first_expiry(plan.at)),
             etcd_data: probe.and_then(|probe| probe.etcd_data),
             wanted: life.wanted.map(|system| system.path.clone()),
+            changes: probe
+                .and_then(|probe| probe.running.as_ref())
+                .zip(life.wanted)
+                .map(|(running, wanted)| differences(running, wanted).to_string())
+                .unwrap_or_default(),
+            address: cluster.machines.get(name).and_then(|machine| machine.ssh.host.clone()),
             errors: history.map_or_else(Vec::new, errors),
             held: None,
         };

@@ -127,6 +127,7 @@ fn hardware(host: &Host) -> Hardware {
         paths: disk.paths.clone(),
         serial: disk.serial.clone(),
         size: disk.size,
+        details: disk.details.clone(),
         content: match disk.content {
             Content::Empty => DiskContent::Empty,
             Content::Foreign(_) => DiskContent::Foreign,

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
+use nix8s_core::hardware::DiskDetails;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::StorePath;
@@ -103,6 +104,9 @@ pub struct SimDisk {
     pub content: Content,
     /// Whether it is a configured data disk, which must never be erased.
     pub data: bool,
+    /// Its model and type, if a disk rule needs them.
+    #[serde(default, skip_serializing_if = "DiskDetails::is_unknown")]
+    pub details: DiskDetails,
 }
 
 /// The content of a disk.

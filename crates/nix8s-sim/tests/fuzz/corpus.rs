@@ -124,7 +124,13 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
     let is_nixos = matches!(os, Os::NixOs { .. });
     let path = machine.disks.main.clone().unwrap_or_else(|| "/dev/sda".to_owned());
     let content = if random.chance(500) { DiskContent::Empty } else { DiskContent::Foreign };
-    let disk = Disk { paths: vec![path], serial: "S1".to_owned(), size: 1 << 40, content };
+    let disk = Disk {
+        paths: vec![path],
+        serial: "S1".to_owned(),
+        size: 1 << 40,
+        content,
+        details: Default::default(),
+    };
     Probe {
         secret_files: None,
         stale_units: Vec::new(),

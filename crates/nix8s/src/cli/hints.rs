@@ -54,7 +54,11 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
         STATUS,
     ),
     (&["describe", "inspect", "output", "show"], SHOW),
-    (&["add", "annotate", "edit", "join", "label", "patch", "scale", "set", "taint"], CONFIGURATION),
+    (
+        &["add", "join"],
+        "`nix8s node add 192.168.1.14` adds the machine at that address to the configuration.",
+    ),
+    (&["annotate", "edit", "label", "patch", "scale", "set", "taint"], CONFIGURATION),
     (&["cordon", "drain", "maintenance", "pause"], DRAIN),
     (
         &["resume", "uncordon", "undrain"],
@@ -123,11 +127,7 @@ pub const FLAGS: &[(&[&str], &str)] = &[
         "`nix8s apply` asks before it removes a machine; with --yes, `policy.remove` in the configuration decides.",
     ),
     (&["--rebuild", "--reinstall", "--replace", "--retry", "--taint"], ONE_MACHINE),
-    (
-        &["--out"],
-        "Plans are not saved: `nix8s apply` makes its own, shows it, and asks. `nix8s plan -o json` is for \
-         programs.",
-    ),
+    (&["--out"], "`nix8s plan --out FILE` saves a plan, and `nix8s apply --plan FILE` carries it out."),
     (&["--json"], "Use `-o json`: `nix8s status -o json`."),
     (&["--no-color", "--no-colour"], "Use `--color never`: `nix8s plan --color never`."),
     (&["--debug", "--trace"], "Use `-v` for all details: `nix8s plan -v`."),

@@ -1,13 +1,19 @@
 //! `nix8s init`: creates a project.
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::path::PathBuf;
 
 use clap::ValueEnum;
+use nix8s_core::model::ClusterName;
 
 use crate::computer::identity::Identity;
+use crate::computer::mdns;
 use crate::context::Cx;
+use crate::context::confirmation::Approver;
+use crate::context::confirmation::detect_terminal_approver;
 use crate::error::CliError;
+use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::json::project::AgeIdentity;
 use crate::json::project::InitOutput;
@@ -15,29 +21,78 @@ use crate::operations::init::FLAKE;
 use crate::operations::init::NewProject;
 use crate::operations::init::YAML;
 use crate::operations::init::create_project;
+use crate::operations::init::refuse_another_configuration;
+use crate::operations::onboarding::cluster::ClusterChoices;
+use crate::operations::onboarding::cluster::draft_cluster;
+use crate::operations::onboarding::cluster::refuse_used_name;
+use crate::operations::onboarding::inspect;
+use crate::operations::onboarding::inspect::InspectedMachine;
+use crate::operations::onboarding::inspect::Origin;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s init                  a commented project in this directory, in YAML
-  nix8s init clusters/home
-  nix8s init --format flake   the same in Nix, with flake-parts
+  nix8s init                            find the machines that run the installer
+  nix8s init 192.168.1.11 192.168.1.12  use the machines at these addresses
+  nix8s init clusters/home              create the project in another directory
+  nix8s init --example                  an example project, without machines
+  nix8s init --format flake             the example in Nix, with flake-parts
+
+At a terminal, `init` searches the local network for machines that run the image of `nix8s iso build`. If it finds no machine, it writes \
+the example. `init` only reads the hardware of the machines; `nix8s apply` then installs them.
 
 Existing files are not overwritten. Your age identity, to which secrets are encrypted, is created once, in \
 $XDG_CONFIG_HOME/nix8s/age/keys.txt, and reused; the project contains only its public key.";
 
-/// Create a commented project: configuration, secrets directory, CI workflow
+/// Create a project, with a configuration for your machines or with an example
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct InitArgs {
-    /// The directory, which is created if it does not exist
-    #[arg(default_value = ".")]
-    dir: PathBuf,
+    /// The project directory [default: .], and the IP addresses of the machines. The first machines become the control planes
+    #[arg(value_name = "DIR|ADDRESS")]
+    places: Vec<PathBuf>,
     /// Format of the configuration
     #[arg(long, value_name = "FORM", value_enum, default_value = "yaml")]
     format: Form,
+    /// Write the example, and do not search for machines
+    #[arg(long, conflicts_with = "MachineArgs")]
+    example: bool,
+    #[command(flatten)]
+    machines: MachineArgs,
+}
+
+/// The answers to the questions about machines.
+#[derive(Debug, Default, PartialEq, clap::Args)]
+#[command(next_help_heading = "Machines")]
+struct MachineArgs {
+    /// Search for machines even without a terminal, and fail if there is none
+    #[arg(long)]
+    discover: bool,
+    /// The name of the cluster [default: home]
+    #[arg(long)]
+    name: Option<ClusterName>,
+    /// The number of control planes [default: 3, or 1 with fewer than three machines]
+    #[arg(long, value_name = "N")]
+    control_planes: Option<usize>,
+    /// The virtual IP address of the Kubernetes API [default: a free address]
+    #[arg(long, value_name = "ADDRESS")]
+    vip: Option<IpAddr>,
+    /// The system disk of a machine, by its path or its serial number; may be repeated
+    #[arg(long, value_name = "ADDRESS=PATH", value_parser = parse_disk)]
+    disk: Vec<(IpAddr, String)>,
+    /// Accept the SSH host key with this fingerprint; may be repeated. A search then ignores all other machines
+    #[arg(long, value_name = "FINGERPRINT", value_parser = inspect::parse_fingerprint)]
+    accept_host_key: Vec<String>,
+    /// Take the proposed disks and roles without asking. The host keys must still be confirmed
+    #[arg(short, long)]
+    yes: bool,
+}
+
+fn parse_disk(text: &str) -> Result<(IpAddr, String), String> {
+    let (address, path) = text.split_once('=').ok_or("write ADDRESS=PATH, such as 192.168.1.11=/dev/sda")?;
+    Ok((inspect::parse_address(address)?, path.to_owned()))
 }
 
 /// The formats of a new project, for `--format`.
@@ -51,12 +106,30 @@ enum Form {
 
 /// Creates the project.
 pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
-    let InitArgs { dir, format } = args;
-    let files = match format {
-        Form::Yaml => YAML,
-        Form::Flake => FLAKE,
+    let (dir, addresses) = split_places(&args.places)?;
+    let format = &args.format;
+    refuse_another_configuration(dir)?;
+    let name = args.machines.name.clone().unwrap_or_else(|| "home".parse().expect("a valid name"));
+    let machines = find_machines(cx, args, &name, &addresses)?;
+    let MachineArgs { control_planes, vip, yes, ref disk, .. } = args.machines;
+    let choices = ClusterChoices { name, control_planes, vip, disks: disk, yes };
+    let draft = (!machines.is_empty()).then(|| draft_cluster(cx, &machines, &choices)).transpose()?;
+    let mut files = match format {
+        Form::Yaml => YAML.to_vec(),
+        Form::Flake => FLAKE.to_vec(),
     };
-    let NewProject { written, left, identity, flake_url } = create_project(dir, files)?;
+    if let Some(draft) = &draft {
+        files[0].1 = &draft.text;
+    }
+    let NewProject { written, left, identity, flake_url } = create_project(dir, &files)?;
+    if let Some(draft) = &draft {
+        draft.record_host_keys(cx, &machines)?;
+        [draft.summary.clone()]
+            .into_iter()
+            .chain(inspect::describe_leases(&machines))
+            .chain([String::new()])
+            .for_each(|text| cx.out.say(&text));
+    }
     if matches!(format, Form::Flake) && flake_url.is_none() {
         cx.out.say("The source that this nix8s was built from is gone. In flake.nix, set nix8s.url to your clone of nix8s.");
     }
@@ -82,13 +155,97 @@ pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
         cx.out.say(&format!("{} {are}.", crate::report::words::sentence_list(&left)));
     }
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say(&describe_next_steps(dir, *format, &written[0], &identity));
+        cx.out.say(&describe_next_steps(dir, *format, &written[0], &identity, draft.is_some()));
     }
     Ok(Exit::Done)
 }
 
+/// Separates the directory from the addresses.
+fn split_places(places: &[PathBuf]) -> Result<(&Path, Vec<IpAddr>), CliError> {
+    let refuse = |message: String| CliError::new(ErrorKind::Usage, message);
+    let (mut directory, mut addresses) = (None, Vec::new());
+    for place in places {
+        let text = place.to_string_lossy();
+        // A mistyped address must not become the name of a directory.
+        let is_numeric = text.starts_with(|c: char| c.is_ascii_digit()) && text.matches('.').count() >= 2;
+        match inspect::parse_address(&text) {
+            Ok(ip) if addresses.contains(&ip) => return Err(refuse(format!("{ip} is named twice"))),
+            Ok(ip) => addresses.push(ip),
+            Err(why) if !place.is_dir() && (is_numeric || text.contains('@') && !text.contains('/')) => {
+                return Err(refuse(why).hint(format!("For a directory with that name, write ./{text}.")));
+            }
+            Err(why) if directory.replace(place.as_path()).is_some() => return Err(refuse(why)),
+            Err(_) => {}
+        }
+    }
+    Ok((directory.unwrap_or(Path::new(".")), addresses))
+}
+
+/// Inspects the named machines, or the machines that announce themselves. Without machines, the project gets the example.
+fn find_machines(
+    cx: &Cx<'_>,
+    args: &InitArgs,
+    name: &ClusterName,
+    addresses: &[IpAddr],
+) -> Result<Vec<InspectedMachine>, CliError> {
+    let needs_machines = !addresses.is_empty() || args.machines != MachineArgs::default();
+    let wants_example = args.example || matches!(args.format, Form::Flake) || cx.global.simulate;
+    if needs_machines && wants_example {
+        let message = "--example, --format flake and --simulate write the example, so they cannot be combined with machines";
+        return Err(CliError::new(ErrorKind::Usage, message)
+            .hint("For a flake, create the project in YAML, and convert it with `nix8s config export`."));
+    }
+    if args.machines.discover && !addresses.is_empty() {
+        return Err(CliError::new(ErrorKind::Usage, "--discover cannot be combined with addresses"));
+    }
+    if !needs_machines && (wants_example || detect_terminal_approver() != Approver::Person) {
+        return Ok(Vec::new());
+    }
+    let (addresses, origin) = if addresses.is_empty() {
+        cx.out.say("Searching the local network for machines that run the nix8s installer.");
+        let found = mdns::find_installers().map_err(|error| {
+            CliError::new(ErrorKind::Computer, "could not list the network interfaces").because(error)
+        })?;
+        (found.into_iter().collect(), Origin::Announced)
+    } else {
+        (addresses.to_vec(), Origin::Named)
+    };
+    if !addresses.is_empty() {
+        refuse_used_name(cx, name)?;
+    }
+    let machines = inspect::inspect_machines(cx, &addresses, origin, &args.machines.accept_host_key)?;
+    if machines.is_empty() && !addresses.is_empty() {
+        let error = CliError::new(
+            ErrorKind::MachineFailed,
+            "none of the announced machines can be used, so nothing was written",
+        );
+        return Err(error.hint("`nix8s init --example` writes an example instead."));
+    }
+    let advice = "A router or a firewall may block mDNS. In that case, run `nix8s init ADDRESS...` with the addresses on the machines' screens";
+    match (machines.is_empty(), needs_machines) {
+        (true, true) => {
+            return Err(CliError::new(
+                ErrorKind::MachineFailed,
+                "found no machine that runs the nix8s installer",
+            )
+            .hint(format!("{advice}.")));
+        }
+        (true, false) => cx.out.say(&format!(
+            "Found no machine, so the project gets an example. {advice}, after you have deleted nix8s.yaml.\n"
+        )),
+        (false, _) => {}
+    }
+    Ok(machines)
+}
+
 /// The message after creating a project, with the next steps.
-fn describe_next_steps(dir: &Path, format: Form, configuration: &str, identity: &Identity) -> String {
+fn describe_next_steps(
+    dir: &Path,
+    format: Form,
+    configuration: &str,
+    identity: &Identity,
+    has_machines: bool,
+) -> String {
     let path = identity.path.display();
     let keys = if identity.is_new {
         format!("Your new age identity is in {path}: keep a copy of it somewhere safe.")
@@ -97,6 +254,11 @@ fn describe_next_steps(dir: &Path, format: Form, configuration: &str, identity: 
     };
     let here = dir == Path::new(".");
     let go = if here { String::new() } else { format!("\n  cd {}", dir.display()) };
+    if has_machines {
+        return format!(
+            "{keys}\n\nNext: check {configuration}, and install the cluster.{go}\n  nix8s apply    shows the plan, and asks before it erases a disk"
+        );
+    }
     let seen = match format {
         Form::Yaml => "",
         Form::Flake => "\n  git init && git add -A         in a Git repository, Nix only sees tracked files",

@@ -1,5 +1,6 @@
-//! `nix8s node`: shows, pauses, removes, replaces or reinstalls machines.
+//! `nix8s node`: shows, adds, pauses, removes, replaces or reinstalls machines.
 
+mod add;
 mod again;
 mod approve;
 mod change;
@@ -28,10 +29,11 @@ use crate::report::table::Cell;
 const EXAMPLES: &str = "\
 Examples:
   nix8s node list
+  nix8s node add 192.168.1.14
   nix8s node delete w3
   nix8s node reinstall w3";
 
-/// Show, pause, remove, replace or reinstall machines
+/// Show, add, pause, remove, replace or reinstall machines
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct NodeArgs {
@@ -43,6 +45,7 @@ pub struct NodeArgs {
 enum Verb {
     List(ListArgs),
     Show(show::ShowArgs),
+    Add(add::AddArgs),
     Approve(approve::ApproveArgs),
     Delete(change::DeleteArgs),
     Undelete(change::UndeleteArgs),
@@ -75,6 +78,7 @@ pub fn run(cx: &Cx<'_>, args: &NodeArgs) -> Result<Exit, CliError> {
     match verb {
         Verb::List(args) => list(cx, args),
         Verb::Show(args) => show::run(cx, args),
+        Verb::Add(args) => add::run(cx, args),
         Verb::Approve(args) => approve::run(cx, args),
         Verb::Delete(args) => change::delete(cx, args),
         Verb::Undelete(args) => change::undelete(cx, args),
@@ -116,6 +120,8 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                     errors,
                     held,
                     cordoned,
+                    address: _,
+                    changes: _,
                 } = machine;
                 ListedMachine {
                     cluster,

@@ -160,7 +160,7 @@ fn print_plans(
             let text = plans::join(texts, cx.out.detail, Paint::PLAIN) + &notes;
             cx.out.data(&render_markdown(&headlines, &text, cx.global.simulate));
         }
-        Format::Text => cx.out.data(&(plans::join(texts, cx.out.detail, cx.out.paint) + &notes)),
+        Format::Text => cx.out.report(&(plans::join(texts, cx.out.detail, cx.out.paint) + &notes)),
         Format::Json => cx.out.json(&PlanOutput { version: VERSION, plans: documents, gone }),
     }
 }

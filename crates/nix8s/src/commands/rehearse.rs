@@ -79,7 +79,7 @@ pub fn run(cx: &Cx<'_>, args: &RehearseArgs) -> Result<Exit, CliError> {
 fn print_drill(cx: &Cx<'_>, drill: &DrillReport, runbook: Option<&Path>) -> Result<Exit, CliError> {
     match cx.out.format {
         Format::Json => cx.out.json(drill),
-        Format::Text => cx.out.data(&drill.render_text()),
+        Format::Text => cx.out.report(&drill.render_text()),
     }
     if let Some(path) = runbook {
         user_file::write_output(path, &drill.render_runbook())?;

@@ -61,7 +61,7 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
     let problems = &loaded.diagnostics;
     if let Some(fleet) = loaded.fleet.as_ref().filter(|_| *full) {
         if cx.out.format == Format::Text {
-            cx.out.data(&diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint));
+            cx.out.report(&diagnostic::render(problems, &sources, cx.out.detail, cx.out.paint));
         }
         return full::run(cx, fleet, &document(Some(fleet), problems));
     }
@@ -77,9 +77,16 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
                     let hint =
                         format!("`nix8s explain {}` explains this code, and all others.", problem.code);
                     text.push_str(&format!("{}\n", cx.out.paint.dim(hint)));
+                    if first.is_none() {
+                        let hint = format!(
+                            "To silence a warning, add `acknowledgedWarnings: [{}]` to the configuration.",
+                            problem.code
+                        );
+                        text.push_str(&format!("{}\n", cx.out.paint.dim(hint)));
+                    }
                 }
             }
-            cx.out.data(&text);
+            cx.out.report(&text);
             if loaded.fleet.is_some() {
                 mention_unchecked(cx);
             }

@@ -2,6 +2,7 @@
 
 pub mod askpass;
 pub mod identity;
+pub mod mdns;
 pub mod memory;
 pub mod nix_failure;
 pub mod reachability;

@@ -108,7 +108,11 @@ pub fn become_program(argv: &[String]) -> CliError {
     let missing = error.kind() == io::ErrorKind::NotFound;
     let kind = if missing { ErrorKind::NoProgram } else { ErrorKind::ProgramFailed };
     let wrong = CliError::new(kind, format!("could not start {program}")).because(error);
-    if missing { wrong.hint("Install the OpenSSH client (Debian: openssh-client).") } else { wrong }
+    if missing && program != "sudo" {
+        wrong.hint("Install the OpenSSH client (Debian: openssh-client).")
+    } else {
+        wrong
+    }
 }
 
 /// Runs a command that must succeed; returns its standard output and standard error.

@@ -88,6 +88,7 @@ impl ApprovalArgs {
         let mut approval = Approval {
             erase: BTreeMap::new(),
             erase_all_new: false,
+            offered: BTreeSet::new(),
             nodes: None,
             phase: None,
             max_affected: *max_affected,

@@ -1,5 +1,6 @@
 //! Who confirms a plan: the user at the terminal, policy, or nothing.
 
+use std::collections::BTreeSet;
 use std::io::BufRead;
 use std::io::IsTerminal;
 
@@ -7,6 +8,7 @@ use async_trait::async_trait;
 use nix8s_core::approval::Risk;
 use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::MachineName;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 use nix8s_engine::converge::Answer;
@@ -23,11 +25,11 @@ use crate::error::ErrorKind;
 use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
+use crate::report::impact::find_erased_disks;
 use crate::report::json as document;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
 use crate::report::plans;
-use crate::report::screen::Screen;
 use crate::report::view::View;
 
 /// Who confirms a plan.
@@ -41,17 +43,22 @@ pub enum Approver {
     NoTerminal,
 }
 
+/// A disk by its machine, its serial number and its size.
+type OfferedDisk = (MachineName, String, u64);
+
 /// Shows plans and asks for confirmation.
 pub struct Asker<'a> {
-    /// The screen for the plans.
-    pub screen: &'a Screen<'a>,
-    /// The settings for showing them.
+    /// The output for the plans.
     pub out: &'a Output,
     pub cluster: &'a Cluster,
     /// The changes in the configuration.
     pub changed: &'a [String],
     /// Who confirms.
     pub asked: Approver,
+    /// The machines whose disks the plan may erase, although the user has not named them with `--erase`.
+    pub offered: &'a BTreeSet<MachineName>,
+    /// The disks of those machines that the user has confirmed.
+    pub confirmed: BTreeSet<OfferedDisk>,
 }
 
 /// Who confirms, depending on `--yes`.
@@ -59,7 +66,8 @@ pub fn choose_approver(yes: bool) -> Approver {
     if yes { Approver::Policy } else { detect_terminal_approver() }
 }
 
-fn detect_terminal_approver() -> Approver {
+/// Who can answer a question that `--yes` does not answer.
+pub fn detect_terminal_approver() -> Approver {
     match std::io::stdin().is_terminal() && std::io::stderr().is_terminal() {
         true => Approver::Person,
         false => Approver::NoTerminal,
@@ -73,12 +81,42 @@ impl Approves for Asker<'_> {
         match self.asked {
             Approver::NoTerminal => Answer::No,
             Approver::Policy => Answer::UpTo(Risk::Erases),
-            Approver::Person => self.screen.aside(|| ask_about_risk(self.out, risk)),
+            Approver::Person => {
+                let disks = self.list_offered_disks(plan.steps.iter().chain(forecast));
+                if disks.is_subset(&self.confirmed) {
+                    return ask_about_risk(self.out, risk);
+                }
+                // Any other answer ends the run.
+                self.confirmed.extend(disks);
+                ask_about_erasure(self.out)
+            }
         }
+    }
+
+    /// A machine may have been silent or blocked when the user was asked, and an installer may give a disk's name to another disk.
+    fn must_ask_again(&self, plan: &Plan) -> bool {
+        !self.list_offered_disks(plan.steps.iter()).is_subset(&self.confirmed)
     }
 }
 
 impl Asker<'_> {
+    fn list_offered_disks<'s>(&self, steps: impl Iterator<Item = &'s Step>) -> BTreeSet<OfferedDisk> {
+        let mut disks = BTreeSet::new();
+        for step in steps.filter(|step| step.risk == Risk::Erases) {
+            let Some(name) = step.effect.machine().filter(|name| self.offered.contains(*name)) else {
+                continue;
+            };
+            // Without any known disk, the machine itself still needs a confirmation.
+            disks.insert((name.clone(), String::new(), 0));
+            disks.extend(
+                find_erased_disks(self.cluster, &step.effect)
+                    .into_iter()
+                    .map(|disk| (name.clone(), disk.serial.clone(), disk.size)),
+            );
+        }
+        disks
+    }
+
     /// Prints a plan and the steps that are expected to follow.
     pub fn show(&self, plan: &Plan, forecast: &[Step], systems: &[SystemChange]) {
         let view = View { cluster: self.cluster, changed: self.changed, plan, forecast, systems };
@@ -87,11 +125,13 @@ impl Asker<'_> {
                 let plan = plans::render(&[view], self.out.detail, self.out.paint);
                 // A single headline needs no empty line after it.
                 let gap = if self.out.detail == Detail::Quiet { "" } else { "\n" };
-                self.screen.data(&format!("{plan}{gap}"));
+                self.out.report(&format!("{plan}{gap}"));
             }
             Format::Json => {
-                self.screen
-                    .json(&Message::Plan { version: VERSION, plan: Box::new(document::convert_plan(view)) });
+                self.out.json_line(&Message::Plan {
+                    version: VERSION,
+                    plan: Box::new(document::convert_plan(view)),
+                });
             }
         }
     }
@@ -113,12 +153,33 @@ fn ask_about_risk(out: &Output, risk: Risk) -> Answer {
     }
 }
 
+/// A habitual "y" must not erase data that the user has never named.
+fn ask_about_erasure(out: &Output) -> Answer {
+    let question = out.paint_err.red("All data on these disks will be lost.");
+    match prompt_for_line(out, &format!("{question} Type \"erase\" to continue: ")).as_str() {
+        _ if signal::is_stop_requested() => Answer::Interrupted,
+        "erase" => Answer::UpTo(Risk::Erases),
+        _ => Answer::No,
+    }
+}
+
 /// How often it is checked whether Ctrl-C was pressed instead of an answer.
 const CHECK: Timespec = Timespec { tv_sec: 0, tv_nsec: 100_000_000 };
 
 /// A line that the user types at the terminal; empty after Ctrl-C.
 pub fn prompt_for_line(out: &Output, question: &str) -> String {
-    out.ask(question);
+    prompt_for_answer(out, question).unwrap_or_default()
+}
+
+/// A line that the user types at the terminal; `None` after Ctrl-C or Ctrl-D.
+pub fn prompt_for_answer(out: &Output, question: &str) -> Option<String> {
+    out.hide_live_lines(|| {
+        out.ask(question);
+        read_answer()
+    })
+}
+
+fn read_answer() -> Option<String> {
     let mut answer = String::new();
     let stdin = std::io::stdin();
     // Lines of a pipe may have been read ahead, and nothing more would arrive.
@@ -126,12 +187,11 @@ pub fn prompt_for_line(out: &Output, question: &str) -> String {
         && matches!(poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&CHECK)), Ok(0) | Err(Errno::INTR))
     {
         if signal::is_stop_requested() {
-            return answer;
+            return None;
         }
     }
-    // Unreadable input counts as an empty answer.
-    let _ = std::io::stdin().lock().read_line(&mut answer);
-    answer.trim().to_owned()
+    let length = stdin.lock().read_line(&mut answer).ok()?;
+    (length > 0).then(|| answer.trim().to_owned())
 }
 
 /// What `--yes` does where policy decides.
@@ -189,4 +249,65 @@ pub fn confirm_by_name(
         }
     };
     Err(CliError::new(ErrorKind::NotApproved, why).with_output(reported))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use jiff::Timestamp;
+    use nix8s_core::effect::Effect;
+    use nix8s_core::model::EraseScope;
+    use nix8s_core::model::Provisioner;
+    use nix8s_core::plan::Purpose;
+    use serde_json::json;
+
+    use super::*;
+    use crate::output::Colour;
+    use crate::report::sample;
+
+    #[test]
+    fn a_later_plan_needs_a_new_answer_if_it_erases_another_machine_or_disk() {
+        let mut cluster = sample::cluster(1, 1);
+        cluster.machines.values_mut().for_each(|machine| {
+            Arc::make_mut(&mut Arc::make_mut(machine).disks).main = Some("/dev/sda".to_owned());
+        });
+        let plan_erasure = |machine: &str, serial: &str| {
+            let name: MachineName = machine.parse().unwrap();
+            let disk = json!({ "paths": ["/dev/sda"], "serial": serial, "size": 1, "content": "foreign" });
+            let effect = Effect::Install {
+                machine: name,
+                provisioner: Provisioner::NixosAnywhere,
+                system: serde_json::from_value(json!("/nix/store/00000000000000000000000000000000-system"))
+                    .unwrap(),
+                version: cluster.version.clone(),
+                scope: EraseScope::Foreign,
+                installation: String::new(),
+                hardware: serde_json::from_value(json!({ "uuid": "", "macs": [], "disks": [disk] })).unwrap(),
+                again: false,
+                kexec: false,
+                remote: false,
+                needs: None,
+            };
+            let steps =
+                vec![sample::step(effect, Risk::Erases, Purpose::EraseIsAllowed { os: String::new() })];
+            Plan { cluster: cluster.name.clone(), at: Timestamp::UNIX_EPOCH, steps, waits: Vec::new() }
+        };
+        let (out, offered) = (
+            Output::new(Format::Text, Detail::Normal, Colour::Never),
+            cluster.machines.keys().cloned().collect(),
+        );
+        let mut asker = Asker {
+            out: &out,
+            cluster: &cluster,
+            changed: &[],
+            asked: Approver::Person,
+            offered: &offered,
+            confirmed: BTreeSet::new(),
+        };
+        asker.confirmed = asker.list_offered_disks(plan_erasure("cp1", "A").steps.iter());
+        let later = [("cp1", "A"), ("cp1", "B"), ("w1", "A")]
+            .map(|(machine, serial)| asker.must_ask_again(&plan_erasure(machine, serial)));
+        assert_eq!(later, [false, true, true]);
+    }
 }

@@ -48,7 +48,11 @@ pub const SEED: u64 = 1;
 
 /// How time passes in the simulation.
 pub fn choose_time_mode(global: &Global) -> Time {
-    if global.pace.is_some() || !global.simulate { Time::Passes } else { Time::Jumps }
+    match global.pace {
+        Some(minutes) => Time::Passes(minutes * 60.0),
+        None if global.simulate => Time::Jumps,
+        None => Time::Passes(1.0),
+    }
 }
 
 /// A runtime for one command. In a simulation without a pace, its clock is paused, so that time jumps.

@@ -1,4 +1,4 @@
-//! `--accept-host-key`: the user confirms the SSH host key of a machine.
+//! The user confirms the SSH host keys of machines, with `--accept-host-key` or at the terminal.
 
 use std::sync::Arc;
 
@@ -11,11 +11,16 @@ use nix8s_engine::state::dir::StateKind;
 
 use crate::computer::real_time;
 use crate::context::Cx;
+use crate::context::confirmation::prompt_for_line;
 use crate::context::project;
 use crate::context::sources;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::output::Output;
+use crate::output::clean;
+use crate::report::table;
+use crate::report::table::Cell;
 
 /// A host key that the user accepts.
 #[derive(Debug, Clone)]
@@ -74,4 +79,18 @@ pub fn accept_host_keys(
         cx.out.say(&format!("{name}: host key {fingerprint} accepted"));
     }
     Ok(())
+}
+
+/// Asks one question about all new host keys. Each entry has a machine and its fingerprint.
+pub fn ask_about_host_keys(out: &Output, keys: &[(String, String)]) -> bool {
+    let rows: Vec<Vec<Cell>> = keys
+        .iter()
+        .map(|(machine, fingerprint)| vec![Cell::new(machine), Cell::new(clean(fingerprint))])
+        .collect();
+    out.say(&format!(
+        "\n{}\n",
+        table::render(&["MACHINE", "HOST KEY"], &rows, "  ", out.paint_err).join("\n")
+    ));
+    let question = out.paint_err.bold("Does each host key match the key on the machine's screen?");
+    matches!(prompt_for_line(out, &format!("{question} [y/N] ")).to_ascii_lowercase().as_str(), "y" | "yes")
 }

@@ -21,6 +21,7 @@ use nix8s_engine::source::evaluate::EvaluateError;
 use crate::computer::nix_failure;
 use crate::computer::real_time;
 use crate::context::Cx;
+use crate::context::simulated_members::add_simulated_members;
 use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -28,7 +29,7 @@ use crate::output::Detail;
 
 /// Finds and reads the sources of the configuration.
 pub fn read_sources(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
-    read_found(find_sources(cx)?)
+    add_simulated_members(cx, read_found(find_sources(cx)?)?)
 }
 
 /// Finds and reads the sources of the configuration, and prints which files are ignored.
@@ -48,7 +49,7 @@ pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
             _ => format!("{manifests} are ignored: they are Kubernetes manifests."),
         });
     }
-    read_found(found)
+    add_simulated_members(cx, read_found(found)?)
 }
 
 fn read_found(mut found: Found) -> Result<Vec<Source>, CliError> {

@@ -1,6 +1,7 @@
 //! The documents about machines.
 
 use std::net::IpAddr;
+use std::path::Path;
 
 use jiff::Timestamp;
 use nix8s_core::event::Event;
@@ -172,4 +173,14 @@ pub enum ExecResult<'a> {
     Ran { machine: &'a MachineName, status: i32, stdout: &'a str, stderr: &'a str },
     /// The machine was not reached, or the command was stopped.
     Unknown { machine: &'a MachineName, status: (), error: &'a str },
+}
+
+/// The configuration file of a new machine.
+#[derive(Serialize, JsonSchema)]
+pub struct NodeAddOutput<'a> {
+    pub version: u32,
+    pub machine: &'a MachineName,
+    pub path: &'a Path,
+    /// The content of the file.
+    pub text: &'a str,
 }

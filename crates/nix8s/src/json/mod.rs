@@ -56,6 +56,7 @@ documents! {
         clusters::MigrateOutput<'_>: ["state migrate"],
         clusters::SupportOutput<'_>: ["support"],
         clusters::OperatorPlanOutput<'_>: ["operator plan"],
+        machines::NodeAddOutput<'_>: ["node add"],
         machines::NodeListOutput<'_>: ["node list"],
         machines::NodeShowOutput<'_>: ["node show"],
         machines::HardwareOutput<'_>: ["node hardware"],

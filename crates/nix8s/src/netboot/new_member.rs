@@ -8,11 +8,8 @@ use std::sync::Arc;
 
 use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::discovery::Proposal;
-use nix8s_core::discovery::fragment;
-use nix8s_core::discovery::module;
-use nix8s_core::input::At;
+use nix8s_core::export::member::MemberFile;
 use nix8s_core::input::Source;
-use nix8s_core::input::load;
 use nix8s_core::input::written_document;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
@@ -25,12 +22,17 @@ use nix8s_core::model::Role;
 use nix8s_core::secret::known_hosts::booted;
 use nix8s_core::tool::on_node::discover::Discovered;
 use nix8s_core::tool::on_node::discover::Disk;
+use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
+use nix8s_engine::state::layout;
 
 use crate::computer::user_file;
 use crate::context::Cx;
 use crate::context::known_hosts;
+use crate::context::member_file::RenderedFile;
+use crate::context::member_file::load_new_member;
+use crate::context::member_file::render_member_file;
 use crate::context::project;
 use crate::context::sources;
 use crate::context::state_dir;
@@ -40,9 +42,6 @@ use crate::error::ErrorKind;
 use crate::netboot::reports;
 use crate::netboot::server;
 use crate::report::words;
-
-/// The directory for additional configuration files with top-level keys.
-const FRAGMENTS: &str = "nix8s.d";
 
 /// The smallest disk that is selected for the system by default. Smaller disks in servers have other purposes.
 const SYSTEM_MIN: u64 = 30_000_000_000;
@@ -104,10 +103,6 @@ pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
         return Err(CliError::new(ErrorKind::Exists, message));
     }
     ip.map_or(Ok(()), |ip| refuse_reserved_address(&fleet, ip))?;
-    let directory = sources::find_project_directory(cx).map_err(|error| {
-        CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
-    })?;
-    let is_flake = sources::list_files(cx)?.iter().any(|file| file.ends_with("flake.nix"));
     let wanted = Wanted {
         cluster: &cluster,
         name: &name,
@@ -115,16 +110,10 @@ pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
         ip: ip.unwrap_or(found.ip),
         found: &found,
         role: choose_role(&fleet),
-        write: if is_flake { module } else { fragment },
     };
-    let (text, machine) = find_valid_fragment(cx, &wanted, &sources)?;
-    let file = format!("{FRAGMENTS}/{name}.{}", if is_flake { "nix" } else { "yaml" });
-    let mut next = Vec::new();
-    if is_flake {
-        next.push(format!(
-            "Add `./{file}` to `imports` in flake.nix, and to Git if the flake is in a repository."
-        ));
-    }
+    let (file, machine) = find_valid_fragment(cx, &wanted, &sources)?;
+    let RenderedFile { path, text, advice } = render_member_file(cx, &file)?;
+    let mut next = Vec::from_iter(advice);
     if wanted.ip != found.ip && !found.report.is_installed {
         let first = if fleet.pxe.dhcp.mode == DhcpMode::Full {
             ""
@@ -139,7 +128,7 @@ pub fn draft_member(cx: &Cx<'_>, wish: &Wish) -> Result<Draft, CliError> {
     if found.report.is_installed {
         next.push(format!("Its disk has a system of nix8s: to erase that, restart it while `nix8s apply --serve --erase {}` runs.", machine.name));
     }
-    Ok(Draft { path: directory.join(file), text, next, cluster: cluster.name.clone(), machine, found })
+    Ok(Draft { path, text, next, cluster: cluster.name.clone(), machine, found })
 }
 
 fn refuse_configured(fleet: &Fleet, mac: MacAddr) -> Result<(), CliError> {
@@ -179,7 +168,11 @@ impl Draft {
         refuse_configured(&project::load_fleet(cx)?, self.found.mac)?;
         user_file::create_file(&self.path, self.text.as_bytes())?;
         if cx.global.simulate {
-            return Ok(());
+            // A running service watches the project and this file, but not the directory with the simulated members.
+            let state = state_dir::open_to_read(cx, &self.cluster)?;
+            return state
+                .write(layout::WAKE_ASKED, b"")
+                .map_err(|error| state_dir::explain_io_error(&state, error));
         }
         let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&self.cluster));
         let key = self.found.report.host_key.as_str();
@@ -238,17 +231,15 @@ struct Wanted<'a> {
     ip: IpAddr,
     found: &'a AcceptedReport,
     role: Role,
-    /// Writes them in the language of the configuration.
-    write: fn(&Proposal<'_>) -> String,
 }
 
 /// The shortest file with which the configuration is valid and names an existing disk of the machine. It contains a
 /// role and a disk only if the template does not set them.
-fn find_valid_fragment(
+fn find_valid_fragment<'a>(
     cx: &Cx<'_>,
-    wanted: &Wanted<'_>,
+    wanted: &Wanted<'a>,
     sources: &[Source],
-) -> Result<(String, Arc<Machine>), CliError> {
+) -> Result<(MemberFile<'a>, Arc<Machine>), CliError> {
     let hardware = &wanted.found.report.hardware;
     // udev's names may have characters that the configuration does not allow.
     let is_allowed = |path: &&String| (nix8s_core::setting::form::DEVICE.check)(path).is_ok();
@@ -267,34 +258,23 @@ fn find_valid_fragment(
             role,
             disk,
         };
-        let name = format!("{FRAGMENTS}/{}.yaml", wanted.name);
-        let part = Source { name, at: At::Document, bytes: fragment(&proposal).into_bytes() };
-        let all: Vec<Source> = sources.iter().cloned().chain([part]).collect();
-        let loaded = load(&all);
-        let machine = loaded.fleet.as_ref().and_then(|fleet| {
-            let machines = &fleet.clusters.get(&wanted.cluster.name)?.machines;
-            machines.values().find(|machine| machine.member == *wanted.name).cloned()
-        });
-        match machine {
-            Some(machine) if disk.is_some() || has_disk(hardware, &machine) => {
-                return Ok(((wanted.write)(&proposal), machine));
-            }
-            Some(_) => {}
-            None => last = Some((loaded, all)),
+        let file = proposal.to_file();
+        match load_new_member(sources, &file) {
+            Ok(machine) if disk.is_some() || has_disk(hardware, &machine) => return Ok((file, machine)),
+            Ok(_) => {}
+            Err(invalid) => last = Some(invalid),
         }
     }
-    let (loaded, all) =
-        last.expect("a file with a disk of the machine is accepted, or the configuration is wrong");
-    let wrong = project::ensure_valid(cx, loaded.fleet, loaded.diagnostics, &all).map(|_| ());
-    let message = format!("{} would not become a member of {}", wanted.name, wanted.cluster.name);
-    Err(wrong.err().unwrap_or_else(|| CliError::new(ErrorKind::Configuration, message)))
+    Err(last
+        .expect("a file with a disk of the machine is accepted, or the configuration is wrong")
+        .report(cx))
 }
 
 /// Whether the machine has reported the disk that it is to be installed on.
 fn has_disk(hardware: &Discovered, machine: &Machine) -> bool {
     let is_it = |disk: &Disk, name: &String| disk.device == *name || disk.by_id.contains(name);
     let has = |name| hardware.disks.iter().any(|disk| is_it(disk, name));
-    hardware.disks.is_empty() || machine.disks.main.as_ref().is_none_or(has)
+    hardware.disks.is_empty() || machine.disks.rule.is_some() || machine.disks.main.as_ref().is_none_or(has)
 }
 
 /// The smallest disk with room for a system, or the largest one.

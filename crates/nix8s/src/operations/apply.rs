@@ -1,5 +1,6 @@
 //! Changes the machines of a cluster until they are as configured, and prints the progress.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use std::time::Instant;
@@ -62,6 +63,7 @@ pub fn converge_cluster(
     RunApproval { approval, asked, covered, saved_plan }: RunApproval,
 ) -> Result<Report, CliError> {
     let began = Instant::now();
+    let offered = approval.offered.clone();
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
     let (destroys, is_saved) = (approval.destroy, saved_plan.is_some());
     // A user who takes a cluster down is waiting, and should soon see which machines do not answer.
@@ -74,7 +76,14 @@ pub fn converge_cluster(
         environment.world.saved_plan = saved_plan;
         let world = &environment.world;
         let settings = Settings { command: command.to_owned(), covered, patience };
-        let mut asker = Asker { screen: &screen, out: cx.out, cluster, changed: &changed, asked };
+        let mut asker = Asker {
+            out: cx.out,
+            cluster,
+            changed: &changed,
+            asked,
+            offered: &offered,
+            confirmed: BTreeSet::new(),
+        };
         let report =
             converge::converge(world, &settings, &mut asker, &mut stop, &mut ScreenObserver(&screen)).await;
         if let Err(error) = environment.close() {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,8 +34,10 @@ use crate::error::Exit;
 use crate::operations::apply::RunApproval;
 use crate::operations::apply::choose_exit_code;
 use crate::operations::apply::converge_cluster;
+use crate::operations::first_contact::meet_new_machines;
 use crate::operations::plan;
 use crate::operations::plan::PlannedCluster;
+use crate::output::Detail;
 use crate::output::Format;
 use crate::report::failure;
 use crate::report::json as document;
@@ -82,7 +85,7 @@ pub fn preview_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Ex
 
 fn print_plans(cx: &Cx<'_>, views: &[View<'_>]) {
     match cx.out.format {
-        Format::Text => cx.out.data(&format!("{}\n", render(views, cx.out.detail, cx.out.paint))),
+        Format::Text => cx.out.report(&format!("{}\n", render(views, cx.out.detail, cx.out.paint))),
         Format::Json => {
             for view in views {
                 let plan = document::convert_plan(*view);
@@ -176,6 +179,16 @@ impl Job {
         let mut approval = approval.build_approval(&cluster, &history, denied)?;
         approval.phase = phase.as_deref().map(|name| find_phase(&cluster, name)).transpose()?;
         let saved_plan = args.saved_plans.get(&cluster.name).cloned().map(Arc::new);
+        if asked == Approver::Person && !cx.global.simulate && saved_plan.is_none() {
+            let erasable = meet_new_machines(cx, &cluster, &history, &approval)?;
+            // The user must see the disks, which only the full text of a plan lists.
+            if cx.out.detail != Detail::Quiet
+                && cx.out.format == Format::Text
+                && std::io::stdout().is_terminal()
+            {
+                approval.offered = erasable;
+            }
+        }
         Ok(Self { cluster, state, run: RunApproval { approval, asked, covered: None, saved_plan } })
     }
 }
@@ -196,7 +209,7 @@ fn apply_one(cx: &Cx<'_>, job: Job, asked: Approver) -> Result<Exit, CliError> {
             forecast: &forecast,
             systems: &systems,
         };
-        cx.out.data(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
+        cx.out.report(&format!("{}\n", render(&[view], cx.out.detail, cx.out.paint)));
         let risk = plan.steps.iter().chain(&forecast).map(|step| step.risk).max().unwrap_or(Risk::Interrupts);
         confirmation::confirm_plan(cx.out, asked, risk, confirmation::BY_POLICY)?;
         run.approval.max_affected = Some(count);
@@ -241,6 +254,8 @@ fn apply_several(
             Err(error) => drop(note(Err(error))),
         }
     }
+    // The disks of several clusters would not all be next to the one question.
+    jobs.iter_mut().for_each(|job| job.run.approval.offered.clear());
     let covered = match asked {
         // Each plan is shown before it is carried out, because there is no user to ask.
         Approver::Policy => None,

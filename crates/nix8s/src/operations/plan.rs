@@ -5,10 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
+use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::evaluation::difference::SystemChange;
 use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
+use nix8s_core::model::List;
+use nix8s_core::model::MachineName;
 use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
@@ -30,9 +33,6 @@ use nix8s_engine::state::last_observation;
 use nix8s_engine::state::last_observation::LastObservation;
 use nix8s_engine::state::marker;
 use nix8s_engine::world::World;
-use nix8s_core::effect::EffectKind;
-use nix8s_core::model::List;
-use nix8s_core::model::MachineName;
 
 use crate::catch_up;
 use crate::computer::askpass;
@@ -286,17 +286,23 @@ async fn record_plan(
 
 /// The parts of a change that a saved plan cannot contain, so that `apply --plan` may stop early.
 fn list_gaps(cluster: &Cluster, seen: &Observed, steps: &[&Step]) -> Vec<String> {
-    let has_system = |name: &MachineName| seen.wanted.known().is_some_and(|systems| systems.contains_key(name));
+    let has_system =
+        |name: &MachineName| seen.wanted.known().is_some_and(|systems| systems.contains_key(name));
     let managed = cluster.machines.values().filter(|machine| !machine.skip).map(|machine| &machine.name);
     let without_system = List::of(managed.filter(|name| !has_system(name)));
     let mut sets = seen.api.known().into_iter().flat_map(|api| api.objects.values());
     let has_step = |kind| steps.iter().any(|step| step.effect.kind() == kind);
     let mut gaps = Vec::new();
     if !without_system.is_empty() {
-        gaps.push(format!("the saved plan has no system for {without_system}, and cannot install or update those machines."));
+        gaps.push(format!(
+            "the saved plan has no system for {without_system}, and cannot install or update those machines."
+        ));
     }
     if sets.any(|set| !set.missing_kinds.is_empty() || !set.needs.is_empty()) {
-        gaps.push("some objects cannot be compared before their CRDs exist, so deletions may need a second plan.".to_owned());
+        gaps.push(
+            "some objects cannot be compared before their CRDs exist, so deletions may need a second plan."
+                .to_owned(),
+        );
     }
     if has_step(EffectKind::PlanMachines) && !has_step(EffectKind::ApplyMachines) {
         gaps.push("the saved plan does not include Terraform's changes to existing resources. Use `nix8s apply` for those.".to_owned());

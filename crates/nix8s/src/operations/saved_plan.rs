@@ -5,15 +5,15 @@ use std::fs;
 use std::path::Path;
 
 use jiff::Timestamp;
+use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::Fleet;
+use nix8s_core::model::TerraformFiles;
 use nix8s_core::procedure::quote_for_shell;
 use nix8s_core::saved_plan;
 use nix8s_core::saved_plan::SavedCluster;
 use nix8s_core::saved_plan::SavedPlan;
 use nix8s_core::value::List;
-use nix8s_core::model::Cluster;
-use nix8s_core::model::TerraformFiles;
 
 use crate::computer::user_file;
 use crate::context::Cx;
@@ -35,7 +35,9 @@ const DIFFERENCES_MAX: usize = 20;
 pub fn digest_configuration(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<String, String>, CliError> {
     let configuration = changed::resolve_cluster_config(cx, &cluster.name)?;
     let mut digests = saved_plan::digest_settings(&configuration, &[("members", "members."), (SHARED, "")]);
-    if let Some(TerraformFiles::Own { digest, .. }) = cluster.terraform.as_ref().map(|terraform| &terraform.files) {
+    if let Some(TerraformFiles::Own { digest, .. }) =
+        cluster.terraform.as_ref().map(|terraform| &terraform.files)
+    {
         digests.insert("provisioning.terraform.dir".to_owned(), digest.clone().unwrap_or_default());
     }
     Ok(digests)

@@ -1,5 +1,6 @@
 //! Takes a procedure from the user's order through the confirmation to the `apply` that follows.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
@@ -60,11 +61,15 @@ impl<'o> Order<'o> {
         let (approved, preview) = self.prepare_plan()?;
         let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
         if cx.out.format == Format::Json || cx.global.verbose {
-            Asker { screen: &screen, out: cx.out, cluster, changed: &[], asked: Approver::Policy }.show(
-                &approved.procedure.plan,
-                &[],
-                &[],
-            );
+            Asker {
+                out: cx.out,
+                cluster,
+                changed: &[],
+                asked: Approver::Policy,
+                offered: &BTreeSet::new(),
+                confirmed: BTreeSet::new(),
+            }
+            .show(&approved.procedure.plan, &[], &[]);
         }
         if approved.procedure.record.is_some() {
             confirmation::confirm_by_name(

@@ -32,6 +32,23 @@ pub fn lines(before: &Value, after: &Value) -> Vec<String> {
             lines.push(format!("{what}: {}", listed(&names.into_iter().collect::<Vec<_>>())));
         }
     }
+    // The settings of a new or removed chart need no lines of their own.
+    let charts = |cluster: &Value| -> BTreeSet<String> {
+        cluster["helm"]["charts"]
+            .as_object()
+            .map(|charts| charts.keys().cloned().collect())
+            .unwrap_or_default()
+    };
+    let (had, has) = (charts(before), charts(after));
+    lines.extend(has.difference(&had).map(|name| format!("new chart: {name}")));
+    lines.extend(had.difference(&has).map(|name| format!("removed chart: {name}")));
+    let is_of_listed_chart = |path: &str| {
+        let rest = path.strip_prefix("helm.charts").map(|rest| rest.trim_start_matches('.'));
+        rest.is_some_and(|rest| {
+            had.symmetric_difference(&has)
+                .any(|name| rest.is_empty() || rest.starts_with(&format!("{name}.")))
+        })
+    };
     let (old, new) = (flat(before), flat(after));
     let mut common: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
     for path in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
@@ -42,7 +59,7 @@ pub fn lines(before: &Value, after: &Value) -> Vec<String> {
             continue;
         }
         let path = shared.unwrap_or(path);
-        if was == is {
+        if was == is || is_of_listed_chart(path) {
             continue;
         }
         let change = change(was, is);
@@ -113,6 +130,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_new_chart_is_one_line() {
+        let chart = serde_json::json!({ "chart": "a/b", "version": "1" });
+        let with = serde_json::json!({ "helm": { "charts": { "grafana": chart } } });
+        let without = serde_json::json!({ "helm": { "charts": {} } });
+        assert_eq!(lines(&without, &with), ["new chart: grafana"]);
+        assert_eq!(lines(&with, &without), ["removed chart: grafana"]);
+    }
 
     #[test]
     fn shared_settings_are_compared_only_if_they_were_saved() {

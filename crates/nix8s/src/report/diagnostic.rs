@@ -122,7 +122,8 @@ fn one(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>, paint: P
         }
     }
     if let Some(help) = &problem.help {
-        let _ = writeln!(out, " {} {}", paint.green("help:"), clean(help));
+        let lines: Vec<String> = help.lines().map(clean).collect();
+        let _ = writeln!(out, " {} {}", paint.green("help:"), lines.join("\n       "));
     }
 }
 

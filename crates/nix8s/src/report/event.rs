@@ -6,6 +6,7 @@ use nix8s_core::event::Event;
 use nix8s_core::event::What;
 use nix8s_core::model::MachineName;
 
+use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::clean;
 use crate::report::elapsed::format_elapsed_suffix;
@@ -133,8 +134,16 @@ fn text(what: &What, paint: Paint) -> String {
 }
 
 /// An effect with its machine.
-pub fn subject(effect: &Effect, paint: Paint) -> String {
-    let system = words::system(effect).map(|system| format!(" [{system}]")).unwrap_or_default();
+fn subject(effect: &Effect, paint: Paint) -> String {
+    describe_step(effect, Detail::Verbose, paint)
+}
+
+/// A step with its machine. Only verbose output has the hash of the step's system.
+pub fn describe_step(effect: &Effect, detail: Detail, paint: Paint) -> String {
+    let system = words::system(effect)
+        .filter(|_| detail == Detail::Verbose)
+        .map(|system| format!(" [{system}]"))
+        .unwrap_or_default();
     let words = format!("{}{system}", clean(&words::effect(effect)));
     match effect.machine() {
         Some(machine) => format!("{}: {words}", paint.bold(machine)),

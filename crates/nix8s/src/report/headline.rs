@@ -7,7 +7,6 @@ use nix8s_core::approval::Risk;
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
@@ -19,6 +18,7 @@ use crate::report::names::thousands;
 use crate::report::objects;
 use crate::report::view::View;
 use crate::report::waits;
+use crate::report::words::is_internal;
 use crate::report::words::sentence_list;
 
 /// The first line of a plan, for example
@@ -84,6 +84,10 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
     }
     words.extend(objects::outcome(steps));
     if words.is_empty() {
+        if !steps.iter().all(|step| is_internal(step)) {
+            machines
+                .retain(|kind, _| steps.iter().any(|step| step.effect.kind() == *kind && !is_internal(step)));
+        }
         words = small(&machines);
     }
     words
@@ -147,7 +151,19 @@ fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
 }
 
 fn waiting(view: View<'_>) -> String {
-    let starts = |machine: Option<&MachineName>| {
+    let is_resolved = detect_resolved_waits(view);
+    match waits::different(
+        view.plan.waits.iter().filter(|wait| waits::needs_user(wait) && !is_resolved(wait)),
+    ) {
+        0 => String::new(),
+        1 => "1 thing waits for you.".to_owned(),
+        some => format!("{} wait for you.", count(some, "thing")),
+    }
+}
+
+/// Returns a function that says whether the plan's own steps will end a wait.
+pub fn detect_resolved_waits(view: View<'_>) -> impl Fn(&Wait) -> bool {
+    let starts = move |machine: Option<&MachineName>| {
         let is_start = |step: &&Step| step.effect.kind() == EffectKind::StartMachine;
         view.plan
             .steps
@@ -156,31 +172,19 @@ fn waiting(view: View<'_>) -> String {
             .any(|step| machine.is_none() || step.effect.machine() == machine)
     };
     // These steps are planned only once the answer is known.
-    let foreseen = |machine: Option<&MachineName>| match machine {
+    let foreseen = move |machine: Option<&MachineName>| match machine {
         Some(_) => view.forecast.iter().any(|step| step.effect.machine() == machine),
         None => view.forecast.iter().any(|step| step.effect.kind() == EffectKind::Init),
     };
     // A machine that was just installed is booting: the rest follows by itself.
     let boots = |wait: &Wait| matches!(wait.reason, Some(Reason::FirstStart { .. }));
     let is_booting = view.plan.waits.iter().any(boots);
-    // Whether the plan itself resolves what blocks a step.
-    let follows = |wait: &Wait| {
+    move |wait: &Wait| {
         let machine = wait.machine.as_ref();
         let is_silent = matches!(wait.cause, Cause::Silent | Cause::NotThereYet) && machine.is_some();
         let is_unknown = wait.cause == Cause::Unknown;
         boots(wait)
             || (is_silent || is_unknown) && starts(machine)
             || is_unknown && (is_booting || foreseen(machine))
-    };
-    // Steps that are retried automatically are not blocked.
-    let serious = view.plan.waits.iter().filter(|wait| match wait.cause.ends() {
-        ResolvedBy::Outside => wait.until.is_none() && !follows(wait),
-        ResolvedBy::Approval => wait.until.is_none(),
-        ResolvedBy::Info | ResolvedBy::Time => false,
-    });
-    match waits::different(serious) {
-        0 => String::new(),
-        1 => "1 thing waits for you.".to_owned(),
-        some => format!("{} wait for you.", count(some, "thing")),
     }
 }

@@ -8,12 +8,15 @@ use nix8s_core::effect::Effect;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::hardware::Disk;
 use nix8s_core::hardware::DiskContent;
+use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Step;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::output::Detail;
+use crate::output::Paint;
+use crate::output::clean;
 use crate::report::names;
 use crate::report::view::View;
 
@@ -73,11 +76,8 @@ pub fn of(view: View<'_>) -> Impact<'_> {
             Effect::Drain { machine, .. } => {
                 impact.loses_empty_dir.insert(machine);
             }
-            Effect::Install { machine, scope, hardware, .. } => {
-                let Some(configured) = view.cluster.machines.get(machine) else { continue };
-                let paths: BTreeSet<&str> = configured.disks.erased(*scope).collect();
-                let is_erased = |disk: &&Disk| disk.paths.iter().any(|path| paths.contains(path.as_str()));
-                impact.laid_out.insert(machine, hardware.disks.iter().filter(is_erased).collect());
+            Effect::Install { machine, .. } => {
+                impact.laid_out.insert(machine, find_erased_disks(view.cluster, effect));
             }
             _ => {}
         }
@@ -91,6 +91,17 @@ pub fn of(view: View<'_>) -> Impact<'_> {
         }
     }
     impact
+}
+
+/// The disks that an installation erases.
+pub fn find_erased_disks<'a>(cluster: &Cluster, effect: &'a Effect) -> Vec<&'a Disk> {
+    let Effect::Install { machine, scope, hardware, .. } = effect else { return Vec::new() };
+    let Some(configured) = cluster.machines.get(machine) else { return Vec::new() };
+    hardware
+        .disks
+        .iter()
+        .filter(|disk| configured.disks.erased(*scope).any(|path| disk.has_path(path)))
+        .collect()
 }
 
 /// Lines for people.
@@ -111,7 +122,7 @@ pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
     };
     if !impact.api_away.is_empty() {
         lines.push(format!(
-            "the API does not answer {} while this is worked on: {}",
+            "the Kubernetes API is unavailable {}, during the work on {}",
             takes(&impact.api_away),
             listed(&impact.api_away)
         ));
@@ -121,7 +132,7 @@ pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
     }
     if !impact.workloads_away.is_empty() {
         lines.push(format!(
-            "everything that runs there is away {}, because no other machine can take its pods: {}",
+            "workloads are unavailable {}, because no other machine can take the pods of {}",
             takes(&impact.workloads_away),
             listed(&impact.workloads_away)
         ));
@@ -143,51 +154,35 @@ pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
     if !impact.restarts.is_empty() {
         lines.push(format!("restarts: {}", listed(&impact.restarts)));
     }
+    let is_encrypted = |name: &&MachineName| {
+        view.cluster.machines.get(*name).is_some_and(|machine| machine.disk_key.is_some())
+    };
+    let encrypted: BTreeSet<&MachineName> =
+        impact.restarts.iter().chain(impact.laid_out.keys()).copied().filter(is_encrypted).collect();
+    if !encrypted.is_empty() {
+        lines.push(format!("someone must type the disk passphrase at the console after the restart, unless a TPM unlocks the disk: {}", listed(&encrypted)));
+    }
     if !impact.loses_empty_dir.is_empty() {
-        lines.push("pods that move lose what they keep in emptyDir volumes".to_owned());
-    }
-    let many = impact.laid_out.len() > DISKS_MAX && detail != Detail::Verbose;
-    if many {
-        lines.push(format!(
-            "installs on the disks of {} (-v names them)",
-            names::count(impact.laid_out.len(), "machine")
-        ));
-    }
-    for (machine, disks) in impact.laid_out.iter().filter(|_| !many) {
-        for disk in disks {
-            let path = disk.paths.iter().find(|path| path.contains("/by-id/")).or(disk.paths.first());
-            let path = path.map_or("", String::as_str);
-            let verb = if disk.content == DiskContent::Empty { "installs on" } else { "erases" };
-            let serial = if disk.serial.is_empty() {
-                "no serial number".to_owned()
-            } else {
-                format!("serial number {}", disk.serial)
-            };
-            lines.push(format!("{verb} {path} of {machine}: {}, {serial}", size(disk.size)));
-        }
+        lines.push("evicted pods lose the data in their emptyDir volumes".to_owned());
     }
     lines
 }
 
-/// A size as it is printed on disks.
-fn size(bytes: u64) -> String {
-    const UNITS: [&str; 4] = ["MB", "GB", "TB", "PB"];
-    let mut value = bytes as f64 / 1e6;
-    let mut unit = 0;
-    while value >= 1000.0 && unit + 1 < UNITS.len() {
-        value /= 1000.0;
-        unit += 1;
-    }
-    let digits = usize::from(value < 10.0);
-    format!("{value:.digits$} {}", UNITS[unit])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::size;
-
-    #[test]
-    fn sizes_are_as_printed_on_disks() {
-        assert_eq!([64_000_000_000, 1_000_204_886_016, 500_000_000].map(size), ["64 GB", "1.0 TB", "500 MB"]);
-    }
+/// One line for each disk that an installation erases, with its present content. Only empty disks are ever summarised.
+pub fn list_erased_disks(view: View<'_>, detail: Detail, paint: Paint) -> Vec<String> {
+    let impact = of(view);
+    let is_summarised = impact.laid_out.len() > DISKS_MAX && detail != Detail::Verbose;
+    let disks =
+        impact.laid_out.iter().flat_map(|(machine, disks)| disks.iter().map(move |disk| (*machine, *disk)));
+    let (folded, listed): (Vec<_>, Vec<_>) =
+        disks.partition(|(_, disk)| is_summarised && disk.content == DiskContent::Empty);
+    let width = listed.iter().map(|(machine, _)| machine.as_str().len()).max().unwrap_or(0);
+    let describe = |(machine, disk): &(&MachineName, &Disk)| {
+        let content = clean(&format!("contains {}", disk.describe_content()));
+        let content = if disk.content == DiskContent::Empty { content } else { paint.red(content) };
+        format!("{:width$}  {} {content}", machine.as_str(), clean(&disk.to_string()))
+    };
+    let summary =
+        (!folded.is_empty()).then(|| format!("{} (-v lists them)", names::count(folded.len(), "empty disk")));
+    listed.iter().map(describe).chain(summary).collect()
 }

@@ -183,7 +183,7 @@ pub fn convert_progress(progress: &Progress) -> Option<Message<'_>> {
             steps: plan.steps.len(),
             waits: plan.waits.len(),
         },
-        Progress::StepStarted { at, step } => Message::StepStarted { at: *at, step },
+        Progress::StepStarted { at, step, .. } => Message::StepStarted { at: *at, step },
         Progress::StepHeld { at, step, why } => Message::StepHeld { step: refer_to_step(*at, step), why },
         Progress::StepDone { at, step, took_ms, note } => {
             Message::StepDone { step: refer_to_step(*at, step), took_ms: *took_ms, note: note.as_deref() }

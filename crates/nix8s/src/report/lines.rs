@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use nix8s_core::effect::Cause;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::effect::Lane;
@@ -20,10 +21,11 @@ use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::clean;
 use crate::report::elapsed::format_elapsed_suffix;
-use crate::report::event::subject;
+use crate::report::event::describe_step;
 use crate::report::names::count;
 use crate::report::phases::PhaseCounts;
 use crate::report::waits;
+use crate::report::words;
 
 /// For which steps the start is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,9 +68,16 @@ impl Lines {
 
     /// The line for a message, unless it is left out.
     pub fn line(&mut self, progress: &Progress) -> Option<String> {
-        let paint = self.paint;
+        let (paint, detail) = (self.paint, self.detail);
+        let subject = |effect: &Effect, paint| describe_step(effect, detail, paint);
         self.phases.hear(progress);
         match progress {
+            Progress::StepStarted { step, .. } | Progress::StepDone { step, .. }
+                if self.detail != Detail::Verbose && words::is_internal(step) =>
+            {
+                self.rested = None;
+                None
+            }
             Progress::CycleBegan { cycle, plan } => {
                 let [before, now] = &mut self.warned;
                 *before = std::mem::take(now);
@@ -77,13 +86,13 @@ impl Lines {
                     format!("{} {} {steps}", time(plan.at, paint), paint.dim(format_args!("round {cycle}:")))
                 })
             }
-            Progress::StepStarted { at, step } => self.is_printed(step).then(|| {
+            Progress::StepStarted { at, step, .. } => self.is_printed(step).then(|| {
                 format!(
-                    "{} {}  {} {}",
+                    "{} {}  {}{}",
                     time(*at, paint),
                     paint.cyan("begins"),
                     subject(&step.effect, paint),
-                    why(step, paint)
+                    words::format_purpose(step, detail, paint)
                 )
             }),
             Progress::StepHeld { at, step, why } => Some(format!(
@@ -107,8 +116,11 @@ impl Lines {
                 // The next pause of the loop is printed again, because it shows that a repair is complete.
                 self.rested = None;
                 // If the reason was printed when the step started, it is not repeated.
-                let why =
-                    if self.is_printed(step) { String::new() } else { format!(" {}", why(step, paint)) };
+                let why = if self.is_printed(step) {
+                    String::new()
+                } else {
+                    words::format_purpose(step, detail, paint)
+                };
                 let note = note.as_ref().map(|note| format!(": {}", clean(note))).unwrap_or_default();
                 let took = format_elapsed_suffix(*took_ms);
                 // Live lines show the count themselves.
@@ -124,8 +136,8 @@ impl Lines {
             }
             Progress::StepFailed { at, step, failure } => {
                 let again = match failure.class {
-                    FailureClass::Transient => "it is tried again",
-                    FailureClass::Permanent => "it is not tried again by itself",
+                    FailureClass::Transient => "nix8s will retry",
+                    FailureClass::Permanent => "nix8s will not retry automatically",
                 };
                 let hint = failure.hint.as_ref().map(|hint| format!(" {}", clean(hint))).unwrap_or_default();
                 let message = clean(&failure.message);
@@ -202,17 +214,28 @@ impl Lines {
     }
 
     fn waiting(&mut self, waits: &[Wait], until: Timestamp) -> Option<String> {
-        let serious = |wait: &&Wait| wait.cause.ends() != ResolvedBy::Info;
+        // While machines boot for the first time, nothing can be known about them.
+        let is_booting = waits.iter().any(|wait| matches!(wait.reason, Some(Reason::FirstStart { .. })));
+        let serious = |wait: &&Wait| {
+            wait.cause.ends() != ResolvedBy::Info && !(is_booting && wait.cause == Cause::Unknown)
+        };
         // The text of a platform says how far it is.
         let is_same = |wait: &Wait, reported: &Wait| match wait.reason {
             Some(Reason::PlatformIsNotReady { .. }) => reported.text == wait.text,
             _ => reported.cause == wait.cause && reported.machine == wait.machine,
         };
         let is_news = |wait: &&Wait| !self.reported.iter().any(|reported| is_same(wait, reported));
-        let news: Vec<&Wait> = waits.iter().filter(serious).filter(is_news).collect();
+        // Live lines show the routine waits themselves, and in a simulation whose time jumps they take no time.
+        let is_shown = |wait: &&Wait| self.starts != Starts::None || !wait.is_routine();
+        let news: Vec<&Wait> = waits.iter().filter(serious).filter(is_shown).filter(is_news).collect();
         if news.is_empty() && self.detail != Detail::Verbose {
             return None;
         }
+        let label = if news.iter().all(|wait| wait.is_routine()) {
+            self.paint.dim("waits")
+        } else {
+            self.paint.yellow("waits")
+        };
         self.reported = waits.to_vec();
         let text = if news.is_empty() {
             waits::in_short(waits.iter().filter(serious))
@@ -220,16 +243,30 @@ impl Lines {
             waits::in_short(news.into_iter())
         };
         let until = clock(until);
-        Some(format!("         {}   until {until}: {text}", self.paint.yellow("waits")))
+        Some(format!("         {label}   until {until}: {text}"))
     }
-}
-
-fn why(step: &Step, paint: Paint) -> String {
-    paint.dim(format_args!("({})", clean(&step.purpose.to_string())))
 }
 
 fn time(at: Timestamp, paint: Paint) -> String {
     paint.dim(clock(at))
+}
+
+/// The time of a message, if the message has one.
+pub fn find_time(progress: &Progress) -> Option<Timestamp> {
+    match progress {
+        Progress::CycleBegan { plan, .. } => Some(plan.at),
+        Progress::StepStarted { at, .. }
+        | Progress::StepHeld { at, .. }
+        | Progress::StepRunning { at, .. }
+        | Progress::StepDone { at, .. }
+        | Progress::StepFailed { at, .. } => Some(*at),
+        Progress::Observing { .. }
+        | Progress::StepSkipped { .. }
+        | Progress::Waiting { .. }
+        | Progress::Rested { .. }
+        | Progress::Warning { .. }
+        | Progress::Ended { .. } => None,
+    }
 }
 
 /// The time of day in UTC, because machines and their users are in many time zones.

@@ -1,164 +1,219 @@
-//! Live lines on a terminal: the running steps with their machines and durations, and the waits.
+//! The live lines at the bottom of a terminal: each running step with its phase and its elapsed time.
 
 use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::io;
 use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+use std::time::Duration;
+use std::time::Instant;
 
-use indicatif::MultiProgress;
 use indicatif::ProgressBar;
+use indicatif::ProgressState;
 use indicatif::ProgressStyle;
 use jiff::Timestamp;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::StepId;
+use nix8s_core::value::size::show_duration;
 use nix8s_engine::progress::Progress;
+use nix8s_engine::progress::StepPhase;
+use rustix::termios;
+use rustix::termios::LocalModes;
+use rustix::termios::OptionalActions;
 
 use crate::output::Paint;
 use crate::output::clean;
-use crate::report::event::subject;
+use crate::output::measure_terminal;
+use crate::output::wrap::shorten;
 use crate::report::lines;
+use crate::report::lines::find_time;
 use crate::report::names::count;
 use crate::report::phases::PhaseCounts;
 use crate::report::waits;
+use crate::report::words;
 
-/// How many running steps have their own line: more would push other output off the screen.
-const RUNNING_MAX: usize = 8;
+const REDRAW: Duration = Duration::from_millis(250);
 
-/// A running step.
-struct Running {
-    since: Timestamp,
-    step: Arc<Step>,
-    /// What blocks it.
-    held: Option<String>,
+/// The rows of the terminal that running steps leave for the totals, and for the latest messages.
+const RESERVED_ROWS: usize = 6;
+
+/// Draws the live lines from a thread of its own, so that they move while nothing is reported.
+pub struct Live {
+    bar: ProgressBar,
+    state: Arc<Mutex<LiveState>>,
+    /// Whether the terminal showed control characters before.
+    restores_echo: bool,
 }
 
-/// The lines at the bottom of the terminal.
-pub struct Live {
-    bars: MultiProgress,
-    shown: Vec<ProgressBar>,
-    paint: Paint,
-    running: BTreeMap<StepId, Running>,
+#[derive(Default)]
+struct LiveState {
+    running: BTreeMap<StepId, (Timestamp, Arc<Step>, StepPhase)>,
     done: usize,
     phases: PhaseCounts,
-    waits: String,
-    now: Option<Timestamp>,
+    /// Why no step is running.
+    idle: String,
+    /// The time of the latest message, and when that message arrived. `None` while no run is shown.
+    latest: Option<(Timestamp, Instant)>,
 }
 
 impl Live {
-    /// Draws to stderr; there are no lines yet.
-    pub fn new(paint: Paint) -> Self {
-        Self {
-            bars: MultiProgress::new(),
-            shown: Vec::new(),
-            paint,
-            running: BTreeMap::new(),
-            done: 0,
-            phases: PhaseCounts::default(),
-            waits: String::new(),
-            now: None,
-        }
+    /// Draws to stderr. `speed` says how many of the run's seconds pass in a real second.
+    pub fn new(paint: Paint, speed: f64) -> Self {
+        let state = Arc::new(Mutex::new(LiveState::default()));
+        let shared = Arc::clone(&state);
+        let draw = move |_: &ProgressState, out: &mut dyn Write| {
+            let state = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let Some((at, arrived)) = state.latest else { return };
+            let passed =
+                Duration::try_from_secs_f64(arrived.elapsed().as_secs_f64() * speed).unwrap_or_default();
+            let size = measure_terminal(io::stderr()).unwrap_or((80, 24));
+            let _ = out
+                .write_str(&state.format_lines(at.checked_add(passed).unwrap_or(at), size, paint).join("\n"));
+        };
+        let style = ProgressStyle::with_template("{steps}")
+            .expect("the template is a constant")
+            .with_key("steps", draw);
+        let bar = ProgressBar::new_spinner().with_style(style);
+        bar.enable_steady_tick(REDRAW);
+        // The "^C" of an interruption would move the cursor, and a stale line would stay on the screen.
+        Self { bar, state, restores_echo: set_control_echo(false) }
     }
 
-    /// The progress bars, for another thread that prints messages.
-    pub fn bars(&self) -> MultiProgress {
-        self.bars.clone()
-    }
-
-    /// Runs a function that uses the terminal while the live lines are hidden.
-    pub fn aside<T>(&self, print: impl FnOnce() -> T) -> T {
-        self.bars.suspend(print)
+    /// The progress bar, which must be suspended while anything else is printed.
+    pub fn bar(&self) -> &ProgressBar {
+        &self.bar
     }
 
     /// Updates the live lines for a message.
-    pub fn hear(&mut self, progress: &Progress) {
+    pub fn hear(&self, progress: &Progress) {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner).hear(progress);
+    }
+}
+
+impl Drop for Live {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+        if self.restores_echo {
+            set_control_echo(true);
+        }
+    }
+}
+
+/// Sets whether the terminal shows typed control characters, and returns the previous setting.
+fn set_control_echo(is_shown: bool) -> bool {
+    let terminal = io::stderr();
+    // A background job would be stopped if it changed the terminal.
+    let is_foreground = termios::tcgetpgrp(&terminal).is_ok_and(|group| group == rustix::process::getpgrp());
+    let Some(mut modes) = termios::tcgetattr(&terminal).ok().filter(|_| is_foreground) else { return false };
+    let was_shown = modes.local_modes.contains(LocalModes::ECHOCTL);
+    modes.local_modes.set(LocalModes::ECHOCTL, is_shown);
+    termios::tcsetattr(&terminal, OptionalActions::Now, &modes).is_ok() && was_shown
+}
+
+impl LiveState {
+    fn hear(&mut self, progress: &Progress) {
         self.phases.hear(progress);
+        self.latest = find_time(progress).map(|at| (at, Instant::now())).or(self.latest);
         match progress {
-            Progress::CycleBegan { plan, .. } => {
-                self.now = Some(plan.at);
-                self.waits.clear();
+            Progress::CycleBegan { .. } => self.idle.clear(),
+            Progress::StepStarted { at, step, phase } => {
+                self.running.insert(step.id.clone(), (*at, Arc::clone(step), phase.clone()));
             }
-            Progress::StepStarted { at, step } => {
-                self.now = Some(*at);
-                let running = Running { since: *at, step: Arc::clone(step), held: None };
-                self.running.insert(step.id.clone(), running);
+            Progress::StepDone { step, .. } | Progress::StepFailed { step, .. } => {
+                self.done += usize::from(matches!(progress, Progress::StepDone { .. }));
+                self.running.remove(&step.id);
             }
-            Progress::StepHeld { at, step, why } => {
-                self.now = Some(*at);
-                if let Some(running) = self.running.get_mut(&step.id) {
-                    running.held = Some(clean(why));
-                }
+            Progress::Waiting { waits, .. } => {
+                self.idle =
+                    waits::in_short(waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info));
             }
-            Progress::StepDone { at, step, .. } => {
-                self.done += 1;
-                self.ended(*at, step);
+            Progress::Rested { until, .. } => {
+                self.idle = format!("the next check is at {}", lines::clock(*until));
             }
-            Progress::StepRunning { at, .. } => self.now = Some(*at),
-            Progress::StepFailed { at, step, .. } => self.ended(*at, step),
-            Progress::Waiting { waits, until } => {
-                let open = waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
-                self.waits = format!("until {}: {}", lines::clock(*until), waits::in_short(open));
-            }
-            Progress::Rested { ending, until } => {
-                self.waits = format!("until {}: {}", lines::clock(*until), ending.as_str());
-            }
-            Progress::Observing { .. } | Progress::StepSkipped { .. } | Progress::Warning { .. } => {}
             Progress::Ended { .. } => {
                 self.running.clear();
-                let _ = self.bars.clear();
-                return;
+                self.latest = None;
             }
-        }
-        self.draw();
-    }
-
-    fn ended(&mut self, at: Timestamp, step: &Step) {
-        self.now = Some(at);
-        self.running.remove(&step.id);
-    }
-
-    fn draw(&mut self) {
-        let texts = self.texts();
-        while self.shown.len() < texts.len() {
-            let bar = self.bars.add(ProgressBar::new_spinner());
-            bar.set_style(ProgressStyle::with_template("{msg}").expect("the template is a constant"));
-            self.shown.push(bar);
-        }
-        while self.shown.len() > texts.len() {
-            if let Some(bar) = self.shown.pop() {
-                bar.finish_and_clear();
-                self.bars.remove(&bar);
-            }
-        }
-        for (bar, text) in self.shown.iter().zip(texts) {
-            bar.set_message(text);
+            Progress::Observing { .. }
+            | Progress::StepHeld { .. }
+            | Progress::StepRunning { .. }
+            | Progress::StepSkipped { .. }
+            | Progress::Warning { .. } => {}
         }
     }
 
-    fn texts(&self) -> Vec<String> {
-        let paint = self.paint;
-        let mut texts: Vec<String> = Vec::new();
-        for Running { since, step, held } in self.running.values().take(RUNNING_MAX) {
-            let minutes = self.now.map_or(0, |now| now.duration_since(*since).as_mins());
-            let elapsed = if minutes > 0 { format!(" ({minutes}m)") } else { String::new() };
-            let since = paint.dim(format_args!("since {}{elapsed}", lines::clock(*since)));
-            let held = held.as_ref().map(|why| format!(": {}", paint.yellow(why))).unwrap_or_default();
-            texts.push(format!("  {} {} {since}{held}", paint.cyan(">"), subject(&step.effect, paint)));
-        }
-        if self.running.len() > RUNNING_MAX {
-            texts.push(format!(
-                "  {} and {}",
-                paint.cyan(">"),
-                count(self.running.len() - RUNNING_MAX, "more step")
+    /// Each line fits one row, and all lines fit the screen. Otherwise they could not be erased again.
+    fn format_lines(&self, now: Timestamp, (columns, rows): (usize, usize), paint: Paint) -> Vec<String> {
+        let most = rows.saturating_sub(RESERVED_ROWS).max(1);
+        let format_step = |(since, step, phase): &(Timestamp, Arc<Step>, StepPhase)| {
+            let elapsed = show_duration(Duration::from_secs(
+                now.duration_since(*since).as_secs().try_into().unwrap_or(0),
             ));
+            let machine = step.effect.machine().map(|name| format!("{name}: ")).unwrap_or_default();
+            let doing = match phase.read() {
+                phase if phase.is_empty() => words::effect(&step.effect),
+                phase => format!(
+                    "{}: {}",
+                    words::verb(step.effect.kind()),
+                    nix8s_engine::redaction::redact(&phase)
+                ),
+            };
+            let text = shorten(&clean(&format!("{machine}{doing}")), columns.saturating_sub(18));
+            format!("{} {}    {text}", paint.dim(format_args!("{elapsed:>8.8}")), paint.cyan("runs"))
+        };
+        let mut texts: Vec<String> = self.running.values().take(most).map(format_step).collect();
+        if self.running.len() > most {
+            texts.push(format!("{:17}and {}", "", count(self.running.len() - most, "more step")));
         }
-        let phases = self.now.map(|now| self.phases.format_unfinished(now)).unwrap_or_default();
-        texts.extend(phases.into_iter().map(|phase| format!("  {phase}")));
-        let now = self.now.map(lines::clock).unwrap_or_default();
-        let waits = if self.running.is_empty() && !self.waits.is_empty() {
-            format!(", {} {}", paint.yellow("waits"), self.waits)
+        texts.extend(self.phases.format_unfinished(now).into_iter().map(|phase| format!("{:17}{phase}", "")));
+        let idle = if self.running.is_empty() && !self.idle.is_empty() {
+            format!("; {}", self.idle)
         } else {
             String::new()
         };
-        texts.push(format!("{} {} done, {} running{waits}", paint.dim(now), self.done, self.running.len()));
+        let totals = format!("{} done, {} running{idle}", self.done, self.running.len());
+        texts.push(format!(
+            "{} {}",
+            paint.dim(lines::clock(now)),
+            shorten(&totals, columns.saturating_sub(10))
+        ));
         texts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nix8s_core::approval::Risk;
+    use nix8s_core::effect::Effect;
+    use nix8s_core::plan::Purpose;
+
+    use super::*;
+    use crate::report::sample;
+
+    #[test]
+    fn running_steps_fit_a_small_terminal_and_the_rest_is_counted() {
+        let mut state = LiveState::default();
+        for machine in ["a-machine-with-a-long-name", "b", "c", "d"] {
+            let step = Arc::new(sample::step(
+                Effect::Init { machine: machine.parse().unwrap() },
+                Risk::None,
+                Purpose::NoDatastore,
+            ));
+            state.hear(&Progress::StepStarted {
+                at: Timestamp::UNIX_EPOCH,
+                step,
+                phase: StepPhase::default(),
+            });
+        }
+        let lines =
+            state.format_lines(Timestamp::UNIX_EPOCH + Duration::from_secs(75), (50, 8), Paint::PLAIN);
+        insta::assert_snapshot!(lines.join("\n"), @r"
+           1m15s runs    a-machine-with-a-long-name: ini…
+           1m15s runs    b: initialise the cluster
+                         and 2 more steps
+        00:01:15 0 done, 4 running
+        ");
     }
 }

@@ -85,7 +85,7 @@ impl PhaseCounts {
             {
                 self.0.entry(kind).or_default().total += 1;
             }
-        } else if let Progress::StepStarted { at, step } = progress
+        } else if let Progress::StepStarted { at, step, .. } = progress
             && let Some(phase) = self.0.get_mut(&step.effect.kind())
         {
             phase.began.get_or_insert(*at);

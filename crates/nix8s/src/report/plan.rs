@@ -10,10 +10,12 @@ use nix8s_core::effect::EffectKind;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Step;
+use nix8s_core::plan::Wait;
 
 use crate::output::Detail;
 use crate::output::Paint;
 use crate::output::clean;
+use crate::report::headline;
 use crate::report::impact;
 use crate::report::names;
 use crate::report::names::count;
@@ -55,19 +57,31 @@ pub fn body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
             let _ = writeln!(out, "    {}", clean(&line));
         }
     }
-    if !view.plan.steps.is_empty() {
+    let is_shown = |step: &&Step| detail == Detail::Verbose || !words::is_internal(step);
+    let mut now: Vec<&Step> = view.plan.steps.iter().filter(is_shown).collect();
+    if now.is_empty() {
+        now.extend(&view.plan.steps);
+    }
+    if !now.is_empty() {
         let _ = writeln!(out, "\n  {}", paint.bold("now"));
-        steps(out, view, detail, paint);
+        write_steps(out, view, &now, detail, paint);
     }
-    if !view.forecast.is_empty() {
+    let later: Vec<&Step> = view.forecast.iter().filter(is_shown).collect();
+    if !later.is_empty() {
         let _ = writeln!(out, "\n  {}", paint.bold("after that (forecast)"));
-        forecast(out, view, detail, paint);
+        write_forecast(out, view, &later, detail, paint);
     }
-    if !view.plan.waits.is_empty() {
-        let _ = writeln!(out, "\n  {}", paint.bold("blocked"));
-        for line in waits::lines(&view.plan.waits, detail, paint) {
-            let _ = writeln!(out, "    {line}");
-        }
+    // The forecast already says what comes after which step.
+    let is_resolved = headline::detect_resolved_waits(view);
+    let is_implied = |wait: &Wait| {
+        detail != Detail::Verbose && !later.is_empty() && (wait.is_routine() || is_resolved(wait))
+    };
+    let open: Vec<Wait> = view.plan.waits.iter().filter(|wait| !is_implied(wait)).cloned().collect();
+    waits::write_sections(out, &open, |wait| waits::needs_user(wait) && !is_resolved(wait), detail, paint);
+    // The disks come last, so that they are on the screen when the user is asked.
+    let disks = impact::list_erased_disks(view, detail, paint);
+    if !disks.is_empty() {
+        let _ = writeln!(out, "\n  {}\n    {}", paint.bold("disks to be erased"), disks.join("\n    "));
     }
 }
 
@@ -77,10 +91,10 @@ struct Group<'a> {
     steps: Vec<&'a Step>,
 }
 
-fn steps(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
+fn write_steps(out: &mut String, view: View<'_>, steps: &[&Step], detail: Detail, paint: Paint) {
     let groups = match detail {
-        Detail::Verbose => by_subject(&view.plan.steps),
-        Detail::Quiet | Detail::Normal => fold(by_subject(&view.plan.steps)),
+        Detail::Verbose => by_subject(steps),
+        Detail::Quiet | Detail::Normal => fold(by_subject(steps)),
     };
     let id = |group: &Group<'_>, step: &Step| match group.subjects.len() {
         1 => step.id.clone(),
@@ -97,16 +111,17 @@ fn steps(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
         let indent = if folded { "      " } else { "    " };
         for step in &group.steps {
             let id = format!("{:width$}", id(group, step));
-            // Many machines have many systems, so a system is only named for a single machine.
-            let system = words::system(&step.effect).filter(|_| !folded).map(|system| format!(" [{system}]"));
+            let system = words::system(&step.effect)
+                .filter(|_| detail == Detail::Verbose)
+                .map(|system| format!(" [{system}]"));
             let what = format!("{}{}", words::effect(&step.effect), system.unwrap_or_default());
             let _ = writeln!(
                 out,
-                "{indent}{} {}  {} {}",
+                "{indent}{} {}  {}{}",
                 words::mark(step.risk, paint),
                 paint.cyan(id),
                 clean(&what),
-                paint.dim(format_args!("({})", clean(&step.purpose.to_string())))
+                words::format_purpose(step, detail, paint)
             );
             for line in objects::lines(&step.effect, detail, paint) {
                 let _ = writeln!(out, "{indent}    {line}");
@@ -115,7 +130,7 @@ fn steps(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
     }
 }
 
-fn by_subject(steps: &[Step]) -> Vec<Group<'_>> {
+fn by_subject<'a>(steps: &[&'a Step]) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'_>> = Vec::new();
     let mut at: BTreeMap<Option<&MachineName>, usize> = BTreeMap::new();
     for step in steps {
@@ -165,16 +180,16 @@ struct Run<'a> {
     steps: Vec<&'a Step>,
 }
 
-fn forecast(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
+fn write_forecast(out: &mut String, view: View<'_>, steps: &[&Step], detail: Detail, paint: Paint) {
     if detail == Detail::Verbose {
-        for step in view.forecast {
+        for step in steps {
             let mark = words::mark(step.risk, paint);
             let _ =
                 writeln!(out, "    {mark} {}  {}", paint.cyan(&step.id), clean(&words::effect(&step.effect)));
         }
         return;
     }
-    let runs = runs(view.forecast);
+    let runs = runs(steps);
     let (mut at, mut lines, mut reported) = (0, 0, 0);
     while at < runs.len() && lines < FORECAST_MAX {
         let (length, times) = cycle(&runs[at..]);
@@ -186,13 +201,13 @@ fn forecast(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
         at += part.len();
         lines += 1;
     }
-    if reported < view.forecast.len() {
-        let rest = count(view.forecast.len() - reported, "more step");
+    if reported < steps.len() {
+        let rest = count(steps.len() - reported, "more step");
         let _ = writeln!(out, "      … and {rest} (-v shows all)");
     }
 }
 
-fn runs(steps: &[Step]) -> Vec<Run<'_>> {
+fn runs<'a>(steps: &[&'a Step]) -> Vec<Run<'a>> {
     let mut runs: Vec<Run<'_>> = Vec::new();
     for step in steps {
         let (kind, risk) = (step.effect.kind(), step.risk);
@@ -269,7 +284,11 @@ fn alone(run: &Run<'_>, cluster: &Cluster) -> String {
             )
         }
         (machines, _) => {
-            format!("{} {}", words::verb(run.kind), names::machines(machines, cluster, Detail::Normal))
+            format!(
+                "{} {}",
+                words::format_transitive_verb(run.kind),
+                names::machines(machines, cluster, Detail::Normal)
+            )
         }
     }
 }
@@ -286,7 +305,6 @@ mod tests {
     use nix8s_core::effect::Cause;
     use nix8s_core::model::Role;
     use nix8s_core::plan::Purpose;
-    use nix8s_core::plan::Wait;
 
     use nix8s_core::plan::Plan;
 
@@ -317,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn few_steps_are_shown_each_with_its_reason() {
+    fn a_plan_has_its_steps_its_forecast_and_what_is_blocked() {
         let cluster = sample::cluster(1, 2);
         let init = Effect::Init { machine: "cp1".parse().unwrap() };
         let steps = vec![sample::step(init, Risk::None, Purpose::NoDatastore)];
@@ -333,7 +351,7 @@ mod tests {
         prod: 1 step now and about 2 to follow: initialises the cluster on cp1 and joins 2 machines. Nothing that runs is touched. 1 thing waits for you.
 
           now
-            + init:cp1  initialise the cluster (no control plane has a datastore yet)
+            + init:cp1  initialise the cluster
 
           after that (forecast)
             + join 2 workers: w1, w2
@@ -354,7 +372,7 @@ mod tests {
 
           now
             12 workers: w1, w2, … w12, each:
-              + join  join as worker via cp1 (it is not in the cluster yet; cp1 accepts it)
+              + join  join as worker via cp1
 
         + touches nothing that runs   ~ interrupts   - removes   ! erases
         ");
@@ -372,14 +390,14 @@ mod tests {
         prod: 4 steps now and about 48 to follow: restarts Kubernetes on 13 machines. Interrupts 13 machines.
 
           impact
-            the API does not answer for up to 2 minutes while this is worked on: cp1
-            pods that move lose what they keep in emptyDir volumes
+            the Kubernetes API is unavailable for up to 2 minutes, during the work on cp1
+            evicted pods lose the data in their emptyDir volumes
 
           now
             ~ cordon:cp1    cordon (its node is not Ready)
             ~ drain:cp1     drain, within 5m (its node is not Ready)
             ~ restart:cp1   restart Kubernetes (its node is not Ready)
-            + uncordon:cp1  uncordon (it is Ready and its system is healthy)
+            + uncordon:cp1  uncordon
 
           after that (forecast)
             ~ 12 workers in turn: w1, w10, … w9: cordon, drain, restart, uncordon

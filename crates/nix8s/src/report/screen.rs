@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
 
+use indicatif::WeakProgressBar;
 use jiff::Timestamp;
 use nix8s_engine::progress::Observer;
 use nix8s_engine::progress::Progress;
@@ -14,13 +15,13 @@ use crate::output::Detail;
 use crate::output::Format;
 use crate::output::Output;
 use crate::report::json;
-use crate::report::json::Message;
 use crate::report::lines::Lines;
 use crate::report::lines::Starts;
+use crate::report::lines::find_time;
 use crate::report::live::Live;
 use crate::report::phases::ActivityLines;
 
-/// Shows a run. All output during a run goes through it, so that it never mixes with live lines.
+/// Shows a run.
 pub struct Screen<'a> {
     out: &'a Output,
     inner: Mutex<Inner>,
@@ -36,12 +37,21 @@ struct Inner {
 }
 
 /// How a run's time passes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Time {
-    /// Continuously, so that users see what is running.
-    Passes,
+    /// Continuously, so that users see what is running. The number says how many of the run's seconds pass in a real second.
+    Passes(f64),
     /// It jumps whenever nothing is running.
     Jumps,
+}
+
+impl Time {
+    fn measure_speed(self) -> f64 {
+        match self {
+            Self::Passes(speed) => speed,
+            Self::Jumps => 0.0,
+        }
+    }
 }
 
 impl<'a> Screen<'a> {
@@ -49,41 +59,26 @@ impl<'a> Screen<'a> {
     pub fn new(out: &'a Output, time: Time) -> Self {
         let terminal = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
         let is_live = terminal && out.format == Format::Text && out.detail != Detail::Quiet;
-        let live = is_live.then(|| Live::new(out.paint_err));
-        live.iter().for_each(|live| out.draw_with(live.bars()));
+        let live = is_live.then(|| Live::new(out.paint_err, time.measure_speed()));
+        live.iter().for_each(|live| out.draw_with(live.bar()));
         let starts = match (out.detail, time, is_live) {
             (Detail::Verbose, _, _) => Starts::All,
-            (Detail::Quiet | Detail::Normal, Time::Passes, false) => Starts::Long,
-            (Detail::Quiet | Detail::Normal, Time::Passes, true) | (_, Time::Jumps, _) => Starts::None,
+            (Detail::Quiet | Detail::Normal, Time::Passes(_), false) => Starts::Long,
+            (Detail::Quiet | Detail::Normal, Time::Passes(_), true) | (_, Time::Jumps, _) => Starts::None,
         };
         let lines = Lines::new(out.paint, out.detail, starts);
-        let activities = (time == Time::Passes && out.detail != Detail::Quiet).then(ActivityLines::default);
+        let activities = (time != Time::Jumps && out.detail != Detail::Quiet).then(ActivityLines::default);
         Self { out, inner: Mutex::new(Inner { lines, activities, live, began: None, last: None }) }
-    }
-
-    /// Writes data between the messages.
-    pub fn data(&self, text: &str) {
-        self.inner().aside(|| self.out.data(text));
-    }
-
-    /// Writes a line for programs between the messages.
-    pub fn json(&self, document: &Message<'_>) {
-        self.inner().aside(|| self.out.json_line(document));
-    }
-
-    /// Prints a message or a question without disturbing the live lines.
-    pub fn aside<T>(&self, say: impl FnOnce() -> T) -> T {
-        self.inner().aside(say)
     }
 
     /// Returns a function that prints messages from another thread without disturbing the live lines.
     pub fn teller(&self) -> impl FnMut(&str) + Send + 'static {
-        let bars = self.inner().live.as_ref().map(Live::bars);
+        let bar = self.inner().live.as_ref().map(|live| live.bar().downgrade());
         move |text| {
             // A closed terminal must not keep the run from stopping.
             let say = || drop(writeln!(std::io::stderr(), "\n{text}"));
-            match &bars {
-                Some(bars) => bars.suspend(say),
+            match bar.as_ref().and_then(WeakProgressBar::upgrade) {
+                Some(bar) => bar.suspend(say),
                 None => say(),
             }
         }
@@ -104,7 +99,7 @@ impl<'a> Screen<'a> {
 
     fn hear(&self, progress: &Progress) {
         let mut inner = self.inner();
-        if let Some(at) = time(progress) {
+        if let Some(at) = find_time(progress) {
             inner.began.get_or_insert(at);
             inner.last = Some(at);
         }
@@ -115,29 +110,20 @@ impl<'a> Screen<'a> {
                 }
             }
             Format::Text => {
-                if let Some(live) = &mut inner.live {
+                if let Some(live) = &inner.live {
                     live.hear(progress);
                 }
                 if let Progress::Observing { cluster, activity } = progress
                     && let Some(line) =
                         inner.activities.as_mut().and_then(|it| it.format_line(cluster, activity))
                 {
-                    inner.aside(|| self.out.say(&line));
+                    self.out.say(&line);
                 }
                 let quiet = self.out.detail == Detail::Quiet && !matters(progress);
                 if let Some(line) = inner.lines.line(progress).filter(|_| !quiet) {
-                    inner.aside(|| self.out.data(&format!("{line}\n")));
+                    self.out.report(&format!("{line}\n"));
                 }
             }
-        }
-    }
-}
-
-impl Inner {
-    fn aside<T>(&self, say: impl FnOnce() -> T) -> T {
-        match &self.live {
-            Some(live) => live.aside(say),
-            None => say(),
         }
     }
 }
@@ -155,23 +141,6 @@ fn matters(progress: &Progress) -> bool {
         | Progress::Waiting { .. }
         | Progress::Rested { .. }
         | Progress::Ended { .. } => false,
-    }
-}
-
-fn time(progress: &Progress) -> Option<Timestamp> {
-    match progress {
-        Progress::CycleBegan { plan, .. } => Some(plan.at),
-        Progress::StepStarted { at, .. }
-        | Progress::StepHeld { at, .. }
-        | Progress::StepRunning { at, .. }
-        | Progress::StepDone { at, .. }
-        | Progress::StepFailed { at, .. } => Some(*at),
-        Progress::Observing { .. }
-        | Progress::StepSkipped { .. }
-        | Progress::Waiting { .. }
-        | Progress::Rested { .. }
-        | Progress::Warning { .. }
-        | Progress::Ended { .. } => None,
     }
 }
 

@@ -78,12 +78,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
             let _ = writeln!(out, "    {line}");
         }
     }
-    if !overview.waits.is_empty() {
-        let _ = writeln!(out, "\n  {}", paint.bold("blocked"));
-    }
-    for line in waits::lines(&overview.waits, detail, paint) {
-        let _ = writeln!(out, "    {line}");
-    }
+    waits::write_sections(&mut out, &overview.waits, waits::needs_user, detail, paint);
     out
 }
 
@@ -232,7 +227,7 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
         "{}: {} {}, {}: {}. As of {}{}.{todo}",
         paint.bold(&overview.cluster),
         overview.distribution,
-        versions(overview),
+        format_versions(overview),
         crate::report::words::sentence_list(&kinds),
         stages.join(", "),
         date(overview.at),
@@ -244,7 +239,7 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
 const OLD: SignedDuration = SignedDuration::from_mins(2);
 
 /// The configured version, after the one that machines are upgraded from.
-fn versions(overview: &Overview) -> String {
+pub fn format_versions(overview: &Overview) -> String {
     let wanted = &overview.version;
     let runs = overview.machines.values().filter_map(|machine| machine.version.as_ref()).min();
     match runs.filter(|runs| !wanted.is_met_by(runs)) {
@@ -283,7 +278,7 @@ fn machines(shown: &[(&MachineName, &MachineOverview)], now: Timestamp, paint: P
             let ago = age(now, error.last);
             let class = match error.class {
                 FailureClass::Transient => "",
-                FailureClass::Permanent => "; it is not tried again by itself",
+                FailureClass::Permanent => "; nix8s will not retry automatically",
             };
             let head = paint.red(format_args!("{step} failed"));
             format!("    {head}{times} {ago} ago: {}{class}", clean(&error.message))

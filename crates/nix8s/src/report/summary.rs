@@ -38,7 +38,7 @@ pub struct Run<'a> {
 /// Prints how a run ended.
 pub fn show(out: &Output, run: &Run<'_>) {
     match out.format {
-        Format::Text => out.data(&text(out, run)),
+        Format::Text => out.report(&text(out, run)),
         Format::Json => out.json_line(&document(run)),
     }
 }
@@ -116,12 +116,14 @@ fn text(output: &Output, run: &Run<'_>) -> String {
         Ending::Converged if is_simulated => {
             let _ = writeln!(
                 out,
-                "These machines were simulated. For real ones, the same configuration serves: `nix8s apply` without --simulate."
+                "These machines were simulated. To change real machines, run `nix8s apply` without --simulate."
             );
         }
         Ending::Converged => {
-            if let Some(path) = kubeconfig(state) {
-                let _ = writeln!(out, "  export KUBECONFIG={path}");
+            if let Some(path) = kubeconfig(state).filter(|_| report.done > 0) {
+                let _ =
+                    writeln!(out, "Next, try `kubectl --kubeconfig {} get nodes`.", abbreviate_home(&path));
+                let _ = writeln!(out, "`nix8s kubeconfig --merge` adds the cluster to your own kubeconfig.");
             }
         }
         Ending::Interrupted => {
@@ -164,4 +166,18 @@ fn waits(ending: &Ending) -> &[Wait] {
 fn kubeconfig(state: &StateDir) -> Option<String> {
     let path = state.root().join(layout::KUBECONFIG);
     path.is_file().then(|| path.display().to_string())
+}
+
+/// A path as a word for a shell, with `~` for the home directory.
+fn abbreviate_home(path: &str) -> String {
+    let home = std::env::home_dir().map(|home| format!("{}/", home.display()));
+    let quote = |path: &str| {
+        if path.contains(|c: char| !c.is_alphanumeric() && !"/._-".contains(c)) {
+            format!("'{}'", path.replace('\'', "'\\''"))
+        } else {
+            path.to_owned()
+        }
+    };
+    home.and_then(|home| path.strip_prefix(&home))
+        .map_or_else(|| quote(path), |rest| format!("~/{}", quote(rest)))
 }

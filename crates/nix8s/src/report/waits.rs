@@ -1,5 +1,7 @@
 //! What is blocked, as text: machines that wait for the same thing share a line.
 
+use std::fmt::Write;
+
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::MachineName;
@@ -45,9 +47,42 @@ pub fn lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String> {
     lines
 }
 
-/// Each different wait, as its cause and a sentence without the full stop.
-pub fn reported(waits: &[Wait]) -> Vec<(Cause, String)> {
-    grouped(waits.iter()).iter().map(|group| (group.cause, sentence(group))).collect()
+/// Whether a wait lasts until the user does something.
+pub fn needs_user(wait: &Wait) -> bool {
+    matches!(wait.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval)
+        && wait.until.is_none()
+        && !wait.is_routine()
+}
+
+/// Adds the sections "blocked", "waiting" and "notes". Only the first section needs the user's attention.
+pub fn write_sections(
+    out: &mut String,
+    waits: &[Wait],
+    is_blocked: impl Fn(&Wait) -> bool,
+    detail: Detail,
+    paint: Paint,
+) {
+    let name_section = |wait: &Wait| match wait.cause.ends() {
+        _ if is_blocked(wait) => "blocked",
+        ResolvedBy::Info => "notes",
+        ResolvedBy::Time | ResolvedBy::Outside | ResolvedBy::Approval => "waiting",
+    };
+    for heading in ["blocked", "waiting", "notes"] {
+        let section: Vec<Wait> = waits.iter().filter(|wait| name_section(wait) == heading).cloned().collect();
+        if !section.is_empty() {
+            let _ = writeln!(
+                out,
+                "\n  {}\n    {}",
+                paint.bold(heading),
+                lines(&section, detail, paint).join("\n    ")
+            );
+        }
+    }
+}
+
+/// Each different wait, with a sentence without the full stop.
+pub fn reported(waits: &[Wait]) -> Vec<(&Wait, String)> {
+    grouped(waits.iter()).iter().map(|group| (group.first, sentence(group))).collect()
 }
 
 /// The number of different waits.
@@ -62,7 +97,7 @@ pub fn in_short<'a>(waits: impl Iterator<Item = &'a Wait>) -> String {
     let mut at = 0;
     while at < groups.len() {
         let alike = groups[at..].iter().take_while(|group| group.cause == groups[at].cause).count();
-        let more = if alike > 1 { format!(", and {} like it", alike - 1) } else { String::new() };
+        let more = if alike > 1 { format!(", and {} more", alike - 1) } else { String::new() };
         texts.push(format!("{}{more}", sentence(&groups[at])));
         at += alike;
     }
@@ -189,6 +224,6 @@ mod tests {
         let shown = lines(&waits, Detail::Normal, Paint::PLAIN);
         assert_eq!(shown.len(), 9);
         assert_eq!(shown[8], "silent  and 12 more reasons (-v shows all)");
-        assert_eq!(in_short(waits.iter()), "w1 does not answer for 1s, and 19 like it");
+        assert_eq!(in_short(waits.iter()), "w1 does not answer for 1s, and 19 more");
     }
 }

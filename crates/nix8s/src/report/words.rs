@@ -11,13 +11,18 @@ use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::Action;
 use nix8s_core::model::EraseScope;
 use nix8s_core::model::List;
+use nix8s_core::model::Provisioner;
 use nix8s_core::observed::MANAGED_ANNOTATION;
+use nix8s_core::plan::Purpose;
+use nix8s_core::plan::Step;
 use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::procedure::ProcedureStage;
 use nix8s_core::secret::Secret;
 use nix8s_core::value::size::show_duration;
 
+use crate::output::Detail;
 use crate::output::Paint;
+use crate::output::clean;
 use crate::report::names::count;
 pub use crate::report::names::sentence_list;
 use crate::report::objects;
@@ -42,6 +47,32 @@ pub fn mark(risk: Risk, paint: Paint) -> String {
     }
 }
 
+/// Whether a step only keeps records for nix8s itself. Such a step is shown with `-v`, or if it fails.
+pub fn is_internal(step: &Step) -> bool {
+    matches!(step.effect, Effect::WriteMembership { .. } | Effect::ElectFirstServer { .. })
+        || step.purpose == Purpose::NodeMetadataIsNoted
+}
+
+/// The reason for a step, in parentheses after a space. An obvious reason is shown only with `-v`.
+pub fn format_purpose(step: &Step, detail: Detail, paint: Paint) -> String {
+    if step.purpose.is_obvious() && detail != Detail::Verbose {
+        return String::new();
+    }
+    format!(" {}", paint.dim(format_args!("({})", clean(&step.purpose.to_string()))))
+}
+
+/// A kind of step as a verb that machines can follow: `join`, `check the health of`.
+pub fn format_transitive_verb(kind: EffectKind) -> String {
+    match kind {
+        EffectKind::CheckGates => "check the health of".to_owned(),
+        EffectKind::Build => "build the systems of".to_owned(),
+        EffectKind::Copy => "copy the systems to".to_owned(),
+        EffectKind::SetMetadata => "update the Node objects of".to_owned(),
+        _ if kind.as_str().contains('-') => format!("{} on", verb(kind)),
+        _ => verb(kind),
+    }
+}
+
 /// A kind of step as a verb: `join`, `check health`.
 pub fn verb(kind: EffectKind) -> String {
     match kind {
@@ -57,13 +88,17 @@ pub fn effect(effect: &Effect) -> String {
         Effect::GenerateSecrets { missing } => format!("generate {}", secrets(missing.iter())),
         Effect::ElectFirstServer { .. } => "select it to initialise the cluster".to_owned(),
         Effect::Install { provisioner, version, scope, remote, .. } => format!(
-            "install NixOS with Kubernetes {version} by {}{}{}",
-            provisioner.as_str(),
+            "install NixOS with Kubernetes {version}{}{}{}",
+            if *provisioner == Provisioner::NixosAnywhere {
+                String::new()
+            } else {
+                format!(" by {}", provisioner.as_str())
+            },
             if *remote { ", built on the machine" } else { "" },
             scope_words(*scope)
         ),
         Effect::Adopt { .. } => "adopt its NixOS".to_owned(),
-        Effect::WriteMembership { .. } => "write addresses of members".to_owned(),
+        Effect::WriteMembership { .. } => "write the addresses of the cluster's members".to_owned(),
         Effect::Init { .. } => "initialise the cluster".to_owned(),
         Effect::Join { role, via, .. } => format!("join as {role} via {via}"),
         Effect::Build { version, remote, .. } => {

@@ -261,7 +261,7 @@ impl BootServer {
                 .for_each(|late| self.server.tell(late));
             let before = std::mem::replace(&mut dropped, self.server.counts().dropped);
             if dropped > before {
-                cx.out.say_meanwhile(&format!(
+                cx.out.say(&format!(
                     "{} requests were answered and not printed: they came too fast.",
                     dropped - before
                 ));
@@ -301,14 +301,14 @@ impl BootServer {
             Ok(fleet) => {
                 let mut current = self.fleet();
                 if fleet.pxe != current.pxe {
-                    cx.out.say_meanwhile("provisioning.pxe has changed: restart the boot server to use it.");
+                    cx.out.say("provisioning.pxe has changed: restart the boot server to use it.");
                 }
                 current.clusters = fleet.clusters;
             }
             Err(error) => {
                 failure::print_error(&out, &error);
                 out.say("The previous configuration stays in use until this is fixed.");
-                cx.out.say_meanwhile(&out.into_messages().join("\n"));
+                cx.out.say(&out.into_messages().join("\n"));
             }
         }
     }
@@ -320,7 +320,7 @@ impl BootServer {
             let out = cx.out.kept();
             let reported =
                 new_member::approve_automatically(&Cx { global: cx.global, out: &out }, &fleet, tried);
-            reported.iter().for_each(|reported| cx.out.say_meanwhile(reported));
+            reported.iter().for_each(|reported| cx.out.say(reported));
         }
     }
 
@@ -335,7 +335,7 @@ impl BootServer {
             }
             match server::read_deploy_key(cx, cluster) {
                 Ok(key) => drop(self.logins.of.insert(name.clone(), key)),
-                Err(error) if is_first => cx.out.say_meanwhile(&format!(
+                Err(error) if is_first => cx.out.say(&format!(
                     "Installers of {name} accept only the keys in their image, because its deploy key is not available: {error}"
                 )),
                 Err(_) => {}
@@ -384,7 +384,7 @@ impl BootServer {
                 images.unwrap_or_else(|()| state.images.clone()),
             );
         });
-        troubles.iter().filter(|it| !self.troubles.contains(it)).for_each(|new| cx.out.say_meanwhile(new));
+        troubles.iter().filter(|it| !self.troubles.contains(it)).for_each(|new| cx.out.say(new));
         self.troubles = troubles;
         Ok(())
     }
@@ -469,10 +469,10 @@ pub fn run_with_boot_server<T>(
             let kept = keeper.run_until(
                 cx,
                 || is_over.load(Ordering::Relaxed),
-                |news| cx.out.say_meanwhile(&format_timed_line(news)),
+                |news| cx.out.say(&format_timed_line(news)),
             );
             // The work may wait for machines for a long time.
-            kept.inspect_err(|error| cx.out.say_meanwhile(&format!("No more machines can boot: {error}")))
+            kept.inspect_err(|error| cx.out.say(&format!("No more machines can boot: {error}")))
         });
         let done = work();
         is_over.store(true, Ordering::Relaxed);

@@ -128,7 +128,7 @@ pub fn keep_cluster(
         // The receiver is created before the configuration is read: a change in between causes another read.
         let kept = if handover::is_handover_requested(&state) {
             drop(state);
-            let Some(locked) = keeper.step_aside(&cluster, &screen, &stop)? else { return Ok(Exit::Done) };
+            let Some(locked) = keeper.step_aside(&cluster, &stop)? else { return Ok(Exit::Done) };
             state = locked;
             LoopEnd::Reconfigured
         } else {
@@ -151,9 +151,9 @@ pub fn keep_cluster(
                     Ok(Some((next, allowed))) => {
                         (cluster, policy) = (next, allowed);
                         keeper.board.change(|board| (board.reloads, board.wrong) = (board.reloads + 1, None));
-                        screen.aside(|| cx.out.say("The new configuration is now in use."));
+                        cx.out.say("The new configuration is now in use.");
                     }
-                    Err(error) => keeper.report_failed_reload(&cluster, &screen, &error),
+                    Err(error) => keeper.report_failed_reload(&cluster, &error),
                 }
             }
         }
@@ -161,7 +161,7 @@ pub fn keep_cluster(
 }
 
 impl Keeper<'_> {
-    fn report_failed_reload(&self, cluster: &Cluster, screen: &Screen<'_>, error: &CliError) {
+    fn report_failed_reload(&self, cluster: &Cluster, error: &CliError) {
         // Mistakes in the configuration end with its next change; the network or a full disk do not.
         if error.kind != ErrorKind::Configuration {
             self.read_again_after(cluster.reconciler.interval);
@@ -171,26 +171,19 @@ impl Keeper<'_> {
         let before = self.board.change(|board| board.wrong.replace(message.clone()));
         // A changed configuration may have other mistakes with the same summary.
         if error.kind == ErrorKind::Configuration || before != Some(message) {
-            screen.aside(|| {
-                failure::print_error(self.cx.out, error);
-                self.cx.out.say("The previous configuration stays in use until this is fixed.");
-            });
+            failure::print_error(self.cx.out, error);
+            self.cx.out.say("The previous configuration stays in use until this is fixed.");
         }
     }
 
     /// Waits until other commands have ended, and takes the lock again. Returns `None` if the service is stopped meanwhile.
-    fn step_aside(
-        &self,
-        cluster: &Cluster,
-        screen: &Screen<'_>,
-        stop: &Stop,
-    ) -> Result<Option<Arc<StateDir>>, CliError> {
-        screen.aside(|| self.cx.out.say("Paused while another nix8s command works on the cluster."));
+    fn step_aside(&self, cluster: &Cluster, stop: &Stop) -> Result<Option<Arc<StateDir>>, CliError> {
+        self.cx.out.say("Paused while another nix8s command works on the cluster.");
         while stop.level() == Level::Go {
             if !handover::is_handover_requested(&self.state)
                 && let Some(state) = state_dir::try_to_plan(self.cx, &cluster.name, state_dir::SERVICE)?
             {
-                screen.aside(|| self.cx.out.say("The other command has ended: continuing."));
+                self.cx.out.say("The other command has ended: continuing.");
                 return Ok(Some(state));
             }
             // A person may take hours to answer a question, and the watchdog must not end the service for that.

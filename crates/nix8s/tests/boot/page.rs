@@ -168,7 +168,7 @@ fn a_new_machine_is_approved_in_a_browser() {
     assert!(text.contains("lab-n-000009 is now configured") && !text.contains("New machines"), "{text}");
     assert_eq!(browser.ask("document.images.length + document.title"), "0nix8s");
     let written = fs::read_to_string(served.at("nix8s.d/n-000009.yaml")).unwrap();
-    assert!(written.contains("node: \"storage\""), "{written}");
+    assert!(written.contains("node: storage"), "{written}");
     // The installer that reported is still running, and its host key is accepted.
     let known = fs::read_to_string(served.at("state/lab/known_hosts")).unwrap();
     assert!(known.starts_with("lab-n-000009,10.0.0.19 ssh-ed25519 AAAAhost"), "{known}");

@@ -48,10 +48,10 @@ fn a_machine_that_is_switched_on_and_approved_becomes_a_ready_node() {
     assert!(ran.code == 64 && ran.stderr.contains("no rule assigns a template"), "{}", ran.all());
     let ran = approve(&["--template", "metal"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
+    assert!(ran.stdout.contains("install: { disk: /dev/disk/by-id/nvme-simulated-1-0 }"), "{}", ran.all());
     assert!(
-        ran.stdout.contains("install: { disk: \"/dev/disk/by-id/nvme-simulated-1-0\" }"),
-        "{}",
-        ran.all()
+        !project.run(&["config", "show"]).stdout.contains("w9"),
+        "practising has changed the real configuration"
     );
     let ran = project.run(&["discover", "--simulate"]);
     assert!(ran.stdout.is_empty() && ran.stderr.contains("simulate new-machine"), "{}", ran.all());

@@ -72,7 +72,7 @@ fn a_machine_with_another_linux_is_compared_again_in_the_installer() {
     let blocked = run(&project, "apply --simulate --yes --erase prod-cp1");
     assert!(blocked.code != 0 && blocked.all().contains("enp9s0"), "{}", blocked.all());
     let plan = run(&project, "plan --simulate -o json").stdout;
-    assert!(plan.contains("contain data that nix8s did not create"), "Debian is still there: {plan}");
+    assert!(plan.contains("contain unknown data"), "Debian is still there: {plan}");
     assert!(plan.contains("set `network.interface: enp9s0`"), "{plan}");
 
     project.write("nix8s.yaml", configuration("network: { interface: enp9s0 }").as_bytes());

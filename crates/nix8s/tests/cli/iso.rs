@@ -59,3 +59,17 @@ fn a_stick_that_stops_taking_data_is_reported_as_not_bootable() {
     assert!(ran.code != 0 && ran.stderr.contains("it stopped after 0 MB"), "{}", ran.all());
     assert!(ran.stderr.contains("The disk is not bootable now: plug it in again"), "{}", ran.all());
 }
+
+#[test]
+fn the_generic_image_needs_a_public_key_and_a_private_key_is_not_printed() {
+    let project = Project::new(SMALL);
+    project.write("id", b"-----BEGIN OPENSSH PRIVATE KEY-----\nb3BlbnNzaC1rZXk\n");
+    let private = project.run(&["iso", "build", "--key", "id"]);
+    assert!(
+        private.stderr.contains("id contains no public SSH key") && !private.all().contains("b3Blbn"),
+        "{}",
+        private.all()
+    );
+    let none = Ran::from(project.command(&["iso", "build"]).env("HOME", project.path()).output().unwrap());
+    assert!(none.stderr.contains("found no public SSH key"), "{}", none.all());
+}

@@ -52,6 +52,7 @@ mod state;
 mod support;
 mod systems;
 mod team;
+mod terminal;
 mod usage;
 mod user_secrets;
 mod validate;

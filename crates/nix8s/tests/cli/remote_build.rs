@@ -19,7 +19,7 @@ clusters:
 
 /// Applies the configuration, and returns the lines about the steps that installed, built or copied a system.
 fn apply(project: &Project) -> Vec<String> {
-    let ran = project.run(&["apply", "--simulate", "--yes"]);
+    let ran = project.run(&["apply", "--simulate", "--yes", "-v"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
     let all = ran.all();
     let done = all.lines().filter_map(|line| line.split_once(" done    ")?.1.split(" [").next());
@@ -36,8 +36,8 @@ fn auto_builds_on_the_machines_that_this_computer_cannot_build_for() {
     assert_eq!(
         apply(&project),
         [
-            "prod-arm: install NixOS with Kubernetes 1.36 by nixos-anywhere, built on the machine",
-            "prod-cp1: install NixOS with Kubernetes 1.36 by nixos-anywhere",
+            "prod-arm: install NixOS with Kubernetes 1.36, built on the machine",
+            "prod-cp1: install NixOS with Kubernetes 1.36",
         ]
     );
     project.write("nix8s.yaml", configure("auto", 20).as_bytes());

@@ -14,7 +14,9 @@ fn configure(lab: &Lab, systems: &[(&str, &str)]) {
 }
 
 fn set_greeting(lab: &Lab, greeting: &str) {
-    let object = format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{ name: web, namespace: default }}\ndata: {{ greeting: {greeting} }}\n");
+    let object = format!(
+        "apiVersion: v1\nkind: ConfigMap\nmetadata: {{ name: web, namespace: default }}\ndata: {{ greeting: {greeting} }}\n"
+    );
     write(lab, "web.yaml", &object);
 }
 

@@ -5,6 +5,7 @@
 mod doctor;
 mod evaluation;
 mod kubeadm;
+mod onboarding;
 mod peers;
 mod place;
 mod project;

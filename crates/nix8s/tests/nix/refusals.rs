@@ -258,7 +258,6 @@ fn thrown() -> Vec<(Value, &'static str)> {
             ),
             "clusters.c.members.m: several",
         ),
-        (of(json!({ "provisioner": null }), json!({})), "clusters.c.members.m: no provisioner"),
         (
             of(json!({}), json!({ "nixosModules": ["rack.nix"] })),
             "clusters.c.members.m.nixosModules: rack.nix",

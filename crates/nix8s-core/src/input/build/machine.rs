@@ -145,7 +145,7 @@ fn default_provisioner(document: &Tree, cluster: &Tree) -> Option<Provisioner> {
     }
     let configured = document.get("provisioning").map(Tree::entries).unwrap_or_default();
     let mut kinds = configured.iter().filter_map(|entry| Provisioner::named(&entry.key));
-    let first = kinds.next()?;
+    let Some(first) = kinds.next() else { return Some(Provisioner::NixosAnywhere) };
     if kinds.next().is_none() {
         return Some(first);
     }
@@ -263,20 +263,9 @@ impl<'d> Common<'_, 'd> {
         if self.provisioner.is_none() && self.cluster.tree.get("provisioner").is_none() {
             let configured = self.cx.document.get("provisioning").map(Tree::entries).unwrap_or_default();
             let configured: Vec<&str> = configured.iter().map(|entry| &*entry.key).collect();
-            let (message, help) = match configured.len() {
-                0 | 1 => {
-                    let help = "write provisioning: { nixos-anywhere: {} } at the top of the document, or another provisioner";
-                    ("no provisioner is configured for this machine".to_owned(), help)
-                }
-                _ => {
-                    let all = configured.join(" and ");
-                    (
-                        format!("{all} are configured, and none is chosen for this machine"),
-                        "set provisioner on the member or its cluster",
-                    )
-                }
-            };
-            let help = Some(help.to_owned());
+            let message =
+                format!("{} are configured, and none is chosen for this machine", configured.join(" and "));
+            let help = Some("set provisioner on the member or its cluster".to_owned());
             let tables = [*path, *self.cluster.path, Path::Root.key("provisioning")];
             let span = entry.key_span;
             report.missing(&tables, Problem { code: code::NO_PROVISIONER, span, path, message, help });

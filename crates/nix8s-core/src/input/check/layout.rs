@@ -40,6 +40,13 @@ pub fn check(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         return;
     }
     let profile = get::text(install, &["profile"]).unwrap_or_default();
+    if profile == "raid" && member.settings.disks.rule.is_some() {
+        say(
+            &["install", "disks", "main"],
+            "a rule cannot select one disk of a mirror",
+            "name both disks by their paths",
+        );
+    }
     if profile == "raid" && get::text(tree, &["boot", "loader"]).as_deref() == Some("systemd-boot") {
         let message = "systemd-boot is on one disk only: with the profile raid, the machine could not boot from the other";
         say(&["boot", "loader"], message, "remove it, or set grub");

@@ -5,6 +5,7 @@ use super::super::get;
 use super::super::get::is_asked_for;
 use super::super::schema::matching::is_extension;
 use super::context::CheckContext;
+use crate::input::fleet::settings::list_named_disks;
 use crate::input::schema::misplaced::advise_nesting;
 use crate::model::Role;
 use crate::provision::SystemDisk;
@@ -116,7 +117,10 @@ fn layout(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let has_layout = tree.get("disko").is_some() || disks.main.is_some();
     if installs && !has_layout {
         let message = "has no disk to be installed on".to_owned();
-        let help = Some("set install.disk, best to a path below /dev/disk/by-id".to_owned());
+        let help = Some(
+            "set install.disk to a path below /dev/disk/by-id, or to {} for the only built-in disk"
+                .to_owned(),
+        );
         let span = member.entry.key_span;
         let template = member.entry.tree.get("node").and_then(Tree::text).unwrap_or_default();
         let above = Path::Root.key("nodes");
@@ -162,25 +166,8 @@ fn options(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     }
 }
 
-/// Every disk in the settings, with its place.
-fn named(tree: &Tree) -> Vec<&Tree> {
-    let one = [
-        ["install", "disks", "main"].as_slice(),
-        &["install", "disks", "etcd"],
-        &["extensions", "linstor", "disk"],
-    ];
-    let lists = [
-        ["install", "disks", "data"].as_slice(),
-        &["extensions", "drbd", "devices"],
-        &["extensions", "linstor", "disks"],
-    ];
-    let mut all: Vec<&Tree> = one.iter().filter_map(|path| tree.at(path)).collect();
-    all.extend(lists.iter().filter_map(|path| tree.at(path)).flat_map(Tree::items));
-    all
-}
-
 fn disks(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
-    let named = named(&member.settings.tree);
+    let named = list_named_disks(&member.settings.tree);
     let customs = member.settings.disks.custom.len();
     if named.len() + customs < 2 {
         return;

@@ -12,6 +12,9 @@ use super::super::schema::node::INSTALL;
 use super::super::schema::node::SSH;
 use super::super::table;
 use super::requirements::read_requirements;
+use crate::hardware::DiskKind;
+use crate::hardware::RULE_DISK;
+use crate::model::DiskRule;
 use crate::model::Disks;
 use crate::model::MacAddr;
 use crate::model::NodeMeta;
@@ -21,6 +24,7 @@ use crate::model::Ssh;
 use crate::model::Sudo;
 use crate::syntax::json::canonical;
 use crate::syntax::tree::Tree;
+use crate::syntax::tree::Value;
 
 /// The settings of a machine, parsed once per template and once per member that overrides something.
 #[derive(Debug, Clone)]
@@ -110,14 +114,50 @@ fn disks(tree: &Tree) -> Disks {
     let custom = tree.at(&["disko"]).map(custom_devices).unwrap_or_default();
     let mut data = get::texts(tree, &["install", "disks", "data"]);
     let mirrors = get::text(tree, &["install", "profile"]).as_deref() == Some("raid") && !data.is_empty();
+    let rule = read_disk_rule(tree);
     Disks {
         mirror: mirrors.then(|| data.remove(0)),
-        main: get::text(tree, &["install", "disks", "main"]),
+        main: get::text(tree, &["install", "disks", "main"])
+            .or_else(|| rule.as_ref().map(|_| RULE_DISK.to_owned())),
+        rule,
         etcd: get::text(tree, &["install", "disks", "etcd"]),
         data,
         custom: custom.into_iter().map(|(device, _)| device).collect(),
         layout: Arc::new(layout(tree)),
     }
+}
+
+fn read_disk_rule(tree: &Tree) -> Option<DiskRule> {
+    let rule = tree.at(&["install", "disks", "main"]).filter(|main| matches!(main.value, Value::Map(_)))?;
+    let kinds =
+        [("nvme", DiskKind::Nvme), ("ssd", DiskKind::Ssd), ("hdd", DiskKind::Hdd), ("usb", DiskKind::Usb)];
+    Some(DiskRule {
+        kind: get::word(rule, &["type"], &kinds),
+        model: get::text(rule, &["model"]),
+        min_gb: get::number(rule, &["minGb"]),
+        max_gb: get::number(rule, &["maxGb"]),
+        reserved: list_named_disks(tree)
+            .into_iter()
+            .filter_map(|disk| Some(disk.text()?.into_owned()))
+            .collect(),
+    })
+}
+
+/// Every disk in the settings, with its place.
+pub fn list_named_disks(tree: &Tree) -> Vec<&Tree> {
+    let one = [
+        ["install", "disks", "main"].as_slice(),
+        &["install", "disks", "etcd"],
+        &["extensions", "linstor", "disk"],
+    ];
+    let lists = [
+        ["install", "disks", "data"].as_slice(),
+        &["extensions", "drbd", "devices"],
+        &["extensions", "linstor", "disks"],
+    ];
+    let mut all: Vec<&Tree> = one.iter().filter_map(|path| tree.at(path)).collect();
+    all.extend(lists.iter().filter_map(|path| tree.at(path)).flat_map(Tree::items));
+    all
 }
 
 /// The settings that only an installation can change. Installed systems report the same (`nix/nixos/system.nix`).

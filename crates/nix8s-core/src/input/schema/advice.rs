@@ -199,6 +199,7 @@ fn takes(kind: &Kind, name: &str, tree: &Tree) -> bool {
         // Words that are true or false in YAML 1.1.
         (_, Value::Text(text)) if matches!(&**text, "yes" | "no" | "on" | "off") => false,
         (Kind::Text(form), Value::Text(text)) => (form.check)(text).is_ok(),
+        (Kind::Either(kinds), _) => kinds.iter().any(|kind| takes(kind, name, tree)),
         _ => false,
     }
 }

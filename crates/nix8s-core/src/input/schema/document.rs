@@ -13,12 +13,13 @@ use crate::provision;
 pub const DOCUMENT: Kind = Kind::Table(&[&[
     key("nodes", Kind::Named(&form::LABEL, &node::NODE), "Templates: settings that several machines share. Members refer to them by name."),
     key("clusters", Kind::Named(&form::LABEL, &cluster::CLUSTER), "The clusters, by name. Each has members, a distribution and a version."),
-    key("provisioning", Kind::Table(&[provision::KEYS]), "How machines are installed. If there are several entries, clusters and members choose one with `provisioner`."),
+    key("provisioning", Kind::Table(&[provision::KEYS]), "How machines are installed; by default with nixos-anywhere. If there are several entries, clusters and members choose one with `provisioner`."),
     key("reconciler", RECONCILER, "Intervals, time limits, and how many steps run at once."),
     key("policy", POLICY, "What nix8s may do without asking (`apply --yes`, `run`)."),
     key("bootstrap", bootstrap::BOOTSTRAP, "Your own phases, scripts and programs."),
     key("users", Kind::Named(&form::USER, &USER), "Users of the machines, by name."),
     key("nixpkgs", Kind::Text(&form::RELEASE), "The release of nixpkgs that systems are built from. Without this key it is nixos-26.05, in every version of nix8s."),
+    key("acknowledgedWarnings", Kind::List(&Kind::Text(&form::WARNING)), "Warnings that nix8s no longer prints. An entry with a path only covers that key and the keys below it."),
 ]]);
 
 /// Steps that run at once in a lane. More than the machines of any lane would have no effect.

@@ -29,6 +29,16 @@ const MACHINES: &[&str] = &[
     "workers",
 ];
 
+/// Keys that users expect for a machine, with the NixOS options that do the job.
+const NIXOS_OPTIONS: &[(&str, &str)] = &[
+    ("sysctl", "boot: { kernel: { sysctl: … } }"),
+    ("sysctls", "boot: { kernel: { sysctl: … } }"),
+    ("time", "time: { timeZone: … }"),
+    ("timezone", "time: { timeZone: … }"),
+    ("services", "services: …"),
+    ("users", "users: …"),
+];
+
 /// Shows how a key with dots, as messages and docs name settings, is written in YAML.
 pub fn advise_nesting(key: &str) -> String {
     let nested = key.rsplit('.').fold(String::new(), |inner, key| match inner.as_str() {
@@ -83,6 +93,15 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
             let value = length.map_or(String::new(), |length| format!(": {length}"));
             return format!("did you mean {place}{value}?");
         }
+    }
+    if let Some((_, option)) =
+        NIXOS_OPTIONS.iter().find(|(name, _)| *name == key && keys().any(|known| known.name == "nixos"))
+    {
+        return format!("this is a NixOS option, so write it under nixos: nixos: {{ {option} }}");
+    }
+    if key == "packages" && keys().any(|known| known.name == "nixosModules") {
+        return "set environment.systemPackages in a NixOS module, and list that file under nixosModules"
+            .to_owned();
     }
     let near = find_nearest(key, keys().map(|known| known.name));
     let near = near.and_then(|name| keys().find(|known| known.name == name));

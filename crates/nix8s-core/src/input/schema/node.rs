@@ -123,10 +123,17 @@ const BOND_MODES: &[&str] = &["balance-rr", "active-backup", "balance-xor", "bro
 
 const DEVICES: Kind = Kind::List(&Kind::Text(&form::DEVICE));
 
+const SYSTEM_DISK: Kind = Kind::Either(&[Kind::Text(&form::DEVICE), Kind::Table(&[&[
+    key("type", Kind::Words(&["nvme", "ssd", "hdd", "usb"], &[]), "The type of the disk. `ssd` does not include NVMe drives. Without this key, USB disks do not match."),
+    key("model", Kind::Text(&form::TEXT), "A part of the disk's model name, in upper or lower case."),
+    key("minGb", Kind::Int(1, 1_000_000), "The smallest size of the disk, in gigabytes as printed on the disk."),
+    key("maxGb", Kind::Int(1, 1_000_000), "The largest size of the disk, in gigabytes as printed on the disk."),
+]])]);
+
 /// The keys of `install`: how a machine's disks are laid out.
 pub const INSTALL: Kind = Kind::Table(&[&[
     key_or("enable", Kind::Flag, "true", "Let nix8s partition the disks. `false` for machines that are installed by hand."),
-    key("disk", Kind::Text(&form::DEVICE), "The system disk, the same as `disks.main`. An installation erases it."),
+    key("disk", SYSTEM_DISK, "The system disk, the same as `disks.main`: a path, or a rule that matches exactly one disk. An installation erases the disk."),
     key("disks", DISKS, "Disks by purpose."),
     key_or("profile", Kind::Words(&["simple", "lvm", "zfs", "raid", "etcd-optimized", "thin", "custom"], &[]), "simple", "The disk layout."),
     key_or("bootSize", Kind::Text(&form::BOOT_SIZE), "1G", "The size of the boot partition, which contains several kernels."),
@@ -137,7 +144,7 @@ pub const INSTALL: Kind = Kind::Table(&[&[
 ]]);
 
 const DISKS: Kind = Kind::Table(&[&[
-    key("main", Kind::Text(&form::DEVICE), "The system disk. An installation erases it."),
+    key("main", SYSTEM_DISK, "The system disk: a path, or a rule that matches exactly one disk. An installation erases the disk."),
     key("etcd", Kind::Text(&form::DEVICE), "A disk for etcd only. An installation erases it."),
     key("data", DEVICES, "Disks for data. They are only erased with `--erase NODE:all`."),
 ]]);

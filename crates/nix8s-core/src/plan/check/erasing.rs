@@ -101,7 +101,8 @@ impl Check<'_> {
         }
         let allowed = named.copied().unwrap_or(EraseScope::System);
         let is_new = self.seen.created.machines.get(machine).is_some_and(|machine| machine.is_managed);
-        let fresh = (self.approval.erase_all_new || is_new) && !known;
+        let fresh =
+            (self.approval.erase_all_new || is_new || self.approval.offered.contains(machine)) && !known;
         if *scope > allowed.max(EraseScope::Foreign)
             || (*scope > EraseScope::System && named.is_none() && !fresh)
         {

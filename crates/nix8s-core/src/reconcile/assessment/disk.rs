@@ -5,6 +5,7 @@ use super::view::MachineView;
 use crate::hardware::Disk;
 use crate::model::EraseScope;
 use crate::model::InstallPhase;
+use crate::model::List;
 use crate::observed::Os;
 use crate::plan::DiskSizes;
 use crate::plan::Reason;
@@ -25,4 +26,25 @@ pub fn missing_disk(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let sized = |disk: &Disk| Some((disk.lasting_path()?.to_string(), disk.size));
     let has = DiskSizes(disks.iter().filter_map(sized).collect());
     Some(Reason::DiskIsMissing { name: view.name.clone(), path: missing.to_owned(), has })
+}
+
+/// Reports that the rule for the system disk matches no disk of a machine, or several disks.
+pub fn find_unresolved_rule(view: &MachineView<'_>) -> Option<Reason> {
+    let (rule, disks) = (view.machine?.disks.rule.as_ref()?, &view.probe?.hardware.disks);
+    let (name, matching) =
+        (view.name.clone(), Vec::from_iter(disks.iter().filter(|disk| rule.matches(disk))));
+    match matching.len() {
+        0 if disks.is_empty() => Some(Reason::HasNoDisk { name }),
+        0 => Some(Reason::DiskRuleMatchesNone { name, has: List::of(disks) }),
+        1 => {
+            // The machine finds the selected disk again by its serial number and its size.
+            let twins = Vec::from_iter(
+                disks
+                    .iter()
+                    .filter(|disk| (&disk.serial, disk.size) == (&matching[0].serial, matching[0].size)),
+            );
+            (twins.len() > 1).then(|| Reason::DiskRuleMatchesSeveral { name, matches: List::of(twins) })
+        }
+        _ => Some(Reason::DiskRuleMatchesSeveral { name, matches: List::of(matching) }),
+    }
 }

@@ -12,6 +12,7 @@ use crate::observed::EtcdMember;
 use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::Reach;
+use crate::onboarding::may_offer_erasure;
 use crate::plan::rule::Rule;
 
 /// The rows of the decision table, in order.
@@ -139,13 +140,24 @@ fn installer_row(view: &MachineFacts<'_>, cx: &Facts<'_>) -> Situation {
             match cx.erase_scope(view.name) {
                 Some(scope) if needed <= scope => Situation::Provision(scope),
                 None if needed == EraseScope::System => Situation::Provision(needed),
-                None if needed == EraseScope::Foreign && (cx.approval.erase_all_new || is_new(view, cx)) => {
+                None if needed == EraseScope::Foreign && may_erase_unnamed(view, cx) => {
                     Situation::Provision(needed)
                 }
                 _ => Situation::NeedsErase,
             }
         }
     }
+}
+
+/// Whether a machine that was never installed may be erased, although the user has not named it.
+fn may_erase_unnamed(view: &MachineFacts<'_>, cx: &Facts<'_>) -> bool {
+    let is_offered = cx.approval.offered.contains(view.name)
+        && !view.was_provisioned()
+        && view
+            .machine
+            .zip(view.probe)
+            .is_some_and(|(machine, probe)| may_offer_erasure(cx.cluster, machine, probe));
+    cx.approval.erase_all_new || is_new(view, cx) || is_offered
 }
 
 /// Whether nix8s had Terraform or Lima create it, and has installed nothing on it yet.
@@ -172,7 +184,7 @@ fn foreign_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner
                 Situation::NeedsErase
             }
             Some(scope) => Situation::Provision(scope.max(EraseScope::Foreign)),
-            None if (cx.approval.erase_all_new || is_new(view, cx)) && !is_installed(view) => {
+            None if may_erase_unnamed(view, cx) && !is_installed(view) => {
                 Situation::Provision(EraseScope::Foreign)
             }
             None => Situation::NeedsErase,

@@ -14,6 +14,7 @@ use super::situation::other_release;
 use super::situation::required_erase_scope;
 use super::view::MachineView;
 use crate::effect::EffectKind;
+use crate::hardware::Disk;
 use crate::history::Failures;
 use crate::model::EraseScope;
 use crate::model::Provisioner;
@@ -200,9 +201,18 @@ fn needs_erase(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
         return Reason::HasOurLayout { name };
     }
     match is_named || matches!(view.probe.map(|p| &p.os), Some(Os::Installer)) {
-        true => Reason::DisksAreUsed { name },
+        true => Reason::DisksAreUsed { name, content: describe_used_disk(view) },
         false => Reason::RunsSomethingElse { name, os },
     }
+}
+
+/// The content of the first disk that an installation would erase, and that holds data of another system.
+fn describe_used_disk(view: &MachineView<'_>) -> String {
+    let used = view.machine.zip(view.probe).and_then(|(machine, probe)| {
+        let path = machine.disks.erased(EraseScope::All).find(|path| is_foreign(probe, path))?;
+        probe.hardware.disks.iter().find(|disk| disk.has_path(path))
+    });
+    used.map_or_else(|| "unknown data".to_owned(), Disk::describe_content)
 }
 
 fn unmanaged(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {

@@ -144,7 +144,8 @@ mod tests {
     fn a_closure_is_read_in_the_formats_of_nix_and_lix() {
         let info = r#""narHash": "sha256-a", "narSize": 8, "references": []"#;
         let nix = parse_closure(&format!(r#"{{ "/nix/store/a-b": {{ {info} }} }}"#)).unwrap();
-        let lix = parse_closure(&format!(r#"[{{ "path": "/nix/store/a-b", {info}, "valid": true }}]"#)).unwrap();
+        let lix =
+            parse_closure(&format!(r#"[{{ "path": "/nix/store/a-b", {info}, "valid": true }}]"#)).unwrap();
         assert_eq!((nix.len(), &nix), (1, &lix));
     }
 

@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use crate::hardware::DiskContent;
 use crate::hardware::Hardware;
+use crate::hardware::RULE_DISK;
 use crate::observed::Mark;
 use crate::observed::Probe;
 
@@ -49,6 +50,18 @@ impl Expected {
         differs
     }
 
+    /// The device of this machine that a disk rule has selected in the plan, if exactly one device has its serial number and size.
+    pub fn find_rule_disk<'p>(&self, found: &'p Probe) -> Option<&'p str> {
+        let planned = self.hardware.disks.iter().find(|disk| disk.has_path(RULE_DISK))?;
+        let mut same = found
+            .hardware
+            .disks
+            .iter()
+            .filter(|disk| (&disk.serial, disk.size) == (&planned.serial, planned.size));
+        let only = same.next().filter(|_| same.next().is_none())?;
+        only.paths.first().map(String::as_str)
+    }
+
     fn disk_differs(&self, path: &str, here: &Hardware) -> Option<String> {
         let at =
             |hardware: &Hardware| hardware.disks.iter().find(|d| d.paths.iter().any(|p| p == path)).cloned();
@@ -82,7 +95,7 @@ mod tests {
 
     fn disk(serial: &str, content: DiskContent) -> Disk {
         let paths = vec!["/dev/sda".to_owned(), "/dev/disk/by-id/ata".to_owned()];
-        Disk { paths, serial: serial.to_owned(), size: 1000, content }
+        Disk { paths, serial: serial.to_owned(), size: 1000, content, details: Default::default() }
     }
 
     fn hardware(disk: Disk) -> Hardware {

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 
 use crate::hardware::Equipment;
 use crate::hardware::Firmware;
@@ -30,8 +33,31 @@ pub(super) fn parse_equipment(sections: &Sections<'_>) -> Equipment {
         interfaces: parse_interfaces(sections),
         ..Equipment::default()
     };
+    add_network_settings(&mut equipment, sections);
     add_modules(&mut equipment, sections);
     equipment
+}
+
+fn add_network_settings(equipment: &mut Equipment, sections: &Sections<'_>) {
+    let route = split_lines(sections, "ip-routes").next().unwrap_or_default();
+    equipment.gateway = values_after(&route, "via").find_map(|router| router.parse().ok());
+    for server in
+        split_lines(sections, "nameservers").filter_map(|words| words.first()?.parse::<IpAddr>().ok())
+    {
+        if !server.is_loopback() && !equipment.nameservers.contains(&server) {
+            equipment.nameservers.push(server);
+        }
+    }
+    for words in split_lines(sections, "ip-addresses") {
+        // A node has an interface for each pod, and those interfaces are not listed.
+        let is_listed = words.get(1).is_some_and(|name| equipment.interfaces.contains_key(*name));
+        let network = values_after(&words, "inet")
+            .chain(values_after(&words, "inet6"))
+            .find_map(|cidr| cidr.parse::<IpNet>().ok());
+        let Some(network) = network.filter(|_| is_listed) else { continue };
+        equipment.prefix_lengths.insert(network.addr(), network.prefix_len());
+        equipment.leased.extend(words.contains(&"dynamic").then(|| network.addr()));
+    }
 }
 
 fn split_lines<'a>(sections: &Sections<'a>, section: &str) -> impl Iterator<Item = Vec<&'a str>> {
@@ -69,7 +95,7 @@ fn parse_interfaces(sections: &Sections<'_>) -> BTreeMap<String, Interface> {
         let Some(interface) = name.and_then(|name| interfaces.get_mut(name)) else { continue };
         interface.altnames.extend(values_after(&words, "altname").map(str::to_owned));
         let addresses = values_after(&words, "inet").chain(values_after(&words, "inet6"));
-        let addresses = addresses.filter_map(|cidr| cidr.split('/').next()?.parse::<std::net::IpAddr>().ok());
+        let addresses = addresses.filter_map(|cidr| cidr.split('/').next()?.parse::<IpAddr>().ok());
         interface.addresses.extend(addresses);
     }
     // ip lists the route with the lowest metric first.

@@ -85,6 +85,12 @@ print_equipment() (
   section ip-routes
   routes=$(ip route show default)
   said "${routes:-$(ip -6 route show default)}"
+  section nameservers
+  # With systemd-resolved, /etc/resolv.conf names only the local stub.
+  for file in "$root/run/systemd/resolve/resolv.conf" "$root/etc/resolv.conf"; do
+    [ -r "$file" ] || continue
+    while read -r key value _; do [ "$key" != nameserver ] || printf ' %s\n' "$value"; done <"$file"
+  done
 
   # A container sees the firmware, the memory and the drivers of its host, and boots with none of them.
   [ ! -e "$root/run/systemd/container" ] || exit 0

@@ -211,6 +211,7 @@ impl<'a> Facts<'a> {
                     .unwrap_or_default(),
                 size: device.size,
                 content: device.content(&unread),
+                details: device.read_details(),
             }
         };
         Ok(devices.blockdevices.iter().filter(is_disk).map(disk).collect())

@@ -1,11 +1,19 @@
 //! The block devices that lsblk(8) lists in the probe, and what they contain.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::hardware::DiskContent;
+use crate::hardware::DiskDetails;
+use crate::hardware::DiskKind;
 
 /// The prefix of the labels that nix8s gives to partitions and file systems.
 const LABEL_PREFIX: &str = "nix8s-";
+
+/// Block devices in memory, on the network or on other disks, which lsblk also calls disks.
+const VIRTUAL: [&str; 6] = ["/dev/zram", "/dev/ram", "/dev/drbd", "/dev/nbd", "/dev/rbd", "/dev/zd"];
 
 #[derive(Default, Deserialize)]
 pub(super) struct BlockDevices {
@@ -25,6 +33,12 @@ pub(super) struct BlockDevice {
     pttype: Option<String>,
     partlabel: Option<String>,
     label: Option<String>,
+    model: Option<String>,
+    tran: Option<String>,
+    #[serde(default)]
+    rota: Value,
+    #[serde(default)]
+    ro: Value,
     #[serde(default)]
     children: Vec<Self>,
 }
@@ -43,6 +57,16 @@ fn number<'de, D: serde::Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
     }
 }
 
+/// Old versions of lsblk print `"1"` for true.
+fn read_flag(value: &Value) -> Option<bool> {
+    value.as_bool().or_else(|| value.as_str().map(|text| text == "1"))
+}
+
+/// The firmware of a disk chooses this text, which reaches terminals and comments in the configuration.
+fn keep_printable(text: &str) -> String {
+    text.trim().chars().filter(|c| matches!(c, ' '..='~')).take(60).collect()
+}
+
 impl BlockDevice {
     pub(super) fn content(&self, unread: &[&str]) -> DiskContent {
         if self.any(&|device| unread.contains(&device.path.as_str())) {
@@ -55,6 +79,25 @@ impl BlockDevice {
         }
         let bare = self.fstype.is_none() && self.pttype.is_none() && self.children.is_empty();
         if bare { DiskContent::Empty } else { DiskContent::Foreign }
+    }
+
+    pub(super) fn read_details(&self) -> DiskDetails {
+        let kind = match (self.tran.as_deref(), read_flag(&self.rota)) {
+            (Some("usb"), _) => Some(DiskKind::Usb),
+            _ if self.path.starts_with("/dev/nvme") => Some(DiskKind::Nvme),
+            (_, rotates) => rotates.map(|rotates| if rotates { DiskKind::Hdd } else { DiskKind::Ssd }),
+        };
+        let devices = std::iter::once(self).chain(&self.children);
+        let file_systems: BTreeSet<String> =
+            devices.filter_map(|device| device.fstype.as_deref()).map(keep_printable).collect();
+        DiskDetails {
+            model: keep_printable(self.model.as_deref().unwrap_or_default()),
+            kind,
+            is_unusable: read_flag(&self.ro) == Some(true)
+                || file_systems.contains("iso9660")
+                || VIRTUAL.iter().any(|prefix| self.path.starts_with(prefix)),
+            file_systems: file_systems.into_iter().collect(),
+        }
     }
 
     fn any(&self, holds: &dyn Fn(&Self) -> bool) -> bool {

@@ -23,8 +23,10 @@ use crate::model::Action;
 use crate::model::Distribution;
 use crate::model::Gates;
 use crate::model::Machine;
+use crate::model::MachineName;
 use crate::model::Reboot;
 use crate::model::Role;
+use crate::model::Ssh;
 use crate::model::StorePath;
 use crate::observed::Mark;
 use crate::observed::Probe;
@@ -48,6 +50,11 @@ pub const PROBE: &str = concat!(
 pub fn probe(machine: &Machine) -> Command {
     let probe = Command::on(machine, ["nix8s", "on-node", "probe"], Duration::from_secs(20));
     Command { instead: Some(PROBE), ..probe }
+}
+
+/// Collects the facts of a machine that is not configured yet. Nothing is copied to the machine.
+pub fn probe_new_machine(name: &MachineName, ssh: &Ssh) -> Command {
+    Command::over_ssh(name, ssh, ["sh", "-c", PROBE], Duration::from_secs(60))
 }
 
 /// Parses the output of [`probe`]: JSON, or the format of [`PROBE`].

@@ -48,7 +48,7 @@ print_equipment
 
 section lsblk
 # lsblk nests partitions in their disks only if NAME is among the columns.
-disks=$(lsblk --json --bytes --output NAME,PATH,TYPE,SIZE,SERIAL,WWN,FSTYPE,PTTYPE,PARTTYPE,PARTLABEL,LABEL)
+disks=$(lsblk --json --bytes --output NAME,PATH,TYPE,SIZE,SERIAL,WWN,FSTYPE,PTTYPE,PARTTYPE,PARTLABEL,LABEL,MODEL,TRAN,ROTA,RO)
 [ -z "$disks" ] || said "$disks"
 section links
 for l in "$root"/dev/disk/by-id/* "$root"/dev/disk/by-path/*; do

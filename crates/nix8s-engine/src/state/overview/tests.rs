@@ -25,6 +25,8 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
         certificates_end: None,
         etcd_data: None,
         wanted: None,
+        changes: String::new(),
+        address: None,
         errors: Vec::new(),
         held: None,
     };

@@ -91,7 +91,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         }),
         Format::Text => {
             let machine = config.map(|config| config.machine);
-            cx.out.data(&text(&found, machine.as_ref(), marked, &asked, &waits, &newest, cx.out.paint));
+            cx.out.report(&text(&found, machine.as_ref(), marked, &asked, &waits, &newest, cx.out.paint));
         }
     }
     Ok(Exit::Done)

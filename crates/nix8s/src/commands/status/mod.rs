@@ -63,8 +63,8 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
         Format::Json => cx.out.json(&StatusOutput { version: VERSION, clusters: &overviews, gone }),
         Format::Text if overviews.is_empty() => known_clusters::print_no_state(cx),
         Format::Text => {
-            cx.out.data(&shown(cx, &overviews));
-            gone.iter().for_each(|gone| cx.out.data(&format!("\n{}", gone.format_line())));
+            cx.out.report(&shown(cx, &overviews));
+            gone.iter().for_each(|gone| cx.out.report(&format!("\n{}", gone.format_line())));
         }
     }
     Ok(Exit::Done)

@@ -63,7 +63,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
             for wait in &unfinished {
                 text.push_str(&format!("\n{} {}\n", cx.out.paint.red("blocked:"), clean(&wait.text)));
             }
-            cx.out.data(&text);
+            cx.out.report(&text);
         }
     }
     let hold = all.iter().flat_map(|(_, asked)| asked.values().flatten()).all(|g| g.answer == Answer::Yes);

@@ -43,7 +43,8 @@ fn show(cx: &Cx<'_>, before: Option<&[Overview]>, after: &[Overview]) {
     };
     if io::stdout().is_terminal() {
         let foot = cx.out.paint.dim("Updated with every change; Ctrl-C only stops this display.");
-        cx.out.data(&format!("{CLEAR}{text}\n{foot}\n"));
+        cx.out.data(CLEAR);
+        cx.out.report(&format!("{text}\n{foot}\n"));
         return;
     }
     match before {

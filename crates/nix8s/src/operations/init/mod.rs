@@ -15,10 +15,10 @@ use crate::error::ErrorKind;
 const RECIPIENT: &str = "RECIPIENT";
 
 /// A file of a project: its name, and its template.
-pub type Template = (&'static str, &'static str);
+pub type Template<'a> = (&'a str, &'a str);
 
 /// The files of a new project, starting with the configuration.
-pub const YAML: &[Template] = &[
+pub const YAML: &[Template<'_>] = &[
     ("nix8s.yaml", include_str!("../../../../../templates/yaml/nix8s.yaml")),
     ("README.md", include_str!("../../../../../templates/yaml/README.md")),
     (
@@ -31,7 +31,7 @@ pub const YAML: &[Template] = &[
 ];
 
 /// The files of a new flake project.
-pub const FLAKE: &[Template] = &[
+pub const FLAKE: &[Template<'_>] = &[
     ("flake.nix", include_str!("../../../../../templates/flake/flake.nix")),
     ("README.md", include_str!("../../../../../templates/flake/README.md")),
     (
@@ -44,7 +44,7 @@ pub const FLAKE: &[Template] = &[
 ];
 
 /// This file is useless without a recipient, so `nix flake init` does not write it.
-const SOPS: Template = (".sops.yaml", include_str!("../../../../../templates/sops.yaml"));
+const SOPS: Template<'_> = (".sops.yaml", include_str!("../../../../../templates/sops.yaml"));
 
 /// The names of configuration files.
 const CONFIGURATIONS: &[&str] = &["nix8s.yaml", "nix8s.yml", "nix8s.json", "flake.nix"];
@@ -62,12 +62,12 @@ pub struct NewProject {
 }
 
 /// Writes the files that do not exist yet.
-pub fn create_project(dir: &Path, files: &[Template]) -> Result<NewProject, CliError> {
+pub fn create_project(dir: &Path, files: &[Template<'_>]) -> Result<NewProject, CliError> {
     refuse_another_configuration(dir)?;
     let identity = identity::ensure_identity()?;
     let flake_url = source::find_flake_url();
-    let (there, new): (Vec<Template>, Vec<Template>) =
-        files.iter().partition(|(name, _)| dir.join(name).symlink_metadata().is_ok());
+    let (there, new): (Vec<_>, Vec<_>) =
+        files.iter().copied().partition(|(name, _)| dir.join(name).symlink_metadata().is_ok());
     // The configuration is last: as long as it is missing, `init` can be run again.
     for (name, text) in new.iter().skip(1).chain(new.first()) {
         let path = dir.join(name);
@@ -84,6 +84,12 @@ pub fn create_project(dir: &Path, files: &[Template]) -> Result<NewProject, CliE
     Ok(NewProject { written, left, identity, flake_url })
 }
 
+/// The value of a key in the example configuration, which has the releases for new projects.
+pub fn read_template_value(key: &str) -> &'static str {
+    let value = YAML[0].1.lines().find_map(|line| line.trim_start().strip_prefix(key)?.strip_prefix(": "));
+    value.expect("the example has this key").trim_matches('"')
+}
+
 /// Inserts the recipient into a template, and uncomments those lines.
 fn insert_recipient(text: &str, recipient: &str) -> String {
     let line = |line: &str| {
@@ -98,7 +104,7 @@ fn format_path(dir: &Path, name: &str) -> String {
 }
 
 /// Refuses a directory that contains a configuration, because a second one would contradict it.
-fn refuse_another_configuration(dir: &Path) -> Result<(), CliError> {
+pub fn refuse_another_configuration(dir: &Path) -> Result<(), CliError> {
     let there = CONFIGURATIONS.iter().filter(|name| dir.join(name).symlink_metadata().is_ok());
     let there: Vec<String> = there.map(|name| format_path(dir, name)).collect();
     if there.is_empty() {
@@ -124,8 +130,14 @@ mod tests {
     }
 
     #[test]
+    fn the_example_has_the_releases_for_new_projects() {
+        assert!(read_template_value("nixpkgs").starts_with("nixos-"));
+        read_template_value("version").parse::<nix8s_core::model::Version>().unwrap();
+    }
+
+    #[test]
     fn both_project_templates_ignore_the_same_files() {
-        let of = |files: &[Template], name: &str| {
+        let of = |files: &[Template<'static>], name: &str| {
             files.iter().find(|(other, _)| *other == name).map(|(_, text)| *text)
         };
         for name in [".gitignore", "secrets/.gitignore"] {

@@ -1,5 +1,6 @@
 //! Builds installer images, and writes them to USB sticks.
 
+pub mod generic;
 mod write;
 
 use std::io::Read;
@@ -61,14 +62,13 @@ pub fn build_image(cx: &Cx<'_>, found: &ImageTarget) -> Result<PathBuf, CliError
     systems::add_node_programs(cx, cluster)?;
     cx.out.say(&format!("Building the image of {}, which takes minutes.", found.name()));
     let flake = systems::find_flake_reference(cx, cluster)?;
-    run_build(&flake, found)
+    run_build(&flake, &iso::name_configuration(cluster.name.as_str(), found.machine.as_deref()), found.name())
 }
 
 /// Builds the image; the result is a link next to the user.
-fn run_build(flake: &str, found: &ImageTarget) -> Result<PathBuf, CliError> {
-    let doing = format!("could not build the image of {}", found.name());
-    let link = format!("{}.iso", found.name());
-    let build = iso::build(flake, found.cluster.name.as_str(), found.machine.as_deref(), &link);
+fn run_build(flake: &str, configuration: &str, name: &str) -> Result<PathBuf, CliError> {
+    let doing = format!("could not build {name}.iso");
+    let build = iso::build(flake, configuration, &format!("{name}.iso"));
     let output = match real_time::block_on(real_time::open_local_exec().run(&build))? {
         Ok(output) if output.status == 0 => output,
         Ok(output) => {

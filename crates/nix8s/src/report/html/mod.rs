@@ -3,6 +3,7 @@
 //! The page is self-contained and runs no scripts. The macro that writes it escapes text from machines, and its own
 //! policy forbids scripts and external resources.
 
+mod activity;
 pub mod form;
 pub mod live;
 pub mod navigation;
@@ -19,7 +20,6 @@ use maud::Markup;
 use maud::PreEscaped;
 use maud::html;
 use nix8s_core::effect::Cause;
-use nix8s_core::effect::ResolvedBy;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::plan::Step;
 use nix8s_core::value::size::show_duration;
@@ -31,6 +31,7 @@ use crate::report::history::Run;
 use crate::report::names::count;
 use crate::report::names::thousands;
 use crate::report::status;
+use crate::report::waits;
 
 /// How many runs are drawn; earlier ones have a line each.
 const RUNS_MAX: usize = 20;
@@ -104,8 +105,9 @@ pub fn heading(page: &Page<'_>) -> Markup {
     let Page { overview, runs, is_simulated, .. } = page;
     html! {
         h1 { (overview.cluster) }
+        p.activity { (activity::describe_activity(overview, runs.last().is_some_and(|run| run.is_under_way))) }
         p.soft {
-            (overview.distribution) " " (overview.version) ", as of " (status::date(overview.at))
+            (overview.distribution) " " (status::format_versions(overview)) ", as of " (status::date(overview.at))
             @if *is_simulated { ". These machines are simulated." }
         }
         @if let Some(wait) = overview.waits.iter().find(|wait| wait.cause == Cause::Unfinished) {
@@ -144,10 +146,7 @@ fn cards(overview: &Overview, runs: &[Run]) -> Markup {
     }
     // Machines that have left are still shown, but do not count as missing.
     let all = overview.machines.len() - in_stage(Stage::Gone);
-    let urgent = overview
-        .waits
-        .iter()
-        .any(|wait| matches!(wait.cause.ends(), ResolvedBy::Outside | ResolvedBy::Approval));
+    let blocked = waits::different(overview.waits.iter().filter(|wait| waits::needs_user(wait)));
     let noun =
         |number: usize, one: &str, many: &str| if number == 1 { one.to_owned() } else { many.to_owned() };
     let card = |number: String, words: String, class: &str| {
@@ -156,7 +155,7 @@ fn cards(overview: &Overview, runs: &[Run]) -> Markup {
     html! {
         div.cards {
             (card(format!("{} of {}", thousands(ready), thousands(all)), "machines ready".to_owned(), if ready == all { "good" } else { "warn" }))
-            (card(thousands(overview.waits.len()), noun(overview.waits.len(), "reason for waiting", "reasons for waiting"), if urgent { "warn" } else { "" }))
+            (card(thousands(blocked), noun(blocked, "thing needs you", "things need you"), if blocked > 0 { "warn" } else { "" }))
             (card(thousands(count), noun(count, "run", "runs"), ""))
             (card(thousands(done), noun(done, "step done", "steps done"), ""))
             (card(thousands(failed), noun(failed, "step failed", "steps failed"), if failed == 0 { "" } else { "bad" }))
@@ -193,9 +192,9 @@ fn legend() -> Markup {
             }
             span { i.failed {} "failed" }
             span { i.unknown {} "not known: the run ended first" }
-            span { i style="height:5px;vertical-align:.15rem;background:var(--bad)" {} "seen: silent, or not Ready" }
+            span { i style="height:5px;vertical-align:.15rem;background:var(--soft)" {} "unreachable or not Ready" }
             span { i style="height:4px;vertical-align:.5rem;background:var(--warn);opacity:.6" {} "waiting" }
-            span { i style="width:2px;background:var(--soft)" {} "seen or asked" }
+            span { i style="width:2px;background:var(--soft)" {} "an observation or a request" }
         }
     }
 }
@@ -228,7 +227,10 @@ fn one(run: &Run) -> Markup {
 fn ended(run: &Run) -> Markup {
     match run.outcome.as_deref() {
         Some("converged") => html! { span.good { "converged" } },
-        Some(outcome) => html! { span.warn { (clean(outcome)) } },
+        Some("in-part") => html! { span.good { "converged for the named machines" } },
+        Some("waits-outside") => html! { span.warn { "was blocked" } },
+        Some("needs-permit") => html! { span.warn { "needed an approval" } },
+        Some(outcome) => html! { span.warn { (clean(&outcome.replace('-', " "))) } },
         None if run.is_under_way => html! { span.warn { "under way" } },
         None if run.spans().next().is_none() => html! { "recorded" },
         None => html! { span.bad { "was killed;" } " last heard of" },

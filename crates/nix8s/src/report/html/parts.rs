@@ -12,6 +12,7 @@ use nix8s_core::effect::ResolvedBy;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Step;
+use nix8s_core::plan::Wait;
 use nix8s_core::value::age;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
@@ -23,6 +24,7 @@ use crate::report::history::Run;
 use crate::report::history::Span;
 use crate::report::history::Waited;
 use crate::report::html::Planned;
+use crate::report::html::activity::is_outdated;
 use crate::report::html::prose;
 use crate::report::html::took;
 use crate::report::names;
@@ -30,7 +32,6 @@ use crate::report::names::count;
 use crate::report::names::natural;
 use crate::report::status;
 use crate::report::waits as grouped;
-use crate::report::waits::cause_name;
 use crate::report::words;
 use crate::report::words::Mood;
 use crate::report::words::mood;
@@ -46,25 +47,21 @@ const MACHINES_MAX: usize = 40;
 
 /// The waits, and what ends each of them.
 pub fn waits(overview: &Overview) -> Markup {
-    let ends = |ends: ResolvedBy| match ends {
-        ResolvedBy::Info => ("", "information: nothing has to happen"),
-        ResolvedBy::Time => ("", "time ends it, or what runs already"),
-        ResolvedBy::Outside => ("bad-edge", "something outside of nix8s has to happen"),
-        ResolvedBy::Approval => ("warn-edge", "your approval ends it"),
+    let advise = |wait: &Wait| match wait.cause.ends() {
+        ResolvedBy::Approval => ("warn-edge", "This needs your approval."),
+        _ if grouped::needs_user(wait) => ("warn-edge", "This needs your attention."),
+        _ if wait.is_routine() => ("", "No action is needed."),
+        ResolvedBy::Time | ResolvedBy::Outside => ("", "nix8s checks again by itself."),
+        ResolvedBy::Info => ("", ""),
     };
-    let reported = grouped::reported(&overview.waits);
+    let mut reported = grouped::reported(&overview.waits);
+    reported.sort_by_key(|(wait, _)| !grouped::needs_user(wait));
     html! {
-        h2 { "Waiting for" }
-        @if overview.waits.is_empty() {
-            p.soft { "Nothing." }
-        }
+        @if !reported.is_empty() { h2 { "Waiting for" } }
         ul.list {
-            @for (cause, sentence) in reported.iter().take(LIST_MAX) {
-                @let (class, ended_by) = ends(cause.ends());
-                li class=(class) {
-                    (prose(sentence)) ". "
-                    span.soft.small { code { (grouped::cause_name(*cause)) } ": " (ended_by) "." }
-                }
+            @for (wait, sentence) in reported.iter().take(LIST_MAX) {
+                @let (class, advice) = advise(wait);
+                li class=(class) { (prose(sentence)) ". " span.soft.small { (advice) } }
             }
         }
         @if reported.len() > LIST_MAX {
@@ -98,11 +95,12 @@ pub fn machines(overview: &Overview) -> Markup {
 fn machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overview) -> Markup {
     html! {
         table {
-            thead { tr { th { "machine" } th { "role" } th { "stage" } th { "since" } th { "version" } th { "system" } } }
+            thead { tr { th { "machine" } th { "address" } th { "role" } th { "stage" } th { "since" } th { "version" } th { "will change" } } }
             tbody {
                 @for (name, machine) in machines {
                     tr {
                         td { b { (name) } }
+                        td.mono.short data-is="address" { (machine.address.as_deref().unwrap_or_default()) }
                         td data-is="role" { (machine.role.map_or("leaves".to_owned(), |role| role.to_string())) }
                         td data-is="stage" {
                             span class=(stage_class(machine.stage)) { (machine.stage) }
@@ -111,17 +109,14 @@ fn machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overv
                                     span.bad { (words::verb(error.step)) " failed" }
                                     @if error.count > 1 { " " (error.count) " times" }
                                     ": " (prose(&error.message))
-                                    @if error.class == FailureClass::Permanent { " It is not tried again by itself." }
+                                    @if error.class == FailureClass::Permanent { " nix8s will not retry automatically." }
                                 }
                             }
                         }
                         td.short data-is="since" { (status::since(machine, overview.at)) }
                         td data-is="version" { (machine.version.as_ref().map(ToString::to_string).unwrap_or_default()) }
-                        td data-is="system" {
-                            @if let Some(system) = &machine.system { code { (system.short()) } }
-                            @if let Some(wanted) = machine.wanted.as_ref().filter(|w| machine.system.as_ref() != Some(w)) {
-                                " should be " code { (wanted.short()) }
-                            }
+                        td data-is="will change" {
+                            @if is_outdated(machine) { (if machine.changes.is_empty() { "the system" } else { &machine.changes }) }
                         }
                     }
                 }
@@ -168,7 +163,8 @@ pub fn plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
 fn steps_alike(steps: &[Step]) -> Markup {
     let mut groups: Vec<(Vec<&MachineName>, &Step, String)> = Vec::new();
     let mut known = BTreeMap::new();
-    for step in steps {
+    let has_visible = !steps.iter().all(words::is_internal);
+    for step in steps.iter().filter(|step| !has_visible || !words::is_internal(step)) {
         let words = words::effect(&step.effect);
         let at = *known.entry((words.clone(), step.risk, step.purpose.to_string())).or_insert(groups.len());
         if at == groups.len() {
@@ -189,8 +185,7 @@ fn steps_alike(steps: &[Step]) -> Markup {
 fn planned(machines: &[&MachineName], step: &Step, words: &str) -> Markup {
     let class = match step.risk {
         Risk::None => "good-edge",
-        Risk::Interrupts | Risk::Removes => "warn-edge",
-        Risk::Erases => "bad-edge",
+        Risk::Interrupts | Risk::Removes | Risk::Erases => "warn-edge",
     };
     html! {
         li class=(class) {
@@ -201,7 +196,7 @@ fn planned(machines: &[&MachineName], step: &Step, words: &str) -> Markup {
             }
             (prose(words))
             @if step.risk != Risk::None { " " span.small.warn { "(" (words::risk(step.risk)) ")" } }
-            div.soft.small { (prose(&step.purpose.to_string())) }
+            @if !step.purpose.is_obvious() { div.soft.small { (prose(&step.purpose.to_string())) } }
         }
     }
 }
@@ -213,7 +208,7 @@ pub fn failure(machine: Option<&MachineName>, span: &Span) -> Markup {
         li.bad-edge {
             @if let Some(machine) = machine { b { (machine) } ": " }
             span.bad { (words::verb(span.kind)) " failed" } ": " (prose(message))
-            @if *for_good { " " span.small.warn { "It is not tried again by itself." } }
+            @if *for_good { " " span.small.warn { "nix8s will not retry automatically." } }
             div.soft.small {
                 (status::date(span.to))
                 @if let Some(hint) = hint { ". " (prose(hint)) }
@@ -234,24 +229,21 @@ pub fn waited(run: &Run) -> Markup {
         causes.entry(wait.cause).or_default().push(wait);
     }
     let length = |wait: &Waited| wait.to.as_millisecond() - wait.from.as_millisecond();
-    let mut rows: Vec<(Cause, &Waited, usize)> = Vec::new();
-    for (cause, waits) in causes {
+    let mut rows: Vec<(&Waited, usize)> = Vec::new();
+    for waits in causes.into_values() {
         let subjects: BTreeSet<_> = waits.iter().filter_map(|wait| wait.machine.as_ref()).collect();
-        rows.extend(
-            waits.into_iter().max_by_key(|wait| length(wait)).map(|wait| (cause, wait, subjects.len())),
-        );
+        rows.extend(waits.into_iter().max_by_key(|wait| length(wait)).map(|wait| (wait, subjects.len())));
     }
-    rows.sort_by_key(|(_, wait, _)| std::cmp::Reverse(length(wait)));
+    rows.sort_by_key(|(wait, _)| std::cmp::Reverse(length(wait)));
     html! {
         @if !rows.is_empty() {
             details data-is=(key("waited", run)) {
                 summary { "What it was waiting for" }
                 table {
-                    thead { tr { th { "cause" } th { "waited" } th { "longest" } th { "for example" } } }
+                    thead { tr { th { "waited" } th { "longest" } th { "reason" } } }
                     tbody {
-                        @for (cause, wait, subjects) in &rows {
+                        @for (wait, subjects) in &rows {
                             tr {
-                                td.mono { (cause_name(*cause)) }
                                 td.short data-is="waited" {
                                     @if *subjects > 0 { (count(*subjects, "machine")) } @else { "the cluster" }
                                 }
@@ -259,7 +251,7 @@ pub fn waited(run: &Run) -> Markup {
                                     (took(u64::try_from(length(wait)).unwrap_or(0)))
                                     @if !wait.is_over { ", to the end" }
                                 }
-                                td data-is="for example" { (prose(&wait.text)) }
+                                td data-is="reason" { (prose(&wait.text)) }
                             }
                         }
                     }
@@ -274,10 +266,10 @@ pub fn marks(run: &Run) -> Markup {
     html! {
         @if !run.marks.is_empty() {
             details data-is=(key("marks", run)) open[run.spans().next().is_none()] {
-                summary { (count(run.marks.len(), "thing")) " seen or asked" }
+                summary { "Observations and requests: " (run.marks.len()) }
                 ul.list {
                     @for mark in run.marks.iter().take(LIST_MAX) {
-                        li class=(if mark.is_bad { "bad-edge" } else { "" }) {
+                        li class=(if mark.is_bad { "warn-edge" } else { "" }) {
                             span.soft.small.mono { "+" (age(mark.at, run.from)) } " "
                             @if let Some(machine) = &mark.machine { b { (machine) } ": " }
                             (clean(&mark.text))

@@ -14,6 +14,7 @@ use crate::model::Role;
 use crate::observed::Reach;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::reconcile::assessment::disk::find_unresolved_rule;
 use crate::reconcile::assessment::disk::missing_disk;
 use crate::reconcile::assessment::foundation::is_endpoint;
 use crate::reconcile::assessment::hardware::find_install_block;
@@ -64,7 +65,9 @@ pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Re
         return Some(Reason::IsEndpoint { name });
     }
     if view.situation == Situation::LeaveToErase
-        && let Some(reason) = missing_disk(cx, view).or_else(|| find_install_block(cx, view))
+        && let Some(reason) = find_unresolved_rule(view)
+            .or_else(|| missing_disk(cx, view))
+            .or_else(|| find_install_block(cx, view))
     {
         return Some(reason);
     }

@@ -1,10 +1,14 @@
 //! Where output goes: data to stdout, everything else to stderr, with colour if the user wants it.
 
+pub mod wrap;
+
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::fmt::Display;
 use std::io;
 use std::io::IsTerminal;
 use std::io::Write;
+use std::os::fd::AsFd;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
@@ -14,7 +18,8 @@ use std::sync::atomic::Ordering;
 use clap::ValueEnum;
 use clap::builder::styling::AnsiColor;
 use clap::builder::styling::Style;
-use indicatif::MultiProgress;
+use indicatif::ProgressBar;
+use indicatif::WeakProgressBar;
 use nix8s_core::syntax::json::is_control;
 use nix8s_core::syntax::json::printable;
 use nix8s_engine::redaction::redact;
@@ -139,8 +144,8 @@ pub struct Output {
     reveals: AtomicBool,
     /// The messages so far, if they are collected instead of printed.
     reported: Option<Mutex<Vec<String>>>,
-    /// The progress bars that draw live lines.
-    bars: Mutex<Option<MultiProgress>>,
+    /// The progress bar that draws the live lines.
+    bar: Mutex<WeakProgressBar>,
 }
 
 impl Output {
@@ -160,7 +165,7 @@ impl Output {
             failed: Mutex::new(None),
             reveals: AtomicBool::new(false),
             reported: None,
-            bars: Mutex::default(),
+            bar: Mutex::default(),
         }
     }
 
@@ -180,15 +185,26 @@ impl Output {
         self.write_stdout(&if self.reveals.load(Ordering::Relaxed) { text.into() } else { redact(text) });
     }
 
+    /// Writes data that is meant for people, such as a plan. On a terminal, long lines are wrapped.
+    pub fn report(&self, text: &str) {
+        // Commands get their flags before the text is wrapped, because that makes lines longer.
+        let text = redact(text);
+        let text = if self.simulate { simulated(&text) } else { Cow::Borrowed(&*text) };
+        self.write_stdout(&fit_terminal(&text, io::stdout()));
+    }
+
     fn write_stdout(&self, text: &str) {
-        let mut failed = self.failed();
-        if failed.is_some() {
+        if self.is_unread() {
             return;
         }
         let text = if self.simulate && self.format == Format::Text { simulated(text) } else { text.into() };
-
-        let mut out = io::stdout().lock();
-        *failed = out.write_all(text.as_bytes()).and_then(|()| out.flush()).err();
+        let written = self.hide_live_lines(|| {
+            let mut out = io::stdout().lock();
+            out.write_all(text.as_bytes()).and_then(|()| out.flush())
+        });
+        if let Err(error) = written {
+            self.failed().get_or_insert(error);
+        }
     }
 
     fn failed(&self) -> MutexGuard<'_, Option<io::Error>> {
@@ -237,26 +253,31 @@ impl Output {
             return;
         }
         // One write, because stderr has no buffer: otherwise piped stdout can appear in the middle of the line.
-        let _ = io::stderr().write_all(format!("{text}\n").as_bytes());
+        let text = format!("{}\n", fit_terminal(text, io::stderr()));
+        let _ = self.hide_live_lines(|| io::stderr().write_all(text.as_bytes()));
     }
 
-    /// Prints a message while another thread shows a run, whose live lines are hidden meanwhile.
-    pub fn say_meanwhile(&self, text: &str) {
-        let bars = self.bars.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        match bars {
-            Some(bars) => bars.suspend(|| self.say(text)),
-            None => self.say(text),
+    /// Removes the live lines while a function uses the terminal. Calls may be nested.
+    pub fn hide_live_lines<T>(&self, print: impl FnOnce() -> T) -> T {
+        thread_local! {
+            static IS_HIDING: Cell<bool> = const { Cell::new(false) };
         }
+        let bar = self.bar.lock().unwrap_or_else(PoisonError::into_inner).upgrade();
+        let Some(bar) = bar.filter(|_| !IS_HIDING.get()) else { return print() };
+        IS_HIDING.set(true);
+        let result = bar.suspend(print);
+        IS_HIDING.set(false);
+        result
     }
 
-    /// Sets the progress bars that draw live lines from now on.
-    pub fn draw_with(&self, bars: MultiProgress) {
-        *self.bars.lock().unwrap_or_else(PoisonError::into_inner) = Some(bars);
+    /// Sets the progress bar that draws the live lines from now on.
+    pub fn draw_with(&self, bar: &ProgressBar) {
+        *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = bar.downgrade();
     }
 
     /// An output with the same settings that collects its messages instead of printing them.
     pub fn kept(&self) -> Self {
-        let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, reported: _, bars: _ } =
+        let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, reported: _, bar: _ } =
             *self;
         Self {
             format,
@@ -267,7 +288,7 @@ impl Output {
             failed: Mutex::default(),
             reveals: AtomicBool::new(false),
             reported: Some(Mutex::default()),
-            bars: Mutex::default(),
+            bar: Mutex::default(),
         }
     }
 
@@ -280,8 +301,9 @@ impl Output {
 
     /// Prints a question; the answer is typed on the same line.
     pub fn ask(&self, text: &str) {
+        let text = fit_terminal(text.trim_end(), io::stderr());
         let mut err = io::stderr().lock();
-        let _ = write!(err, "{text}").and_then(|()| err.flush());
+        let _ = write!(err, "{text} ").and_then(|()| err.flush());
     }
 
     /// Whether the reader of the data is gone.
@@ -295,17 +317,29 @@ impl Output {
     }
 }
 
+/// The columns and the rows of a terminal; `None` for a file or a pipe.
+pub fn measure_terminal(stream: impl AsFd) -> Option<(usize, usize)> {
+    let size =
+        rustix::termios::tcgetwinsize(stream).ok().filter(|size| size.ws_col > 0 && size.ws_row > 0)?;
+    Some((size.ws_col.into(), size.ws_row.into()))
+}
+
+fn fit_terminal(text: &str, stream: impl AsFd) -> Cow<'_, str> {
+    measure_terminal(stream).map_or(text.into(), |(columns, _)| wrap::wrap_lines(text, columns).into())
+}
+
 /// Prints a line of the operator's log.
 pub fn log_line(text: &str) {
     println!("{}", redact(text));
 }
 
-/// Makes external text safe for a terminal: control characters are shown instead of sent.
+/// Makes external text safe for a terminal: the text stays on one line, and control characters are shown instead of sent.
 pub fn clean(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
             '\t' => out.push_str("    "),
+            '\n' => out.push(' '),
             c if is_control(c) => out.extend(c.escape_default()),
             c => out.push(c),
         }

@@ -1,0 +1,160 @@
+//! A disk as its machine reports it, and how nix8s describes the disk to the user.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde::Serialize;
+
+/// The path of a system disk that a rule selects. The system is evaluated with this path, and nix8s creates the link just before
+/// an installation. `nix/lib/fleet.nix` has the same path.
+pub const RULE_DISK: &str = "/dev/disk/by-id/nix8s-system";
+
+/// A disk, as the machine reports it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Disk {
+    /// All of its paths: `/dev/sda`, `/dev/disk/by-id/…`.
+    pub paths: Vec<String>,
+    /// Serial number or WWN.
+    pub serial: String,
+    /// Its size, in bytes.
+    pub size: u64,
+    /// What the disk contains.
+    pub content: DiskContent,
+    /// What people recognise the disk by.
+    #[serde(default, skip_serializing_if = "DiskDetails::is_unknown")]
+    pub details: DiskDetails,
+}
+
+/// The content of a disk.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiskContent {
+    /// No partition table and no signature.
+    Empty,
+    /// Something that was not put there by nix8s.
+    Foreign,
+    /// Partitions that nix8s created.
+    #[serde(rename = "ours")]
+    Managed,
+}
+
+/// The model, type and file systems of a disk. Earlier releases did not record these facts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "camelCase")]
+pub struct DiskDetails {
+    /// The model name, which may be empty.
+    pub model: String,
+    /// The type of the disk.
+    pub kind: Option<DiskKind>,
+    /// The types of the file systems and other signatures on the disk, such as `ntfs`.
+    pub file_systems: Vec<String>,
+    /// Whether the disk is read-only, is no physical disk, or holds an installer image.
+    pub is_unusable: bool,
+}
+
+/// The type of a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum DiskKind {
+    /// An NVMe drive.
+    Nvme,
+    /// Any other built-in disk that does not rotate.
+    Ssd,
+    /// A rotating disk.
+    Hdd,
+    /// A disk on USB.
+    Usb,
+}
+
+impl DiskDetails {
+    /// Whether the machine has reported none of these facts.
+    pub fn is_unknown(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl Disk {
+    /// The paths that are still there after the disk has been erased.
+    pub fn list_permanent_paths(&self) -> impl Iterator<Item = &str> {
+        self.paths
+            .iter()
+            .map(String::as_str)
+            .filter(|path| *path != RULE_DISK && !path.starts_with("/dev/disk/by-id/lvm-pv-uuid-"))
+    }
+
+    /// The path that it keeps when other disks are added, if it has one.
+    pub fn lasting_path(&self) -> Option<&str> {
+        let paths = || self.list_permanent_paths();
+        paths().find(|path| path.starts_with("/dev/disk/by-id/")).or_else(|| paths().next())
+    }
+
+    /// Whether this is one of the disk's paths.
+    pub fn has_path(&self, path: &str) -> bool {
+        self.paths.iter().any(|known| known == path)
+    }
+
+    /// Says what is on the disk, as an object of "contains".
+    pub fn describe_content(&self) -> String {
+        let file_systems = &self.details.file_systems;
+        let is_of_windows = file_systems.iter().any(|kind| ["ntfs", "BitLocker"].contains(&kind.as_str()));
+        match self.content {
+            DiskContent::Empty => "no data".to_owned(),
+            DiskContent::Managed => "a nix8s installation".to_owned(),
+            DiskContent::Foreign if is_of_windows => format!("Windows data ({})", file_systems.join(", ")),
+            DiskContent::Foreign if file_systems.is_empty() => "unknown data".to_owned(),
+            DiskContent::Foreign => format!("data ({})", file_systems.join(", ")),
+        }
+    }
+}
+
+/// `Samsung SSD 980 (1.0 TB NVMe, serial S649)`
+impl fmt::Display for Disk {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let model = Some(self.details.model.as_str()).filter(|model| !model.is_empty());
+        let kind = match self.details.kind {
+            Some(DiskKind::Nvme) => " NVMe",
+            Some(DiskKind::Ssd) => " SSD",
+            Some(DiskKind::Hdd) => " HDD",
+            Some(DiskKind::Usb) => " USB",
+            None => "",
+        };
+        let name = model.or_else(|| self.lasting_path()).unwrap_or("a disk");
+        write!(f, "{name} ({}{kind}", format_size(self.size))?;
+        if self.serial.is_empty() { f.write_str(")") } else { write!(f, ", serial {})", self.serial) }
+    }
+}
+
+/// A size as it is printed on disks.
+fn format_size(bytes: u64) -> String {
+    const UNITS: [&str; 4] = ["MB", "GB", "TB", "PB"];
+    let mut value = bytes as f64 / 1e6;
+    let mut unit = 0;
+    while value >= 1000.0 && unit + 1 < UNITS.len() {
+        value /= 1000.0;
+        unit += 1;
+    }
+    let digits = usize::from(value < 10.0);
+    format!("{value:.digits$} {}", UNITS[unit])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_as_printed_on_disks() {
+        assert_eq!(
+            [64_000_000_000, 1_000_204_886_016, 500_000_000].map(format_size),
+            ["64 GB", "1.0 TB", "500 MB"]
+        );
+    }
+
+    #[test]
+    fn a_disk_that_an_earlier_release_recorded_is_read_and_written_unchanged() {
+        let recorded = r#"{"paths":["/dev/sda"],"serial":"S1","size":64000000000,"content":"ours"}"#;
+        let disk: Disk = serde_json::from_str(recorded).unwrap();
+        assert_eq!(serde_json::to_string(&disk).unwrap(), recorded);
+        assert_eq!(disk.to_string(), "/dev/sda (64 GB, serial S1)");
+    }
+}

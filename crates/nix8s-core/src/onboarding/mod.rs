@@ -1,0 +1,14 @@
+//! Turns the hardware of new machines into a configuration, for `nix8s init` and `nix8s node add`.
+
+mod candidate;
+mod configuration;
+mod erasure;
+#[cfg(test)]
+mod tests;
+
+pub use candidate::Candidate;
+pub use candidate::Unfit;
+pub use configuration::NewCluster;
+pub use configuration::NewMember;
+pub use configuration::list_vip_candidates;
+pub use erasure::may_offer_erasure;

@@ -1,0 +1,110 @@
+//! Builds the installer image that needs no configuration. It contains only the user's public SSH keys.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use nix8s_core::project_flake;
+use nix8s_core::project_flake::LOCK;
+use nix8s_core::setting::form;
+use nix8s_core::tool::Command;
+use nix8s_core::tool::iso;
+use nix8s_core::tool::nix;
+use nix8s_engine::port::Exec;
+
+use super::run_build;
+use crate::computer::nix_failure;
+use crate::computer::real_time;
+use crate::context::Cx;
+use crate::context::flake_files::list_shipped_files;
+use crate::context::flake_files::replace_directory;
+use crate::context::systems::explain_file_error;
+use crate::context::systems::find_lock_file;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operations::init::read_template_value;
+use crate::output::clean;
+
+/// Builds the generic image, and returns its path. In a project, the image has the project's revision of nixpkgs.
+pub fn build_generic_image(
+    cx: &Cx<'_>,
+    key_files: &[PathBuf],
+    system: Option<&str>,
+) -> Result<PathBuf, CliError> {
+    let keys = if key_files.is_empty() { find_user_keys()? } else { read_key_files(key_files)? };
+    nix_failure::ensure_nix_can_evaluate()?;
+    let lock = find_lock_file(cx).map(std::fs::read_to_string).transpose();
+    let lock = lock.map_err(|error| explain_file_error(format!("could not read {LOCK}"), error))?;
+    let branch = lock.as_deref().and_then(project_flake::read_locked_branch);
+    let system = system.unwrap_or("x86_64-linux");
+    let flake =
+        iso::render_generic_flake(branch.as_deref().unwrap_or(read_template_value("nixpkgs")), system, &keys);
+
+    let mut files: BTreeMap<PathBuf, Vec<u8>> =
+        list_shipped_files().map(|(path, bytes)| (Path::new("nix").join(path), bytes.to_vec())).collect();
+    files.insert("flake.nix".into(), flake.into_bytes());
+    files.extend(lock.map(|lock| ("flake.lock".into(), lock.into_bytes())));
+    let explain = |error| explain_file_error("could not write the flake of the image", error);
+    let temporary = tempfile::Builder::new().prefix("nix8s-").tempdir().map_err(explain)?;
+    // Nix refuses a path with a symbolic link in it, such as /tmp on macOS.
+    let directory = temporary.path().canonicalize().map_err(explain)?.join("flake");
+    replace_directory(&directory, &files).map_err(explain)?;
+
+    cx.out.say(&format!(
+        "Building the installer for {system}, which takes minutes. These SSH keys can log in as root:"
+    ));
+    keys.iter().for_each(|key| cx.out.say(&format!("  {}", clean(&describe_key(key)))));
+    run_build(&nix::directory(&directory.display().to_string()), iso::GENERIC, iso::GENERIC)
+}
+
+fn describe_key(key: &str) -> String {
+    let mut words = key.splitn(3, ' ');
+    let (kind, data) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    format!(
+        "{kind} ...{} {}",
+        data.get(data.len().saturating_sub(12)..).unwrap_or_default(),
+        words.next().unwrap_or_default()
+    )
+}
+
+fn parse_public_keys(text: &str) -> impl Iterator<Item = String> {
+    text.lines().map(str::trim).filter(|line| (form::PUBLIC_KEY.check)(line).is_ok()).map(str::to_owned)
+}
+
+fn read_key_files(paths: &[PathBuf]) -> Result<Vec<String>, CliError> {
+    let mut keys = Vec::new();
+    for path in paths {
+        let bytes = std::fs::read(path)
+            .map_err(|error| explain_file_error(format!("could not read {}", path.display()), error))?;
+        let found: Vec<String> = parse_public_keys(&nix8s_core::syntax::text::decode_all(&bytes)).collect();
+        if found.is_empty() {
+            let error =
+                CliError::new(ErrorKind::Usage, format!("{} contains no public SSH key", path.display()));
+            return Err(error.hint("Name the file that ends with .pub, such as ~/.ssh/id_ed25519.pub."));
+        }
+        keys.extend(found);
+    }
+    Ok(keys)
+}
+
+/// The public keys that OpenSSH tries by default: those of the agent, and those of its default identity files.
+fn find_user_keys() -> Result<Vec<String>, CliError> {
+    let directory = std::env::home_dir().unwrap_or_default().join(".ssh");
+    let files = ["ed25519", "ed25519_sk", "ecdsa", "ecdsa_sk", "rsa"]
+        .map(|kind| std::fs::read_to_string(directory.join(format!("id_{kind}.pub"))));
+    let agent = real_time::block_on(
+        real_time::open_local_exec().run(&Command::here(["ssh-add", "-L"], Duration::from_secs(10))),
+    )?;
+    let text =
+        files.into_iter().flatten().chain(agent.map(|output| output.stdout)).collect::<Vec<_>>().join("\n");
+    let unique: BTreeMap<String, String> =
+        parse_public_keys(&text).map(|key| (key.split(' ').take(2).collect(), key)).collect();
+    if unique.is_empty() {
+        let error = CliError::new(ErrorKind::File, "found no public SSH key in ~/.ssh or in your SSH agent");
+        return Err(
+            error.hint("Create a key with `ssh-keygen -t ed25519`, or name a public key with `--key FILE`.")
+        );
+    }
+    Ok(unique.into_values().collect())
+}

@@ -1,0 +1,50 @@
+//! Says in one line what is happening in a cluster.
+
+use nix8s_core::lifecycle::Stage;
+use nix8s_engine::state::overview::MachineOverview;
+use nix8s_engine::state::overview::Overview;
+
+use crate::report::names::count;
+use crate::report::names::thousands;
+
+/// Whether a machine runs another system than the configuration describes.
+pub fn is_outdated(machine: &MachineOverview) -> bool {
+    machine.system.as_ref().zip(machine.wanted.as_ref()).is_some_and(|(running, wanted)| running != wanted)
+}
+
+/// The most important change with its progress, such as "Upgrading to 1.35: 2 of 5 machines done".
+pub fn describe_activity(overview: &Overview, is_running: bool) -> String {
+    let present = overview.machines.values().filter(|machine| machine.stage != Stage::Gone);
+    let (leaving, staying): (Vec<&MachineOverview>, Vec<&MachineOverview>) =
+        present.partition(|machine| machine.leaves || machine.role.is_none());
+    let is_old = |machine: &MachineOverview| {
+        machine.version.as_ref().is_some_and(|version| !overview.version.is_met_by(version))
+    };
+    let is_new = |machine: &&MachineOverview| {
+        matches!(
+            machine.stage,
+            Stage::Pending | Stage::Discovered | Stage::Provisioning | Stage::Provisioned | Stage::Joining
+        )
+    };
+    let ready = staying.iter().filter(|machine| machine.stage == Stage::Ready);
+    let done = ready.filter(|machine| !is_old(machine) && !is_outdated(machine)).count();
+    let progress = format!("{} of {}", thousands(done), count(staying.len(), "machine"));
+    let version = &overview.version;
+    let (running, pending) = if staying.iter().any(|machine| is_old(machine)) {
+        (format!("Upgrading to {version}"), format!("The upgrade to {version} is pending"))
+    } else if staying.iter().any(is_new) {
+        ("Installing".to_owned(), "An installation is pending".to_owned())
+    } else if staying.iter().any(|machine| is_outdated(machine) || machine.stage == Stage::Updating) {
+        ("Updating".to_owned(), "An update is pending".to_owned())
+    } else if !leaving.is_empty() {
+        let machines = count(leaving.len(), "machine");
+        return if is_running {
+            format!("Removing {machines}")
+        } else {
+            format!("The removal of {machines} is pending")
+        };
+    } else {
+        return format!("{progress} ready and up to date");
+    };
+    format!("{}: {progress} done", if is_running { running } else { pending })
+}
