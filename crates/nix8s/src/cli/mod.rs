@@ -1,6 +1,7 @@
 //! The entry point: parses the command line, runs the command, and turns the result into an exit code.
 
 pub mod arguments;
+mod help;
 mod hints;
 mod usage;
 

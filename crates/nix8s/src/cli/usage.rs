@@ -6,6 +6,7 @@ use clap::error::ContextKind;
 use clap::error::ContextValue;
 
 use crate::cli::arguments::Cli;
+use crate::cli::help;
 use crate::cli::hints;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -34,11 +35,18 @@ fn explain_error(mut error: clap::Error, args: &[String]) -> Exit {
     }
     if !error.use_stderr() {
         // A failed write cannot be reported anywhere.
-        let _ = error.print();
+        let _ = match error.kind() {
+            clap::error::ErrorKind::DisplayHelp => {
+                help::group_commands().try_get_matches_from(args).err().unwrap_or(error).print()
+            }
+            _ => error.print(),
+        };
         return Exit::Done;
     }
     let out = Output::new(Format::Text, Detail::Normal, Colour::Auto);
-    let mut command = find_command(args);
+    // The words after an unknown command select nothing.
+    let valid = args.iter().position(|arg| is_command && *arg == invalid).unwrap_or(args.len());
+    let mut command = find_command(&args[..valid]);
     let mut hint = None;
     if let Some(word) = find_single_dash_flag(&error, args, &command) {
         error = make_unknown_flag_error(word, &command);
@@ -81,7 +89,8 @@ fn explain_error(mut error: clap::Error, args: &[String]) -> Exit {
     let mut text = error.render().to_string();
     if error.kind() == clap::error::ErrorKind::MissingSubcommand {
         // Lists the subcommands with their descriptions, and not only their names.
-        let shown = Cli::try_parse_from(args.iter().map(String::as_str).chain(["--help"]));
+        let shown =
+            help::group_commands().try_get_matches_from(args.iter().map(String::as_str).chain(["--help"]));
         let first = text.lines().next().unwrap_or_default().to_owned();
         text = shown.err().map_or(text, |help| format!("{first}\n\n{}", help.render()));
     }

@@ -91,6 +91,8 @@ fn equivalents_are_suggested_for_commands_of_other_tools() {
         "{}",
         printed("deploy")
     );
+    let second_word = Project::new("").run(&["etcd", "status"]).stderr;
+    assert!(second_word.contains("`nix8s backup now`"), "{second_word}");
     assert!(printed("down").contains("`nix8s destroy CLUSTER`"), "{}", printed("down"));
     assert!(
         printed("list").contains("`nix8s status`") && !printed("list").contains("'validate'"),
