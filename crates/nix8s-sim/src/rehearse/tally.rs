@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use nix8s_core::effect::Cause;
 use nix8s_core::effect::EffectKind;
+use nix8s_core::effect::ResolvedBy;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Wait;
@@ -41,6 +42,8 @@ pub struct Rehearsal {
     pub runs: usize,
     /// The number of runs that converged.
     pub converged: usize,
+    /// How many runs stopped only because a failing system was rolled back, as it should be.
+    pub stopped_by_rollback: usize,
     /// The number of runs for each ending.
     pub endings: BTreeMap<&'static str, usize>,
     /// The durations of the runs that converged; `None` if none did.
@@ -240,6 +243,7 @@ pub fn tally(start: &Start, settings: Settings, runs: &[Run]) -> Rehearsal {
         seed: settings.seed,
         runs: runs.len(),
         converged: converged.len(),
+        stopped_by_rollback: runs.iter().filter(|run| is_stopped_by_rollback(run)).count(),
         endings,
         durations: durations(converged),
         steps_done: runs.iter().map(|run| run.done).sum(),
@@ -449,4 +453,14 @@ fn bug(run: &Run) -> Option<BugRow> {
         Noticed::World => "world",
     };
     Some(BugRow { seed: run.seed, noticed, text: bug.text.clone() })
+}
+
+/// Whether a run has rolled a machine back, and has no other problem than the halted rollout.
+fn is_stopped_by_rollback(run: &Run) -> bool {
+    let End::Waits(waits) = &run.end else { return false };
+    let is_expected = |wait: &Wait| {
+        matches!(wait.cause, Cause::FailedSystem | Cause::Halted)
+            || matches!(wait.cause.ends(), ResolvedBy::Info | ResolvedBy::Time)
+    };
+    !run.rolled_back.is_empty() && waits.iter().all(is_expected)
 }

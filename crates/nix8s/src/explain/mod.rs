@@ -122,7 +122,13 @@ fn is_called(page: &Page, word: &str) -> bool {
         }
         PageKind::Exit => {
             let number = id.strip_prefix("exit ").unwrap_or(&id);
-            id == word || number == word || format!("exit-{number}") == word || page.title == word
+            // These endings of a run, which `rehearse -v` and `events` print, lead to exit code 1.
+            let is_ending = number == "1" && ["waits-outside", "timed-out"].contains(&word);
+            is_ending
+                || id == word
+                || number == word
+                || format!("exit-{number}") == word
+                || page.title == word
         }
         PageKind::Wait => {
             id == word || serde_json::from_value(word.into()).is_ok_and(|cause| id == cause_name(cause))

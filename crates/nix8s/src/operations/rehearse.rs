@@ -62,7 +62,7 @@ pub fn rehearse_clusters(
             if cx.out.detail == Detail::Verbose {
                 print_worst_run(cx, &start, settings, &ended, &stop);
             }
-            cx.out.data(&rehearsal::render(&rehearsal, &replay, cx.out.detail, cx.out.paint));
+            cx.out.report(&rehearsal::render(&rehearsal, &replay, cx.out.detail, cx.out.paint));
         }
         if let Some(worst) = &mut rehearsal.worst {
             worst.replay = replay(worst.seed);
@@ -101,7 +101,7 @@ fn run_with_progress(cx: &Cx<'_>, start: &Start, settings: Settings, stop: &Stop
     let runs = rehearse::rehearse(start, settings, stop, &mut |run| {
         missed += usize::from(!run.is_converged());
         if missed > 0 {
-            bar.set_message(format!(", {missed} did not arrive"));
+            bar.set_message(format!(", {missed} did not converge"));
         }
         bar.inc(1);
     });
@@ -164,7 +164,7 @@ pub fn ensure_converged(rehearsal: &Rehearsal) -> Result<(), CliError> {
         return Err(CliError::new(ErrorKind::Rule, message)
             .hint("Please report it with the configuration and the command that replays it."));
     }
-    let missed = rehearsal.runs - rehearsal.converged;
+    let missed = rehearsal.runs - rehearsal.converged - rehearsal.stopped_by_rollback;
     if missed == 0 {
         return Ok(());
     }
@@ -183,6 +183,8 @@ pub fn ensure_converged(rehearsal: &Rehearsal) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use nix8s_core::approval::Approval;
+    use nix8s_core::effect::Cause;
+    use nix8s_core::plan::Wait;
     use nix8s_engine::state::memory::Memory;
     use nix8s_sim::fault::Level;
     use nix8s_sim::rehearse::run::Bug;
@@ -203,7 +205,12 @@ mod tests {
             assumed: None,
         };
         let settings = Settings { runs: 3, seed: 5, faults: Level::Many };
-        let run = |(seed, end): (u64, End)| Run { seed, end, ..Run::of(seed) };
+        let run = |(seed, end): (u64, End)| Run {
+            seed,
+            end,
+            rolled_back: ["w1".parse().unwrap()].into(),
+            ..Run::of(seed)
+        };
         let runs: Vec<Run> = (5..).zip(ends).map(run).collect();
         tally::tally(&start, settings, &runs)
     }
@@ -217,11 +224,31 @@ mod tests {
         assert_eq!(error.kind, ErrorKind::Rule);
         assert!(error.message.contains("which is a bug in nix8s: rule r4"), "{error}");
         let replay = |seed| format!("replay {seed}");
-        let text = rehearsal::render(&rehearsal, &replay, Detail::Normal, Paint::PLAIN);
+        let text = rehearsal::render(&rehearsal, &replay, Detail::Verbose, Paint::PLAIN);
         assert!(text.contains("broken seed 6, in the world: rule r4 was broken on cp1"), "{text}");
         assert!(text.contains("The worst run\n  seed 6: bug after 0s"), "{text}");
         assert!(!text.contains("none was broken"), "{text}");
         assert!(text.contains("  seed 7: waits-outside\n    replay 7"), "{text}");
+    }
+
+    #[test]
+    fn a_correct_rollback_is_no_failure_unless_a_machine_stays_down() {
+        let judge = |causes: &[Cause]| {
+            let make_wait = |cause: &Cause| Wait {
+                machine: None,
+                cause: *cause,
+                text: String::new(),
+                until: None,
+                reason: None,
+            };
+            let rehearsal =
+                rehearsal(vec![End::Converged, End::Waits(causes.iter().map(make_wait).collect())]);
+            let text = rehearsal::render(&rehearsal, &|_| String::new(), Detail::Normal, Paint::PLAIN);
+            assert_eq!(text.lines().count(), 5, "{text}");
+            ensure_converged(&rehearsal).is_ok()
+        };
+        assert!(judge(&[Cause::FailedSystem, Cause::Halted, Cause::Earlier]));
+        assert!(!judge(&[Cause::FailedSystem, Cause::Silent]));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use nix8s_core::effect::Cause;
 use nix8s_core::model::MachineName;
 use nix8s_sim::rehearse::spread::Durations;
 use nix8s_sim::rehearse::tally::Away;
@@ -23,7 +24,7 @@ use crate::report::waits;
 use crate::report::words;
 use crate::report::words::sentence_list;
 
-/// How many rows of a table are printed before the rest is only counted.
+/// How many unfinished runs are printed before the rest is only counted.
 const ROWS_MAX: usize = 8;
 
 /// How many problems of the worst run are printed.
@@ -40,13 +41,21 @@ fn ending_name(ending: &str) -> &str {
     if ending == "needs-permit" { "needs-approval" } else { ending }
 }
 
-/// A whole rehearsal. `replay` returns the command that shows the run of a seed again.
+/// The verdict of a rehearsal in five lines, and all results with `-v`. `replay` returns the command that shows the run of a seed again.
 pub fn render(rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, detail: Detail, paint: Paint) -> String {
     let mut out = String::new();
     headline(&mut out, rehearsal, paint);
     if detail == Detail::Quiet {
         return out;
     }
+    write_verdict(&mut out, rehearsal, paint);
+    if detail == Detail::Normal {
+        let worst =
+            rehearsal.worst.as_ref().map(|worst| format!("`{}` replays the worst run.", replay(worst.seed)));
+        let _ = writeln!(out, "-v shows the details. {}", worst.unwrap_or_default());
+        return out;
+    }
+    write_run_notes(&mut out, rehearsal);
     if !rehearsal.assumed.is_empty() {
         section(&mut out, "What was not recorded, and was assumed", paint);
         for assumed in &rehearsal.assumed {
@@ -60,8 +69,8 @@ pub fn render(rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, detail: Det
     if let Some(worst) = &rehearsal.worst {
         worst_run(&mut out, worst, &replay(worst.seed), paint);
     }
-    waited(&mut out, &rehearsal.waits, detail, paint);
-    failed(&mut out, &rehearsal.failures, detail, paint);
+    waited(&mut out, &rehearsal.waits, paint);
+    failed(&mut out, &rehearsal.failures, paint);
     rules(&mut out, rehearsal, paint);
     interrupted(&mut out, rehearsal, paint);
     left(&mut out, rehearsal, replay, paint);
@@ -73,26 +82,66 @@ fn section(out: &mut String, title: &str, paint: Paint) {
 }
 
 fn headline(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
-    let Rehearsal { cluster, runs, converged, seed, .. } = rehearsal;
-    let arrived = format!("{} of {} converged", thousands(*converged), count(*runs, "run"));
-    let arrived = if converged == runs { paint.green(arrived) } else { paint.yellow(arrived) };
-    let from = match rehearsal.from {
-        From::KeptWorld => "the simulated world as it is",
-        From::BlankMachines => "blank machines",
-        From::Recorded => "machines as they were last recorded",
-    };
-    let faults = match rehearsal.faults {
-        "none" => "no",
-        other => other,
-    };
-    let _ = writeln!(
-        out,
-        "{}: {arrived}, from {from}, with {faults} faults, from seed {seed}.",
-        paint.bold(cluster)
+    let Rehearsal { cluster, runs, converged, stopped_by_rollback, .. } = rehearsal;
+    let missed = runs - converged - stopped_by_rollback;
+    let mut parts = vec![format!("{} of {} converged", thousands(*converged), count(*runs, "run"))];
+    parts.extend(
+        (*stopped_by_rollback > 0)
+            .then(|| format!("{} correctly rolled back a failing system", thousands(*stopped_by_rollback))),
     );
-    if rehearsal.steps_done == 0 && converged == runs {
-        let _ = writeln!(out, "There was nothing to do.");
-    }
+    parts.extend((missed > 0).then(|| format!("{} did not finish", thousands(missed))));
+    let verdict =
+        if missed == 0 { paint.green(sentence_list(&parts)) } else { paint.yellow(sentence_list(&parts)) };
+    let _ = writeln!(out, "{}: {verdict}.", paint.bold(cluster));
+}
+
+/// Three lines: the start, the cost, and the safety rules or the first obstacle.
+fn write_verdict(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
+    let from = match rehearsal.from {
+        From::KeptWorld => "the simulated machines",
+        From::BlankMachines => "blank machines",
+        From::Recorded => "the last observation of your machines",
+    };
+    let faults = if rehearsal.faults == "none" { "no" } else { rehearsal.faults };
+    let _ = writeln!(out, "Each run started from {from}, with {faults} faults injected.");
+    let took =
+        rehearsal.durations.as_ref().map(|took| format!("A typical run took {}. ", time(took.median_ms)));
+    let _ = match &rehearsal.interrupted.api {
+        _ if rehearsal.steps_done == 0 && rehearsal.converged == rehearsal.runs => {
+            writeln!(out, "There was nothing to do.")
+        }
+        Away { seed: None, .. } => {
+            writeln!(out, "{}The Kubernetes API had no outage.", took.unwrap_or_default())
+        }
+        api => writeln!(
+            out,
+            "{}The longest outage of the Kubernetes API was {}.",
+            took.unwrap_or_default(),
+            time(api.longest_ms)
+        ),
+    };
+    let waits = rehearsal.not_converged.iter().flat_map(|run| &run.left);
+    let obstacle = waits
+        .filter(|wait| !matches!(wait.cause, Cause::FailedSystem | Cause::Halted))
+        .find(|wait| waits::needs_user(wait));
+    let _ = match (rehearsal.bugs.first(), obstacle) {
+        (Some(bug), _) => writeln!(
+            out,
+            "{} with seed {}: {}",
+            paint.red("A safety rule was broken"),
+            bug.seed,
+            clean(bug.text.lines().next().unwrap_or_default())
+        ),
+        (None, Some(wait)) => writeln!(
+            out,
+            "No safety rule was broken. One run was blocked because {}.",
+            waits::sentence_of(wait)
+        ),
+        (None, None) => writeln!(out, "No safety rule was broken."),
+    };
+}
+
+fn write_run_notes(out: &mut String, rehearsal: &Rehearsal) {
     if rehearsal.applies_max > 1 {
         let times = rehearsal.applies_max;
         let _ = writeln!(out, "`apply` had to be started up to {times} times in one run.");
@@ -171,13 +220,12 @@ fn on(failure: &FailureRow) -> String {
     if names.is_empty() { String::new() } else { format!(" on {}", names::list(&names, Detail::Normal)) }
 }
 
-fn waited(out: &mut String, rows: &[WaitRow], detail: Detail, paint: Paint) {
+fn waited(out: &mut String, rows: &[WaitRow], paint: Paint) {
     if rows.is_empty() {
         return;
     }
     section(out, "What was waited for", paint);
-    let (shown, rest) = first(rows, detail);
-    let cells: Vec<Vec<Cell>> = shown
+    let cells: Vec<Vec<Cell>> = rows
         .iter()
         .map(|row| {
             let each = row.total_ms / i64::try_from(row.runs).unwrap_or(1).max(1);
@@ -191,16 +239,15 @@ fn waited(out: &mut String, rows: &[WaitRow], detail: Detail, paint: Paint) {
             ]
         })
         .collect();
-    rendered(out, &["CAUSE", "MACHINE", "RUNS", "ON AVERAGE", "LONGEST", "FOR EXAMPLE"], &cells, rest, paint);
+    rendered(out, &["CAUSE", "MACHINE", "RUNS", "ON AVERAGE", "LONGEST", "FOR EXAMPLE"], &cells, paint);
 }
 
-fn failed(out: &mut String, rows: &[FailureRow], detail: Detail, paint: Paint) {
+fn failed(out: &mut String, rows: &[FailureRow], paint: Paint) {
     if rows.is_empty() {
         return;
     }
     section(out, "Steps that failed", paint);
-    let (shown, rest) = first(rows, detail);
-    let cells: Vec<Vec<Cell>> = shown
+    let cells: Vec<Vec<Cell>> = rows
         .iter()
         .map(|row| {
             let names: Vec<&MachineName> = row.machines.iter().collect();
@@ -208,30 +255,17 @@ fn failed(out: &mut String, rows: &[FailureRow], detail: Detail, paint: Paint) {
                 Cell::new(words::verb(row.step)),
                 Cell::new(thousands(row.runs)),
                 Cell::new(thousands(row.times as usize)),
-                Cell::new(names::list(&names, detail)),
+                Cell::new(names::list(&names, Detail::Verbose)),
                 Cell::new(clean(&row.message)),
             ]
         })
         .collect();
-    rendered(out, &["STEP", "RUNS", "TIMES", "MACHINES", "FOR EXAMPLE"], &cells, rest, paint);
+    rendered(out, &["STEP", "RUNS", "TIMES", "MACHINES", "FOR EXAMPLE"], &cells, paint);
 }
 
-fn first<T>(rows: &[T], detail: Detail) -> (&[T], usize) {
-    match detail {
-        Detail::Verbose => (rows, 0),
-        Detail::Quiet | Detail::Normal => {
-            let shown = rows.len().min(ROWS_MAX);
-            (&rows[..shown], rows.len() - shown)
-        }
-    }
-}
-
-fn rendered(out: &mut String, headings: &[&str], cells: &[Vec<Cell>], rest: usize, paint: Paint) {
+fn rendered(out: &mut String, headings: &[&str], cells: &[Vec<Cell>], paint: Paint) {
     for line in table::render(headings, cells, "  ", paint) {
         let _ = writeln!(out, "{line}");
-    }
-    if rest > 0 {
-        let _ = writeln!(out, "  {}", paint.dim(format_args!("and {rest} more; -v shows them")));
     }
 }
 
@@ -266,7 +300,11 @@ fn interrupted(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     let seen = &rehearsal.interrupted;
     let _ = writeln!(out, "  the API server: {}", away(&seen.api));
     for (name, workload) in &seen.workloads {
-        let _ = writeln!(out, "  {name}, simulated pods: {}", away(workload));
+        let _ = writeln!(
+            out,
+            "  the example workload {name}, which exists only in the simulation: {}",
+            away(workload)
+        );
     }
     let _ = writeln!(
         out,

@@ -7,6 +7,8 @@ use crate::project::SMALL;
 fn a_rehearsal_tells_how_it_would_go() {
     let project = Project::new(SMALL);
     insta::assert_snapshot!(project.run(&["rehearse", "--runs", "5"]).steady());
+    let details = project.run(&["rehearse", "--runs", "5", "-v"]).stdout;
+    insta::assert_snapshot!("details", details[details.find("prod: 5 of 5").unwrap()..]);
     assert!(!project.path().join("state").exists(), "rehearsing wrote something");
 }
 
@@ -27,12 +29,8 @@ fn rehearsing_leaves_state_and_world_as_they_are() {
     assert!(before.len() > 5, "the world and what is remembered of it");
     let ran = project.run(&["rehearse", "--simulate", "--runs", "4", "--faults", "some"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(ran.stdout.contains("from the simulated world as it is"), "{}", ran.all());
-    assert!(
-        ran.stdout.contains("switch") || ran.stdout.contains("earlier"),
-        "the change rolls: {}",
-        ran.all()
-    );
+    assert!(ran.stdout.contains("from the simulated machines"), "{}", ran.all());
+    assert!(ran.stdout.contains("A typical run took"), "the change rolls: {}", ran.all());
     assert_eq!(project.state("prod.sim"), before);
     assert_eq!(project.run(&["rehearse", "--simulate", "--runs", "4", "--faults", "some"]).all(), ran.all());
 }
@@ -110,7 +108,7 @@ fn a_rehearsal_of_real_machines_begins_with_what_was_recorded_and_names_what_was
     assert!(reported["assumed"].to_string().contains("prod-w3: never installed"), "{reported:#}");
     assert!(reported["interrupted"]["workers_taken"] == 1, "{reported:#}");
     assert_eq!(project.state("prod"), before, "nothing is written");
-    let ran = project.run(&["rehearse", "--runs", "1"]);
-    assert!(ran.stdout.contains("from machines as they were last recorded"), "{}", ran.all());
+    let ran = project.run(&["rehearse", "--runs", "1", "-v"]);
+    assert!(ran.stdout.contains("from the last observation of your machines"), "{}", ran.all());
     assert!(ran.stdout.contains("What was not recorded, and was assumed"), "{}", ran.all());
 }
