@@ -160,6 +160,13 @@ fn deployment(settings: &Settings) -> Value {
             "runAsGroup": USER,
             "seccompProfile": { "type": "RuntimeDefault" },
         },
+        // A standby replica is of little use on the leader's node. A cluster with one node still runs all replicas.
+        "topologySpreadConstraints": [{
+            "maxSkew": 1,
+            "topologyKey": "kubernetes.io/hostname",
+            "whenUnsatisfiable": "ScheduleAnyway",
+            "labelSelector": { "matchLabels": labels },
+        }],
         "containers": [container],
         // Everything that has to last is in the API server.
         "volumes": [
