@@ -30,9 +30,9 @@ const BOOT: Duration = Duration::from_secs(900);
 
 /// The system that a server runs before it is installed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LiveSystem {
-    /// Debian with `nixos-install`, which presents itself as the NixOS installer.
-    Installer,
+pub enum LiveSystem<'a> {
+    /// The image at this path, on a USB stick. The server gets its address by DHCP.
+    Image(&'a str),
     /// Debian, from which nixos-anywhere has to boot the installer with kexec.
     Debian,
 }
@@ -67,6 +67,12 @@ impl Lab {
         let space = lab.space();
         space.script("make the root of the medium", include_str!("script/disk.sh"), &["machine", "16m"])?;
         space.script("show the root of the medium", SHOW, &[])?;
+        // The generic image takes its firmware from this package.
+        space.script(
+            "make an empty linux-firmware",
+            "mkdir -p /run/lab/operator/root/usr/share/packages/of/linux-firmware/lib/firmware",
+            &[],
+        )?;
         lab.add_real_installer(&sources, &["machine"])?;
         for (name, text) in SCRIPTS {
             space.script(&format!("install {name}"), PUT, &[name, text])?;
@@ -77,20 +83,32 @@ impl Lab {
         Ok(lab)
     }
 
-    /// Switches the server on. Its cable leads to the operator's interface `server`, which has no address yet. `address` is the
-    /// server's address, with the length of its prefix.
+    /// Switches the server on. Its cable leads to the operator's interface `server`, which is the gateway of a /24 network.
     ///
     /// # Panics
     /// If QEMU does not start.
-    pub fn start_server(&self, firmware: Firmware, system: LiveSystem, address: &str) -> Server {
+    pub fn start_server(
+        &self,
+        firmware: Firmware,
+        system: LiveSystem<'_>,
+        address: &str,
+        gateway: &str,
+    ) -> Server {
         let mut cable = Command::new("sh");
-        cable.args(["-ec", "ip tuntap add server mode tap; ip link set server up"]);
+        cable.args([
+            "-ec",
+            "ip tuntap add server mode tap; ip link set server up; ip address add $0/24 dev server",
+            gateway,
+        ]);
         base::made("connect the server", self.operator(&cable))
             .unwrap_or_else(|why| panic!("{}", why.chain()));
         let mut qemu = Command::new("sh");
         qemu.args(["-c", include_str!("server/power-on.sh"), "power-on"]);
         qemu.arg(if firmware == Firmware::Uefi { "uefi" } else { "bios" });
-        qemu.arg(if system == LiveSystem::Installer { "installer" } else { "debian" }).arg(address);
+        qemu.args([address, gateway]);
+        if let LiveSystem::Image(path) = system {
+            qemu.arg(path);
+        }
         let qemu = self.operator(&qemu).spawn().expect("nsenter runs");
         Server { qemu, directory: self.home().join("server"), seen: 0 }
     }

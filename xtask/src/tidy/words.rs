@@ -19,7 +19,9 @@ pub fn check(repository: &Repository) -> Vec<String> {
         let homes: &[&str] =
             if file.path.starts_with("examples/") || file.path.contains("/tests/") { &[] } else { &homes };
         for (line, number) in file.text.lines().zip(1..) {
-            if line.contains(&here) || homes.iter().any(|home| line.contains(home)) {
+            // A cluster may be called `home`, and then has a directory with that name inside another path.
+            let starts_path = |(at, _): (usize, _)| !line[..at].ends_with(char::is_alphanumeric);
+            if line.contains(&here) || homes.iter().any(|home| line.match_indices(home).any(starts_path)) {
                 complaints.push(format!("{}:{number}: a path on the author's computer", file.path));
             }
             if promises.iter().any(|promise| line.contains(promise)) {

@@ -1,9 +1,10 @@
 #!/bin/sh
-# Runs a server with an empty disk behind a MegaRAID controller, in the directory `server`: power-on.sh FIRMWARE SYSTEM ADDRESS
-# The server boots SYSTEM from the medium. The medium is removed at the first reboot, and the server then boots from its disk.
+# Runs a server with an empty disk behind a MegaRAID controller, in the directory `server`: power-on.sh FIRMWARE ADDRESS GATEWAY [IMAGE]
+# The server boots IMAGE from a USB stick, or else Debian from the medium. Both are removed at the first reboot, and the server then boots
+# from its disk.
 # It is emulated, because there may be no KVM. The file `console` has the output of all boots.
 set -eu
-firmware=$1 system=$2 address=$3
+firmware=$1 address=$2 gateway=$3 image=${4-}
 cd server
 truncate -s 20G disk
 cp /usr/share/OVMF/OVMF_VARS_4M.fd variables
@@ -20,9 +21,18 @@ boot() {
     -device scsi-hd,bus=raid.0,drive=disk,serial=system,wwn=0x5000000000000001,bootindex=2 "$@"
 }
 
-boot -kernel kexec/kernel -initrd kexec/initrd \
-  -append "console=ttyS0 quiet panic=1 no_timer_check mitigations=off init_on_alloc=0 norandmaps init=/usr/local/bin/lab-live lab_system=$system lab_address=$address" \
-  -drive if=none,id=medium,format=raw,readonly=on,file=medium -device virtio-blk-pci,drive=medium,serial=medium
+set -- -drive if=none,id=medium,format=raw,readonly=on,file=medium -device virtio-blk-pci,drive=medium,serial=medium
+if [ -n "$image" ]; then
+  printf '%s\n' "interface server" "start $address" "end $address" "max_leases 1" "lease_file leases" "option subnet 255.255.255.0" \
+    "option router $gateway" "option dns $gateway" > udhcpd.conf
+  touch leases
+  busybox udhcpd udhcpd.conf
+  boot "$@" -drive "if=none,id=stick,format=raw,readonly=on,file=$image" -device qemu-xhci -device usb-storage,drive=stick,bootindex=0 \
+    -drive if=none,id=debian,format=raw,readonly=on,file=/srv/debian -device virtio-blk-pci,drive=debian,serial=debian
+else
+  boot "$@" -kernel kexec/kernel -initrd kexec/initrd \
+    -append "console=ttyS0 quiet panic=1 no_timer_check mitigations=off init_on_alloc=0 norandmaps init=/usr/local/bin/lab-live lab_system=debian lab_address=$address/24"
+fi
 
 # A real controller brings a driver for UEFI, which QEMU's does not. So the firmware reads the disk through a second controller,
 # which machine.nix hides from Linux.

@@ -1,32 +1,15 @@
-//! One server in QEMU, from an empty disk behind a RAID controller to a Ready node.
+//! One server in QEMU, from the generic installer and an empty disk behind a RAID controller to a Ready node.
 
 use nix8s_lab::Firmware;
 use nix8s_lab::Lab;
 use nix8s_lab::LiveSystem;
 use nix8s_lab::Server;
 
-use crate::guide;
+use crate::guide::GATEWAY;
 use crate::user::User;
 use crate::user::ready_nodes;
 
-/// The guide's configuration for its first control plane alone, which needs no virtual address.
-fn configuration() -> String {
-    let first = guide::member(guide::configuration(), "cp1");
-    let is_kept = |line: &&str| *line == first || !(line.contains(" ip: ") || line.contains(" vip: "));
-    let configuration: String = guide::configuration().split_inclusive('\n').filter(is_kept).collect();
-    configuration.replace(guide::value("disk"), Server::DISK)
-}
-
-/// Switches the server on, notes its fingerprint, and waits for its SSH server.
-fn start_server(lab: &Lab, user: &mut User<'_>, firmware: Firmware, system: LiveSystem) -> Server {
-    let ip = guide::value("ip");
-    let mut server = lab.start_server(firmware, system, &format!("{ip}/24"));
-    user.join_network("server");
-    let key = server.wait_for_line(" has the host key ");
-    user.fingerprints.insert("cp1".to_owned(), key.split(' ').nth(1).unwrap().to_owned());
-    user.wait_until(&format!("ssh-keyscan -t ed25519 {ip}"));
-    server
-}
+const ADDRESS: &str = "192.168.1.11";
 
 /// Switches to a system whose initrd cannot load the driver of the RAID controller, as an update would. The boot loader must start that
 /// system once, and then the previous system.
@@ -61,11 +44,16 @@ fn wait_for_boot_from_disk(server: &mut Server) {
 #[ignore = "takes minutes: make test-machine"]
 fn an_empty_server_becomes_a_ready_node_and_survives_a_broken_system() {
     let Some(lab) = Lab::with_server_or_skip() else { return };
-    let mut user = User::new(&lab);
-    let mut server = start_server(&lab, &mut user, Firmware::Uefi, LiveSystem::Installer);
+    let user = User::new(&lab);
+    // The lock file in that directory names the lab's nixpkgs.
+    let built = user
+        .run("(cd ~/project && echo {} > nix8s.yaml && nix8s iso build && realpath installer.iso/iso/*.iso)");
+    let mut server =
+        lab.start_server(Firmware::Uefi, LiveSystem::Image(built.lines().last().unwrap()), ADDRESS, GATEWAY);
+    server.wait_for_line(&format!("Address:   {ADDRESS}"));
+    let fingerprint = server.wait_for_line("Host key:  ");
 
-    let outputs = user.follow_guide(&configuration());
-    assert_eq!(ready_nodes(&outputs), ["home-cp1"]);
+    assert_eq!(ready_nodes(&user.follow_guide(&[fingerprint])), ["home-cp1"]);
     wait_for_boot_from_disk(&mut server);
     assert!(user.run("nix8s ssh home-cp1 -- bootctl status").contains("Product: systemd-boot"));
 
@@ -78,21 +66,22 @@ fn an_empty_server_becomes_a_ready_node_and_survives_a_broken_system() {
 #[ignore = "takes minutes: make test-machine"]
 fn a_server_with_debian_and_a_bios_is_installed_by_kexec_and_survives_a_broken_system() {
     let Some(lab) = Lab::with_server_or_skip() else { return };
-    let mut user = User::new(&lab);
-    let mut server = start_server(&lab, &mut user, Firmware::Bios, LiveSystem::Debian);
-    let kexec = format!("nixos-anywhere: {{ kexec: {} }}", server.kexec_archive().display());
-    let grub = "    boot: { loader: grub }\n    network: ";
-    user.write_configuration(&configuration().replace("nixos-anywhere: {}", &kexec).replacen(
-        "    network: ",
-        grub,
-        1,
-    ));
-    user.run("nix8s secrets generate");
-
-    let fingerprint = &user.fingerprints["cp1"];
+    let user = User::new(&lab);
+    let mut server = lab.start_server(Firmware::Bios, LiveSystem::Debian, ADDRESS, GATEWAY);
+    let key = server.wait_for_line(" has the host key ");
+    let fingerprint = key.split(' ').nth(1).unwrap();
+    user.wait_until(&format!("ssh-keyscan -t ed25519 {ADDRESS}"));
     user.run(&format!(
-        "nix8s apply --phase provisioning --erase home-cp1 --accept-host-key home-cp1={fingerprint}"
+        "nix8s init {ADDRESS} --accept-host-key {fingerprint} --disk {ADDRESS}={}",
+        Server::DISK
     ));
+    user.adapt_project();
+    user.run(&format!(
+        "echo 'provisioning: {{ nixos-anywhere: {{ kexec: {} }} }}' >> nix8s.yaml",
+        server.kexec_archive().display()
+    ));
+
+    user.run("nix8s secrets generate && nix8s apply --phase provisioning");
     assert!(server.wait_for_line("installer has the host key ").contains(fingerprint));
     wait_for_boot_from_disk(&mut server);
     boot_a_broken_system_once(&user, &mut server);
