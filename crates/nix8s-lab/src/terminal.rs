@@ -14,8 +14,17 @@ impl Lab {
     /// # Panics
     /// If the terminal cannot be started.
     pub fn run_at_terminal(&self, line: &str, answers: &[(&str, &str)]) -> (String, i32) {
-        let mut terminal = Command::new("script");
-        terminal.args(["--quiet", "--return", "--command", line, "/dev/null"]);
+        // Tests that run as a background job inherit an ignored SIGINT, and Ctrl-C would then have no effect.
+        let mut terminal = Command::new("env");
+        terminal.args([
+            "--default-signal=INT",
+            "script",
+            "--quiet",
+            "--return",
+            "--command",
+            line,
+            "/dev/null",
+        ]);
         terminal.env("SHELL", "/bin/bash").env("NO_COLOR", "1").env("XDG_RUNTIME_DIR", self.home());
         let mut terminal = self
             .operator(&terminal)
