@@ -20,7 +20,7 @@ pub fn name_configuration(cluster: &str, machine: Option<&Machine>) -> String {
 }
 
 /// Builds an image, with a link to its directory.
-pub fn build(flake: &str, configuration: &str, link: &str) -> Command {
+pub fn build_image(flake: &str, configuration: &str, link: &str) -> Command {
     let attribute = format!("{flake}#nixosConfigurations.\"{configuration}\".config.system.build.isoImage");
     let build = ["--out-link", link, "--print-out-paths", &attribute];
     Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))

@@ -27,7 +27,7 @@ pub fn wrap_lines(text: &str, width: usize) -> String {
 }
 
 /// Shortens plain text to a width, and marks the cut.
-pub fn shorten(text: &str, width: usize) -> String {
+pub fn truncate_line(text: &str, width: usize) -> String {
     if display_width(text) <= width {
         return text.to_owned();
     }
@@ -105,7 +105,7 @@ mod tests {
         fn wrapping_changes_only_spaces(text in "[ a-c`é界|\n]{0,120}", width in 0..60_usize) {
             let letters = |text: &str| text.split_whitespace().collect::<String>();
             prop_assert_eq!(letters(&wrap_lines(&text, width)), letters(&text));
-            prop_assert!(display_width(&shorten(&text.replace('\n', ""), width + 1)) <= width + 1);
+            prop_assert!(display_width(&truncate_line(&text.replace('\n', ""), width + 1)) <= width + 1);
         }
     }
 }

@@ -26,7 +26,7 @@ use rustix::termios::OptionalActions;
 use crate::output::Paint;
 use crate::output::clean;
 use crate::output::measure_terminal;
-use crate::output::wrap::shorten;
+use crate::output::wrap::truncate_line;
 use crate::report::lines;
 use crate::report::lines::find_time;
 use crate::report::names::count;
@@ -160,7 +160,7 @@ impl LiveState {
                     nix8s_engine::redaction::redact(&phase)
                 ),
             };
-            let text = shorten(&clean(&format!("{machine}{doing}")), columns.saturating_sub(18));
+            let text = truncate_line(&clean(&format!("{machine}{doing}")), columns.saturating_sub(18));
             format!("{} {}    {text}", paint.dim(format_args!("{elapsed:>8.8}")), paint.cyan("runs"))
         };
         let mut texts: Vec<String> = self.running.values().take(most).map(format_step).collect();
@@ -177,7 +177,7 @@ impl LiveState {
         texts.push(format!(
             "{} {}",
             paint.dim(lines::clock(now)),
-            shorten(&totals, columns.saturating_sub(10))
+            truncate_line(&totals, columns.saturating_sub(10))
         ));
         texts
     }

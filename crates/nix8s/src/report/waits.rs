@@ -81,7 +81,7 @@ pub fn write_sections(
 }
 
 /// Each different wait, with a sentence without the full stop.
-pub fn reported(waits: &[Wait]) -> Vec<(&Wait, String)> {
+pub fn describe_groups(waits: &[Wait]) -> Vec<(&Wait, String)> {
     grouped(waits.iter()).iter().map(|group| (group.first, sentence(group))).collect()
 }
 

@@ -68,7 +68,7 @@ pub fn build_image(cx: &Cx<'_>, found: &ImageTarget) -> Result<PathBuf, CliError
 /// Builds the image; the result is a link next to the user.
 fn run_build(flake: &str, configuration: &str, name: &str) -> Result<PathBuf, CliError> {
     let doing = format!("could not build {name}.iso");
-    let build = iso::build(flake, configuration, &format!("{name}.iso"));
+    let build = iso::build_image(flake, configuration, &format!("{name}.iso"));
     let output = match real_time::block_on(real_time::open_local_exec().run(&build))? {
         Ok(output) if output.status == 0 => output,
         Ok(output) => {

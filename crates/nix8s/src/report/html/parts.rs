@@ -54,7 +54,7 @@ pub fn waits(overview: &Overview) -> Markup {
         ResolvedBy::Time | ResolvedBy::Outside => ("", "nix8s checks again by itself."),
         ResolvedBy::Info => ("", ""),
     };
-    let mut reported = grouped::reported(&overview.waits);
+    let mut reported = grouped::describe_groups(&overview.waits);
     reported.sort_by_key(|(wait, _)| !grouped::needs_user(wait));
     html! {
         @if !reported.is_empty() { h2 { "Waiting for" } }
