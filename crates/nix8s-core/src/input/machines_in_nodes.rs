@@ -62,14 +62,19 @@ fn summarise_machine(machine: &Tree) -> String {
     let read = |path: &[&str]| {
         get::text(machine, path).filter(|text| text.len() < 100 && !text.contains(char::is_control))
     };
-    let disk = read(&["install", "disk"]).or_else(|| read(&["disk"])).unwrap_or_else(|| "{}".to_owned());
+    // A suggested disk would override the disk of the machine's template.
+    let disk = read(&["install", "disk"]).or_else(|| read(&["disk"]));
+    let disk = disk.map(|disk| format!(", install: {{ disk: {disk} }}"));
     let template = read(&["extends"]).map(|name| format!("node: {name}, ")).unwrap_or_default();
-    let is_shown =
-        |entry: &Entry| ["name", "extends", "role", "ip", "install", "disk"].contains(&&*entry.key);
+    let is_shown = |entry: &Entry| match &*entry.key {
+        "install" | "disk" => disk.is_some() && entry.tree.entries().len() <= 1,
+        key => ["name", "extends", "role", "ip"].contains(&key),
+    };
     format!(
-        "{{ {template}role: {}, ip: {}, install: {{ disk: {disk} }}{} }}",
+        "{{ {template}role: {}, ip: {}{}{} }}",
         read(&["role"]).unwrap_or_else(|| "control-plane".to_owned()),
         read(&["ip"]).unwrap_or_else(|| "…".to_owned()),
+        disk.as_deref().unwrap_or_default(),
         if machine.entries().iter().all(is_shown) { "" } else { ", …" }
     )
 }
