@@ -57,6 +57,7 @@ cases! {
     acknowledged_warnings_are_left_out
     errors_cannot_be_acknowledged
     machines_under_nodes_get_the_corrected_configuration
+    a_disk_rule_with_impossible_sizes_is_refused
     add_ons_fit_the_cluster
     secrets_are_only_where_they_stay_secret
     an_invalid_value_causes_one_message

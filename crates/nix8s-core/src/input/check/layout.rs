@@ -40,6 +40,14 @@ pub fn check(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         return;
     }
     let profile = get::text(install, &["profile"]).unwrap_or_default();
+    let limits = member.settings.disks.rule.as_ref().and_then(|rule| rule.min_gb.zip(rule.max_gb));
+    if limits.is_some_and(|(min, max)| min > max) {
+        say(
+            &["install", "disks", "main"],
+            "the rule matches no disk, because minGb is above maxGb",
+            "swap the two sizes",
+        );
+    }
     if profile == "raid" && member.settings.disks.rule.is_some() {
         say(
             &["install", "disks", "main"],
