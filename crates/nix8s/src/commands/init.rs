@@ -108,6 +108,12 @@ enum Form {
 pub fn run(cx: &Cx<'_>, args: &InitArgs) -> Result<Exit, CliError> {
     let (dir, addresses) = split_places(&args.places)?;
     let format = &args.format;
+    if cx.global.config.is_some() {
+        cx.out.say(&format!(
+            "`init` ignores --config and $NIX8S_CONFIG, and creates the project in {}.",
+            dir.display()
+        ));
+    }
     refuse_another_configuration(dir)?;
     let name = args.machines.name.clone().unwrap_or_else(|| "home".parse().expect("a valid name"));
     let machines = find_machines(cx, args, &name, &addresses)?;
@@ -191,9 +197,20 @@ fn find_machines(
     let needs_machines = !addresses.is_empty() || args.machines != MachineArgs::default();
     let wants_example = args.example || matches!(args.format, Form::Flake) || cx.global.simulate;
     if needs_machines && wants_example {
-        let message = "--example, --format flake and --simulate write the example, so they cannot be combined with machines";
-        return Err(CliError::new(ErrorKind::Usage, message)
-            .hint("For a flake, create the project in YAML, and convert it with `nix8s config export`."));
+        let (flag, hint) = match args.format {
+            Form::Flake => (
+                "--format flake",
+                "For a flake with your machines, create the project in YAML, and convert it with `nix8s config export`.",
+            ),
+            Form::Yaml if args.example => ("--example", "Remove --example to use your machines."),
+            Form::Yaml => {
+                ("--simulate", "Remove --simulate to use your machines. `init` only reads their hardware.")
+            }
+        };
+        let message = format!(
+            "{flag} writes the unchanged example, so it takes no address, and no flag about machines such as --name or --yes"
+        );
+        return Err(CliError::new(ErrorKind::Usage, message).hint(hint));
     }
     if args.machines.discover && !addresses.is_empty() {
         return Err(CliError::new(ErrorKind::Usage, "--discover cannot be combined with addresses"));

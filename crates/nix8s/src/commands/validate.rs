@@ -79,7 +79,7 @@ pub fn run(cx: &Cx<'_>, args: &ValidateArgs) -> Result<Exit, CliError> {
                     text.push_str(&format!("{}\n", cx.out.paint.dim(hint)));
                     if first.is_none() {
                         let hint = format!(
-                            "To silence a warning, add `acknowledgedWarnings: [{}]` to the configuration.",
+                            "To silence a warning, add {} to the list `acknowledgedWarnings` in the configuration.",
                             problem.code
                         );
                         text.push_str(&format!("{}\n", cx.out.paint.dim(hint)));

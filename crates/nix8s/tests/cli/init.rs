@@ -289,3 +289,12 @@ fn x_11_credentials_stay_out_of_the_repository() {
     let secrets = std::fs::read_to_string(project.path().join("secrets/.gitignore")).unwrap();
     assert!(secrets.lines().any(|line| line == "*"), "{secrets}");
 }
+
+#[test]
+fn flags_that_init_cannot_honour_are_named() {
+    let (project, home) = (empty(), TempDir::new().unwrap());
+    let refused = run(&project, &home, &["init", "--simulate", "--name", "prod"]);
+    assert!(refused.code == 64 && refused.stderr.contains("Remove --simulate"), "{}", refused.all());
+    let created = run(&project, &home, &["init", "--config", "other/my.yaml"]);
+    assert!(created.stderr.contains("ignores --config"), "{}", created.all());
+}
