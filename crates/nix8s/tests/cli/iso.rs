@@ -73,3 +73,12 @@ fn the_generic_image_needs_a_public_key_and_a_private_key_is_not_printed() {
     let none = Ran::from(project.command(&["iso", "build"]).env("HOME", project.path()).output().unwrap());
     assert!(none.stderr.contains("found no public SSH key"), "{}", none.all());
 }
+
+#[test]
+fn a_truncated_key_is_refused_with_its_line() {
+    const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIM72qkcSlpWiR3V5N8SpJJTWHdQTCNsD9AmYtuD0IMUq";
+    let project = Project::new(SMALL);
+    project.write("keys", format!("{KEY}\n# a colleague\n{}\n", &KEY[..60]).as_bytes());
+    let ran = project.run(&["iso", "build", "--key", "keys"]);
+    assert!(ran.stderr.contains("line 3 of keys is not a whole public SSH key"), "{}", ran.all());
+}

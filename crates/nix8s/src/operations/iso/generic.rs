@@ -5,6 +5,8 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use nix8s_core::project_flake;
 use nix8s_core::project_flake::LOCK;
 use nix8s_core::setting::form;
@@ -68,8 +70,16 @@ fn describe_key(key: &str) -> String {
     )
 }
 
-fn parse_public_keys(text: &str) -> impl Iterator<Item = String> {
-    text.lines().map(str::trim).filter(|line| (form::PUBLIC_KEY.check)(line).is_ok()).map(str::to_owned)
+/// Whether a line is a whole public key. A truncated key would give an image that accepts no login.
+fn is_public_key(line: &str) -> bool {
+    let data = line.split(' ').nth(1).and_then(|data| BASE64_STANDARD.decode(data).ok()).unwrap_or_default();
+    // Every type of key is a sequence of fields, each with its length in front (RFC 4251).
+    let (mut rest, mut fields) = (data.as_slice(), 0);
+    while let Some((length, tail)) = rest.split_first_chunk() {
+        let Some(next) = tail.get(u32::from_be_bytes(*length) as usize..) else { return false };
+        (rest, fields) = (next, fields + 1);
+    }
+    rest.is_empty() && fields >= 2 && (form::PUBLIC_KEY.check)(line).is_ok()
 }
 
 fn read_key_files(paths: &[PathBuf]) -> Result<Vec<String>, CliError> {
@@ -77,13 +87,28 @@ fn read_key_files(paths: &[PathBuf]) -> Result<Vec<String>, CliError> {
     for path in paths {
         let bytes = std::fs::read(path)
             .map_err(|error| explain_file_error(format!("could not read {}", path.display()), error))?;
-        let found: Vec<String> = parse_public_keys(&nix8s_core::syntax::text::decode_all(&bytes)).collect();
+        let text = nix8s_core::syntax::text::decode_all(&bytes);
+        let lines = (1..)
+            .zip(text.lines().map(str::trim))
+            .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+        let (found, invalid): (Vec<_>, Vec<_>) = lines.partition(|(_, line)| is_public_key(line));
         if found.is_empty() {
             let error =
                 CliError::new(ErrorKind::Usage, format!("{} contains no public SSH key", path.display()));
-            return Err(error.hint("Name the file that ends with .pub, such as ~/.ssh/id_ed25519.pub."));
+            return Err(
+                error.hint("Name a file with a whole key on one line, such as ~/.ssh/id_ed25519.pub.")
+            );
         }
-        keys.extend(found);
+        if let Some((number, _)) = invalid.first() {
+            let error = CliError::new(
+                ErrorKind::Usage,
+                format!("line {number} of {} is not a whole public SSH key", path.display()),
+            );
+            return Err(
+                error.hint("Write each key on one line, without options, as `ssh-add -L` prints keys.")
+            );
+        }
+        keys.extend(found.into_iter().map(|(_, key)| key.to_owned()));
     }
     Ok(keys)
 }
@@ -98,8 +123,12 @@ fn find_user_keys() -> Result<Vec<String>, CliError> {
     )?;
     let text =
         files.into_iter().flatten().chain(agent.map(|output| output.stdout)).collect::<Vec<_>>().join("\n");
-    let unique: BTreeMap<String, String> =
-        parse_public_keys(&text).map(|key| (key.split(' ').take(2).collect(), key)).collect();
+    let unique: BTreeMap<String, String> = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| is_public_key(line))
+        .map(|key| (key.split(' ').take(2).collect(), key.to_owned()))
+        .collect();
     if unique.is_empty() {
         let error = CliError::new(ErrorKind::File, "found no public SSH key in ~/.ssh or in your SSH agent");
         return Err(
