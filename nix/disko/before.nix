@@ -45,8 +45,15 @@ let
     if [ "$stopped" != 0 ]; then exit "$stopped"; fi
   '';
 
+  # An installer without the kernel module would fail only after disko has erased the disks.
+  needsZfs = lib.optionalString (config.disko.devices.zpool != { }) ''
+    if ! { [ -d /sys/module/zfs ] || PATH=$PATH:/run/current-system/sw/bin:/usr/sbin modprobe zfs; }; then
+      ${stops.stop "nothing was erased: this installer has no ZFS. Boot the NixOS installer, or the image of 'nix8s iso build NODE'"}
+    fi
+  '';
+
   # All scripts that erase begin with one of these, whatever names disko gives them.
-  first = lib.mkOption { apply = script: lib.optionalString isManaged looks + script; };
+  first = lib.mkOption { apply = script: needsZfs + lib.optionalString isManaged looks + script; };
 in
 {
   options.disko.devices = lib.mkOption {

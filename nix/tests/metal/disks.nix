@@ -332,6 +332,25 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
   "disks/etcd-optimized needs a disk" = t.refuses (install {
     profile = "etcd-optimized";
   }) "install.disks.etcd: the profile etcd-optimized";
+  "disks/an installer without ZFS stops before it erases anything" =
+    t.equal
+      (map
+        (
+          profile:
+          lib.hasInfix "modprobe zfs"
+            (laidOut (install {
+              inherit profile;
+            }))._legacyDestroy
+        )
+        [
+          "zfs"
+          "simple"
+        ]
+      )
+      [
+        true
+        false
+      ];
   "disks/zfs and another file system" = t.refuses (install {
     profile = "zfs";
     filesystem.type = "xfs";
