@@ -11,5 +11,7 @@ while :; do
       'Remove the USB stick now. When all machines show this screen,' 'run "nix8s init" on your computer.'
   fi
   # A complete screen rarely changes.
-  if [ -n "$addresses" ] && [ -n "$key" ]; then sleep 30; else sleep 2; fi
+  if [ -n "$addresses" ] && [ -n "$key" ]; then pause=30; else pause=2; fi
+  # Enter shows the screen again, for a serial console that was attached after the boot. A status above 128 is the timeout.
+  if read -r -t "$pause" _; then shown=; elif [ $? -le 128 ]; then sleep "$pause"; fi
 done
