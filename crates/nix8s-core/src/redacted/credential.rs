@@ -15,6 +15,12 @@ static ASSIGNMENT: LazyLock<Regex> = LazyLock::new(|| {
         .expect("a test compiles the pattern")
 });
 
+/// `user:password@host:port` without a scheme. The digest of an image looks similar, but has no port.
+static BARE_LOGIN: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r#"(?:^|[\s"'=])[\w.-]+:([^\s"'/][^\s"']*)@[\w-]+\.[\w.-]+:\d+"#)
+        .expect("a test compiles the pattern")
+});
+
 /// A reference to a secret or a variable is no credential.
 fn is_literal(value: &str) -> bool {
     !["", "true", "false", "yes", "no", "|", MARK].contains(&value)
@@ -26,6 +32,10 @@ pub fn find_url_passwords(text: &str) -> Vec<Range<usize>> {
     let find_password = |(scheme_end, separator): (usize, &str)| {
         let start = scheme_end + separator.len();
         let authority = text[start..].split(|c: char| c.is_whitespace() || "/?#\"\\".contains(c)).next()?;
+        // A password that is not percent-encoded can end the authority early, and then takes the place of the port.
+        let is_cut_short = !authority.contains(['@', '['])
+            && authority.split_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_err());
+        let authority = if is_cut_short { text[start..].split_whitespace().next()? } else { authority };
         let login = authority.rsplit_once('@')?.0;
         // A reference contains a colon too.
         let colon = login.match_indices(':').map(|(at, _)| at).find(|at| !login[..*at].ends_with("${secret"));
@@ -42,6 +52,10 @@ pub fn find_credentials(name: &str, text: &str) -> Vec<Range<usize>> {
         return is_literal(text).then_some(0..text.len()).into_iter().collect();
     }
     let mut found = find_url_passwords(text);
+    if text.contains('@') {
+        let passwords = BARE_LOGIN.captures_iter(text).filter_map(|captures| captures.get(1));
+        found.extend(passwords.filter(|found| is_literal(found.as_str())).map(|found| found.range()));
+    }
     // Most strings have no assignment, and the pattern is slow.
     if ["=", ": ", ":\"", "--"].iter().any(|sign| text.contains(sign)) {
         found.extend(ASSIGNMENT.captures_iter(text).filter_map(|captures| {
@@ -54,8 +68,8 @@ pub fn find_credentials(name: &str, text: &str) -> Vec<Range<usize>> {
             let value = text[start..].split(is_end).next()?;
             (is_literal(value) && !value.starts_with(['$', '-'])).then(|| start..start + value.len())
         }));
-        found.sort_by_key(|range| range.start);
     }
+    found.sort_by_key(|range| range.start);
     found
 }
 
@@ -87,6 +101,9 @@ mod tests {
         for (name, text, expected) in [
             ("secretAccessKey", "a b", "*"),
             ("DB_PASS", "x", "*"),
+            ("pasword", "x", "*"),
+            ("url", "http://svc:a/b#c@proxy:3128", "http://svc:*@proxy:3128"),
+            ("url", "svc:a@proxy.example.com:3128", "svc:*@proxy.example.com:3128"),
             ("default", "http://svc:p@ss@proxy:3128/a@b", "http://svc:*@proxy:3128/a@b"),
             ("url", "https://ghp_x@github.com/a", "https://*@github.com/a"),
             (
@@ -112,6 +129,7 @@ mod tests {
             ("existingSecretKey", "key"),
             ("proxyPass", "http://127.0.0.1:80"),
             ("password", "${secret:db}"),
+            ("image", "nginx:1.2@sha256:01 https://host:8443/a@b http://[::1]/a@b"),
             (
                 "url",
                 "https://${secret:user}:${secret:db}@host https://${secret:token}@host ssh://git@host oci://host/a@sha256:0",

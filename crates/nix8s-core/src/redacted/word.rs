@@ -56,6 +56,8 @@ pub fn is_credential(name: &str) -> bool {
     let last_word = name.rsplit(['_', '.']).next().unwrap_or(name);
     !letters.contains("existing")
         && (CREDENTIAL_ENDS.iter().any(|end| letters.ends_with(end))
+            // The error about a misspelt key shows the key's line.
+            || (letters.starts_with('p') && !letters.ends_with('s') && strsim::damerau_levenshtein(&letters, "password") == 1)
             || ["secret", "pass", "pwd"].iter().any(|word| last_word.eq_ignore_ascii_case(word)))
 }
 
