@@ -18,7 +18,7 @@ nodes:
         eno3: { addresses: [198.51.100.10/24], gateway: 198.51.100.1, mtu: 1500, routes: [{ to: 203.0.113.0/24, via: 198.51.100.2 }] }
         eno4: { dhcp: true }
       vlans:
-        storage: { id: 200, interface: bond0, addresses: [10.0.200.10/24], mtu: 1400, routes: [{ to: 10.0.201.0/24, via: 10.0.200.1 }] }
+        storage: { id: 200, interface: bond0, dhcp: false, addresses: [10.0.200.10/24], mtu: 1400, routes: [{ to: 10.0.201.0/24, via: 10.0.200.1 }] }
       bonds:
         bond0:
           interfaces: [eno1, eno2]
@@ -27,6 +27,11 @@ nodes:
           addresses: [10.0.100.10/24]
           mtu: 9000
           routes: [{ to: 10.0.101.0/24, via: 10.0.100.1 }]
+      bridges:
+        br0: { interfaces: [eno5], dhcp: false, addresses: [10.0.150.10/24], mtu: 1500, routes: [{ to: 10.0.151.0/24, via: 10.0.150.1 }] }
+    k3s: { extraArgs: ["--kubelet-arg=system-reserved=cpu=1"], config: { protect-kernel-defaults: false } }
+    kubeadm: { extraArgs: ["--v=1"], config: { KubeletConfiguration: { maxPods: 200 } } }
+    k0s: { extraArgs: ["--iptables-mode=nft"] }
     install:
       enable: true
       profile: lvm
@@ -83,7 +88,7 @@ nodes:
   # Raw disko in place of install, on a template that takes everything else from base.
   custom:
     extends: base
-    network: { mac: "02:00:00:00:00:23", interfaces: null, vlans: null, bonds: null }
+    network: { mac: "02:00:00:00:00:23", interfaces: null, vlans: null, bonds: null, bridges: null }
     disko:
       devices:
         disk:
@@ -94,6 +99,7 @@ nodes:
     install: { disk: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } }
 
   by-rule:
+    network: { publicIp: 203.0.113.23 }
     install: { disks: { main: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } }
 
 clusters:
@@ -116,6 +122,7 @@ clusters:
       apiServerAddresses: [api.example.com]
     ha:
       vip: 10.0.0.5
+      publicIp: 203.0.113.5
       mode: keepalived
       interface: eno1
       port: 6443
@@ -138,6 +145,26 @@ clusters:
           mode: "0440"
           restartUnits: [k3s.service]
           nodes: [control-plane]
+    registries:
+      docker.io:
+        mirror: https://mirror.example.com/dockerhub
+        username: puller
+        password: "${secret:mirror}"
+        ca: &ca |
+          -----BEGIN CERTIFICATE-----
+          MIIBeDCCAR+gAwIBAgIUBWUQJr5n5Hm0e1eZblsQOQmG0fowCgYIKoZIzj0EAwIw
+          EjEQMA4GA1UEAwwHRXhhbXBsZTAeFw0yNjEyMjkwNzExNTlaFw0zNjEyMjYwNzEx
+          NTlaMBIxEDAOBgNVBAMMB0V4YW1wbGUwWTATBgcqhkjOPQIBBggqhkjOPQMBBwNC
+          AARd+t2BInupS6tkqtNQGBhnUP+YunRKOIWqiigLl9fb4Blqg4ECQMhnU2hK+Ry2
+          5sSrW7xiwpusbAkOw4h2pkcNo1MwUTAdBgNVHQ4EFgQUMbQhvxVjIBqswcuSccl1
+          FSHUsTMwHwYDVR0jBBgwFoAUMbQhvxVjIBqswcuSccl1FSHUsTMwDwYDVR0TAQH/
+          BAUwAwEB/zAKBggqhkjOPQQDAgNHADBEAiASSilwziToZiEujaKLw4mTfgZ3/ms3
+          nbnVlYGmMg1BqwIgKS1M1NPZlFmMvfQPqrvknjfJC2utIgruxxUZyf7J8d8=
+          -----END CERTIFICATE-----
+    proxy: { url: "http://proxy.example.com:3128", username: machines, password: "${secret:proxy}", noProxy: [.example.com] }
+    extraImages: [registry.example.com/shop/web:1.2]
+    oidc: { issuer: "https://id.example.com", clientId: kubernetes, usernameClaim: email, groupsClaim: groups, prefix: "oidc:", ca: *ca }
+    audit: { enable: true, level: Metadata, keepDays: 30, rules: [{ level: None, users: ["system:kube-proxy"] }] }
     pki: { external: false, caCert: null, caKey: null }
     provisioner: nixos-anywhere
     build: auto
@@ -295,7 +322,7 @@ clusters:
           interfaces:
             eno3: { dhcp: false, addresses: [198.51.100.22/24], gateway: 198.51.100.1, mtu: 1500, routes: [{ to: 203.0.113.0/24, via: 198.51.100.2 }] }
           vlans:
-            storage: { id: 200, interface: bond0, addresses: [10.0.200.22/24], mtu: 1400, routes: [{ to: 10.0.201.0/24, via: 10.0.200.1 }] }
+            storage: { id: 200, interface: bond0, dhcp: false, addresses: [10.0.200.22/24], mtu: 1400, routes: [{ to: 10.0.201.0/24, via: 10.0.200.1 }] }
           bonds:
             bond0:
               interfaces: [eno1, eno2]
@@ -304,6 +331,10 @@ clusters:
               addresses: [10.0.100.22/24]
               mtu: 9000
               routes: [{ to: 10.0.101.0/24, via: 10.0.100.1 }]
+          bridges:
+            br0: { interfaces: [eno5], dhcp: false, addresses: [10.0.150.22/24], mtu: 1500, routes: [{ to: 10.0.151.0/24, via: 10.0.150.1 }] }
+          publicIp: 203.0.113.22
+        k3s: { extraArgs: ["--kubelet-arg=system-reserved=cpu=2"], config: { node-external-ip: 203.0.113.22 } }
         install:
           enable: true
           profile: simple
@@ -363,7 +394,12 @@ clusters:
       config: { featureGates: { NodeSwap: false } }
       apiServerAddresses: [api.kubeadm.example.com]
     members:
-      cp: { node: by-rule, role: control-plane, ip: 10.1.0.11, install: { disk: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } }
+      cp:
+        node: by-rule
+        role: control-plane
+        ip: 10.1.0.11
+        install: { disk: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } }
+        kubeadm: { extraArgs: ["--v=1"], config: { KubeletConfiguration: { maxPods: 200 } } }
 
   by-k0s:
     distribution: k0s
@@ -374,7 +410,11 @@ clusters:
       config: { spec: { telemetry: { enabled: false } } }
       apiServerAddresses: [api.k0s.example.com]
     members:
-      cp: { role: control-plane, ip: 10.2.0.11, install: { disks: { main: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } } }
+      cp:
+        role: control-plane
+        ip: 10.2.0.11
+        install: { disks: { main: { type: nvme, model: Samsung, minGb: 200, maxGb: 1000 } } }
+        k0s: { extraArgs: ["--iptables-mode=nft"] }
 
   by-flake:
     systemsFrom: nixosConfigurations

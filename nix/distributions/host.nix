@@ -10,7 +10,10 @@ let
   systemdSettings = import ../lib/systemd-settings.nix { inherit lib; };
 in
 {
-  imports = [ ./tunnel.nix ];
+  imports = [
+    ./api-server.nix
+    ./tunnel.nix
+  ];
 
   boot.kernelModules = [
     "br_netfilter"

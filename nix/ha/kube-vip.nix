@@ -203,6 +203,8 @@ in
   ];
 
   config = lib.mkMerge [
+    { nix8s.images.names = [ config.nix8s.kubeVip.image ]; }
+
     (lib.optionalAttrs (cluster.distribution == "k3s") {
       services.k3s.manifests.kube-vip.content = objects;
     })

@@ -26,6 +26,7 @@ in
 {
   path = toplevel.outPath;
   inherit (config.nix8s.system) parts version layout;
+  foundation = config.nix8s.system.foundation or null;
   needs = import ./needs.nix { inherit lib; } configuration;
   # nix8s builds this file, so that the build does not evaluate the system again.
   derivation = toplevel.drvPath;

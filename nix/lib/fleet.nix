@@ -217,7 +217,11 @@ let
             settings.ssh or { }
           );
         in
-        own // { host = own.host or ip; };
+        own
+        // {
+          host =
+            own.host or (if (settings.network.publicIp or null) != null then settings.network.publicIp else ip);
+        };
     };
 
   # Defaults for the network settings of a machine.
@@ -249,8 +253,39 @@ let
     (network.interface == null && network.mac == null && network.bonds == { })
     || lib.any (link: link.addresses or [ ] != [ ]) (
       builtins.attrValues network.bonds
+      ++ lib.optional (
+        network.bridges ? ${toString network.interface}
+      ) network.bridges.${network.interface}
       ++ lib.optional (network.vlans ? ${toString network.interface}) network.vlans.${network.interface}
     );
+
+  # The networks of a machine's addresses. An address that is not known yet is most likely a private address.
+  listNetworks =
+    node:
+    if node.ips == [ ] then
+      [
+        "10.0.0.0/8"
+        "172.16.0.0/12"
+        "192.168.0.0/16"
+      ]
+    else
+      map (
+        ip:
+        let
+          groups = lib.splitString ":" (builtins.head (lib.splitString "::" ip));
+          length = toString (if ip == node.ip then node.network.prefixLength else 24);
+        in
+        if lib.hasInfix ":" ip then
+          "${lib.concatStringsSep ":" (lib.take 4 groups)}::/64"
+        else
+          "${addresses.at "members.${node.member}.ip" 0 "${ip}/${length}"}/${length}"
+      ) node.ips;
+
+  hasOwnAddressFlags =
+    { k3s, ... }:
+    lib.any (
+      flag: k3s.config ? ${flag} || builtins.elem flag (map flags.nameOf k3s.extraArgs)
+    ) flags.addresses;
 
   haPorts.haproxy = 8443;
 
@@ -355,32 +390,48 @@ let
       port = given.ha.port or (haPorts.${mode} or 6443);
       firstIp = if firstServer == null then null else machines.${firstServer}.ip;
       address = if mode != "none" && vip != null then vip else firstIp;
+      listPublicIps =
+        names:
+        lib.remove null (
+          [ (given.ha.publicIp or null) ] ++ map (it: machines.${it}.network.publicIp) names
+        );
       bracketed = ip: if lib.hasInfix ":" ip then "[${ip}]" else ip;
     in
-    over (lib.recursiveUpdate
-      {
-        inherit (defaults.cluster)
-          domain
-          secrets
-          pki
-          etcd
-          cozystack
-          linstor
-          metallb
-          monitoring
-          ;
-      }
-      {
-        secrets.file = "secrets/${name}.yaml";
-        # Every system depends on the list of a cluster's keys, so sections that no system reads are always present.
-        backup = { };
-        localStorage = { };
-        etcd.snapshot.s3 = null;
-        cozystack.enable = hasCozystack;
-      }
-    ) (switchedOn [ "linstor" "localStorage" "metallb" "monitoring" ] (removeAttrs given [ "members" ]))
+    over
+      (lib.recursiveUpdate
+        {
+          inherit (defaults.cluster)
+            domain
+            secrets
+            pki
+            etcd
+            cozystack
+            linstor
+            metallb
+            monitoring
+            proxy
+            oidc
+            audit
+            extraImages
+            ;
+        }
+        {
+          secrets.file = "secrets/${name}.yaml";
+          # Every system depends on the list of a cluster's keys, so sections that no system reads are always present.
+          backup = { };
+          localStorage = { };
+          etcd.snapshot.s3 = null;
+          cozystack.enable = hasCozystack;
+        }
+      )
+      (
+        switchedOn [ "audit" "linstor" "localStorage" "metallb" "monitoring" ] (
+          removeAttrs given [ "members" ]
+        )
+      )
     // {
       inherit name distribution machines;
+      registries = lib.mapAttrs (_: present) (present (given.registries or { }));
       clusterDomain = kept "cluster-domain" "dnsDomain" (
         given.clusterDomain or (if hasCozystack then "cozy.local" else "cluster.local")
       );
@@ -394,8 +445,13 @@ let
         mesh = given.network.mesh or defaults.cluster.network.mesh;
         cni = given.network.cni or null;
         inherit connects;
-        # Modules read these two facts instead of all machines, so a new member does not make nix8s evaluate the other members.
+        # Modules read these facts instead of all machines, so a new member does not make nix8s evaluate the other members.
         hasUnlistedAddresses = lib.any hasUnlistedAddresses (builtins.attrValues machines);
+        hasOwnAddressFlags = lib.any hasOwnAddressFlags (builtins.attrValues machines);
+        hasPublicAddresses = listPublicIps (builtins.attrNames machines) != [ ];
+        machineNetworks = lib.naturalSort (
+          lib.unique (lib.concatMap listNetworks (builtins.attrValues machines))
+        );
         hasFurtherInterfaces = lib.any (node: node.network.interfaces != { }) (
           builtins.attrValues machines
         );
@@ -412,7 +468,7 @@ let
       };
       disable = own.disable or [ ];
       config = own.config or { };
-      apiServerAddresses = own.apiServerAddresses or [ ];
+      apiServerAddresses = own.apiServerAddresses or [ ] ++ listPublicIps controlPlanes;
       package = own.package or null;
       # The address for joining machines and for kubeconfigs.
       endpoint = if address == null then null else "${bracketed address}:${toString port}";

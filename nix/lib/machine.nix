@@ -83,9 +83,12 @@ let
     in
     [
       disko.nixosModules.disko
+      ../access
       ../disko
       ../extensions
       ../nixos/identity.nix
+      ../nixos/nat.nix
+      ../nixos/vpn.nix
       ../profiles
     ]
     ++ kubernetes

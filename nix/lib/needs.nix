@@ -66,9 +66,9 @@ in
   isSigned = hasLanzaboote || boot.loader.limine.secureBoot.enable or false;
   usesKernelNames = builtins.elem "net.ifnames=0" boot.kernelParams;
   hasWifi = with config.networking; wireless.enable || wireless.iwd.enable || networkmanager.enable;
-  interfaces = builtins.filter (name: name != "" && !isNamedByUdev name) (
-    lib.subtractLists provided (lib.unique (matched ++ scripted ++ ofK3s))
-  );
+  interfaces = builtins.filter (
+    name: name != "" && !isNamedByUdev name && !(import ./is-vpn.nix name)
+  ) (lib.subtractLists provided (lib.unique (matched ++ scripted ++ ofK3s)));
   modules = {
     initrd = lib.unique (boot.initrd.availableKernelModules ++ boot.initrd.kernelModules);
     initrdHasNetwork = boot.initrd.network.enable || boot.initrd.systemd.network.enable;

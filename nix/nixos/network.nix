@@ -1,5 +1,5 @@
 # The machine's network, with systemd-networkd: one link has its address (by DHCP or static), and there may be
-# additional cards, bonds and VLANs. Interfaces and routes that Kubernetes creates are not managed.
+# additional cards, bonds, VLANs and bridges. Interfaces and routes that Kubernetes creates are not managed.
 {
   lib,
   config,
@@ -11,7 +11,7 @@ let
   inherit (lib) optional optionalAttrs;
   inherit (import ../lib/priority.nix { inherit lib; }) needed preferred;
   inherit (node) network;
-  inherit (network) vlans interfaces;
+  inherit (network) vlans interfaces bridges;
   bonds = lib.mapAttrs (_: bond: { interfaces = [ ]; } // bond) network.bonds;
 
   path = "clusters.${node.cluster}.members.${node.member}.network";
@@ -22,14 +22,22 @@ let
   bondOf =
     interface: lib.findFirst (bond: builtins.elem interface bonds.${bond}.interfaces) null bondNames;
 
+  bridgeNames = builtins.attrNames bridges;
+  portsOf = bridge: bridges.${bridge}.interfaces or [ ];
+  bridgeOf =
+    interface: lib.findFirst (bridge: builtins.elem interface (portsOf bridge)) null bridgeNames;
+  ports = lib.concatMap portsOf bridgeNames;
+
   # The link with the machine's address: the configured interface (or its bond, if it is part of one), else
   # the only bond, else the one with the MAC address, else any that gets an answer by DHCP. `name` is null if
   # only the machine can find out.
   named = network.interface;
+  # The VPN configures its own interface. That interface has a kind, so the main link then matches nothing.
+  isOnVpn = import ../lib/is-vpn.nix named;
   main =
     if named != null && bondOf named != null then
       { name = bondOf named; }
-    else if named != null && (bonds ? ${named} || vlans ? ${named}) then
+    else if isVirtual named || isOnVpn then
       { name = named; }
     else if named == null && bondNames != [ ] then
       { name = builtins.head bondNames; }
@@ -45,7 +53,7 @@ let
   match =
     main.match or (if main.name == null then { Type = "ether"; } else { Name = main.name; })
     // optionalAttrs (!(isVirtual main.name)) { Kind = "!*"; };
-  isVirtual = name: name != null && (bonds ? ${name} || vlans ? ${name});
+  isVirtual = name: name != null && (bonds ? ${name} || vlans ? ${name} || bridges ? ${name});
 
   # The configured parent of a VLAN: a bond, if the interface is part of one.
   written =
@@ -148,7 +156,10 @@ let
   };
 
   # The configuration of a link, by name.
-  link = name: bonds.${toString name} or vlans.${toString name} or interfaces.${toString name} or { };
+  link =
+    name:
+    bonds.${toString name} or vlans.${toString name} or bridges.${toString name}
+    or interfaces.${toString name} or { };
   own = name: (link name).addresses or [ ];
   mtu = given: optionalAttrs (given.mtu or null != null) { MTUBytes = toString given.mtu; };
   routes =
@@ -158,8 +169,8 @@ let
       Gateway = route.via;
       GatewayOnLink = true;
     }) (given.routes or [ ]);
-  asking = builtins.filter (name: interfaces.${name}.dhcp or false == true) (
-    builtins.attrNames interfaces
+  asking = builtins.filter (name: name != main.name && (link name).dhcp or false == true) (
+    builtins.attrNames (interfaces // vlans // bridges)
   );
 
   # A second card with a gateway: it answers the packets for its own addresses, independently of the default
@@ -201,9 +212,13 @@ let
           { Name = name; };
       vlan = vlansOn name;
       address = own name;
-      networkConfig.DHCP = if builtins.elem name asking then "yes" else "no";
+      networkConfig = {
+        DHCP = if builtins.elem name asking then "yes" else "no";
+      }
+      // optionalAttrs (bridgeOf name != null) { Bridge = bridgeOf name; }
+      // optionalAttrs isOnVpn { DNS = network.nameservers; };
       linkConfig = {
-        RequiredForOnline = "no";
+        RequiredForOnline = if isOnVpn then "routable" else "no";
       }
       // mtu (link name);
       routes = (aside name).routes or [ ] ++ routes (link name);
@@ -221,6 +236,8 @@ let
       bondNames
       ++ builtins.attrNames vlans
       ++ builtins.attrNames interfaces
+      ++ bridgeNames
+      ++ ports
       ++ map parent (builtins.attrNames vlans)
     )
   );
@@ -232,6 +249,7 @@ let
   sought =
     map (slave: slave.interface) slaves
     ++ builtins.attrNames interfaces
+    ++ ports
     ++ optional (!(main ? match)) named
     ++ map (vlan: vlan.interface or null) (builtins.attrValues vlans);
   like =
@@ -283,6 +301,9 @@ in
     )
     (refuse (taken != [ ])
       ".interfaces: ${lib.concatStringsSep ", " taken} is configured elsewhere: it has the machine's address, is part of a bond, or is a bond or VLAN itself. Write its settings there, and remove it here."
+    )
+    (refuse (bridges != { } && (named == null || bridgeOf main.name != null))
+      ".interface: with bridges, name the interface that has the machine's address. For a port of a bridge, name the bridge."
     )
     (refuse (
       twice != [ ]
@@ -369,7 +390,27 @@ in
           };
           vlanConfig.Id = vlan.id;
         }
-      ) vlans;
+      ) vlans
+      // lib.mapAttrs' (
+        name: _:
+        lib.nameValuePair "20-${name}" {
+          netdevConfig = {
+            Name = name;
+            Kind = "bridge";
+            # With `none`, the bridge takes the address of a port, so a DHCP server still recognises the machine.
+            MACAddress = if name == main.name && network.mac != null then network.mac else "none";
+          };
+        }
+      ) bridges;
+
+    # udev's default policy would give a bridge a generated MAC address.
+    links = lib.mapAttrs' (
+      name: _:
+      lib.nameValuePair "20-${name}" {
+        matchConfig.OriginalName = name;
+        linkConfig.MACAddressPolicy = "none";
+      }
+    ) bridges;
 
     networks = {
       "40-nix8s" = mainNetwork;

@@ -35,6 +35,7 @@ let
     ++ lib.optional cluster.secrets.encryptionAtRest "secrets.encryptionAtRest";
   file = "nix8s/system.json";
   own = config.nix8s.parts;
+  inherit (config.nix8s.settings) fromControlPlanes;
 in
 {
   nix8s.system = {
@@ -51,6 +52,8 @@ in
           cni = cluster.network.connects;
           # These include the distribution's own settings.
           asTold = true;
+          inherit (config.nix8s.settings) fixed;
+          fromControlPlanes = digest fromControlPlanes;
         }
         // lib.optionalAttrs (cluster.distribution == "kubeadm" && protections != [ ]) {
           inherit protections;
@@ -111,7 +114,19 @@ in
     };
   };
 
-  environment.etc.${file}.text = builtins.toJSON config.nix8s.system;
+  environment.etc = {
+    ${file}.text = builtins.toJSON config.nix8s.system;
+  }
+  // lib.mapAttrs' (
+    name: source: lib.nameValuePair "nix8s/checks/${name}" { inherit source; }
+  ) config.nix8s.healthChecks;
+
+  # `nix8s images` builds and runs this program. The program is not part of the system.
+  system.build.nix8sImages = pkgs.writeShellScript "nix8s-images" ''
+    set -euo pipefail
+    printf '%s\n' ${lib.escapeShellArgs config.nix8s.images.names}
+    ${config.nix8s.images.command}
+  '';
 
   # If a machine rebooted during a switch, this unit decides whether it rolls back.
   systemd.services.nix8s-switch = {

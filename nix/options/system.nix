@@ -19,6 +19,40 @@ in
       example = "v1.34.1+k3s1";
       description = "The version of Kubernetes in this system, of the package that is in it; null: there is none.";
     };
+    settings = {
+      fixed = mkOption {
+        internal = true;
+        type = types.attrsOf types.str;
+        default = { };
+        description = "Settings that cannot take effect on a running cluster, by configuration key. nix8s blocks a change.";
+      };
+      fromControlPlanes = mkOption {
+        internal = true;
+        type = types.attrsOf schema.any;
+        default = { };
+        description = "Settings that a worker fetches from a control plane when it starts. nix8s changes the control planes first.";
+      };
+    };
+    healthChecks = mkOption {
+      internal = true;
+      type = types.attrsOf types.path;
+      default = { };
+      description = "Programs that nix8s runs among the health checks. The last line of a failed program's output names the cause.";
+    };
+    images = {
+      names = mkOption {
+        internal = true;
+        type = types.listOf types.str;
+        default = [ ];
+        description = "The container images that this system starts by itself.";
+      };
+      command = mkOption {
+        internal = true;
+        type = types.lines;
+        default = "";
+        description = "Shell commands that print the images of the Kubernetes distribution.";
+      };
+    };
     system = mkOption {
       type = types.raw;
       readOnly = true;

@@ -13,6 +13,7 @@ let
   elsewhere = [
     "nix8s-identity"
     "nix8s-membership"
+    "nix8s-reconfigure"
     "nix8s-switch"
   ];
   isManaged =
@@ -71,7 +72,7 @@ let
     else if script != null then
       "@script ${lib.head script}@"
     else if name == "nix8s.conf" then
-      "@folder nix8s.conf@"
+      "@folder nix8s.conf@${toString below}"
     else if below == null then
       "@file ${name}@"
     else if lib.hasInfix "cni-plugins" name then

@@ -44,6 +44,10 @@ in
     ];
   };
 
+  "a bridge, and no interface for the address" = member {
+    network.bridges.br0.interfaces = [ "eno1" ];
+  };
+
   "half a mirror" = member {
     install.profile = "raid";
     boot.loader = "systemd-boot";

@@ -21,6 +21,7 @@ pub mod export;
 pub mod fit;
 pub mod hardware;
 pub mod history;
+pub mod images;
 pub mod import;
 pub mod input;
 pub mod lifecycle;

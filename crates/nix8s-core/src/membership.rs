@@ -25,6 +25,8 @@ pub struct Membership {
 struct Document<'a> {
     hosts: Vec<Host<'a>>,
     port: u16,
+    #[serde(rename = "publicIp", skip_serializing_if = "Option::is_none")]
+    public_ip: Option<IpAddr>,
     version: u32,
     vip: Option<IpAddr>,
 }
@@ -33,6 +35,8 @@ struct Document<'a> {
 struct Host<'a> {
     ip: Option<IpAddr>,
     name: &'a MachineName,
+    #[serde(rename = "publicIp", skip_serializing_if = "Option::is_none")]
+    public_ip: Option<IpAddr>,
     role: Role,
 }
 
@@ -40,19 +44,29 @@ struct Host<'a> {
 /// yet, each at the address of its Node. Firewalls block machines that are not in it.
 pub fn render(cluster: &Cluster, api: Option<&ApiSeen>) -> Membership {
     let ip = |name, configured| api.and_then(|api| api.nodes.get(name)?.ip).or(configured);
-    let configured =
-        cluster.machines.values().map(|m| Host { ip: ip(&m.name, m.ip), name: &m.name, role: m.role });
+    let configured = cluster.machines.values().map(|m| Host {
+        ip: ip(&m.name, m.ip),
+        name: &m.name,
+        public_ip: m.public_ip,
+        role: m.role,
+    });
     let others = api
         .into_iter()
         .flat_map(|api| &api.nodes)
         .filter(|(name, node)| node.ip.is_some() && !cluster.machines.contains_key(*name));
     let others = others.map(|(name, node)| {
         let role = if node.control_plane { Role::ControlPlane } else { Role::Worker };
-        Host { ip: node.ip, name, role }
+        Host { ip: node.ip, name, public_ip: None, role }
     });
     let mut hosts: Vec<Host<'_>> = configured.chain(others).collect();
     hosts.sort_by_key(|host| host.name);
-    let document = Document { hosts, port: cluster.ha.port, version: 1, vip: cluster.ha.vip };
+    let document = Document {
+        hosts,
+        port: cluster.ha.port,
+        public_ip: cluster.ha.public_ip,
+        version: 1,
+        vip: cluster.ha.vip,
+    };
     let content = serde_json::to_string(&document).expect("names, addresses and numbers");
     Membership { digest: crate::digest::of(content.as_bytes()), content }
 }
@@ -63,8 +77,9 @@ mod tests {
 
     #[test]
     fn keys_of_the_document_are_sorted() {
-        let host = Host { ip: None, name: &"w1".parse().unwrap(), role: Role::Worker };
-        let document = Document { hosts: vec![host], port: 6443, version: 1, vip: None };
+        let public_ip = "198.51.100.7".parse().ok();
+        let host = Host { ip: None, name: &"w1".parse().unwrap(), public_ip, role: Role::Worker };
+        let document = Document { hosts: vec![host], port: 6443, public_ip, version: 1, vip: None };
         let text = serde_json::to_string(&document).unwrap();
         let sorted: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(text, sorted.to_string());

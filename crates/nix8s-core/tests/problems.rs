@@ -54,6 +54,12 @@ macro_rules! cases {
 }
 
 cases! {
+    cloud_servers_that_cannot_work_are_a_warning
+    bridges_vlans_and_vpns_are_checked
+    public_addresses_lead_to_one_machine
+    registries_proxies_and_oidc_are_checked
+    wrong_flags_of_kubeadm_and_k0s_are_found
+    wrong_flags_of_k3s_are_found
     acknowledged_warnings_are_left_out
     errors_cannot_be_acknowledged
     machines_under_nodes_get_the_corrected_configuration

@@ -29,7 +29,7 @@ pub enum NotUsable {
 /// The API server's address for clients on this computer: the virtual address, or else the control plane's own; `None`
 /// if neither is known.
 pub fn server(cluster: &Cluster, via: &Machine) -> Option<String> {
-    match cluster.ha.vip {
+    match cluster.ha.public_ip.or(cluster.ha.vip) {
         Some(vip) => Some(format!("https://{}", SocketAddr::new(vip, cluster.ha.port))),
         None => via.api_from_here(),
     }
@@ -73,6 +73,20 @@ pub fn prepared(fetched: &str, server: &str, name: &str) -> Result<String, NotUs
         "current-context": name,
         "users": [{ "name": name, "user": user }],
     }))
+}
+
+/// A kubeconfig of [`prepared`] with another user. `login` has the fields of a kubeconfig's `user`.
+///
+/// # Errors
+/// When it is not a kubeconfig.
+pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, NotUsable> {
+    let mut found = read(admin)?;
+    let cluster = found["clusters"][0]["name"].as_str().ok_or(NotUsable::Lacks("such cluster"))?.to_owned();
+    let context = format!("{name}@{cluster}");
+    found["users"] = json!([{ "name": context, "user": login }]);
+    found["contexts"] = json!([{ "name": context, "context": { "cluster": cluster, "user": context } }]);
+    found["current-context"] = context.into();
+    write(&found)
 }
 
 /// The user's kubeconfig with the entries of `managed`: they replace entries of the same names, or are appended. The

@@ -1,5 +1,7 @@
 //! Creates certificates: self-signed ones, and authorities that are signed by the previous one, so that its clients trust them too.
 
+pub mod request;
+
 use std::time::SystemTime;
 
 use jiff::SignedDuration;

@@ -31,8 +31,8 @@ pub struct Asked {
 const KUBELET_UNITS: [&str; 5] = ["k3s", "k3s-agent", "kubelet", "k0s", "k0sworker"];
 
 /// Prints each failed health check, with its message.
-pub fn gates(asked: &Asked) -> Result<(), NodeError> {
-    let mut failed = BTreeMap::new();
+pub fn gates(machine: &Machine, asked: &Asked) -> Result<(), NodeError> {
+    let mut failed = run_checks_of_system(&machine.at(CHECKS));
     if asked.kubelet
         && !says(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
             .lines()
@@ -62,6 +62,25 @@ pub fn gates(asked: &Asked) -> Result<(), NodeError> {
     }
     println!("{}", serde_json::to_string(&failed).expect("plain data"));
     Ok(())
+}
+
+/// The programs with which a system checks its own settings (`nix8s.healthChecks`).
+const CHECKS: &str = "/etc/nix8s/checks";
+
+/// Runs the programs in a directory. Returns the name of each program that has failed, with the last line of its output.
+fn run_checks_of_system(directory: &Path) -> BTreeMap<String, String> {
+    let run_check = |entry: fs::DirEntry| {
+        let cause = match Command::new(entry.path()).output() {
+            Ok(output) if output.status.success() => return None,
+            Ok(output) => {
+                let printed = if output.stdout.is_empty() { output.stderr } else { output.stdout };
+                String::from_utf8_lossy(&printed).lines().last().unwrap_or("the check has failed").to_owned()
+            }
+            Err(error) => format!("the check could not start: {error}"),
+        };
+        Some((entry.file_name().to_string_lossy().into_owned(), cause))
+    };
+    fs::read_dir(directory).into_iter().flatten().flatten().filter_map(run_check).collect()
 }
 
 fn says(command: &mut Command) -> String {
@@ -126,9 +145,14 @@ const K3S: [&str; 7] = [
     "/var/lib/cni",
 ];
 
-/// Files that `kubeadm reset` does not remove, according to its own message, and those of an unfinished rotation of authorities.
-const KUBEADM: [&str; 4] =
-    [NETWORKS, "/var/lib/cni", tool::kubeadm::NEXT_AUTHORITIES, tool::kubeadm::FORMER_AUTHORITY];
+/// Files that `kubeadm reset` does not remove, according to its own message, the record of the applied settings, and the files of an unfinished rotation of authorities.
+const KUBEADM: [&str; 5] = [
+    NETWORKS,
+    "/var/lib/cni",
+    "/var/lib/nix8s/kubeadm",
+    tool::kubeadm::NEXT_AUTHORITIES,
+    tool::kubeadm::FORMER_AUTHORITY,
+];
 
 /// containerd watches this directory: 2.x exits when it is removed, and 1.7 does not notice networks in a new one
 /// (internal/cri/server/cni_conf_syncer.go).

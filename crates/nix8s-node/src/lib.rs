@@ -318,7 +318,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
             if let Ok(Some(nonce)) = record::over(&machine) {
                 rollback::disarm(&machine, &nonce);
             }
-            kubernetes::gates(&from_stdin("a list of gates")?)
+            kubernetes::gates(&machine, &from_stdin("a list of gates")?)
         }
         Verb::StayOut => kubernetes::stay_out(&machine),
         Verb::Stop { distribution } => restore::stop(&machine, *distribution),

@@ -87,8 +87,16 @@ let
   profiles = configured.workerProfiles or [ ];
   isDefault = profile: profile.name or null == "default";
 
+  # A worker reads these settings from its profile when it starts.
+  fromControlPlanes = lib.filterAttrs (_: set: set != null) {
+    workerProfiles = configured.workerProfiles or null;
+    images = configured.images or null;
+    nodeLocalLoadBalancing = configured.network.nodeLocalLoadBalancing or null;
+    externalAddress = configured.api.externalAddress or null;
+  };
+
   isConfigured = key: lib.hasAttrByPath (lib.splitString "." key) configured;
-  flags = cluster.extraArgs.control-plane ++ cluster.extraArgs.worker;
+  flags = cluster.extraArgs.control-plane ++ cluster.extraArgs.worker ++ node.k0s.extraArgs;
   nameOf = flag: builtins.head (lib.splitString "=" flag);
   unknown = lib.subtractLists refused.components cluster.disable;
 in
@@ -105,6 +113,9 @@ in
       (defaults own)
       peer
       lists
+      (lib.mkIf (config.nix8s.apiServer.flags != { }) {
+        api.extraArgs = defaults config.nix8s.apiServer.flags;
+      })
       (removeAttrs configured [ "workerProfiles" ])
     ];
 
@@ -117,9 +128,12 @@ in
         inherit (config.nix8s.k0s) spec;
       };
     };
-    systemd.services.k0s.restartTriggers = lib.mkIf isController [
-      config.environment.etc."k0s/k0s.yaml".source
-    ];
+    systemd.services.k0s.restartTriggers =
+      if isController then
+        [ config.environment.etc."k0s/k0s.yaml".source ]
+      else
+        lib.optional (fromControlPlanes != { }) (builtins.toJSON fromControlPlanes);
+    nix8s.settings = { inherit fromControlPlanes; };
 
     assertions =
       map (key: {

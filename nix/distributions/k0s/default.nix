@@ -39,7 +39,8 @@ let
     "--no-taints"
     "--disable-components=${listed disabled}"
   ]
-  ++ cluster.extraArgs.${node.role};
+  ++ cluster.extraArgs.${node.role}
+  ++ node.k0s.extraArgs;
 
   clean = pkgs.writeShellScriptBin "nix8s-clean-k0s" ''
     export PATH=${
@@ -151,6 +152,10 @@ in
   };
 
   nix8s.kubernetes.version = version;
+
+  nix8s.images.command = lib.mkIf isController ''
+    ${package}/bin/k0s airgap list-images --config ${config.environment.etc."k0s/k0s.yaml".source}
+  '';
 
   assertions = [
     {

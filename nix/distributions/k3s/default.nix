@@ -34,7 +34,8 @@ let
 
   flags = import ./flags.nix { inherit lib; };
   argument = import ../argument.nix { inherit utils; };
-  extraArgs = flags.withoutKept cluster.extraArgs.${node.role};
+  extraArgs = flags.withoutKept (cluster.extraArgs.${node.role} ++ node.k3s.extraArgs);
+  inherit (config.nix8s.settings) fromControlPlanes;
 in
 {
   imports = [
@@ -62,6 +63,9 @@ in
 
   systemd.services.k3s = {
     unitConfig.ConditionPathExists = roleFile;
+    restartTriggers = lib.optional (!isServer && fromControlPlanes != { }) (
+      builtins.toJSON fromControlPlanes
+    );
     # Joining includes copying the datastore; this is less than nix8s allows for a switch (15 minutes). Later
     # releases of NixOS set no limit.
     serviceConfig.TimeoutStartSec = lib.mkOverride 90 "10min";
@@ -102,6 +106,17 @@ in
   environment.systemPackages = lib.optional isServer pkgs.etcd;
 
   nix8s.kubernetes.version = k3s.text;
+
+  nix8s.images = {
+    names = lib.optional (
+      config.nix8s.k3s.settings.pause-image or null != null
+    ) config.nix8s.k3s.settings.pause-image;
+    # k3s cannot list its images, but each release has the list as a file.
+    command = ''
+      ${lib.getExe' pkgs.curl "curl"} --silent --show-error --fail --location \
+        https://github.com/k3s-io/k3s/releases/download/${k3s.text}/k3s-images.txt
+    '';
+  };
 
   inherit (k3s) assertions warnings;
 }

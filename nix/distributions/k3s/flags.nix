@@ -130,16 +130,27 @@ rec {
       arguments
     ).left;
 
+  # Flags with which the packets of pods may leave from another address than the machine's `ip`.
+  addresses = [
+    "flannel-external-ip"
+    "flannel-iface"
+    "node-external-ip"
+    "node-ip"
+    "vpn-auth-file"
+  ];
+
   # Flags that can be repeated, and that nix8s sets itself: a certificate without the vip would not work. For
   # other flags the last value counts.
   added = [
     "disable"
+    "kube-apiserver-arg"
     "kube-controller-manager-arg"
     "kube-scheduler-arg"
     "kubelet-arg"
     "tls-san"
   ];
 
-  # Each with the key to use instead. Rust reads the same list.
-  inherit (known) refused;
+  # Rust reads the same lists: refused flags, each with the key to use instead, and the flags of servers that an agent
+  # fetches when it starts (pkg/agent/config/config.go).
+  inherit (known) refused fromServers;
 }

@@ -31,6 +31,17 @@ let
       ))
     ]
   );
+  # A machine's own settings replace those of the cluster, except for the flags that can be repeated.
+  configured =
+    cluster.config
+    // lib.mapAttrs (
+      key: own:
+      if builtins.elem key flags.added && (cluster.config.${key} or null) != null then
+        lib.toList cluster.config.${key} ++ lib.toList own
+      else
+        own
+    ) node.k3s.config;
+  readFlag = flags.valueOf cluster config.nix8s.k3s.settings;
   isBoth = lib.hasInfix ",";
   # Only one load balancer may assign addresses to Services: that is MetalLB, if it is configured.
   balancer = lib.optional (cluster.metallb.enable && !cluster.cozystack.enable) "servicelb";
@@ -77,6 +88,9 @@ in
         cluster-domain = cluster.clusterDomain;
         disable = lib.naturalSort (lib.unique (cluster.disable ++ balancer));
         flannel-backend = if wireguard then "wireguard-native" else null;
+        kube-apiserver-arg = lib.mapAttrsToList (
+          name: text: "${name}=${text}"
+        ) config.nix8s.apiServer.flags;
         secrets-encryption = if cluster.secrets.encryptionAtRest then true else null;
 
         tls-san = builtins.filter (name: name != null) (
@@ -95,24 +109,28 @@ in
           lib.mkDefault (lib.mkAfter (lib.toList value))
         else
           value
-      ) (lib.filterAttrs (key: _: !(isRefused key || builtins.elem key flags.kept)) cluster.config))
+      ) (lib.filterAttrs (key: _: !(isRefused key || builtins.elem key flags.kept)) configured))
       # nix8s does not recognise a Node with another name.
       { node-name = node.name; }
     ];
 
+    nix8s.settings = {
+      # The address of CoreDNS's Service cannot be changed.
+      fixed."network.clusterDns" = toString (readFlag "cluster-dns");
+      fromControlPlanes = lib.filterAttrs (_: set: set != null) (lib.genAttrs flags.fromServers readFlag);
+    };
+
     # The pod network of k3s, with backends that authenticate members by keys; for the one without, see
     # vxlan.nix.
-    networking.firewall.allowedUDPPorts =
-      lib.mkIf (flags.valueOf cluster config.nix8s.k3s.settings "flannel-backend" == "wireguard-native")
-        [
-          51820
-          51821
-        ];
+    networking.firewall.allowedUDPPorts = lib.mkIf (readFlag "flannel-backend" == "wireguard-native") [
+      51820
+      51821
+    ];
 
     # With the embedded registry of k3s, every machine requests images from the others, workers too.
     networking.firewall.allowedTCPPorts =
       lib.mkIf
-        (builtins.elem (flags.valueOf cluster config.nix8s.k3s.settings "embedded-registry") [
+        (builtins.elem (readFlag "embedded-registry") [
           true
           "true"
         ])
@@ -127,13 +145,13 @@ in
         message = "${path}.config.${key}: it cannot be set: ${
           flags.refused.${nameOf "--${key}"}
         }. Remove it.";
-      }) (builtins.filter isRefused (builtins.attrNames cluster.config))
+      }) (builtins.filter isRefused (builtins.attrNames configured))
       ++ map (flag: {
         assertion = !(flags.refused ? ${nameOf flag});
         message = "${path}.extraArgs: ${builtins.head (lib.splitString "=" flag)} cannot be set: ${
           flags.refused.${nameOf flag} or ""
         }. Remove it.";
-      }) (cluster.extraArgs.control-plane ++ cluster.extraArgs.worker)
+      }) (cluster.extraArgs.control-plane ++ cluster.extraArgs.worker ++ node.k3s.extraArgs)
       ++ [
         {
           assertion = nodeIp == null || !(isBoth cluster.network.podCidr) || isBoth (toString nodeIp);

@@ -44,10 +44,7 @@ lib.mkIf isServer {
 
   # AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, which k3s uses for the bucket.
   systemd.services.k3s.serviceConfig.EnvironmentFile = lib.mkIf (s3 != { }) (
-    lib.mkForce (
-      [ "-/var/lib/nix8s/secrets/etcd-s3.env" ]
-      ++ lib.optional (config.services.k3s.environmentFile != null) config.services.k3s.environmentFile
-    )
+    lib.mkAfter [ "-/var/lib/nix8s/secrets/etcd-s3.env" ]
   );
 
   assertions = [

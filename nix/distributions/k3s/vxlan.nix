@@ -19,13 +19,8 @@ let
     ++ cluster.extraArgs.control-plane
     ++ cluster.extraArgs.worker
   );
-  isElsewhere = lib.any (flag: builtins.elem flag chosen) [
-    "flannel-external-ip"
-    "flannel-iface"
-    "node-external-ip"
-    "node-ip"
-    "vpn-auth-file"
-  ];
+  isElsewhere =
+    cluster.network.hasOwnAddressFlags || lib.any (flag: builtins.elem flag chosen) flags.addresses;
 in
 {
   nix8s.tunnel = lib.mkIf isVxlan {

@@ -66,21 +66,23 @@ let
     else
       (import ../../lib/addresses.nix { inherit lib; }).at "${path}.network.serviceCidr" 10 serviceCidr;
 
-  addEncryption = import ./encryption.nix { inherit lib; };
-  document =
+  arguments = import ./arguments.nix { inherit lib; };
+  finish =
     kind:
-    builtins.toJSON (
+    lib.pipe
       (
-        if kind == "ClusterConfiguration" && cluster.secrets.encryptionAtRest then addEncryption else lib.id
+        {
+          inherit kind;
+          apiVersion = kinds.${kind};
+        }
+        // lib.filterAttrs (_: value: value != null) documents.${kind}
       )
-        (
-          {
-            inherit kind;
-            apiVersion = kinds.${kind};
-          }
-          // lib.filterAttrs (_: value: value != null) documents.${kind}
-        )
-    );
+      (
+        lib.optional (kind == "ClusterConfiguration") (arguments.addToApiServer config.nix8s.apiServer)
+        ++ [ arguments.convertAll ]
+      );
+  document = kind: builtins.toJSON (finish kind);
+  encryption = "/var/lib/nix8s/encryption";
   # JSON is YAML.
   init = lib.concatMapStringsSep "\n---\n" document (
     [
@@ -120,9 +122,20 @@ in
       }
     ];
 
+    nix8s.apiServer = lib.mkIf cluster.secrets.encryptionAtRest {
+      flags.encryption-provider-config = "${encryption}/config.json";
+      mounts.encryption = {
+        hostPath = encryption;
+        readOnly = true;
+      };
+    };
+
     nix8s.kubeadm.files = {
       "kubeadm-join.json" = document "JoinConfiguration";
-      "kubelet.json" = document "KubeletConfiguration";
+      # kubeadm.yaml becomes the configuration of the whole cluster, so only this file has the machine's own settings.
+      "kubelet.json" = builtins.toJSON (
+        lib.recursiveUpdate (finish "KubeletConfiguration") node.kubeadm.config.KubeletConfiguration
+      );
     }
     // lib.optionalAttrs isControlPlane { "kubeadm.yaml" = init; };
 
@@ -135,6 +148,12 @@ in
       serviceConfig.Type = "oneshot";
       script = ''
         mkdir -p /etc/kubernetes
+      ''
+      # reconfigure.sh needs the settings of a control plane that an earlier nix8s has set up.
+      + lib.optionalString isControlPlane ''
+        if [ -e /etc/kubernetes/manifests/kube-apiserver.yaml ] && [ -e /etc/kubernetes/kubeadm.yaml ] && [ ! -e /var/lib/nix8s/kubeadm ]; then
+          install -D -m 0644 /etc/kubernetes/kubeadm.yaml /var/lib/nix8s/kubeadm/earlier.yaml
+        fi
       ''
       + lib.concatStrings (
         lib.mapAttrsToList (name: text: ''

@@ -1,6 +1,7 @@
 # The container runtime, with the settings that the kubelet and pod networks need.
 {
   lib,
+  config,
   cluster,
   ...
 }:
@@ -17,6 +18,8 @@ let
       "3.10"
     else
       "3.9";
+  repository =
+    config.nix8s.kubeadm.documents.ClusterConfiguration.imageRepository or "registry.k8s.io";
 in
 {
   imports = [ ../cni.nix ];
@@ -24,7 +27,7 @@ in
   virtualisation.containerd = {
     enable = true;
     settings.plugins."io.containerd.grpc.v1.cri" = {
-      sandbox_image = preferred "registry.k8s.io/pause:${pause}";
+      sandbox_image = preferred "${repository}/pause:${pause}";
       containerd.runtimes.runc = {
         runtime_type = "io.containerd.runc.v2";
         # The same as for the kubelet: if two programs manage cgroups, a machine can run out of memory.
@@ -35,6 +38,10 @@ in
       cni.conf_dir = "/etc/cni/net.d";
     };
   };
+
+  nix8s.images.names = [
+    config.virtualisation.containerd.settings.plugins."io.containerd.grpc.v1.cri".sandbox_image
+  ];
 
   environment.etc."crictl.yaml".text = builtins.toJSON {
     runtime-endpoint = socket;

@@ -32,6 +32,7 @@ in
     ./etcd.nix
     ./configuration.nix
     ./kubelet.nix
+    ./reconfigure.nix
     ./runtimes.nix
   ];
 

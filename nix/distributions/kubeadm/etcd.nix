@@ -65,6 +65,7 @@ in
       InitConfiguration.patches.directory = lib.mkDefault "${patches}";
       JoinConfiguration.patches.directory = lib.mkDefault "${patches}";
     };
+    nix8s.images.names = lib.optional isBefore image;
     environment.systemPackages = [ (lib.hiPrio kubeadm) ];
   };
 }

@@ -25,6 +25,34 @@ let
   settings = pkgs.writeTextDir "nix8s.conf" config.nix8s.kubeadm.files."kubelet.json";
   readsSettings = lib.versionAtLeast package.version "1.30";
 
+  hasOwnAddress =
+    lib.any
+      (
+        kind:
+        lib.any (flag: flag.name == "node-ip") (
+          toList (cluster.config.${kind}.nodeRegistration.kubeletExtraArgs or [ ])
+        )
+      )
+      [
+        "InitConfiguration"
+        "JoinConfiguration"
+      ];
+  inherit (import ./arguments.nix { inherit lib; }) toList;
+
+  # The configuration that kubeadm wrote has a copy of earlier settings, which would outlive their removal. Without
+  # the keys in this list, the kubelet would not work.
+  forgetChangedSettings = ''
+    kept='["authentication", "authorization", "containerRuntimeEndpoint", "resolvConf", "rotateCertificates", "staticPodPath"]'
+    if [ -s ${previousSettings} ]; then
+      for key in $(jq --raw-output --argjson kept "$kept" --slurpfile new ${settings}/nix8s.conf \
+        'to_entries[] | select(.value != $new[0][.key]) | [.key] - $kept | .[]' ${previousSettings}); do
+        sed -i "/^$key:/,/^[a-zA-Z]/{/^$key:/d;/^[ -]/d}" /var/lib/kubelet/config.yaml
+      done
+    fi
+    install -m 0644 ${settings}/nix8s.conf ${previousSettings}
+  '';
+  previousSettings = "/var/lib/kubelet/nix8s-settings.json";
+
   command = lib.concatStringsSep " " (
     [
       "${package}/bin/kubelet"
@@ -34,7 +62,11 @@ let
       "$KUBELET_KUBEADM_ARGS"
     ]
     ++ lib.optional readsSettings "--config-dir=${settings}"
-    ++ map (import ../argument.nix { inherit utils; }) cluster.extraArgs.${node.role}
+    # kubeadm-flags.env keeps the address with which the machine has joined.
+    ++ lib.optional (config.nix8s.node.ip != null && !hasOwnAddress) "--node-ip=${config.nix8s.node.ip}"
+    ++ map (import ../argument.nix { inherit utils; }) (
+      cluster.extraArgs.${node.role} ++ node.kubeadm.extraArgs
+    )
   );
   # Distinguishes this kubelet from the running one.
   mark = builtins.substring 0 16 (
@@ -63,6 +95,7 @@ in
       pkgs.ethtool
       pkgs.iproute2
       pkgs.iptables
+      pkgs.jq
       pkgs.kmod
       pkgs.nftables
       pkgs.socat
@@ -79,7 +112,8 @@ in
       if [ -e ${flags} ]; then sed -i 's/--pod-infra-container-image=[^ "]* *//' ${flags}; fi
       install -d -m 0755 /run/nix8s
       echo ${mark} >${started}
-    '';
+    ''
+    + lib.optionalString readsSettings forgetChangedSettings;
     serviceConfig = {
       EnvironmentFile = "-${flags}";
       ExecStart = command;

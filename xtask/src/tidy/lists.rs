@@ -5,7 +5,7 @@ use crate::repository::Repository;
 
 /// Directories in which each file is one row of a list in `mod.rs`, and their files that are not rows.
 const ROWS: &[(&str, &[&str])] = &[
-    ("crates/nix8s-core/src/distribution", &[]),
+    ("crates/nix8s-core/src/distribution", &["known_flags"]),
     ("crates/nix8s-core/src/provision", &[]),
     // What reconcilers write with, and what foresees their next plans.
     ("crates/nix8s-core/src/reconcile", &["builder", "forecast", "heal"]),

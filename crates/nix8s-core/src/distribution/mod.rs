@@ -14,6 +14,7 @@ use crate::setting::older;
 
 pub mod k0s;
 pub mod k3s;
+pub mod known_flags;
 mod kubeadm;
 
 /// A Kubernetes distribution.
@@ -72,6 +73,20 @@ pub struct DistributionRow {
     /// Whether a restart replaces an expired certificate of the kubelet. Otherwise nix8s has to fetch a new one.
     pub renews_expired_kubelet: bool,
 }
+
+/// The settings that cannot take effect on a running cluster, in addition to those that `Foundation` names.
+pub const FIXED_SETTINGS: &[&str] = &[
+    "network.clusterDns",
+    "kubeadm.config.caCertificateValidityPeriod",
+    "kubeadm.config.encryptionAlgorithm",
+    "kubeadm.config.InitConfiguration.localAPIEndpoint",
+    "kubeadm.config.InitConfiguration.nodeRegistration.kubeletExtraArgs",
+    "kubeadm.config.InitConfiguration.patches",
+    "kubeadm.config.InitConfiguration.skipPhases",
+    "kubeadm.config.JoinConfiguration.controlPlane",
+    "kubeadm.config.JoinConfiguration.nodeRegistration.kubeletExtraArgs",
+    "kubeadm.config.JoinConfiguration.patches",
+];
 
 /// Keys that all distributions have.
 // One line per key, however long.

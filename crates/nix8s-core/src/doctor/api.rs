@@ -37,11 +37,12 @@ fn worked_on(cluster: &Cluster) -> impl Iterator<Item = &Machine> {
 
 /// The virtual address of the API, which survives the loss of a control plane.
 fn vip(cluster: &Cluster) -> Option<String> {
-    cluster.ha.vip.map(|vip| at(&vip.to_string(), cluster.ha.port))
+    cluster.ha.public_ip.or(cluster.ha.vip).map(|vip| at(&vip.to_string(), cluster.ha.port))
 }
 
 fn own(machine: &Machine) -> Option<String> {
-    let address = machine.ip.map(|ip| ip.to_string()).or_else(|| machine.ssh.host.clone());
+    let address =
+        machine.public_ip.or(machine.ip).map(|ip| ip.to_string()).or_else(|| machine.ssh.host.clone());
     address.map(|address| at(&address, API_PORT))
 }
 

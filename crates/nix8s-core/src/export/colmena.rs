@@ -103,7 +103,12 @@ fn machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut 
         set(&["networking", "interfaces", interface, "ipv4", "addresses"], addresses);
     }
     let boot = &member["boot"];
-    let left = [("network", network, "vlans"), ("network", network, "bonds"), ("boot", boot, "loader")];
+    let left = [
+        ("network", network, "vlans"),
+        ("network", network, "bonds"),
+        ("network", network, "bridges"),
+        ("boot", boot, "loader"),
+    ];
     for (above, _, key) in left.iter().filter(|(_, map, key)| map.get(*key).is_some()) {
         notes.push(Note {
             path: format!("{path}.{above}.{key}"),

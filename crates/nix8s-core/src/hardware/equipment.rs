@@ -88,6 +88,11 @@ pub enum InterfaceKind {
     Other,
 }
 
+/// Whether Tailscale or WireGuard creates the interface with this name. `nix/lib/is-vpn.nix` agrees.
+pub fn is_vpn_interface(name: &str) -> bool {
+    name.starts_with("tailscale") || name.starts_with("wg")
+}
+
 /// Writes the name of a kernel module as sysfs does. The kernel treats `-` and `_` alike.
 pub fn normalize_module(name: &str) -> String {
     name.replace('-', "_")

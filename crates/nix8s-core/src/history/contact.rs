@@ -67,6 +67,7 @@ impl Contact {
             member,
             role,
             ip,
+            public_ip: None,
             ssh,
             skip: false,
             mac: None,

@@ -44,6 +44,7 @@ impl Machine {
             role,
             architecture: Architecture::default(),
             ip: None,
+            public_ip: None,
             provisioner: Provisioner::NixosAnywhere,
             skip: false,
             ssh: Ssh::root_at(None),

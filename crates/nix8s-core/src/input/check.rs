@@ -1,15 +1,19 @@
 //! Checks across keys, such as addresses that collide, impossible machines and clusters that cannot work.
 
+pub mod access;
 pub mod addon;
 pub mod address;
 pub mod anywhere;
 pub mod balancer;
+pub mod bridge;
+pub mod cloud;
 pub mod cluster;
 pub mod cni;
 pub mod content;
 pub mod context;
 pub mod cozystack;
 pub mod credential;
+mod dhcp;
 pub mod distribution;
 pub mod exposure;
 pub mod file;
@@ -24,8 +28,11 @@ pub mod login;
 pub mod machine;
 pub mod merge;
 pub mod module;
+pub mod nat;
 pub mod neighbour;
 pub mod own_flake;
+pub mod passed_flags;
+mod passed_keys;
 pub mod pool;
 pub mod provisioning;
 pub mod reference;

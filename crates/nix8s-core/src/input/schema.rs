@@ -10,6 +10,8 @@ pub mod validate;
 
 // One line per key, however long.
 #[rustfmt::skip]
+pub mod access;
+#[rustfmt::skip]
 pub mod bootstrap;
 #[rustfmt::skip]
 pub mod cluster;

@@ -20,6 +20,7 @@ use super::BuildOn;
 use super::ClusterName;
 use super::Concurrency;
 use super::Distribution;
+use super::ImageAccess;
 use super::Machine;
 use super::MachineName;
 use super::Networks;
@@ -65,6 +66,13 @@ pub struct Cluster {
     pub secrets: SecretSettings,
     /// How and when it is backed up.
     pub backup: Backup,
+    /// How its machines reach container registries.
+    #[serde(skip_serializing_if = "ImageAccess::is_default")]
+    pub images: ImageAccess,
+    /// The settings of the distribution that need more than a rollout. Only simulated systems report these values; Nix
+    /// computes those of real systems.
+    #[serde(skip)]
+    pub watched: WatchedSettings,
     /// The Cozystack release to run, if any.
     pub platform: Option<Platform>,
     /// Its other object sets: manifests, charts, address pools. Each follows the sets that it depends on.
@@ -92,6 +100,18 @@ pub struct Cluster {
     pub reconciler: ReconcilerSettings,
     /// The fleet's policy, copied here for planning.
     pub policy: Policy,
+}
+
+/// The settings of a distribution whose change needs more than an ordinary rollout, as a system reports them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WatchedSettings {
+    /// The settings that cannot take effect on a running cluster, by key. Systems of an earlier nix8s report `None`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fixed: Option<BTreeMap<String, String>>,
+    /// A digest of the settings that a worker fetches from a control plane when it starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from_control_planes: Option<String>,
 }
 
 /// The values of `systemsFrom`.
@@ -180,6 +200,9 @@ pub struct Ha {
     pub mode: HaMode,
     /// The virtual address.
     pub vip: Option<IpAddr>,
+    /// The address that a NAT router forwards to the virtual address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub public_ip: Option<IpAddr>,
     /// kubeadm: the address of the API in its own settings (`controlPlaneEndpoint`), which replaces the
     /// virtual address.
     #[serde(skip_serializing_if = "Option::is_none")]

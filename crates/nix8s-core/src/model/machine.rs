@@ -31,6 +31,9 @@ pub struct Machine {
     pub role: Role,
     /// Its address in the cluster's network; `None` is `ip: auto`.
     pub ip: Option<IpAddr>,
+    /// The address that a NAT router forwards to `ip`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_ip: Option<IpAddr>,
     /// The processor architecture that its system is built for: the key `system`.
     #[serde(default, skip_serializing_if = "Architecture::is_default")]
     pub architecture: Architecture,
@@ -75,7 +78,8 @@ impl Machine {
     /// The address of its API server for programs on this computer.
     pub fn api_from_here(&self) -> Option<String> {
         let port = self.vm.as_ref().and_then(|vm| vm.api);
-        port.map(|port| format!("https://127.0.0.1:{port}")).or_else(|| self.api())
+        let public = || self.public_ip.map(|ip| format!("https://{ip}:{API_PORT}"));
+        port.map(|port| format!("https://127.0.0.1:{port}")).or_else(public).or_else(|| self.api())
     }
 
     /// The address of its API server: the one in the cluster's network, or else the one that SSH uses.

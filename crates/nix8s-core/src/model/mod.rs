@@ -1,5 +1,6 @@
 //! The resolved and validated configuration, which everything else reads.
 
+mod access;
 pub mod anywhere;
 pub mod backup;
 pub mod cluster;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
+pub use access::*;
 pub use anywhere::*;
 pub use backup::*;
 pub use cluster::*;

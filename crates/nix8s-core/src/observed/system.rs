@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde::Serialize;
 
+use crate::distribution::FIXED_SETTINGS;
 use crate::hardware::Needs;
 use crate::model::Cluster;
 use crate::model::Distribution;
@@ -14,6 +15,7 @@ use crate::model::Networks;
 use crate::model::Parts;
 use crate::model::StorePath;
 use crate::model::Version;
+use crate::model::WatchedSettings;
 
 /// A NixOS system: its store path and its parts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +26,7 @@ pub struct System {
     pub parts: Arc<Parts>,
     /// The Kubernetes version in it, if it has one.
     pub version: Option<Version>,
-    /// For a running system: the cluster settings that it was built for, if it reports them.
+    /// The cluster settings that the system was built for, if it reports them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub foundation: Option<Foundation>,
     /// The disk layout of the machine on which the system is installed, by configuration key; only an
@@ -35,6 +37,29 @@ pub struct System {
     /// report that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<Arc<Needs>>,
+}
+
+impl System {
+    /// The first setting that cannot take effect on a running cluster and that differs in `wanted`, with the wanted value and
+    /// this system's value.
+    pub fn find_changed_fixed_setting(&self, wanted: &Self) -> Option<(&'static str, String, String)> {
+        let (is, wanted) = (self.watched()?.fixed.as_ref()?, wanted.watched()?.fixed.as_ref()?);
+        let key = *FIXED_SETTINGS.iter().find(|key| is.get(**key) != wanted.get(**key))?;
+        let print = |settings: &BTreeMap<String, String>| {
+            settings.get(key).map_or("its default", String::as_str).to_owned()
+        };
+        Some((key, print(wanted), print(is)))
+    }
+
+    /// Whether `wanted` changes a setting that workers fetch from the control planes when they start.
+    pub fn changes_settings_of_workers(&self, wanted: &Self) -> bool {
+        let [is, wanted] = [self, wanted].map(|system| system.watched()?.from_control_planes.as_ref());
+        is.zip(wanted).is_some_and(|(is, wanted)| is != wanted)
+    }
+
+    fn watched(&self) -> Option<&WatchedSettings> {
+        self.foundation.as_ref().map(|foundation| &foundation.watched)
+    }
 }
 
 /// Settings that are fixed for the life of a cluster, because they cannot be changed one machine at a time.
@@ -56,6 +81,9 @@ pub struct Foundation {
     /// The enabled settings that only a new kubeadm cluster can get, by key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub protections: Vec<String>,
+    /// The settings of the distribution whose change needs more than a rollout.
+    #[serde(flatten)]
+    pub watched: WatchedSettings,
     /// Whether these are the values that Kubernetes was started with, including the distribution's own
     /// settings. Systems of earlier versions report the values under `network`, even if the distribution's
     /// settings override them.
@@ -92,6 +120,7 @@ impl Foundation {
             cluster_domain: Some(cluster.cluster_domain.clone()),
             cni: Some(cluster.network.cni.clone()),
             protections: list_protections(cluster),
+            watched: cluster.watched.clone(),
             as_configured: true,
             is_configured_otherwise: cluster.network.is_configured_otherwise,
         }

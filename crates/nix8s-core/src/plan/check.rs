@@ -323,6 +323,15 @@ impl<'a> Check<'a> {
             return;
         }
         let Some(wanted) = self.seen.wanted.known() else { return };
+        let is_fetched_by_workers = |(name, _): &(&MachineName, _)| {
+            let running = self.probe(name).and_then(|probe| probe.running.as_ref());
+            running
+                .zip(wanted.get(*name))
+                .is_some_and(|(running, wanted)| running.changes_settings_of_workers(wanted))
+        };
+        if self.control_planes.iter().any(is_fetched_by_workers) {
+            return;
+        }
         let earlier = self.cluster.machines.values().find(|m| {
             let differs = |p: &Probe| {
                 let running = p.running.as_ref();

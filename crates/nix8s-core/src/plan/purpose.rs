@@ -42,7 +42,7 @@ sentences! {
     KubernetesIsGone "it has lost its Kubernetes data and joins again";
     LeftoversOfMembership "it is not a member, and has files of an earlier membership";
     NoMembershipData "it has none yet";
-    SecretFilesDiffer "the files differ from `secrets.files`";
+    SecretFilesDiffer "the machine lacks the current secrets";
     SecretFileChanged "a secret file has changed";
     MembersChanged "the cluster's members changed";
     JoinsWithoutData { server: MachineName } "if it loses its data, it joins via {server}";
@@ -65,6 +65,7 @@ sentences! {
     AskedForAgain "requested again";
     Differs { parts: List } "new {parts}";
     DiffersWithEtcd36 { parts: List } "new {parts}, with etcd 3.6 in place of 3.5";
+    DiffersInStaticPods { parts: List } "new {parts}, which kubeadm applies to the control plane";
     CopiedFirst "before anything is drained";
     GoesBack { version: Version } "the cluster is restored as of Kubernetes {version}";
     WasNotConfirmed "it is running, but nix8s ended before confirming it";

@@ -455,8 +455,8 @@ sentences! {
     [Refused] ObjectsAreRefused { set: String, why: String } "{set}: {why}";
     [NoSystem] CannotBeEvaluated { error: String } "the configuration cannot be evaluated: {error}";
     [OtherCluster] FoundationDiffers { cluster: String, key: &'static str, wanted: String, is: String }
-        "`{key}` of {cluster} is {wanted} in the configuration, and the cluster was created with {is}, which cannot be changed: set {is} \
-         again, or create a cluster with another name";
+        "`{key}` of {cluster} is {wanted} in the configuration, and the cluster was created with {is}, which cannot be changed: undo the \
+         change, or create a cluster with another name";
     [OtherCluster] EndpointIsNoVip { cluster: String, is: String }
         "the API of {cluster} is at {is}, which kubeadm cannot change: remove `ha.vip` from the configuration, or create a cluster with \
          another name";

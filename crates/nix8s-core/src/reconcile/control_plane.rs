@@ -218,7 +218,7 @@ fn initialise(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if !ready {
         return out.wait(None, Reason::FirstIsNotInstalled { name: first.clone() });
     }
-    if !joining::is_current(view) {
+    if !joining::is_current(view) || joining::awaits_secret_files(cx, view) {
         return;
     }
     // Leftovers of a failed initialisation: no datastore, but files that prevent another attempt.
@@ -244,7 +244,7 @@ fn join(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         .views
         .values()
         .filter(|v| v.situation == Situation::Join && v.machine.is_some_and(|m| m.role == Role::ControlPlane))
-        .filter(|v| joining::is_current(v))
+        .filter(|v| joining::is_current(v) && !joining::awaits_secret_files(cx, v))
         .collect();
     // An update of a control plane that has started finishes first.
     let by_terraform = cx.views.keys().filter(|name| out.is_changed_by_terraform(name));

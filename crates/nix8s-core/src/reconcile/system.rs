@@ -289,9 +289,14 @@ fn changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
         return Purpose::ShouldRun { system: wanted.path.short().to_owned() };
     };
     let parts = differences(running, wanted);
+    let is_reconfigured = view.is_control_plane_node()
+        && running.foundation.as_ref().is_some_and(|it| it.distribution.row().upgrades_components)
+        && running.version == wanted.version
+        && running.parts.kubernetes != wanted.parts.kubernetes;
     match super::assessment::release::brings_etcd_3_6(view) {
         _ if parts.is_empty() => Purpose::AskedForAgain,
         true => Purpose::DiffersWithEtcd36 { parts },
+        false if is_reconfigured => Purpose::DiffersInStaticPods { parts },
         false => Purpose::Differs { parts },
     }
 }

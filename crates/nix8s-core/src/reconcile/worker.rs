@@ -2,6 +2,7 @@
 
 use super::assessment::context::PlanContext;
 use super::assessment::failure::blocked;
+use super::assessment::joining;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
@@ -86,7 +87,7 @@ fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
 
 fn join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
-    if !super::assessment::joining::is_current(view) {
+    if !joining::is_current(view) || joining::awaits_secret_files(cx, view) {
         return;
     }
     if !cx.is_named(name) {
@@ -98,7 +99,7 @@ fn join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
     let in_doubt = Rule::Order.refuses(cx.control_plane_in_doubt());
     let doubt =
         in_doubt.map(|who| Reason::JoinsWhenVersionIsCertain { name: name.clone(), other: who.clone() });
-    if let Some(reason) = super::assessment::joining::too_new(cx, view).or(doubt) {
+    if let Some(reason) = joining::too_new(cx, view).or(doubt) {
         return out.wait(Some(name), reason);
     }
     let reason = Purpose::WorkerJoins { via: via.name.clone() };

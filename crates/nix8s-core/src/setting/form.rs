@@ -2,6 +2,8 @@
 //!
 //! Strings that become part of a command line, a path or a Nix expression are limited to plain characters here.
 
+mod access;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -36,7 +38,7 @@ forms! {
     /// Any number of lines.
     PROSE = "a string", |t| only(!t.contains('\0'));
     /// A string that is no secret itself.
-    WITH_SECRET = "a string that refers to a secret, such as ${secret:db-password}", |t| only(crate::redacted::reference::has_reference(t));
+    WITH_SECRET = "a string that refers to a secret, such as ${secret:db-password}", access::check_secret_reference;
     /// Permissions in octal digits.
     MODE = "a file mode such as \"0440\"", |t| only(matches!(t.as_bytes(), [b'0', digits @ ..] | digits if digits.len() == 3 && digits.iter().all(|digit| (b'0'..=b'7').contains(digit))));
     /// A path that survives a reboot, and that neither Nix nor nix8s manages.
@@ -97,6 +99,22 @@ forms! {
     ABSOLUTE = "an absolute path such as /var/backups", |t| only(t.starts_with('/') && file(t).is_ok() && !t.split('/').any(|p| p == ".."));
     /// An HTTP or HTTPS URL.
     URL = "an address such as https://example.com/path", url;
+    /// The name of a registry in the names of images, or `*`.
+    REGISTRY = "a registry such as docker.io or registry.example.com:5000, or \"*\" for all registries", |t| only(t == "*" || ((HOST.check)(t).is_ok() && (t.contains(['.', ':']) || t == "localhost")));
+    /// A URL that becomes part of a system, and so may have no login.
+    SERVER = "the URL of a server, such as https://server.example.com:5000", access::check_server;
+    /// A user of HTTP's basic authentication, which separates the password with a colon.
+    LOGIN = "a user name without a colon", |t| (TEXT.check)(t).and_then(|()| only(!t.is_empty() && !t.contains(':')));
+    /// The URL of an OpenID Connect provider.
+    ISSUER = "an issuer URL such as https://id.example.com", access::check_issuer;
+    /// Certificates in PEM format.
+    CERTIFICATE = "a valid PEM certificate", access::check_certificate;
+    /// An IPv4 address.
+    IPV4 = "an IPv4 address such as 198.51.100.7", |t| ip(t).and_then(|()| only(!t.contains(':')));
+    /// An entry of `no_proxy`.
+    NO_PROXY = "a host, a domain such as .example.com, or a network such as 10.0.0.0/8", access::check_no_proxy;
+    /// A container image.
+    IMAGE = "an image such as registry.example.com/shop/web:1.2", |t| only(t.parse::<crate::images::ImageName>().is_ok());
     /// The address of a Helm repository.
     REPO = "an address such as https://charts.example.com or oci://ghcr.io/example", |t| only(url(t).is_ok() || t.strip_prefix("oci://").is_some_and(|rest| url(&format!("https://{rest}")).is_ok()));
     /// A host name or address for ssh.

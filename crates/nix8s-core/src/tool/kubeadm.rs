@@ -32,7 +32,7 @@ pub fn init(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "kubeadm"].into_iter().chain(words), LONG)
 }
 
-/// The API server's EncryptionConfiguration on control planes. `nix/distributions/kubeadm/encryption.nix` has the same path.
+/// The API server's EncryptionConfiguration on control planes. `nix/distributions/kubeadm/configuration.nix` has the same path.
 pub const ENCRYPTION_FILE: &str = "/var/lib/nix8s/encryption/config.json";
 
 /// Creates the key that encrypts Secrets on the first control plane. Other control planes get a copy when they join.

@@ -1,7 +1,10 @@
-//! Lists objects with kubectl on a control plane, for computers that have no working kubeconfig.
+//! Runs kubectl on a control plane, which works even if this computer has no kubeconfig.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use jiff::Timestamp;
 
 use super::Command;
@@ -37,6 +40,35 @@ pub fn parse_creation_times(stdout: &str) -> Vec<(Timestamp, String)> {
         Some((created, format!("{kind} {name}{place}")))
     };
     stdout.lines().filter_map(parse_line).collect()
+}
+
+/// The commands that submit a certificate signing request for a client, approve it, and print the certificate in base64.
+/// The API server deletes the request by itself after an hour.
+pub fn sign_client_certificate(
+    via: &Machine,
+    distribution: Distribution,
+    request: &str,
+    lifetime: Duration,
+) -> [Command; 4] {
+    let name = format!("nix8s-{}", crate::digest::of(request.as_bytes()));
+    let object = serde_json::json!({
+        "apiVersion": "certificates.k8s.io/v1",
+        "kind": "CertificateSigningRequest",
+        "metadata": { "name": name },
+        "spec": {
+            "request": BASE64_STANDARD.encode(request),
+            "signerName": "kubernetes.io/kube-apiserver-client",
+            "expirationSeconds": lifetime.as_secs(),
+            "usages": ["client auth", "digital signature"],
+        },
+    });
+    let run = |words: &[&str]| Command::on(via, kubectl(distribution, words), SHORT * 2);
+    [
+        run(&["create", "--filename=-"]).reading(object.to_string()),
+        run(&["certificate", "approve", &name]),
+        run(&["wait", "--timeout=45s", "--for=jsonpath={.status.certificate}", "csr", &name]),
+        run(&["get", "csr", &name, "--output=jsonpath={.status.certificate}"]),
+    ]
 }
 
 /// Lists the Nodes.

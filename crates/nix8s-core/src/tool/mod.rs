@@ -32,6 +32,7 @@ pub mod prometheus;
 pub mod reachability;
 pub mod script;
 pub mod secrets;
+pub mod skopeo;
 pub mod sops;
 pub mod sops_yaml;
 pub mod ssh;

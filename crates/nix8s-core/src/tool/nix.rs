@@ -1,6 +1,7 @@
 //! nix: evaluates, builds and copies systems. Its commands are `nix eval`, `nix build`, `nix copy` and `nix
 //! flake update --flake`, with the options of Nix 2.19 and newer.
 
+mod archive;
 mod build;
 mod download;
 mod needs;
@@ -30,6 +31,7 @@ use crate::model::Role;
 use crate::model::Version;
 use crate::observed::System;
 use crate::syntax::json::is_control;
+pub use archive::*;
 pub use build::*;
 pub use download::*;
 pub use needs::*;

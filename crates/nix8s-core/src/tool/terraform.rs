@@ -41,6 +41,7 @@ pub use cloud::CLOUDS;
 pub use cloud::Cloud;
 pub use cloud::RESERVED;
 pub use cloud::cloud;
+pub use cloud::is_private_server;
 
 /// Where Terraform works.
 #[derive(Debug, Clone)]

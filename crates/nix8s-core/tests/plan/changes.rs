@@ -82,6 +82,15 @@ fn a_change_of_settings_alone_is_switched_in_place() {
 }
 
 #[test]
+fn the_forecast_has_workers_last_if_control_planes_go_first() {
+    let mut world = cluster(K3s);
+    world.cluster.upgrade.control_planes_first = true;
+    world.new_kernel();
+    let drains: Vec<String> = world.foreseen().into_iter().filter(|id| id.starts_with("drain")).collect();
+    assert_eq!(drains.join(" "), "drain:cp2 drain:cp3 drain:cp1 drain:w1 drain:w2");
+}
+
+#[test]
 fn a_new_version_goes_to_control_planes_first() {
     let mut world = cluster(K3s);
     world.cluster.version = "v1.35.0".parse().unwrap();

@@ -183,7 +183,8 @@ fn a_machine_does_not_join_without_its_secret_files() {
         world.planned()
     );
     world.seen.secret_files.insert(0, "digest".to_owned());
-    assert!(find_join(&world).unwrap().after.contains(&"write-secret-files:w1".to_owned()));
+    assert!(find_join(&world).is_none() && world.planned().contains("write-secret-files:w1"));
+    assert!(world.foreseen().contains(&"join:w1".to_owned()));
 }
 
 #[test]

@@ -83,7 +83,10 @@ async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
         Err(why) => Answer::NotAsked(why.clone()),
     };
     let named = gates.units.iter().chain(gates.http.iter().map(|http| &http.url));
-    all.extend(named.map(|name| gate(name, says(name))));
+    all.extend(named.clone().map(|name| gate(name, says(name))));
+    let of_system =
+        failed.iter().flatten().filter(|(name, _)| !named.clone().any(|configured| configured == *name));
+    all.extend(of_system.map(|(name, why)| gate(name, Answer::No(why.clone()))));
     if gates.ready && machine.role != Role::None {
         all.push(gate("Ready", ready(world, machine).await));
         all.extend((machine.role == Role::ControlPlane).then(|| gate("etcd", votes(&probe, &machine.name))));

@@ -45,6 +45,7 @@ pub async fn init(world: &World, name: &MachineName) -> StepResult {
     if probed(world, machine, "checking whether it has a datastore").await?.datastore {
         return Err(transient("a datastore has appeared since the plan was made, and is used"));
     }
+    ensure_images_are_reachable(world, machine).await?;
     match world.cluster.distribution {
         Distribution::K3s => {
             run(world, "telling k3s to initialise the cluster", &k3s::init(machine)).await?;
@@ -58,6 +59,20 @@ pub async fn init(world: &World, name: &MachineName) -> StepResult {
         }
     }
     appears(world, name, Some(name)).await
+}
+
+/// Without images, kubeadm fails with a timeout, and k3s reports a Ready node on which no pod starts.
+async fn ensure_images_are_reachable(world: &World, machine: &Machine) -> Result<(), Failure> {
+    if !world.cluster.images.is_checked() {
+        return Ok(());
+    }
+    // kubeadm's containerd has started at boot, before the machine had its passwords.
+    run(world, "restarting the units that read its secret files", &on_node::restart_stale_units(machine))
+        .await?;
+    run(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
+    let output = run(world, "checking its registries and proxy", &on_node::check_settings(machine)).await?;
+    let failed = on_node::gates_failed(&output.stdout).map_err(|error| transient(error.to_string()))?;
+    failed.into_values().next().map_or(Ok(()), |cause| Err(transient(cause)))
 }
 
 /// Gives the first control plane the keys that kubeadm cannot generate.
@@ -153,6 +168,7 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
 /// Joins a machine. Join tokens of kubeadm and k0s are created, used and dropped in this function (rule 13).
 pub async fn join(world: &World, name: &MachineName, role: Role, via: &MachineName) -> StepResult {
     let (machine, via) = (machine(world, name)?, machine(world, via)?);
+    ensure_images_are_reachable(world, machine).await?;
     if role == Role::ControlPlane {
         super::platform::admit_control_plane(world, machine).await?;
     }

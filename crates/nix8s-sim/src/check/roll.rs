@@ -6,6 +6,7 @@ use nix8s_core::model::StorePath;
 use nix8s_core::model::Strategy;
 use nix8s_core::model::Version;
 use nix8s_core::observed::Cordon;
+use nix8s_core::observed::System;
 
 use crate::world::World;
 use crate::world::host::Host;
@@ -180,6 +181,7 @@ impl World {
         if kind.role != Role::ControlPlane
             || from != kind.system.version
             || self.fleet.upgrade.control_planes_first
+            || self.do_workers_wait_for_control_planes(&kind.system)
         {
             return;
         }
@@ -198,6 +200,17 @@ impl World {
         if let Some(other) = pending.map(|m| m.name.clone()) {
             self.broken("r8", name, format!("a control plane was switched before {other}"));
         }
+    }
+
+    /// Whether a control plane lacks a setting of this system that workers fetch from the control planes.
+    fn do_workers_wait_for_control_planes(&self, wanted: &System) -> bool {
+        let read_digest = |system: &System| {
+            system.foundation.as_ref().and_then(|it| it.watched.from_control_planes.clone())
+        };
+        let running = self.hosts.values().filter_map(|host| self.systems.get(host.running()?));
+        running
+            .filter(|built| built.role == Role::ControlPlane)
+            .any(|built| read_digest(&built.system) != read_digest(wanted))
     }
 
     /// Whether a machine could have been updated before.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use nix8s_core::distribution::known_flags;
 use nix8s_lab::FIRST;
 use nix8s_lab::Host;
 use nix8s_lab::Lab;
@@ -66,4 +67,28 @@ fn a_host_reports_its_facts_at_every_stage() {
     // Its etcd, which reports that it is healthy.
     let member = &is["etcd"][0];
     assert_eq!((&member["name"], &member["healthy"]), (&json!("cp1"), &json!(true)), "{is}");
+}
+
+#[test]
+fn nix8s_knows_the_flags_of_the_programs_of_kubernetes() {
+    let Some(lab) = Lab::with_kubernetes_or_skip(&[nix8s_lab::FIRST], &[]) else { return };
+    let of_kubernetes = [
+        known_flags::API_SERVER,
+        known_flags::CONTROLLER_MANAGER,
+        known_flags::SCHEDULER,
+        known_flags::PROXY,
+        known_flags::KUBELET,
+    ];
+    let commands = of_kubernetes.map(|program| (program, format!("{}/{}", nix8s_lab::FIRST, program.name)));
+    let others = [(known_flags::K3S, "k3s/k3s server"), (known_flags::ETCD, "etcd/etcd")];
+    for (program, command) in
+        commands.into_iter().chain(others.map(|(program, text)| (program, text.to_owned())))
+    {
+        let list = r"sed -nE 's/^ +(-[a-z], )?--([a-z0-9_-]+).*/\2/p' | grep -vx 'help'";
+        let flags =
+            crate::place::done(&lab, &format!("/opt/kubernetes/programs/{command} --help 2>&1 | {list}"));
+        let unknown: Vec<&str> =
+            flags.lines().filter(|flag| program.list_flags().all(|known| known != *flag)).collect();
+        assert!(unknown.is_empty(), "{}: {unknown:?}", program.name);
+    }
 }

@@ -15,7 +15,7 @@ use crate::real::set;
 use crate::real::sh;
 use crate::real::write;
 
-/// What nix/distributions/kubeadm/encryption.nix adds to a real system.
+/// What nix/distributions/kubeadm/configuration.nix adds to a real system.
 const API_SERVER: &str = r#"{"apiServer":{"extraArgs":[{"name":"encryption-provider-config","value":"/var/lib/nix8s/encryption/config.json"}],"extraVolumes":[{"name":"nix8s-encryption","hostPath":"/var/lib/nix8s/encryption","mountPath":"/var/lib/nix8s/encryption","readOnly":true}],"#;
 
 #[test]

@@ -17,6 +17,9 @@ struct FlagTable {
     short: BTreeMap<String, String>,
     /// Flags that users may not set, with reasons.
     refused: BTreeMap<String, String>,
+    /// Flags of servers that an agent fetches when it starts.
+    #[serde(rename = "fromServers")]
+    from_servers: Vec<String>,
 }
 
 /// A flag as k3s reads it.
@@ -65,6 +68,21 @@ pub fn long(name: &str) -> &str {
 /// Why users may not set a flag, if they may not.
 pub fn refused(name: &str) -> Option<&'static str> {
     KNOWN.refused.get(long(name)).map(String::as_str)
+}
+
+/// The flags of servers that an agent fetches when it starts.
+pub fn list_fetched_by_agents() -> impl Iterator<Item = &'static str> {
+    KNOWN.from_servers.iter().map(String::as_str)
+}
+
+/// Whether a flag must be the same on all servers of a cluster.
+pub fn is_cluster_wide(name: &str) -> bool {
+    let networks = ["cluster-cidr", "cluster-dns", "cluster-domain", "service-cidr"];
+    networks
+        .into_iter()
+        .chain(["disable", "secrets-encryption"])
+        .chain(list_fetched_by_agents())
+        .any(|flag| flag == name)
 }
 
 #[cfg(test)]

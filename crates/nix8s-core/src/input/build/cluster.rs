@@ -10,6 +10,7 @@ use super::machine::Members;
 use crate::digest;
 use crate::input::check;
 use crate::input::check::identity::Names;
+use crate::input::fleet::access::read_image_access;
 use crate::input::fleet::anywhere;
 use crate::input::fleet::cni;
 use crate::input::fleet::cozystack;
@@ -25,6 +26,7 @@ use crate::input::fleet::objects;
 use crate::input::fleet::script;
 use crate::input::fleet::secret_files::read_secret_files;
 use crate::input::fleet::terraform;
+use crate::input::fleet::watched::read_watched_settings;
 use crate::input::get;
 use crate::input::get::Table;
 use crate::input::get::is_asked_for;
@@ -78,6 +80,7 @@ pub fn build_cluster(
     check::cluster::check(&cluster, &ha, &members.all, report);
     check::address::check(&cluster, &ha, &members.all, cx.document, report);
     check::exposure::check(&cluster, cx.document, &members.all, report);
+    check::cloud::check_cloud_servers(&cluster, cx.document, &ha, &members.all, report);
     check::size::check(&cluster, &version, &members.all, report);
     check::pool::check(&cluster, &ha, &members.all, report);
     check::identity::check(&cluster, &members.all, &cx.macs, names, report);
@@ -86,7 +89,7 @@ pub fn build_cluster(
     let facts = cni::Facts::of(tree, distribution, &addresses, &ha, &machines);
     check::cni::check(&cluster, &facts, report);
     check::cozystack::check_requirements(&cluster, &facts, &ha, report);
-    let files = read_secret_files(tree, &machines, path, report);
+    let files = read_secret_files(tree, distribution, &machines, path, report);
     let mut objects = objects::read(tree, cni::chart(tree, distribution, &facts));
     objects.extend(metallb::read(tree, &objects));
     objects.extend(linstor::read(tree, &members.all, &objects));
@@ -111,6 +114,8 @@ pub fn build_cluster(
     Some(Cluster {
         secrets: SecretSettings { files, ..read_secret_settings(cx.document, tree, &name) },
         backup: read_backup(tree),
+        images: read_image_access(tree),
+        watched: read_watched_settings(tree, distribution),
         name,
         distribution,
         version,
@@ -225,6 +230,7 @@ fn read_ha(tree: &Tree, distribution: Distribution, cluster: &ClusterName, membe
         mode,
         endpoint: endpoint.filter(|_| distribution == Distribution::Kubeadm),
         vip: vip.filter(|_| mode != HaMode::None),
+        public_ip: get::parsed(tree, &["ha", "publicIp"]),
         interface: get::text(tree, &["ha", "interface"]),
         port: get::number(tree, &["ha", "port"]).unwrap_or(port_by_default),
         vrrp_id: get::number(tree, &["ha", "vrrpId"]).unwrap_or_else(|| derive_vrrp_id(cluster)),

@@ -201,15 +201,17 @@ impl<'d> Common<'_, 'd> {
         let vm =
             vm.map(|vm| Arc::new(Vm { settings: vm, ip, host: settings.ssh.named_host(), ..Vm::default() }));
         let hardware = self.hardware.get(&provisioner).map(|directory| format!("{directory}/{name}.nix"));
+        let public_ip = get::parsed(&settings.tree, &["network", "publicIp"]);
         let machine = Machine {
             member: entry.key.parse().ok()?,
             name,
             role,
             ip,
+            public_ip,
             architecture: get::word(&settings.tree, &["system"], ARCHITECTURES).unwrap_or_default(),
             provisioner,
             skip: Table::new(Some(&entry.tree), &MEMBER).flag("skip"),
-            ssh: settings.ssh.over(self.ssh.get(&provisioner).unwrap_or(&none), ip),
+            ssh: settings.ssh.over(self.ssh.get(&provisioner).unwrap_or(&none), public_ip.or(ip)),
             mac: settings.mac.filter(|mac| self.cx.macs.get(mac).is_none_or(|uses| uses.all < 2)),
             node: Arc::clone(&settings.node),
             disks: Arc::clone(&settings.disks),

@@ -1,4 +1,4 @@
-//! Checks addresses: overlapping networks, machines inside of them, the virtual address, the DHCP range.
+//! Checks addresses: overlapping networks, machines inside of them, the virtual address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,15 +10,14 @@ use super::super::fleet::distribution_setting;
 use super::super::fleet::distribution_setting::DistributionSetting;
 use super::super::fleet::member::Member;
 use super::super::fleet::member::read_addresses;
-use super::super::get;
 use super::super::get::is_asked_for;
 use super::context::CheckContext;
+use super::dhcp::check_addresses_outside_range;
 use super::host_address::check_host_address;
 use super::route;
 use crate::model::Ha;
 use crate::model::Networks;
 use crate::model::Role;
-use crate::setting::form;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -71,7 +70,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &
         }
     }
     aside(members, &above, &mut seen, report);
-    dhcp_range(cx, ha, members, document, report);
+    check_addresses_outside_range(cx, ha, members, document, report);
 }
 
 /// Checks the addresses of bonds, VLANs and additional interfaces: a template would give the same ones to all of its members.
@@ -290,33 +289,5 @@ fn inside(ip: IpAddr, span: Span, path: &Path<'_>, networks: &[Net], report: &mu
         let message = format!("{ip} is inside {} ({})", net.name, net.net);
         let help = Some("machines need addresses outside the cluster's own networks".to_owned());
         report.error(Problem { code: code::INSIDE, span, path, message, help });
-    }
-}
-
-fn dhcp_range(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &Tree, report: &mut Report) {
-    let dhcp = ["provisioning", "pxe", "dhcp"];
-    let mode = document.at(&dhcp).and_then(|dhcp| get::text(dhcp, &["mode"]));
-    let Some(range) = document.at(&[dhcp[0], dhcp[1], dhcp[2], "range"]) else { return };
-    let Some((from, to)) = range.text().and_then(|text| form::range(&text)) else { return };
-    if matches!(mode.as_deref(), Some("proxy" | "off")) {
-        return;
-    }
-    let mut warn = |ip: IpAddr, span: Span, path: &Path<'_>| {
-        let same_family = ip.is_ipv4() == from.is_ipv4();
-        if same_family && from <= ip && ip <= to {
-            let message =
-                format!("{ip} is inside the DHCP range {from}-{to}: another machine may be given it");
-            let help = Some("take it out of provisioning.pxe.dhcp.range".to_owned());
-            report.warning(Problem { code: code::IN_DHCP_RANGE, span, path, message, help });
-        }
-    };
-    if let Some(vip) = ha.vip {
-        warn(vip, cx.span(&["ha", "vip"]), &cx.path.key("ha").key("vip"));
-    }
-    let above = cx.path.key("members");
-    for member in members {
-        if let (Some(ip), Some(written)) = (member.machine.ip, member.entry.tree.get("ip")) {
-            warn(ip, written.span, &above.key(&member.entry.key).key("ip"));
-        }
     }
 }

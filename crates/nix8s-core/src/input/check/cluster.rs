@@ -31,7 +31,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
     tests(cx, members, report);
     inline_secrets(cx, report);
     other_distributions(cx, report);
-    for feature in ["cozystack", "linstor", "localStorage", "metallb", "monitoring"]
+    for feature in ["audit", "cozystack", "linstor", "localStorage", "metallb", "monitoring"]
         .into_iter()
         .filter_map(|key| cx.tree.entry(key))
     {
@@ -43,6 +43,9 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
     super::linstor::check(cx, members, report);
     super::merge::check(cx, report);
     super::distribution::check(cx, ha, report);
+    super::passed_flags::check_flags(cx, members, report);
+    super::access::check_access(cx, report);
+    super::nat::check_public_addresses(cx, ha, members, report);
 }
 
 fn control_planes(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
@@ -62,7 +65,13 @@ fn control_planes(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report
     if voters > 1 && ha.vip.is_none() && !is_behind_ports {
         let message =
             format!("has {voters} control planes and no vip: when the first one is down, nothing can join");
-        let help = Some("set ha.vip to a free address of the machines' network".to_owned());
+        let help = match members.iter().any(|member| member.machine.provisioner == Provisioner::Terraform) {
+            true => {
+                "set ha.vip to a free address, or in a cloud to a load balancer's address with ha.mode: external"
+            }
+            false => "set ha.vip to a free address of the machines' network",
+        };
+        let help = Some(help.to_owned());
         report.warning(Problem { code: code::NO_VIP, span, path, message, help });
     }
     if voters > 0 && voters.is_multiple_of(2) {

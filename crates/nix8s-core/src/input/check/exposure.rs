@@ -14,6 +14,7 @@ use crate::syntax::code;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
+use crate::tool::terraform;
 
 /// How machines exchange the packets of pods.
 #[derive(Debug, Clone, Copy)]
@@ -90,6 +91,7 @@ fn is_unprotected_cloud_server(document: &Tree, member: &Member<'_>) -> bool {
         && get::text(document, &["provisioning", "terraform", "provider"]).is_some()
         && document.at(&["provisioning", "terraform", "dir"]).is_none()
         && !is_set("firewall_ids")
+        && !machine.vm.as_ref().is_some_and(|vm| terraform::is_private_server(&vm.settings))
 }
 
 /// Whether the internet routes to an address (RFC 6890).

@@ -42,6 +42,7 @@ struct Links<'t> {
     bonds: &'t [Entry],
     vlans: &'t [Entry],
     cards: &'t [Entry],
+    bridges: &'t [Entry],
     /// The interface that `network.interface` names.
     named: Option<String>,
     /// Whether the machine has a MAC address of its own.
@@ -58,6 +59,7 @@ pub fn check(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         bonds: entries("bonds"),
         vlans: entries("vlans"),
         cards: entries("interfaces"),
+        bridges: entries("bridges"),
         named: get::text(network, &["interface"]),
         has_mac: member.machine.mac.is_some(),
         is_reported: !member.machine.provisioner.row().learns_address || report.has_unknown(path),
@@ -94,7 +96,7 @@ impl Links<'_> {
     }
 
     fn is_virtual(&self, name: &str) -> bool {
-        find(self.bonds, name).is_some() || find(self.vlans, name).is_some()
+        [self.bonds, self.vlans, self.bridges].iter().any(|links| find(links, name).is_some())
     }
 
     /// The name of the link with the machine's address, if known.
@@ -221,8 +223,11 @@ impl Links<'_> {
 
     /// Refuses a mix of kernel names (`eth0`) and predictable names (`enp1s0`): a machine has only one kind.
     fn names(&self, say: Say<'_>) {
-        let parts =
-            self.bonds.iter().flat_map(|bond| interfaces(bond).into_iter().map(|name| (name, bond.key_span)));
+        let parts = self
+            .bonds
+            .iter()
+            .chain(self.bridges)
+            .flat_map(|link| interfaces(link).into_iter().map(|name| (name, link.key_span)));
         let cards = self.cards.iter().map(|card| (card.key.to_string(), card.key_span));
         let parents = self
             .vlans

@@ -23,6 +23,7 @@ pub fn check(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report
     layout(member, path, report);
     super::layout::check(member, path, report);
     super::link::check(member, path, report);
+    super::bridge::check_stacked_links(member, path, report);
     hardware(member, path, report);
     warn_about_unknown_profiles(member, path, report);
     options(member, &member.owner(path, &["nixos"]).as_path(), report);

@@ -10,10 +10,10 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// These keys of a cluster change its systems, or install something that needs a change of its systems.
-const OF_CLUSTER: &str = "clusterDomain cozystack domain etcd ha.interface ha.vrrpId k0s k3s kubeadm linstor metallb monitoring network pki \
-    secrets.encryptionAtRest";
+const OF_CLUSTER: &str = "audit clusterDomain cozystack domain etcd ha.interface ha.publicIp ha.vrrpId k0s k3s kubeadm linstor metallb monitoring \
+    network oidc pki proxy registries secrets.encryptionAtRest";
 
-const OF_MACHINE: &str = "boot extensions hardware install.disks lima network nixos nixosModules profiles ssh.authorizedKeys ssh.rootLogin stateVersion";
+const OF_MACHINE: &str = "boot extensions hardware install.disks k0s k3s kubeadm lima network nixos nixosModules profiles ssh.authorizedKeys ssh.rootLogin stateVersion";
 
 /// Reports each such setting.
 pub fn refuse_system_settings(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {

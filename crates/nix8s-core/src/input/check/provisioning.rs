@@ -21,6 +21,7 @@ pub fn check(document: &Tree, report: &mut Report) {
     }
     super::anywhere::check(document, report);
     rules(document, report);
+    super::dhcp::check_range_in_subnet(document, report);
     virtual_machines(document, report);
 }
 

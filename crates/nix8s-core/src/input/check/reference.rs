@@ -78,6 +78,9 @@ fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
                 | ["cozystack", "values", ..]
                 | ["gates", _, "url"]
                 | ["pki", "caKey"]
+                | ["proxy", "password"]
+                // The name of a registry has dots.
+                | ["registries", .., "password"]
                 | ["backup", "accessKey" | "secretKey"]
                 | ["etcd", "snapshot", "s3", "accessKey" | "secretKey"]
                 | ["secrets", "files", _, "content"]

@@ -83,9 +83,9 @@ fn way_out(member: &Member<'_>, ip: IpAddr, gateway: Option<IpAddr>, path: &Path
     });
 }
 
-/// Additional interfaces, bonds and VLANs.
+/// Additional interfaces, bonds, VLANs and bridges.
 pub fn links(settings: &Tree) -> impl Iterator<Item = &Entry> {
-    let kinds = ["interfaces", "bonds", "vlans"].into_iter();
+    let kinds = ["interfaces", "bonds", "vlans", "bridges"].into_iter();
     kinds.filter_map(|kind| settings.at(&["network", kind])).flat_map(Tree::entries)
 }
 
@@ -112,7 +112,9 @@ fn is_configured_otherwise(settings: &Tree) -> bool {
 fn reached(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &mut Report) {
     let settings = &*member.settings.tree;
     let host = member.machine.ssh.host.as_deref().and_then(|host| host.parse::<IpAddr>().ok());
-    let Some(host) = host.filter(|host| *host != ip) else { return };
+    let Some(host) = host.filter(|host| *host != ip && Some(*host) != member.machine.public_ip) else {
+        return;
+    };
     // Without any of these, every card uses DHCP.
     let is_chosen = ["interface", "mac", "bonds"].iter().any(|key| settings.at(&["network", key]).is_some());
     let is_on_one =

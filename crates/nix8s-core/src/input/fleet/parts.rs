@@ -7,6 +7,7 @@ use super::super::get::is_asked_for;
 use super::linstor;
 use super::monitoring;
 use super::settings::Settings;
+use super::watched::describe_fetched_settings;
 use crate::digest;
 use crate::model::Distribution;
 use crate::model::Parts;
@@ -32,10 +33,24 @@ impl ClusterParts {
         let mut common = format!("{own} {version} ");
         add(&mut common, cluster, &[&["clusterDomain"], &["domain"], &["network", "podCidr"]]);
         add(&mut common, cluster, &[&["network", "serviceCidr"], &["network", "clusterDns"], &["pki"]]);
-        add(&mut common, cluster, &[&[&own, "config"], &[&own, "disable"], &[&own, "apiServerAddresses"]]);
+        add(&mut common, cluster, &[&[&own, "disable"], &["registries"], &["proxy"]]);
+        common.push_str(&describe_fetched_settings(cluster, distribution));
+        if distribution == Distribution::Kubeadm {
+            for key in ["JoinConfiguration", "KubeletConfiguration", "imageRepository"] {
+                add(
+                    &mut common,
+                    cluster,
+                    &[&[&own, "config", key], &[&own, "config", "ClusterConfiguration", key]],
+                );
+            }
+        } else {
+            add(&mut common, cluster, &[&[&own, "config"]]);
+        }
         add(&mut common, cluster, &[&["cozystack", "maxPods"], &["secrets", "encryptionAtRest"]]);
         let mut control_plane = common.clone();
         add(&mut control_plane, cluster, &[&[&own, "extraArgs", "control-plane"], &["etcd"]]);
+        add(&mut control_plane, cluster, &[&[&own, "config"], &[&own, "apiServerAddresses"]]);
+        add(&mut control_plane, cluster, &[&["oidc"], &["audit"], &["ha", "publicIp"]]);
         add(&mut control_plane, cluster, &[&["ha", "vip"], &["ha", "mode"], &["ha", "port"]]);
         add(&mut control_plane, cluster, &[&["ha", "interface"], &["ha", "vrrpId"]]);
         let has_metallb = cluster.get("metallb").is_some_and(is_asked_for);
@@ -48,7 +63,7 @@ impl ClusterParts {
         add(&mut network, cluster, &[&["domain"], &["network", "mesh"]]);
         let mut everywhere = String::new();
         add(&mut everywhere, document, &[&["users"]]);
-        add(&mut everywhere, cluster, &[&["secrets", "sshPubKey"]]);
+        add(&mut everywhere, cluster, &[&["secrets", "sshPubKey"], &["proxy"]]);
         // These open ports.
         everywhere.extend(has_metallb.then_some("metallb;"));
         everywhere.extend(monitoring::is_on(cluster).then_some("monitoring;"));
@@ -126,7 +141,10 @@ pub fn of(settings: &Settings, cluster: &ClusterParts, role: Role, address: Opti
             ],
             &[],
         ),
-        kubernetes: section(&[&["extensions", "gpu", "containerRuntime"]], &[kubernetes]),
+        kubernetes: section(
+            &[&["extensions", "gpu", "containerRuntime"], &["k3s"], &["kubeadm"], &["k0s"]],
+            &[kubernetes],
+        ),
         // Without the names of disks: partitions are mounted by their own names.
         disks: section(
             &[

@@ -6,6 +6,7 @@ use crate::hardware::Firmware;
 use crate::hardware::InterfaceKind;
 use crate::hardware::Modules;
 use crate::hardware::Needs;
+use crate::hardware::is_vpn_interface;
 use crate::model::NamedCard;
 use crate::model::Requirements;
 use crate::syntax::tree::Entry;
@@ -28,7 +29,9 @@ pub fn read_requirements(tree: &Tree) -> Requirements {
         name_of_mac: network
             .found_by_mac()
             .filter(|name| !is_kernel_name(name) || !network.others.is_empty()),
-        virtual_uplink: network.uplink().and_then(|name| Some((network.virtual_kind(&name)?, name))),
+        virtual_uplink: network.uplink().map(|name| network.port_or_self(name)).and_then(|name| {
+            Some((network.virtual_kind(&name).filter(|kind| *kind != InterfaceKind::Other)?, name))
+        }),
         cards,
         modules: Modules {
             initrd: texts(&["nixos", "boot", "initrd", "availableKernelModules"]),
@@ -68,6 +71,7 @@ struct Network<'t> {
     has_mac: bool,
     bonds: &'t [Entry],
     vlans: &'t [Entry],
+    bridges: &'t [Entry],
     others: &'t [Entry],
 }
 
@@ -79,13 +83,26 @@ impl<'t> Network<'t> {
             has_mac: get::text(tree, &["network", "mac"]).is_some(),
             bonds: entries("bonds"),
             vlans: entries("vlans"),
+            bridges: entries("bridges"),
             others: entries("interfaces"),
         }
     }
 
     fn virtual_kind(&self, name: &str) -> Option<InterfaceKind> {
         let has = |entries: &[Entry]| entries.iter().any(|entry| &*entry.key == name);
-        has(self.bonds).then_some(InterfaceKind::Bond).or(has(self.vlans).then_some(InterfaceKind::Vlan))
+        let is_other = has(self.bridges) || is_vpn_interface(name);
+        let kinds = [
+            (has(self.bonds), InterfaceKind::Bond),
+            (has(self.vlans), InterfaceKind::Vlan),
+            (is_other, InterfaceKind::Other),
+        ];
+        kinds.into_iter().find_map(|(is_of_kind, kind)| is_of_kind.then_some(kind))
+    }
+
+    /// The first port of a bridge, or else the interface itself.
+    fn port_or_self(&self, name: String) -> String {
+        let bridge = self.bridges.iter().find(|bridge| *bridge.key == *name);
+        bridge.and_then(|bridge| get::texts(&bridge.tree, &["interfaces"]).into_iter().next()).unwrap_or(name)
     }
 
     /// The bond that an interface is a member of, or else the interface itself.
@@ -107,7 +124,7 @@ impl<'t> Network<'t> {
 
     /// The card or bond that carries the machine's address: the uplink, or its parent if the uplink is a VLAN.
     fn carrier(&self) -> Option<String> {
-        let uplink = self.uplink()?;
+        let uplink = self.port_or_self(self.uplink()?);
         let Some(vlan) = self.vlans.iter().find(|vlan| *vlan.key == *uplink) else { return Some(uplink) };
         let parent = get::text(&vlan.tree, &["interface"]).map(|name| self.bond_or_self(name));
         parent.or_else(|| self.bonds.first().map(|bond| bond.key.to_string()))
@@ -118,6 +135,10 @@ impl<'t> Network<'t> {
         for Entry { key, tree, .. } in self.bonds {
             let members = get::texts(tree, &["interfaces"]).into_iter();
             named.extend(members.map(|name| (name, format!("network.bonds.{key}.interfaces"))));
+        }
+        for Entry { key, tree, .. } in self.bridges {
+            let ports = get::texts(tree, &["interfaces"]).into_iter();
+            named.extend(ports.map(|name| (name, format!("network.bridges.{key}.interfaces"))));
         }
         named.extend(self.interface.clone().map(|name| (name, "network.interface".to_owned())));
         for Entry { key, tree, .. } in self.vlans {

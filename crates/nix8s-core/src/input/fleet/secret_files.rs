@@ -1,10 +1,12 @@
-//! Reads `secrets.files`, and derives the file with the keys of k3s's snapshot bucket.
+//! Reads `secrets.files`, and derives the files with the keys of k3s's snapshot bucket and the passwords of registries and proxies.
 
 use std::collections::BTreeSet;
 
+use super::access::list_registries;
 use crate::input::get;
 use crate::input::get::Table;
 use crate::input::schema::cluster::SECRET_FILE;
+use crate::model::Distribution;
 use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Role;
@@ -19,11 +21,13 @@ use crate::syntax::tree::Tree;
 /// The secret files of a cluster.
 pub fn read_secret_files(
     cluster: &Tree,
+    distribution: Distribution,
     machines: &[&Machine],
     path: &Path<'_>,
     report: &mut Report,
 ) -> Vec<SecretFile> {
     let mut files: Vec<SecretFile> = derive_snapshot_keys(cluster, machines).into_iter().collect();
+    files.extend(derive_password_files(cluster, distribution, machines));
     for entry in cluster.at(&["secrets", "files"]).map(Tree::entries).unwrap_or_default() {
         let (tree, path) = (&entry.tree, format!("{path}.secrets.files.{}", entry.key));
         let (table, path) = (Table::new(Some(tree), &SECRET_FILE), &Path::Printed(&path));
@@ -94,4 +98,33 @@ fn derive_snapshot_keys(cluster: &Tree, machines: &[&Machine]) -> Option<SecretF
         units: vec!["k3s.service".to_owned()],
         machines: select_machines(machines, "control-plane"),
     })
+}
+
+/// The modules in `nix/access` read these files when the container runtime or the Nix daemon starts.
+fn derive_password_files(
+    cluster: &Tree,
+    distribution: Distribution,
+    machines: &[&Machine],
+) -> Vec<SecretFile> {
+    let runtime = distribution.row().units.last().expect("a distribution has a unit");
+    let describe = |name: &str, settings: &Tree, units: &[&str], is_for: fn(Role) -> bool| {
+        Some(SecretFile {
+            path: format!("/var/lib/nix8s/secrets/{name}"),
+            content: get::text(settings, &["password"])?,
+            owner: "root".to_owned(),
+            group: "root".to_owned(),
+            mode: 0o600,
+            units: units.iter().map(|unit| (*unit).to_owned()).collect(),
+            machines: machines.iter().filter(|it| is_for(it.role)).map(|it| it.name.clone()).collect(),
+        })
+    };
+    let of_registries = list_registries(cluster).filter_map(|entry| {
+        describe(&format!("registry-{}", entry.key.replace('*', "all")), &entry.tree, &[runtime], |role| {
+            role != Role::None
+        })
+    });
+    let of_proxy = cluster
+        .get("proxy")
+        .and_then(|proxy| describe("proxy-password", proxy, &[runtime, "nix-daemon.service"], |_| true));
+    of_registries.chain(of_proxy).collect()
 }

@@ -7,6 +7,7 @@ use crate::setting::TEXTS;
 use crate::setting::WORDS;
 use crate::setting::key;
 use crate::setting::key_or;
+use super::access;
 use super::node;
 use crate::setting::older;
 use super::platform;
@@ -40,6 +41,11 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("gates", GATES, "Health checks that a machine must pass after a change, before the next one is changed."),
         key("etcd", ETCD, "The cluster's datastore."),
         key("backup", BACKUP, "Backups that nix8s makes by itself: as often as `schedule` says, before an upgrade, and before a control plane leaves."),
+        key("registries", Kind::Named(&form::REGISTRY, &access::REGISTRY), "Mirrors, logins and certificate authorities of container registries, by the registry's name in images. `\"*\"` names all other registries."),
+        key("proxy", access::PROXY, "The HTTP proxy through which Nix, containerd and Kubernetes on the machines reach the internet."),
+        key("extraImages", Kind::List(&Kind::Text(&form::IMAGE)), "Images that `nix8s images` and `nix8s bundle` cannot find in the charts and manifests, such as the images that an operator starts."),
+        key("oidc", access::OIDC, "Single sign-on to the API server with OpenID Connect."),
+        key("audit", access::AUDIT, "The audit log of the API server."),
     ],
     &[
         key("cozystack", platform::COZYSTACK, "Cozystack on top of Kubernetes."),
@@ -88,6 +94,7 @@ const KUBERNETES: Kind = Kind::Table(&[&[
 
 const HA: Kind = Kind::Table(&[&[
     key("vip", Kind::Text(&form::IP), "A free address for the API, which moves between the control planes."),
+    key("publicIp", Kind::Text(&form::IPV4), "The address that a NAT router forwards to `vip`. Members in other networks, and this computer, reach the API at this address."),
     key("mode", Kind::Words(&["keepalived", "kube-vip", "haproxy", "external", "none"], &[]), "What provides the address: keepalived, kube-vip, HAProxy with keepalived, or your own load balancer (`external`). The default is kube-vip with kubeadm or Cozystack, and otherwise keepalived."),
     key("interface", Kind::Text(&form::INTERFACE), "The network interface with the address of the API, if it is not the one with the machine's address."),
     key("port", Kind::Int(1, 65_535), "The port of the API at `vip`. With HAProxy, the default is 8443."),

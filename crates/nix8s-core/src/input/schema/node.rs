@@ -5,6 +5,7 @@ use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::ROLE;
+use crate::setting::TEXTS;
 use crate::setting::WORDS;
 use crate::setting::key;
 use crate::setting::key_or;
@@ -43,6 +44,9 @@ pub const SETTINGS: &[Key] = &[
     key("profiles", Kind::List(&Kind::Text(&form::PLAIN)), "NixOS profiles. nix8s has `minimal`, and your own modules can read other names from `node.profiles`. The lists of the template and the member are combined."),
     key("ssh", SSH, "How nix8s connects to the machine."),
     key("kubernetes", KUBERNETES, "Labels, taints and annotations of the Node."),
+    key("k3s", K3S, "Settings of k3s on this machine, in addition to those of the cluster."),
+    key("kubeadm", KUBEADM, "Settings of the kubelet on this machine, in addition to those of the cluster."),
+    key("k0s", K0S, "Settings of k0s on this machine, in addition to those of the cluster."),
     key("nixos", Kind::AnyMap, "NixOS options, copied to the configuration of the machine."),
     key("nixosModules", Kind::List(&Kind::Text(&form::FILE)), "Your own NixOS modules."),
     key("stateVersion", Kind::Text(&form::STATE_VERSION), "`system.stateVersion`: the NixOS release that the machine was installed with. Do not change it."),
@@ -51,6 +55,20 @@ pub const SETTINGS: &[Key] = &[
     key("external", Kind::Table(&[external::PROGRAM]), "Settings for the provisioner `external`, which override `provisioning.external`."),
     older("linstor", LINSTOR, "extensions.linstor"),
 ];
+
+const K3S: Kind = Kind::Table(&[&[
+    key("extraArgs", TEXTS, "Additional command-line flags of k3s."),
+    key("config", Kind::AnyMap, "Settings in the format of k3s's configuration file. They override those of the cluster."),
+]]);
+
+const KUBEADM: Kind = Kind::Table(&[&[
+    key("extraArgs", TEXTS, "Additional command-line flags of the kubelet."),
+    key("config", Kind::Table(&[&[key("KubeletConfiguration", Kind::AnyMap, "Settings of the kubelet. They override those of the cluster.")]]), "Settings in kubeadm's format."),
+]]);
+
+const K0S: Kind = Kind::Table(&[&[
+    key("extraArgs", TEXTS, "Additional command-line flags of k0s."),
+]]);
 
 const HARDWARE_CHECKS: &[&str] = &["architecture", "firmware", "secure-boot", "memory", "interface", "disk-driver", "network-driver", "kexec"];
 
@@ -85,6 +103,8 @@ const NETWORK: Kind = Kind::Table(&[&[
     key("interfaces", Kind::Named(&form::INTERFACE, &CARD), "Additional interfaces, by name. `{}` says that there are none, if `ssh.host` is the address of a router."),
     key("vlans", Kind::Named(&form::INTERFACE, &VLAN), "VLANs, by interface."),
     key("bonds", Kind::Named(&form::INTERFACE, &BOND), "Bonds, by interface."),
+    key("bridges", Kind::Named(&form::INTERFACE, &BRIDGE), "Bridges, by interface."),
+    key("publicIp", Kind::Text(&form::IPV4), "The address that a NAT router forwards to the machine's `ip`. Members in other networks, and this computer, reach the machine at this address."),
     key("mtu", MTU, "The MTU of the interface with the machine's address."),
     key("routes", Kind::List(&LINK_ROUTE), "Additional routes over the interface with the machine's address."),
 ]]);
@@ -105,6 +125,7 @@ const CARD: Kind = Kind::Table(&[&[
 const VLAN: Kind = Kind::Table(&[&[
     key("id", Kind::Int(1, 4094), "The VLAN id."),
     key("interface", Kind::Text(&form::INTERFACE), "The physical interface or bond of the VLAN."),
+    key("dhcp", Kind::Flag, "Use DHCP in this VLAN. For the VLAN with the machine's address, set `network.dhcp` instead."),
     key("addresses", ADDRESSES, "Static addresses in the VLAN."),
     key("mtu", MTU, "The MTU of the VLAN."),
     key("routes", ROUTES, "Routes over the VLAN."),
@@ -117,6 +138,14 @@ const BOND: Kind = Kind::Table(&[&[
     key("addresses", ADDRESSES, "Static addresses of the bond."),
     key("mtu", MTU, "The MTU of the bond."),
     key("routes", ROUTES, "Routes over the bond."),
+]]);
+
+const BRIDGE: Kind = Kind::Table(&[&[
+    key("interfaces", Kind::List(&Kind::Text(&form::INTERFACE)), "The ports of the bridge: network cards, bonds and VLANs."),
+    key("dhcp", Kind::Flag, "Use DHCP on this bridge. For the bridge with the machine's address, set `network.dhcp` instead."),
+    key("addresses", ADDRESSES, "Static addresses of the bridge."),
+    key("mtu", MTU, "The MTU of the bridge."),
+    key("routes", ROUTES, "Routes over the bridge."),
 ]]);
 
 const BOND_MODES: &[&str] = &["balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb"];
@@ -207,7 +236,7 @@ const STORAGE: Kind = Kind::Table(&[&[
 /// `ssh`, of machines.
 pub const SSH: Kind = Kind::Table(&[
     // `host` and `hostKey` belong to one machine, so provisioners have no defaults for them.
-    &[key("host", Kind::Text(&form::HOST), "The host name or address to connect to, if it is not the machine's `ip`.")],
+    &[key("host", Kind::Text(&form::HOST), "The host name or address to connect to, if it is not the machine's `network.publicIp` or `ip`.")],
     provision::SSH_LOGIN,
     &[key("hostKey", Kind::Text(&form::PUBLIC_KEY), "The machine's SSH host key, if you know it already.")],
 ]);

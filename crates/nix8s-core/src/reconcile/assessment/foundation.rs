@@ -26,6 +26,20 @@ pub fn other_cluster(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
         .or_else(|| other_network(cluster, seen))
         .or_else(|| other_endpoint(cluster, seen))
         .or_else(|| other_encryption(cluster, seen))
+        .or_else(|| find_changed_fixed_setting(cluster, seen))
+}
+
+/// Compares the systems of the control planes with their wanted systems. A machine that changes its role has no such pair.
+fn find_changed_fixed_setting(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
+    let (systems, nodes) = (seen.wanted.known()?, &seen.api.known()?.nodes);
+    let mut members = cluster
+        .control_planes()
+        .filter(|machine| nodes.get(&machine.name).is_some_and(|node| node.control_plane));
+    let (key, wanted, is) = members.find_map(|machine| {
+        let running = seen.machines.get(&machine.name)?.probe.as_ref()?.running.as_ref()?;
+        running.find_changed_fixed_setting(systems.get(&machine.name)?)
+    })?;
+    Some(Reason::FoundationDiffers { cluster: cluster.name.to_string(), key, wanted, is })
 }
 
 /// If encryption of Secrets is enabled on one k3s server after the other, each generates its own key, and
@@ -112,7 +126,7 @@ fn other_network(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     };
     let (_, made) =
         foundations(seen).find(|(name, made)| is_other(made) && is_member(cluster, seen, name))?;
-    let is = made.cni.clone().filter(|is| is != "none").unwrap_or_else(|| "another one".to_owned());
+    let is = made.cni.clone().filter(|is| is != "none").unwrap_or_else(|| "another pod network".to_owned());
     let (cluster, key, wanted) = (cluster.name.to_string(), "network.cni", wanted.clone());
     Some(Reason::FoundationDiffers { cluster, key, wanted, is })
 }

@@ -14,6 +14,7 @@ use crate::observed::EtcdMember;
 use crate::observed::System;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::secret::user_files::digest_machine;
 
 /// Whether a machine is ready to join with the system that it runs. One with a running kubelet joins as it is
 /// and is updated as a member. The system of one that is rolling back does not count.
@@ -25,6 +26,15 @@ pub fn is_current(view: &MachineView<'_>) -> bool {
         return false;
     }
     view.class == Class::Same || view.wanted_is_bad() || may_register(view)
+}
+
+/// Whether the machine is about to get secret files. Kubernetes may need these files to start: a registry's password, or
+/// the key of a VPN. A file that cannot be delivered does not hold the machine back.
+pub fn awaits_secret_files(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+    let wanted = digest_machine(cx.cluster, view.name, &cx.seen.secret_files);
+    view.probe.is_some_and(|probe| wanted.is_ok_and(|digest| digest != probe.secret_files))
+        && cx.is_named(view.name)
+        && !view.history.failures.contains_key(&EffectKind::WriteSecretFiles)
 }
 
 /// Whether a kubelet is running, or will be after the reboot.
@@ -94,6 +104,7 @@ pub fn next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'a>, &
         v.situation == Situation::Join
             && v.machine.is_some_and(|m| m.role == Role::ControlPlane)
             && is_current(v)
+            && !awaits_secret_files(cx, v)
             && cx.is_named(v.name)
             && !v.wanted_is_bad()
             && too_new(cx, v).is_none()

@@ -193,6 +193,12 @@ pub fn gates(machine: &Machine, gates: &Gates) -> Command {
     Command::on(machine, ["nix8s", "on-node", "gates"], timeout).reading(asked.to_string())
 }
 
+/// Runs only the checks that the machine's system has for its own settings, such as the login to a registry.
+pub fn check_settings(machine: &Machine) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "gates"], Duration::from_secs(300))
+        .reading(r#"{"units":[],"http":[]}"#.to_owned())
+}
+
 /// Parses the output of [`gates`]: each failed health check with its message.
 ///
 /// # Errors

@@ -52,6 +52,11 @@ pub fn cloud(name: &str) -> Option<&'static Cloud> {
     CLOUDS.iter().find(|cloud| cloud.name == name)
 }
 
+/// Whether a server has no public IPv4 address. nix8s then uses the server's address in its private network.
+pub fn is_private_server(settings: &VmSettings) -> bool {
+    settings.get("public_net").is_some_and(|block| block.get(0).unwrap_or(block)["ipv4_enabled"] == false)
+}
+
 impl Cloud {
     /// A machine's settings under the names of this provider.
     pub fn settings(&self, settings: &VmSettings) -> VmSettings {
@@ -95,7 +100,11 @@ impl Cloud {
         if let Some((kind, settings)) = backend.and_then(split) {
             terraform["backend"] = json!({ kind: settings });
         }
-        let addresses = format!("${{{{for name, it in {resource}.machine : name => {{ ip = it.{ip} }}}}}}");
+        let address = match machines.iter().copied().any(is_private_server) {
+            true => format!("coalesce(it.{ip}, try(tolist(it.network)[0].ip, null))"),
+            false => format!("it.{ip}"),
+        };
+        let addresses = format!("${{{{for name, it in {resource}.machine : name => {{ ip = {address} }}}}}}");
         let file = json!({
             "//": "Written by nix8s, and written again before each use.",
             "terraform": terraform,
@@ -163,5 +172,22 @@ mod tests {
             "alias_ips": "${try(network.value.alias_ips, [])}",
         });
         assert_eq!(*content, wanted);
+    }
+
+    #[test]
+    fn a_server_without_a_public_address_is_reached_in_its_private_network() {
+        let read_output = |settings| {
+            let settings: VmSettings = serde_json::from_value(settings).unwrap();
+            let file: Value = serde_json::from_str(&CLOUDS[0].file(None, [&settings].into_iter())).unwrap();
+            file["output"]["machines"]["value"].to_string()
+        };
+        assert!(
+            read_output(json!({ "public_net": { "ipv4_enabled": false } }))
+                .contains("tolist(it.network)[0].ip")
+        );
+        assert!(
+            read_output(json!({ "public_net": { "ipv6_enabled": false } }))
+                .contains("ip = it.ipv4_address }")
+        );
     }
 }

@@ -9,6 +9,7 @@ use crate::model::Role;
 use crate::model::Version;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::reconcile::assessment::view::MachineView;
 
 /// The facts that determine the order of changes.
 pub(super) struct Order<'a> {
@@ -25,6 +26,8 @@ pub(super) struct Order<'a> {
     control_plane_to_update: Option<&'a MachineName>,
     /// The first server, if it upgrades the cluster's configuration before the others follow.
     first_to_upgrade: Option<&'a MachineName>,
+    /// A control plane that lacks a changed setting which workers fetch from the control planes when they start.
+    control_plane_before_workers: Option<&'a MachineName>,
 }
 
 impl<'a> Order<'a> {
@@ -52,7 +55,13 @@ impl<'a> Order<'a> {
                 worker && v.has_unconfirmed_switch() && !v.wanted_is_bad()
             })
         };
+        let comes_before_workers = |view: &&MachineView<'a>| {
+            let systems = view.running().zip(view.wanted);
+            view.is_control_plane_node()
+                && systems.is_some_and(|(running, wanted)| running.changes_settings_of_workers(wanted))
+        };
         Self {
+            control_plane_before_workers: cx.views.values().find(comes_before_workers).map(|view| view.name),
             lowest_control_plane: cx.lowest_control_plane(),
             control_plane_in_doubt: cx.control_plane_in_doubt(),
             control_plane_to_upgrade: cx
@@ -72,6 +81,10 @@ impl<'a> Order<'a> {
         }
     }
 
+    fn updates_control_planes_first(&self, cx: &Machines<'_>) -> bool {
+        cx.cluster.upgrade.control_planes_first || self.control_plane_before_workers.is_some()
+    }
+
     pub(super) fn rank(&self, cx: &Machines<'_>, c: &Candidate<'_, '_>) -> u8 {
         let first = c.view.name == cx.first_server();
         match (c.kind, c.control_plane) {
@@ -80,6 +93,7 @@ impl<'a> Order<'a> {
             (Disruption::Version, true) if first => 1,
             (Disruption::Version, true) => 2,
             (Disruption::Version, false) => 3,
+            (Disruption::System(_), false) if self.updates_control_planes_first(cx) => 7,
             (Disruption::System(_), false) => 4,
             (Disruption::System(_), true) if first => 6,
             (Disruption::System(_), true) => 5,
@@ -107,7 +121,7 @@ impl<'a> Order<'a> {
             },
             (Disruption::System(_), _) if c.begun => None,
             (Disruption::System(_), true) => {
-                let workers = self.worker_to_update.filter(|_| !cx.cluster.upgrade.control_planes_first);
+                let workers = self.worker_to_update.filter(|_| !self.updates_control_planes_first(cx));
                 if let Some(who) = workers {
                     return Some(Reason::ChangesGoToWorkers { name, other: who.clone() });
                 }
@@ -116,8 +130,9 @@ impl<'a> Order<'a> {
                 Some(Reason::FirstServerLast { name, other: other.clone() })
             }
             (Disruption::System(_), false) => {
-                let first =
-                    self.control_plane_to_update.filter(|_| cx.cluster.upgrade.control_planes_first)?;
+                let first = self
+                    .control_plane_before_workers
+                    .or(self.control_plane_to_update.filter(|_| cx.cluster.upgrade.control_planes_first))?;
                 Some(Reason::ChangesGoToControlPlanes { name, other: first.clone() })
             }
         }

@@ -1,0 +1,62 @@
+//! Checks `registries`, `proxy` and `oidc` for missing and contradicting keys.
+
+use std::collections::BTreeMap;
+
+use super::content::needs;
+use super::context::CheckContext;
+use super::passed_keys::check_audit_rules;
+use crate::images::split_server;
+use crate::input::fleet::access::list_registries;
+use crate::input::get;
+use crate::syntax::code;
+use crate::syntax::report::Path;
+use crate::syntax::report::Problem;
+use crate::syntax::report::Report;
+use crate::syntax::tree::Tree;
+
+/// Checks how machines reach registries, and how people reach the API server.
+pub fn check_access(cx: &CheckContext<'_>, report: &mut Report) {
+    let (proxy, path) = (cx.tree.get("proxy"), &cx.path.key("proxy"));
+    needs(proxy, "url", path, report);
+    require_whole_login(proxy, path, report);
+    for key in ["issuer", "clientId"] {
+        needs(cx.tree.get("oidc"), key, &cx.path.key("oidc"), report);
+    }
+    check_audit_rules(cx.tree, cx.path, report);
+    check_registries(cx, report);
+}
+
+fn require_whole_login(settings: Option<&Tree>, path: &Path<'_>, report: &mut Report) {
+    for (key, other) in [("username", "password"), ("password", "username")] {
+        needs(settings.filter(|settings| settings.get(key).is_some()), other, path, report);
+    }
+}
+
+fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
+    let above = cx.path.key("registries");
+    let mut logins = BTreeMap::new();
+    for entry in list_registries(cx.tree) {
+        let (tree, path) = (&entry.tree, &above.key(&entry.key));
+        require_whole_login(Some(tree), path, report);
+        if &*entry.key == "*" || ["username", "password", "ca"].iter().all(|key| tree.get(key).is_none()) {
+            needs(Some(tree), "mirror", path, report);
+        }
+        let mirror = get::text(tree, &["mirror"]);
+        let host = mirror.as_deref().map_or(&*entry.key, |mirror| split_server(mirror).0).to_owned();
+        let login = ["username", "password", "ca"].map(|key| get::text(tree, &[key]));
+        let (first, first_login) = logins.entry(host.clone()).or_insert_with(|| (&entry.key, login.clone()));
+        if *first_login != login {
+            let message = format!(
+                "has another login or ca for {host} than {first}, and containerd keeps only one for each server"
+            );
+            let help = Some("give both the same username, password and ca".to_owned());
+            report.error(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });
+        }
+        if mirror.is_some_and(|mirror| mirror.starts_with("http://")) && tree.get("password").is_some() {
+            let message = "sends its password without encryption".to_owned();
+            let help =
+                Some("use an https:// address, with ca if the certificate is from a private CA".to_owned());
+            report.warning(Problem { code: code::INLINE_SECRET, span: entry.key_span, path, message, help });
+        }
+    }
+}

@@ -1,0 +1,2 @@
+# Whether Tailscale or WireGuard creates the interface with this name. crates/nix8s-core/src/hardware/equipment.rs agrees.
+name: name != null && builtins.match "(tailscale|wg).*" name != null
