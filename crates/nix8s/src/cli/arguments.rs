@@ -65,6 +65,8 @@ pub enum Command {
     Logs(commands::logs::LogsArgs),
     Kubeconfig(commands::kubeconfig::KubeconfigArgs),
     Objects(commands::objects::ObjectsArgs),
+    Images(commands::images::ImagesArgs),
+    Bundle(commands::bundle::BundleArgs),
     Operator(commands::operator::OperatorArgs),
     Secrets(commands::secrets::SecretsArgs),
     Backup(commands::backup::BackupArgs),

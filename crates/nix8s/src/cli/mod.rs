@@ -92,6 +92,8 @@ fn dispatch_command(cx: &Cx<'_>, command: &Command) -> Result<Exit, CliError> {
         Command::Restore(args) => commands::restore::run(cx, args),
         Command::Recover(args) => commands::recover::run(cx, args),
         Command::Certs(args) => commands::certs::run(cx, args),
+        Command::Images(args) => commands::images::run(cx, args),
+        Command::Bundle(args) => commands::bundle::run(cx, args),
         Command::Reset(args) => commands::reset::run(cx, args),
         Command::Destroy(args) => commands::destroy::run(cx, args),
         Command::Update(args) => commands::update::run(cx, args),

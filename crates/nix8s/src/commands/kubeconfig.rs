@@ -2,10 +2,13 @@
 
 use std::path::Path;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::model::Cluster;
 use nix8s_core::observed::KubeconfigSeen;
+use nix8s_core::value::size::parse_duration;
+use nix8s_engine::kubeconfig;
 
 use crate::context::Cx;
 use crate::context::access;
@@ -20,6 +23,8 @@ use crate::operations::kubeconfig::fetch_and_save;
 use crate::operations::kubeconfig::find_merge_target;
 use crate::operations::kubeconfig::merge_kubeconfig;
 use crate::operations::kubeconfig::write_kubeconfig;
+use crate::operations::user_credential::User;
+use crate::operations::user_credential::issue_kubeconfig;
 use crate::output::Format;
 
 const EXAMPLES: &str = "\
@@ -27,11 +32,12 @@ Examples:
   nix8s kubeconfig                   fetch it, and show how to use it
   nix8s kubeconfig prod --merge      merge it into ~/.kube/config
   nix8s kubeconfig prod --out prod.yaml
-  nix8s kubeconfig prod --check      does the saved one work?";
+  nix8s kubeconfig prod --check      does the saved one work?
+  nix8s kubeconfig --user ann --group dev --ttl 8h --out ann.yaml";
 
-/// Fetch an admin kubeconfig that works on this computer
+/// Fetch the admin kubeconfig, or issue a kubeconfig for a user
 ///
-/// It is read from the first control plane that answers, and saved in the state directory. Existing files are replaced
+/// The admin kubeconfig is read from the first control plane that answers, and saved in the state directory. Existing files are replaced
 /// atomically; only their owner can read them.
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -48,11 +54,20 @@ pub struct KubeconfigArgs {
     /// Fetch nothing; report whether the saved one is missing, stale, or works
     #[arg(long, conflicts_with_all = ["merge", "out"])]
     check: bool,
+    /// Issue a short-lived certificate for this user, who has only the rights that role bindings give
+    #[arg(long, value_name = "NAME", requires = "out", conflicts_with_all = ["merge", "check"])]
+    user: Option<String>,
+    /// A group of that user; may be repeated
+    #[arg(long = "group", value_name = "NAME", requires = "user")]
+    groups: Vec<String>,
+    /// How long the user's certificate is valid
+    #[arg(long, value_name = "TIME", default_value = "8h", value_parser = parse_duration, requires = "user")]
+    ttl: Duration,
 }
 
 /// Fetches the kubeconfig, or checks the saved one.
 pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
-    let KubeconfigArgs { cluster, merge, out, check } = args;
+    let KubeconfigArgs { cluster, merge, out, check, user, groups, ttl } = args;
     access::refuse_simulated(cx, "kubeconfig")?;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     if *check {
@@ -60,6 +75,17 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     }
     if out.as_ref().is_some_and(|path| path.as_os_str() == "-") {
         access::refuse_json(cx, "kubeconfig --out -")?;
+    }
+    if let (Some(name), Some(path)) = (user, out) {
+        let text = issue_kubeconfig(cx, &cluster, &User { name, groups, lifetime: *ttl })?;
+        let end = kubeconfig::ends(&text).map(|end| format!(" It expires at {end}.")).unwrap_or_default();
+        return deliver(
+            cx,
+            &cluster,
+            path,
+            &text,
+            format!("The kubeconfig of {name} is in {}.{end}", path.display()),
+        );
     }
     // The target is checked before anything is fetched.
     let merged = if *merge { Some(find_merge_target()?) } else { None };
@@ -69,18 +95,27 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
         tell(cx, &cluster, &path, &merge_kubeconfig(&cluster, &path, &previous, &text)?);
         return Ok(Exit::Done);
     }
-    match out {
-        Some(path) if path.as_os_str() == "-" => {
-            cx.out.reveal_secrets();
-            cx.out.data(&text);
-        }
-        Some(path) => {
-            write_kubeconfig(path, &text)?;
-            tell(cx, &cluster, path, &[format!("Written to {}.", path.display())]);
-        }
-        None => {
-            tell(cx, &cluster, &path, &[format!("export KUBECONFIG={}", path.display())]);
-        }
+    if let Some(path) = out {
+        return deliver(cx, &cluster, path, &text, format!("Written to {}.", path.display()));
+    }
+    tell(cx, &cluster, &path, &[format!("export KUBECONFIG={}", path.display())]);
+    Ok(Exit::Done)
+}
+
+/// Prints a kubeconfig if the path is `-`. Otherwise writes the kubeconfig to the file, and prints the message.
+fn deliver(
+    cx: &Cx<'_>,
+    cluster: &Cluster,
+    path: &Path,
+    text: &str,
+    message: String,
+) -> Result<Exit, CliError> {
+    if path.as_os_str() == "-" {
+        cx.out.reveal_secrets();
+        cx.out.data(text);
+    } else {
+        write_kubeconfig(path, text)?;
+        tell(cx, cluster, path, &[message]);
     }
     Ok(Exit::Done)
 }

@@ -2,6 +2,7 @@
 
 pub mod apply;
 pub mod backup;
+pub mod bundle;
 pub mod certs;
 pub mod completions;
 pub mod config;
@@ -13,6 +14,7 @@ pub mod exec;
 pub mod explain;
 pub mod graph;
 pub mod hive;
+pub mod images;
 pub mod init;
 pub mod iso;
 pub mod kubeconfig;

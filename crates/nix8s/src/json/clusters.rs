@@ -1,10 +1,12 @@
 //! The documents about whole clusters.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use nix8s_core::event::Event;
 use nix8s_core::event::Migrated;
+use nix8s_core::images::ImageName;
 use nix8s_core::import::Note;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
@@ -100,6 +102,23 @@ pub struct DoctorOutput<'a> {
 pub struct KubeconfigOutput<'a> {
     pub cluster: &'a ClusterName,
     pub path: &'a Path,
+}
+
+/// The container images that a cluster needs.
+#[derive(Serialize, JsonSchema)]
+pub struct ImagesOutput<'a> {
+    pub cluster: &'a ClusterName,
+    pub images: &'a BTreeSet<ImageName>,
+}
+
+/// The content of a bundle.
+#[derive(Serialize, JsonSchema)]
+pub struct BundleOutput<'a> {
+    pub cluster: &'a ClusterName,
+    pub path: &'a Path,
+    pub systems: usize,
+    pub charts: usize,
+    pub images: &'a BTreeSet<ImageName>,
 }
 
 /// The local state that was moved aside.

@@ -52,6 +52,8 @@ documents! {
         clusters::GraphOutput<'_>: ["graph"],
         clusters::DoctorOutput<'_>: ["doctor"],
         clusters::KubeconfigOutput<'_>: ["kubeconfig"],
+        clusters::ImagesOutput<'_>: ["images"],
+        clusters::BundleOutput<'_>: ["bundle create", "bundle load"],
         clusters::ResetOutput<'_>: ["reset"],
         clusters::MigrateOutput<'_>: ["state migrate"],
         clusters::SupportOutput<'_>: ["support"],

@@ -2,6 +2,7 @@
 
 pub mod apply;
 pub mod apply_clusters;
+pub mod bundle;
 pub mod destroy;
 pub mod doctor;
 pub mod events;
@@ -10,6 +11,7 @@ pub mod export;
 mod first_contact;
 pub mod hardware;
 pub mod hive;
+pub mod images;
 pub mod import;
 pub mod init;
 pub mod iso;
@@ -29,4 +31,5 @@ pub mod secrets;
 pub mod simulate;
 pub mod support;
 pub mod update;
+pub mod user_credential;
 pub mod validate;

@@ -39,7 +39,7 @@ const BACKEND: &str =
 
 /// Every command, in an order in which the simulated cluster exists for most of them.
 const COMMANDS: &str = "validate; validate --full; doctor; config show; config export --to yaml; config export --to colmena; \
-    config export --to cluster-nix; objects; plan; plan --simulate --out saved.plan; apply --simulate --yes --plan saved.plan; rehearse --simulate; status --simulate; \
+    config export --to cluster-nix; objects; images; bundle create bundle; bundle load bundle; plan; plan --simulate --out saved.plan; apply --simulate --yes --plan saved.plan; rehearse --simulate; status --simulate; \
     events --simulate; report --simulate; graph; explain clusters; node list --simulate; discover; monitoring alerts; pxe settings dnsmasq; lima status; \
     iso build cp1; hive build; ssh cp1; exec prod -- true; logs cp1; kubeconfig; operator manifests; secrets check; secrets show; \
     backup list; backup now --simulate; restore prod --from newest --simulate; recover prod --simulate; certs check --simulate; update; state push; \

@@ -23,6 +23,9 @@ macro_rules! pages {
 pages! {
     readme "README.md"
     adopt "docs/adopt.md"
+    air_gap "docs/air-gap.md"
+    registries "docs/registries.md"
+    sign_on "docs/sign-on.md"
     migrate "docs/migrate.md"
     own_flake "docs/own-flake.md"
     backup "docs/backup.md"

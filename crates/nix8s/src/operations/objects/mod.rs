@@ -22,9 +22,13 @@ use crate::operations::objects::source::Places;
 /// Renders every set of objects, except for the known charts. A set that fails has an error instead of objects.
 pub fn render_sets(cx: &Cx<'_>, cluster: &Cluster, known: &KnownCharts) -> Result<Vec<PrintedSet>, CliError> {
     let project = find_project(cx)?;
-    // Next to the clusters' state directories: no cluster can have this name.
-    let charts = state_dir::find_state_base(cx.global)?.join("charts.d");
+    let charts = locate_chart_cache(cx)?;
     Ok(render_each_set(cluster, &Places { project, charts, secrets: Resolver::new(cx, cluster) }, known))
+}
+
+/// The directory with downloaded charts. It is next to the clusters' state directories: no cluster can have this name.
+pub fn locate_chart_cache(cx: &Cx<'_>) -> Result<PathBuf, CliError> {
+    Ok(state_dir::find_state_base(cx.global)?.join("charts.d"))
 }
 
 /// The names of all secrets that a cluster refers to, also in files.

@@ -1,0 +1,130 @@
+//! Puts the content of a bundle where `apply` and the machines look for it: into this computer's Nix store and chart
+//! cache, and into the cluster's mirrors.
+
+use std::fs;
+use std::path::Component;
+use std::path::Path;
+
+use nix8s_core::digest;
+use nix8s_core::model::Cluster;
+use nix8s_core::redacted::reference::resolve_text;
+use nix8s_core::tool::nix;
+use nix8s_core::tool::skopeo;
+use nix8s_core::tool::skopeo::Destination;
+use serde_json::json;
+
+use super::MANIFEST;
+use super::Manifest;
+use super::VERSION;
+use super::assign_mirrors;
+use super::locate_image;
+use super::run_program;
+use crate::computer::user_file;
+use crate::context::Cx;
+use crate::context::state_dir;
+use crate::context::systems::explain_file_error;
+use crate::context::vault::references::Resolver;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operations::objects::locate_chart_cache;
+
+/// Loads a bundle. Loading the same bundle again changes nothing.
+pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Manifest, CliError> {
+    let manifest = read_manifest(cluster, bundle)?;
+    let secrets = Resolver::new(cx, cluster);
+    for (image, (url, registry)) in assign_mirrors(cluster, &manifest.images)? {
+        let login = match &registry.login {
+            Some((user, password)) => Some((user.as_str(), secrets.resolve_with(password, resolve_text)?)),
+            None => None,
+        };
+        cx.out.say(&format!("Uploading {image}."));
+        let upload = skopeo::upload(
+            &image,
+            &locate_image(bundle, &image),
+            &Destination { url, login, ca: registry.ca.as_deref() },
+        );
+        let hint = "Check the mirror's address, login and ca under `registries`. The user must be allowed to push images.";
+        run_program(&upload, &format!("could not upload {image} to {url}"), hint)?;
+    }
+
+    let cache = locate_chart_cache(cx)?;
+    for (chart, sha256) in &manifest.charts {
+        copy_chart(&bundle.join("charts").join(chart), sha256, &cache.join(chart))?;
+    }
+
+    cx.out.say(&format!("Importing {} store paths.", manifest.store_paths.len()));
+    let import = nix::import_paths(&manifest.store_paths, &bundle.join("nix").display().to_string());
+    let hint = "If a file is damaged, copy the bundle again. If signatures are missing, add your user to `trusted-users` in nix.conf.";
+    run_program(&import, "could not import the systems into the Nix store", hint)?;
+    protect_store_paths(
+        &manifest,
+        &state_dir::find_state_base(cx.global)?.join("bundles.d").join(cluster.name.as_str()),
+    )?;
+    Ok(manifest)
+}
+
+/// Nothing could download these paths again after a garbage collection, so the roots of the previous bundle go last.
+fn protect_store_paths(manifest: &Manifest, roots: &Path) -> Result<(), CliError> {
+    let explain = |error| explain_file_error(format!("could not write to {}", roots.display()), error);
+    let own = roots.join(digest::of(json!(manifest.store_paths).to_string().as_bytes()));
+    fs::create_dir_all(&own).map_err(explain)?;
+    let add = nix::add_roots(&manifest.store_paths, &own.join("root").display().to_string());
+    run_program(
+        &add,
+        "could not protect the systems from Nix's garbage collector",
+        "Load the bundle again.",
+    )?;
+    let mut previous = fs::read_dir(roots).map_err(explain)?.flatten().filter(|entry| entry.path() != own);
+    previous.try_for_each(|entry| fs::remove_dir_all(entry.path())).map_err(explain)
+}
+
+fn read_manifest(cluster: &Cluster, bundle: &Path) -> Result<Manifest, CliError> {
+    let refuse = |why: String, hint: &str| {
+        CliError::new(ErrorKind::File, format!("{} {why}", bundle.display())).hint(hint)
+    };
+    let again = "Create the bundle again with `nix8s bundle create`, and copy the whole directory.";
+    let bytes = fs::read(bundle.join(MANIFEST)).map_err(|error| {
+        refuse(format!("is not a complete bundle: {MANIFEST} cannot be read"), again).because(error)
+    })?;
+    let manifest: Manifest = serde_json::from_slice(&bytes)
+        .map_err(|error| refuse(format!("has a damaged {MANIFEST}"), again).because(error))?;
+    if manifest.version != VERSION {
+        return Err(refuse(
+            format!("has the format {}, and this nix8s reads the format {VERSION}", manifest.version),
+            "Use the same nix8s on both computers.",
+        ));
+    }
+    if manifest
+        .charts
+        .keys()
+        .flat_map(|path| path.components())
+        .any(|part| !matches!(part, Component::Normal(_)))
+        || manifest.store_paths.iter().any(|path| !path.as_str().starts_with("/nix/store/"))
+    {
+        return Err(refuse(format!("has a damaged {MANIFEST}"), again));
+    }
+    if manifest.cluster != cluster.name || manifest.kubernetes != cluster.version.to_string() {
+        let why = format!(
+            "is for {} with Kubernetes {}, and the configuration has {} with {}",
+            manifest.cluster, manifest.kubernetes, cluster.name, cluster.version
+        );
+        return Err(refuse(
+            why,
+            "Use the project from which the bundle was created, including its nix8s.lock.",
+        ));
+    }
+    Ok(manifest)
+}
+
+fn copy_chart(from: &Path, sha256: &str, to: &Path) -> Result<(), CliError> {
+    let archive = fs::read(from)
+        .map_err(|error| explain_file_error(format!("could not read {}", from.display()), error))?;
+    if digest::sha256(&archive) != sha256 {
+        return Err(CliError::new(ErrorKind::File, format!("{} is damaged", from.display()))
+            .hint("Copy the bundle again."));
+    }
+    let directory = to.parent().expect("a chart is in the cache");
+    fs::create_dir_all(directory)
+        .map_err(|error| explain_file_error(format!("could not create {}", directory.display()), error))?;
+    user_file::replace_file(to, &archive)
+}

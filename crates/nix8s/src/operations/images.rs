@@ -1,0 +1,92 @@
+//! Lists the container images that a cluster needs: those of its Kubernetes distribution, charts and manifests.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use nix8s_core::images::ImageName;
+use nix8s_core::images::collect_images;
+use nix8s_core::model::Cluster;
+use nix8s_core::tool::Command;
+use nix8s_core::tool::nix;
+
+use crate::context::Cx;
+use crate::context::state_dir;
+use crate::context::systems;
+use crate::context::vault::references::Resolver;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operations::objects::source;
+use crate::operations::objects::source::Places;
+use crate::operations::objects::source::SetError;
+use crate::operations::objects::source::SetErrorCause;
+
+/// Prepares the flake from which `apply` would build the systems, and returns its reference.
+pub fn open_flake(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
+    if cluster.has_own_kubernetes() {
+        let message = format!(
+            "nix8s cannot tell which images {} needs, because your flake configures its Kubernetes",
+            cluster.name
+        );
+        return Err(CliError::new(ErrorKind::Usage, message)
+            .hint("`nix8s objects` prints the charts and manifests, with their images."));
+    }
+    let history = state_dir::read_history(&*state_dir::open_to_read(cx, &cluster.name)?)?;
+    systems::prepare_flake(cx, cluster, &history)?;
+    systems::find_flake_reference(cx, cluster)
+}
+
+/// Lists the images. Charts are downloaded into the directory `charts`.
+pub fn list_images(
+    cx: &Cx<'_>,
+    cluster: &Cluster,
+    flake: &str,
+    charts: PathBuf,
+) -> Result<BTreeSet<ImageName>, CliError> {
+    let mut images: BTreeSet<ImageName> =
+        cluster.images.extra_images.iter().filter_map(|name| name.parse().ok()).collect();
+    let places = Places {
+        project: systems::require_project_directory(cx)?,
+        charts,
+        secrets: Resolver::new(cx, cluster),
+    };
+    for set in &cluster.objects {
+        let objects = source::render_set(set, cluster, &places)
+            .map_err(|error| explain_set_error(&set.name, &error))?;
+        objects.iter().for_each(|made| collect_images(&made.object, &mut images));
+    }
+    cluster
+        .platform
+        .iter()
+        .flat_map(|platform| &platform.objects)
+        .for_each(|object| collect_images(object, &mut images));
+    images.extend(list_images_of_distribution(cluster, flake)?);
+    Ok(images)
+}
+
+/// A control plane runs every image of the distribution that a worker runs.
+fn list_images_of_distribution(cluster: &Cluster, flake: &str) -> Result<Vec<ImageName>, CliError> {
+    let Some(machine) = cluster.control_planes().next() else { return Ok(Vec::new()) };
+    let doing = format!("could not list the images of {}", cluster.distribution);
+    let build = nix::build_part(flake, &cluster.name, &machine.name, &cluster.version, "nix8sImages");
+    let program = systems::run_nix(&build, &doing)?;
+    let printed = source::run_for_stdout(&Command::here([program.trim()], Duration::from_secs(120))).map_err(|error| {
+        let hint = "This computer must be able to run programs of the control planes' architecture. With k3s, it must also reach github.com.";
+        CliError::new(ErrorKind::ProgramFailed, &doing).with_output(vec![error.message]).hint(hint)
+    })?;
+    let parse = |name: &str| {
+        name.parse::<ImageName>()
+            .map_err(|error| CliError::new(ErrorKind::ProgramFailed, &doing).because(error))
+    };
+    printed.split_whitespace().map(parse).collect()
+}
+
+fn explain_set_error(set: &str, error: &SetError) -> CliError {
+    let kind = match error.cause {
+        SetErrorCause::Invalid => ErrorKind::Configuration,
+        SetErrorCause::Download => ErrorKind::ProgramFailed,
+        SetErrorCause::NoProgram => ErrorKind::NoProgram,
+        SetErrorCause::Encrypted => ErrorKind::Secrets,
+    };
+    CliError::new(kind, format!("could not render {set}: {}", error.message))
+}
