@@ -1,6 +1,7 @@
 # Mirrors, logins and certificate authorities of container registries, for the containerd of each distribution.
 {
   lib,
+  options,
   pkgs,
   cluster,
   node,
@@ -70,6 +71,10 @@ let
     export PATH=${path}
     install -d -m 0755 /run/nix8s
     install -d -m 0700 ${directory}
+    ${lib.optionalString (distribution == "k3s") ''
+      # k3s copies the passwords into a readable file below this directory, which NixOS may have created with the mode 0755.
+      install -d -m 0700 /var/lib/rancher/k3s/agent
+    ''}
     ${listWithPasswords} |
       jq --slurp --raw-output ${
         lib.escapeShellArg (if distribution == "k3s" then forK3s else forContainerd)
@@ -102,7 +107,7 @@ in
           ${listWithPasswords} | ${pkgs.runtimeShell} ${./check-registries.sh}
         '';
       }
-      (lib.optionalAttrs (distribution == "k3s" && node.role != "none") {
+      (lib.optionalAttrs (options.nix8s ? k3s) {
         nix8s.k3s.settings.private-registry = needed file;
       })
       (lib.mkIf (distribution != "k3s") {

@@ -218,7 +218,7 @@ let
       // optionalAttrs (bridgeOf name != null) { Bridge = bridgeOf name; }
       // optionalAttrs isOnVpn { DNS = network.nameservers; };
       linkConfig = {
-        RequiredForOnline = if isOnVpn then "routable" else "no";
+        RequiredForOnline = if isOnVpn && bridgeOf name == null then "routable" else "no";
       }
       // mtu (link name);
       routes = (aside name).routes or [ ] ++ routes (link name);

@@ -48,6 +48,8 @@
       assign = "standard";
       backend.local.path = "terraform.tfstate";
       bucket = "snapshots";
+      ca = lib.literalExpression "builtins.readFile ./ca.crt";
+      clientId = "kubernetes";
       condition = [
         "test"
         "-e"
@@ -66,16 +68,19 @@
       disko.devices.disk.main.device = "/dev/disk/by-id/nvme-system";
       endpoint = "s3.example.com";
       extends = "standard";
+      extraArgs = [ "--v=2" ];
       extraFlags = [ "--no-substitute-on-destination" ];
       firstServer = "cp1";
       path = "/etc/rancher/k3s/proxy.env";
       restartUnits = [ "k3s.service" ];
       folder = "etcd";
+      groupsClaim = "roles";
       host = "203.0.113.10";
       image = "ubuntu-24.04";
       jump = "admin@bastion.example.com:22";
       kernelModules = [ "kvm-intel" ];
       kernelParams = [ "quiet" ];
+      KubeletConfiguration.maxPods = 220;
       labels."topology.kubernetes.io/zone" = "a";
       match.memory = "64G";
       name = "prod-1";
@@ -94,6 +99,12 @@
       query = "sum(up)";
       recipients = [ "age1example" ];
       region = "eu-central-1";
+      rules = [
+        {
+          level = "None";
+          users = [ "system:kube-proxy" ];
+        }
+      ];
       settings.bmc = "10.9.0.11";
       run = [
         "kubectl"
@@ -107,6 +118,8 @@
       to = [ "ssh://backup@nas.example.com/srv/nix8s" ];
       token = "a-long-text";
       units = [ "nginx.service" ];
+      username = "puller";
+      usernameClaim = "preferred_username";
       values.replicas = 2;
       variant = "isp-full-generic";
       version = "1.34";

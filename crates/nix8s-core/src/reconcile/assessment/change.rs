@@ -37,14 +37,16 @@ pub fn differences(running: &System, wanted: &System) -> List {
     let is_upgrade = running.version != wanted.version;
     // The digests leave out some parts, such as the activation script with the users.
     let differs_elsewhere = running.path != wanted.path && r == w && !is_upgrade;
+    let changes_kubernetes_settings = !is_upgrade && r.kubernetes != w.kubernetes;
+    let rest = if changes_kubernetes_settings { "other settings" } else { "packages and settings" };
     let all = [
         ("Kubernetes", is_upgrade),
-        ("Kubernetes settings", !is_upgrade && r.kubernetes != w.kubernetes),
+        ("Kubernetes settings", changes_kubernetes_settings),
         ("kernel", r.kernel != w.kernel),
         ("initrd", r.initrd != w.initrd),
         ("disks", r.disks != w.disks),
         ("network", r.network != w.network),
-        ("packages and settings", r.rest != w.rest || differs_elsewhere),
+        (rest, r.rest != w.rest || differs_elsewhere),
     ];
     List::of(all.into_iter().filter_map(|(name, differs)| differs.then_some(name)))
 }
