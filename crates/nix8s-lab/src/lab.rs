@@ -90,7 +90,11 @@ impl Lab {
         let sources = nixos::sources()?;
         let lab = Self::start_hosts(root, names, || build_programs().map(Some))?;
         let hosts: Vec<(&str, &str)> = lab.addresses().collect();
-        nixos::project(&lab, &sources, &[nixos::HOST, ("nix8s.yaml", &nixos::configuration(&hosts))])?;
+        nixos::project(
+            &lab,
+            &sources,
+            &[nixos::HOST, ("nix8s.yaml", &nixos::configuration(Distribution::K3s, &hosts))],
+        )?;
         Ok(lab)
     }
 

@@ -21,6 +21,7 @@ mod nixos;
 mod operator;
 mod programs;
 mod server;
+mod site;
 mod space;
 mod terminal;
 mod toy;

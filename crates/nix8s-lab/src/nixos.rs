@@ -87,11 +87,11 @@ pub fn project(lab: &Lab, sources: &Sources, files: &[(&str, &str)]) -> Result<(
 pub const HOST: (&str, &str) = ("host.nix", include_str!("nixos/host.nix"));
 
 /// The configuration of the hosts.
-pub fn configuration(hosts: &[(&str, &str)]) -> String {
+pub fn configuration(distribution: Distribution, hosts: &[(&str, &str)]) -> String {
     let host = "    install: { disk: /dev/sda }\n";
     let more = format!(
         "{host}    network: {{ interface: eth0, dhcp: false }}\n    # What a container needs that has no disk to boot from.\n    \
          nixosModules: [./host.nix]\n"
     );
-    toy::configuration(Distribution::K3s, programs::FIRST, hosts).replace(host, &more)
+    toy::configuration(distribution, programs::FIRST, hosts).replace(host, &more)
 }

@@ -20,8 +20,8 @@ esac
 case $program in
   etcd | etcdctl | etcdutl | kubectl) exec "$program" "$@" ;;
 esac
-# Printing the version needs no namespace.
-case ${1-} in --version | version) exec "$program" "$@" ;; esac
+# Printing the version or a configuration needs no namespace.
+case ${1-} in --version | version | config) exec "$program" "$@" ;; esac
 
 space=/run/kubernetes
 exec 9>"$space.lock"

@@ -5,6 +5,8 @@ set -eu
 program=$1
 shift
 images=/opt/kubernetes/images
+# Such a host pulls its images from a registry.
+if [ -e /etc/lab/no-images ]; then images=$(mktemp -d); fi
 # Layers of containers cannot be on the overlay that is this host's root. They exist as long as their
 # directory.
 layers() {
@@ -20,7 +22,7 @@ case $program in
       layers /var/lib/rancher/k3s/agent/containerd
       # k3s imports images from this directory, because there is no registry.
       mkdir -p /var/lib/rancher/k3s/agent/images
-      ln -sf "$images"/*.tar /var/lib/rancher/k3s/agent/images/
+      find "$images" -name '*.tar' -exec ln -sf {} /var/lib/rancher/k3s/agent/images/ ';'
       # k3s unpacks its programs into this directory, by which k3s-killall.sh recognises them.
       own=/var/lib/rancher/k3s/data/lab/bin
       mkdir -p "$own"
@@ -52,7 +54,7 @@ case $program in
     # Imports images, because there is no registry.
     (
       until ctr version >/dev/null 2>&1; do sleep 0.2; done
-      for image in "$images"/*.tar; do ctr --namespace k8s.io images import "$image" >/dev/null; done
+      find "$images" -name '*.tar' -exec ctr --namespace k8s.io images import {} ';' >/dev/null
     ) &
     ;;
 esac

@@ -7,8 +7,10 @@
       fsType = "none";
     };
   };
-  # The container has a virtual interface.
-  systemd.network.networks."40-nix8s".matchConfig = lib.mkForce { Name = config.nix8s.node.interface; };
+  # The container has a virtual interface. A VPN configures its interface itself.
+  systemd.network.networks."40-nix8s".matchConfig = lib.mkIf (config.nix8s.node.interface != "wg0") (
+    lib.mkForce { Name = config.nix8s.node.interface; }
+  );
   # Replaces disko for the real nixos-anywhere. The new root is the directory /mnt, until script/loader.sh boots it.
   system.build.diskoScript = lib.mkForce (
     pkgs.writeShellScript "disko" ''

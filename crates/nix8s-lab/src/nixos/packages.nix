@@ -113,9 +113,15 @@ let
     generate = name: value: text name (
       if kind == "keyValue" then lib.generators.toKeyValue settings value
       else if kind == "ini" then lib.generators.toINI (builtins.removeAttrs settings [ "atomsCoercedToLists" "listToValue" ]) value
+      else if kind == "toml" then toToml [ ] value
       else builtins.toJSON value
     );
   };
+  toToml = path: table:
+    let tables = lib.filterAttrs (_: builtins.isAttrs) table; in
+    lib.optionalString (path != [ ]) "[${lib.concatMapStringsSep "." builtins.toJSON path}]\n"
+    + lib.concatStrings (lib.mapAttrsToList (key: value: "${key} = ${builtins.toJSON value}\n") (removeAttrs table (builtins.attrNames tables)))
+    + lib.concatStrings (lib.mapAttrsToList (key: toToml (path ++ [ key ])) tables);
 
   kernelPackages = known // {
     kernel = package "linux";
@@ -272,8 +278,14 @@ let
     nixos-artwork.wallpapers.simple-dark-gray-bootloader.gnomeFilePath = "/usr/share/packages/no-artwork.png";
     libxcrypt = package "libxcrypt" // { enabledCryptSchemeIds = [ "y" "gy" "7" "6" ]; };
     k3s = k3s "1.35.12";
+    k3s_1_34 = k3s "1.34.3";
     k3s_1_35 = k3s "1.35.12";
     k3s_1_36 = k3s "1.36.8";
+    kubernetes = kubernetes "kubernetes" "1.35.12" "kubeadm kubelet" // { version = "1.35.12"; };
+    kubectl = kubernetes "kubectl" "1.35.12" "kubectl";
+    containerd = kubernetes "containerd" "1.35.12" "containerd ctr";
+    etcd = kubernetes "etcd" "1.35.12" "etcdctl etcdutl";
+    cni-plugins = build "cni-plugins" { } "mkdir $out; ln -s /opt/kubernetes/programs/runtime/plugins $out/bin";
   };
 in
 pkgs

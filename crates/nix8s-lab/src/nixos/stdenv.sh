@@ -1,6 +1,6 @@
 # The functions of stdenv in nixpkgs that builds in NixOS modules use.
 # shellcheck shell=bash disable=SC1090,SC2154
-export PATH=/usr/bin:/usr/sbin HOME=/var/empty TZ=UTC LC_ALL=C.UTF-8 SOURCE_DATE_EPOCH=315532800
+export PATH=/usr/bin:/usr/sbin:/opt/kubernetes/programs/runtime HOME=/var/empty TZ=UTC LC_ALL=C.UTF-8 SOURCE_DATE_EPOCH=315532800
 shopt -s nullglob
 set -e
 

@@ -38,6 +38,7 @@ mod real;
 mod recovery;
 mod removal;
 mod saved_plan;
+mod site;
 mod small;
 mod speed;
 mod team;

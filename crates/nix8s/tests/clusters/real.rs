@@ -204,6 +204,7 @@ pub fn is_well(lab: &Lab, nodes: &[&str], version: &str) {
 #[track_caller]
 pub fn voters(lab: &Lab) -> Vec<String> {
     const LIST: &str = r#"
+        PATH=$PATH:/run/current-system/sw/bin
         for keys in /var/lib/rancher/k3s/server/tls/etcd:server-ca:client /etc/kubernetes/pki/etcd:ca:healthcheck-client \
           /var/lib/k0s/pki/etcd:ca:server; do
           folder=${keys%%:*} keys=${keys#*:}
