@@ -43,7 +43,13 @@ pub fn find_url_passwords(text: &str) -> Vec<Range<usize>> {
         let offset = colon.map(|at| at + 1).or(is_http.then_some(0))?;
         is_literal(&login[offset..]).then(|| start + offset..start + login.len())
     };
-    text.match_indices("://").filter_map(find_password).collect()
+    let mut found: Vec<_> = text.match_indices("://").filter_map(find_password).collect();
+    if text.contains('@') {
+        let passwords = BARE_LOGIN.captures_iter(text).filter_map(|captures| captures.get(1));
+        found.extend(passwords.filter(|found| is_literal(found.as_str())).map(|found| found.range()));
+    }
+    found.sort_by_key(|range| range.start);
+    found
 }
 
 /// The credentials in a string that is stored under this name, in order. The ranges may overlap.
@@ -52,10 +58,6 @@ pub fn find_credentials(name: &str, text: &str) -> Vec<Range<usize>> {
         return is_literal(text).then_some(0..text.len()).into_iter().collect();
     }
     let mut found = find_url_passwords(text);
-    if text.contains('@') {
-        let passwords = BARE_LOGIN.captures_iter(text).filter_map(|captures| captures.get(1));
-        found.extend(passwords.filter(|found| is_literal(found.as_str())).map(|found| found.range()));
-    }
     // Most strings have no assignment, and the pattern is slow.
     if ["=", ": ", ":\"", "--"].iter().any(|sign| text.contains(sign)) {
         found.extend(ASSIGNMENT.captures_iter(text).filter_map(|captures| {

@@ -13,8 +13,8 @@ use crate::redacted::redactor::VALUE_MIN;
 pub const REMOVED: &str = "(removed)";
 
 /// Words in names whose values are secret. `key` alone is not one of them: most keys are public, or belong to
-/// a map.
-const NAMES: &str = "password|passwd|passphrase|passwort|secret|token|credential|client-key-data|client-certificate-data|\
+/// a map. The first word also matches misspellings of `password`, because an error about a key shows its line.
+const NAMES: &str = "pas+[wor]{2,3}d|passwd|passphrase|passwort|secret|token|credential|client-key-data|client-certificate-data|\
     private[-_]?key|secret[-_]?key|access[-_]?key|api[-_]?key|encryption[-_]?key|preshared[-_]?key|authorization|cookie|htpasswd|pass\\b|pwd\\b";
 
 /// A quoted value: as in JSON inside JSON, in JSON, and in YAML.

@@ -24,6 +24,21 @@ fn a_good_configuration_is_valid() {
 }
 
 #[test]
+fn a_mistake_next_to_a_password_does_not_show_the_password() {
+    for setting in [
+        "proxy: { url: 'http://ci:hun/ter2@proxy.example.com:3128' }",
+        "proxy: { url: 'ci:hunter2@proxy.example.com:3128' }",
+        "registries: { docker.io: { username: ci, pasword: hunter2 } }",
+    ] {
+        let project = Project::new(&format!("clusters:\n  prod:\n    {setting}\n"));
+        for arguments in [&["validate"][..], &["validate", "--output", "json"]] {
+            let ran = project.run(arguments);
+            assert!(ran.all().contains("N8S-002") && !ran.all().contains("ter2"), "{}", ran.all());
+        }
+    }
+}
+
+#[test]
 fn every_mistake_is_shown_at_once_with_its_place_and_what_would_be_right() {
     let project = Project::new(MISTAKES);
     let ran = project.run(&["validate"]);
