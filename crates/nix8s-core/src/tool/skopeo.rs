@@ -22,7 +22,7 @@ const SKOPEO: [&str; 2] = ["skopeo", "--insecure-policy"];
 const COPY_UNCHANGED: [&str; 4] = ["copy", "--quiet", "--preserve-digests", "--retry-times=3"];
 
 /// Downloads an image into a directory, for one architecture or for all. The digest of a pinned image covers all architectures.
-pub fn download(image: &ImageName, architecture: Option<Architecture>, directory: &str) -> Command {
+pub fn download_image(image: &ImageName, architecture: Option<Architecture>, directory: &str) -> Command {
     let platform = match architecture.filter(|_| !image.is_pinned()) {
         Some(Architecture::X86_64) => "--override-arch=amd64",
         Some(Architecture::Aarch64) => "--override-arch=arm64",
@@ -43,8 +43,8 @@ pub struct Destination<'a> {
     pub ca: Option<&'a str>,
 }
 
-/// Uploads an image from the directory of [`download`]. The login is in a private file, and not in an argument.
-pub fn upload(image: &ImageName, directory: &str, to: &Destination<'_>) -> Command {
+/// Uploads an image from the directory of [`download_image`]. The login is in a private file, and not in an argument.
+pub fn upload_image(image: &ImageName, directory: &str, to: &Destination<'_>) -> Command {
     let mut command = Command::here(SKOPEO.into_iter().chain(COPY_UNCHANGED).chain(["--all"]), COPY);
     if let Some((user, password)) = &to.login {
         let auth = BASE64_STANDARD.encode(format!("{user}:{}", password.expose().trim_end_matches('\n')));

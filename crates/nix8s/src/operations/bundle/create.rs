@@ -49,7 +49,7 @@ pub fn create_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Ma
         cx.out.say(&format!("Downloading {image}."));
         let hint = "Check the name of the image. For a private image, run `skopeo login REGISTRY` first.";
         run_program(
-            &skopeo::download(image, architecture, &locate_image(bundle, image)),
+            &skopeo::download_image(image, architecture, &locate_image(bundle, image)),
             &format!("could not download {image}"),
             hint,
         )?;

@@ -38,7 +38,7 @@ pub fn load_bundle(cx: &Cx<'_>, cluster: &Cluster, bundle: &Path) -> Result<Mani
             None => None,
         };
         cx.out.say(&format!("Uploading {image}."));
-        let upload = skopeo::upload(
+        let upload = skopeo::upload_image(
             &image,
             &locate_image(bundle, &image),
             &Destination { url, login, ca: registry.ca.as_deref() },
