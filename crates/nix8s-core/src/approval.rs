@@ -26,6 +26,29 @@ pub enum Risk {
     Erases,
 }
 
+/// A command that does one job, and leaves the other changes of the configuration to `apply`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Task {
+    /// `nix8s reboot`.
+    Reboot,
+    /// `nix8s shutdown`.
+    Shutdown,
+    /// `nix8s start`.
+    Start,
+}
+
+impl Task {
+    /// The name of the command.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Reboot => "reboot",
+            Self::Shutdown => "shutdown",
+            Self::Start => "start",
+        }
+    }
+}
+
 /// The user's approval for one run.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Approval {
@@ -53,6 +76,9 @@ pub struct Approval {
     /// Whether the whole cluster is removed (`nix8s destroy`): the user has typed its name.
     #[serde(default)]
     pub destroy: bool,
+    /// The only job of this run. Such a run evaluates no systems.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task: Option<Task>,
 }
 
 impl Approval {

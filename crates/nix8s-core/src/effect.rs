@@ -361,6 +361,22 @@ pub enum Effect {
         /// The machine whose member is defragmented.
         machine: MachineName,
     },
+    /// Reboots a machine, and waits until the machine answers again.
+    Reboot {
+        /// The machine to reboot.
+        machine: MachineName,
+        /// The ID of the boot to end. A machine with another boot ID has rebooted already, and is left alone.
+        boot: String,
+    },
+    /// Shuts a machine down, and waits until the machine no longer answers.
+    PowerOff {
+        /// The machine to shut down.
+        machine: MachineName,
+    },
+    /// Records that the cluster is shut down on purpose, so that no computer repairs the cluster.
+    BeginShutdown,
+    /// Records that the cluster is no longer shut down.
+    EndShutdown,
     /// One action of a procedure, such as a restore. Only [`crate::procedure_plan`] plans these actions.
     Procedure {
         /// The machine that the action concerns.

@@ -189,6 +189,13 @@ pub enum What {
         /// The machine whose certificates are renewed.
         machine: MachineName,
     },
+    /// `nix8s reboot` was run.
+    Reboot {
+        /// The machine to reboot.
+        machine: MachineName,
+        /// A digest of all machines that the command has selected. `None` withdraws the request.
+        batch: Option<String>,
+    },
     /// `node reinstall`: the user approved erasing and reinstalling a machine.
     Reinstall {
         /// The machine to reinstall.

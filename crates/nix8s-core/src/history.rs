@@ -4,6 +4,7 @@ mod contact;
 mod effect;
 mod machine;
 mod objects;
+mod power;
 mod script;
 mod shared;
 
@@ -63,6 +64,12 @@ pub struct History {
     /// The number of machines from which `nix8s destroy` has removed Kubernetes, until it has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed: Option<u32>,
+    /// Whether `nix8s shutdown` has begun, and `nix8s start` has not been run since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_shut_down: bool,
+    /// When `nix8s start` ended the last shutdown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Timestamp>,
     /// The number of runs: scripts that run in every run use it as their key.
     #[serde(default)]
     pub runs: u32,
@@ -187,7 +194,8 @@ impl History {
             }
             What::ApiBack => self.api_silent_since = None,
             What::LostSight { machine } => self.machine(machine).silent_since = Some(at),
-            What::Sighted { machine } => self.machine(machine).silent_since = None,
+            What::Sighted { machine } => self.record_answer(machine),
+            What::Reboot { machine, batch } => self.request_reboot(machine, batch.as_deref()),
             What::NotReady { machine } => self.machine(machine).not_ready_since = Some(at),
             What::Ready { machine } => {
                 let history = self.machine(machine);

@@ -42,6 +42,7 @@ pub mod reconcile;
 pub mod redacted;
 pub mod saved_plan;
 pub mod secret;
+pub mod selector;
 pub mod setting;
 pub mod shared_record;
 pub mod switch;

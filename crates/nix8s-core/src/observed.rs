@@ -157,6 +157,9 @@ pub struct Probe {
     /// The system that the next reboot starts; `None` if it is unknown.
     #[serde(default)]
     pub boots: Option<StorePath>,
+    /// The ID of the current boot, which the kernel chooses at random.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot_id: Option<String>,
     /// The number of its generation (`/nix/var/nix/profiles/system-N-link`).
     #[serde(default)]
     pub generation: Option<u32>,
@@ -271,6 +274,7 @@ impl Probe {
             mark: None,
             running: None,
             boots: None,
+            boot_id: None,
             generation: None,
             needs_reboot: false,
             copied: BTreeSet::new(),

@@ -18,6 +18,7 @@ mod kubernetes;
 mod loader;
 mod machine;
 mod own_kubernetes;
+mod power;
 mod record;
 mod report;
 mod restore;
@@ -139,6 +140,15 @@ enum Verb {
     /// What the first moments of a boot run
     #[command(after_help = EXAMPLES)]
     Resume,
+    /// Reboots this machine, unless the boot with this ID has ended
+    #[command(after_help = EXAMPLES)]
+    Reboot {
+        /// The boot ID
+        boot: String,
+    },
+    /// Shuts this machine down
+    #[command(after_help = EXAMPLES)]
+    PowerOff,
     /// Asks health checks, from stdin
     #[command(after_help = EXAMPLES)]
     Gates,
@@ -313,6 +323,8 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         }
         Verb::RollBack { nonce } => switch::roll_back(&machine, nonce),
         Verb::Resume => switch::resume(&machine),
+        Verb::Reboot { boot } => power::reboot(&machine, boot),
+        Verb::PowerOff => power::power_off(&machine),
         Verb::Gates => {
             // The process that confirmed the last switch may have been killed before it cancelled the rollback.
             if let Ok(Some(nonce)) = record::over(&machine) {

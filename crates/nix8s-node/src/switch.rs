@@ -21,14 +21,12 @@ use super::loader;
 use super::loader::VARIABLES;
 use super::loader::make_default;
 use super::machine::Machine;
+use super::power::BOOTS;
+use super::power::reboot_soon;
 use super::record;
 use super::rollback;
 use crate::error::ErrorKind;
 use crate::error::NodeError;
-
-/// Exists while the machine is about to reboot, so that nothing else starts in the last seconds. It is gone after the
-/// boot.
-const BOOTS: &str = "/run/nix8s/boots";
 
 /// Keeps the previous system from being garbage-collected while it may still be needed.
 const ROOTS: &str = "/nix/var/nix/gcroots/nix8s";
@@ -268,27 +266,6 @@ fn start_with_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Resul
     }
     make_default(machine, &unconfirmed.to)?;
     Ok(false)
-}
-
-/// Reboots after a second, so that the answer is sent before.
-fn reboot_soon(machine: &Machine) -> Result<(), NodeError> {
-    machine.write(BOOTS, b"").map_err(|error| failed(format!("could not write {BOOTS}")).because(error))?;
-    let begun = machine.run(&[
-        "systemd-run",
-        "--quiet",
-        "--collect",
-        "--on-active=1s",
-        "--timer-property=AccuracySec=100ms",
-        "--timer-property=DefaultDependencies=no",
-        "--property=DefaultDependencies=no",
-        "systemctl",
-        "reboot",
-    ]);
-    if begun.is_err() {
-        // The reboot could not be started.
-        let _ = fs::remove_file(machine.at(BOOTS));
-    }
-    begun
 }
 
 /// The error of a switch that was rolled back, with the reason.

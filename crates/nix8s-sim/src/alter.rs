@@ -108,6 +108,7 @@ pub fn install_by_hand(world: &mut World, name: &MachineName) {
         running: path.clone(),
         default: path,
         once: None,
+        booted: None,
         mark: None,
         procedure: None,
         shared_record: None,

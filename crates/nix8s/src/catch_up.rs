@@ -7,6 +7,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::event::What;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
+use nix8s_core::selector::is_selector;
 use nix8s_engine::converge;
 use nix8s_engine::port::Store;
 use nix8s_engine::progress::Progress;
@@ -206,6 +207,12 @@ pub fn ensure_state_exists(cx: &Cx<'_>, name: Option<&str>) -> Result<(), CliErr
 
 /// Finds a machine in the state, also if another computer has installed the machine.
 pub fn find_machine(cx: &Cx<'_>, name: &str) -> Result<RecordedMachine, CliError> {
+    if is_selector(name) {
+        return find_machine(
+            cx,
+            project::find_machine(&project::load_fleet(cx)?, name)?.machine.name.as_str(),
+        );
+    }
     known_clusters::find_machine(cx, name).or_else(|_| {
         ensure_state_exists(cx, None)?;
         for found in

@@ -70,6 +70,10 @@ impl Effect {
             Self::BackUp { .. } => EffectKind::BackUp,
             Self::CheckBackup => EffectKind::CheckBackup,
             Self::Defragment { .. } => EffectKind::Defragment,
+            Self::Reboot { .. } => EffectKind::Reboot,
+            Self::PowerOff { .. } => EffectKind::PowerOff,
+            Self::BeginShutdown => EffectKind::BeginShutdown,
+            Self::EndShutdown => EffectKind::EndShutdown,
             Self::Procedure { .. } => EffectKind::Procedure,
         }
     }
@@ -85,6 +89,8 @@ impl Effect {
             | Self::ApplyObjects { .. }
             | Self::DeleteObjects { .. }
             | Self::BackUp { .. }
+            | Self::BeginShutdown
+            | Self::EndShutdown
             | Self::CheckBackup => None,
             Self::ElectFirstServer { machine }
             | Self::StartMachine { machine, .. }
@@ -111,6 +117,8 @@ impl Effect {
             | Self::Clean { machine, .. }
             | Self::DeleteNode { machine, .. }
             | Self::Forget { machine, .. }
+            | Self::Reboot { machine, .. }
+            | Self::PowerOff { machine }
             | Self::Defragment { machine }
             | Self::Procedure { machine, .. }
             | Self::SetMetadata { machine, .. } => Some(machine),
@@ -153,6 +161,10 @@ impl Effect {
             | EffectKind::DeleteObjects
             | EffectKind::BackUp
             | EffectKind::CheckBackup
+            | EffectKind::Reboot
+            | EffectKind::PowerOff
+            | EffectKind::BeginShutdown
+            | EffectKind::EndShutdown
             | EffectKind::Defragment
             | EffectKind::Procedure => Lane::Free,
             EffectKind::RunScript => Lane::Script,
@@ -174,6 +186,8 @@ impl Effect {
             | EffectKind::LeaveEtcd
             | EffectKind::Clean
             | EffectKind::DeleteNode
+            | EffectKind::Reboot
+            | EffectKind::PowerOff
             | EffectKind::DeleteObjects => true,
             EffectKind::GenerateSecrets
             | EffectKind::PlanMachines
@@ -202,6 +216,8 @@ impl Effect {
             | EffectKind::ApplyObjects
             | EffectKind::BackUp
             | EffectKind::CheckBackup
+            | EffectKind::BeginShutdown
+            | EffectKind::EndShutdown
             | EffectKind::Defragment
             | EffectKind::Procedure
             | EffectKind::RunScript => false,

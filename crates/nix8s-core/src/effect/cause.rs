@@ -78,6 +78,8 @@ pub enum Cause {
     WrongClock,
     /// The disk on which Kubernetes or etcd has its data is full.
     DiskFull,
+    /// The cluster was shut down with `nix8s shutdown`.
+    ShutDown,
     /// A pause between two machines of a rollout.
     Pause,
 }
@@ -128,6 +130,7 @@ impl Cause {
             | Self::NoPodNetwork
             | Self::LostData
             | Self::Unfinished
+            | Self::ShutDown
             | Self::DiskFull
             | Self::WrongClock => ResolvedBy::Outside,
             Self::NeedsErase | Self::NeedsApproval => ResolvedBy::Approval,

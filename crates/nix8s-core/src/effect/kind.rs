@@ -45,6 +45,10 @@ pub enum EffectKind {
     BackUp,
     CheckBackup,
     Defragment,
+    Reboot,
+    PowerOff,
+    BeginShutdown,
+    EndShutdown,
     Procedure,
 }
 
@@ -94,6 +98,10 @@ impl EffectKind {
             Self::BackUp => "back-up",
             Self::CheckBackup => "check-backup",
             Self::Defragment => "defragment",
+            Self::Reboot => "reboot",
+            Self::PowerOff => "power-off",
+            Self::BeginShutdown => "begin-shutdown",
+            Self::EndShutdown => "end-shutdown",
             Self::Procedure => "procedure",
         }
     }

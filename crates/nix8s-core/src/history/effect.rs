@@ -42,6 +42,7 @@ impl History {
             }
             history.updating = None;
             let name = name.clone();
+            self.end_reboot(&name);
             return self.error(Some(&name), at);
         }
         if let Effect::Restart { machine, renew: false, .. } = effect {
@@ -88,11 +89,13 @@ impl History {
                 history.joined = None;
                 history.joining = false;
                 history.good = None;
-                history.held = None;
+                (history.held, history.reboot) = (None, None);
             }
             Effect::Init { .. } => {
                 self.initialized.get_or_insert(at);
             }
+            Effect::Reboot { machine, boot } => self.begin_reboot(machine, boot),
+            Effect::PowerOff { machine } => self.machine(machine).is_powered_off = true,
             Effect::Join { machine, .. } => self.machine(machine).joining = true,
             Effect::Switch { machine, system, .. } => self.machine(machine).updating = Some(system.clone()),
             Effect::CheckGates { machine, system } => self.switched(machine, system, at),
@@ -131,6 +134,8 @@ impl History {
             | Effect::DeleteObjects { .. }
             | Effect::BackUp { .. }
             | Effect::CheckBackup
+            | Effect::BeginShutdown
+            | Effect::EndShutdown
             | Effect::Defragment { .. }
             | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}
@@ -185,7 +190,10 @@ impl History {
                 history.joined = Some(Joined { role: *role, uid: None, at });
                 history.joining = false;
             }
+            Effect::BeginShutdown => self.is_shut_down = true,
+            Effect::EndShutdown => self.end_shutdown(at),
             Effect::CheckGates { machine, system } => {
+                self.end_reboot(machine);
                 let history = self.machine(machine);
                 history.good = Some(system.clone());
                 history.untried = false;
@@ -194,7 +202,10 @@ impl History {
                 // The answer was lost or came too late: the system is running now.
                 history.failures.remove(&EffectKind::Confirm);
             }
-            Effect::Switch { machine, system, action, .. } => self.brought_to(machine, system, *action, at),
+            Effect::Switch { machine, system, action, restarts, .. } => {
+                self.brought_to(machine, system, *action, at);
+                self.machine(machine).reboot.take_if(|_| *restarts);
+            }
             Effect::Confirm { machine, system } => self.brought_to(machine, system, Action::Switch, at),
             Effect::Uncordon { machine } => {
                 self.last_roll_step = Some(at);
@@ -277,6 +288,8 @@ impl History {
             | Effect::DeleteObjects { .. }
             | Effect::BackUp { .. }
             | Effect::CheckBackup
+            | Effect::Reboot { .. }
+            | Effect::PowerOff { .. }
             | Effect::Defragment { .. }
             | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}

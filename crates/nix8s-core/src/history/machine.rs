@@ -79,6 +79,12 @@ pub struct MachineHistory {
     /// Whether `certs renew` was run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub renew: bool,
+    /// The request to reboot the machine, until the machine has passed its health checks after the reboot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reboot: Option<RebootRequest>,
+    /// Whether `nix8s shutdown` has switched the machine off, and the machine has not answered since the cluster was started.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_powered_off: bool,
     /// The history of its scripts, by name.
     #[serde(default)]
     pub scripts: BTreeMap<String, ScriptHistory>,
@@ -97,6 +103,15 @@ pub struct MachineHistory {
     /// How often something failed on it that had not failed before.
     #[serde(default)]
     pub errors: Option<Occurrences>,
+}
+
+/// A request to reboot a machine.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RebootRequest {
+    /// Identifies the selection of machines, so that repeating an interrupted command does not reboot a machine twice.
+    pub batch: String,
+    /// The machine's boot ID at the time when the reboot was started.
+    pub boot: Option<String>,
 }
 
 /// Restarts of a kubelet since its node was last Ready.

@@ -16,6 +16,7 @@ use super::MachineHistory;
 use super::Occurrences;
 use super::PendingActivation;
 use super::Provisioned;
+use super::RebootRequest;
 use super::ScriptHistory;
 use super::SetFailed;
 use crate::model::Action;
@@ -87,8 +88,16 @@ field_groups! {
         updating: Option<StorePath>,
         untried: bool,
     }
-    /// The rebuilds and certificate renewals that the user has requested.
-    Requests of MachineHistory { rebuild: bool, rebuild_by: Option<Action>, renew: bool, renewed: Option<Timestamp> }
+    /// The rebuilds, reboots and certificate renewals that the user has requested.
+    Requests of MachineHistory {
+        rebuild: bool,
+        rebuild_by: Option<Action>,
+        renew: bool,
+        renewed: Option<Timestamp>,
+        reboot: Option<RebootRequest>,
+    }
+    /// Whether the user has shut the cluster down.
+    Shutdown of History { is_shut_down: bool, started_at: Option<Timestamp> }
     /// The events that trigger a machine's hooks.
     MachineTriggers of MachineHistory {
         transitions: BTreeMap<Transition, Occurrences>,
@@ -107,6 +116,8 @@ pub enum Fact {
     ClusterTriggers(ClusterTriggers),
     /// The applied charts and manifests.
     Objects(AppliedObjects),
+    /// Whether the cluster is shut down.
+    Shutdown(Shutdown),
     /// The last run of the script with this name.
     Script(Option<MachineName>, String, ScriptHistory),
     /// A machine's installation and membership.
@@ -132,6 +143,7 @@ impl Fact {
             Self::Existence(_) => "existence".to_owned(),
             Self::ClusterTriggers(_) => "triggers".to_owned(),
             Self::Objects(_) => "objects".to_owned(),
+            Self::Shutdown(_) => "shutdown".to_owned(),
             Self::Script(None, script, _) => format!("script:{script}"),
             Self::Script(Some(machine), script, _) => format!("{machine}/script:{script}"),
             Self::Installation(machine, _) => format!("{machine}/installation"),
@@ -150,6 +162,7 @@ impl Fact {
             Self::Existence(_) => Self::Existence(Existence::default()),
             Self::ClusterTriggers(_) => Self::ClusterTriggers(ClusterTriggers::default()),
             Self::Objects(_) => Self::Objects(AppliedObjects::default()),
+            Self::Shutdown(_) => Self::Shutdown(Shutdown::default()),
             Self::Script(machine, script, _) => {
                 Self::Script(machine.clone(), script.clone(), ScriptHistory::default())
             }
@@ -183,6 +196,7 @@ impl History {
             Fact::Existence(Existence::copy_from(self)),
             Fact::ClusterTriggers(ClusterTriggers::copy_from(self)),
             Fact::Objects(AppliedObjects::copy_from(self)),
+            Fact::Shutdown(Shutdown::copy_from(self)),
         ];
         facts.extend(self.machines.iter().flat_map(|(name, machine)| list_machine_facts(name, machine)));
         let scripts = self
@@ -209,6 +223,7 @@ impl History {
                 Fact::Existence(existence) => existence.copy_into(self),
                 Fact::ClusterTriggers(triggers) => triggers.copy_into(self),
                 Fact::Objects(objects) => objects.copy_into(self),
+                Fact::Shutdown(shutdown) => shutdown.copy_into(self),
                 Fact::Script(machine, name, script) => {
                     self.script_mut(name, machine.as_ref()).clone_from(script);
                 }

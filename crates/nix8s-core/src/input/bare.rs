@@ -41,6 +41,7 @@ impl Machine {
         Self {
             name,
             member,
+            templates: Vec::new(),
             role,
             architecture: Architecture::default(),
             ip: None,

@@ -27,6 +27,9 @@ pub struct Machine {
     pub name: MachineName,
     /// The key in `members`.
     pub member: MemberName,
+    /// The member's template, followed by the templates that it extends.
+    #[serde(skip)]
+    pub templates: Vec<String>,
     /// Its role in the cluster.
     pub role: Role,
     /// Its address in the cluster's network; `None` is `ip: auto`.

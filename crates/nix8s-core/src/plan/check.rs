@@ -7,6 +7,7 @@ mod destroying;
 mod erasing;
 mod fitting;
 mod many;
+mod power;
 mod whole;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use super::Step;
 use super::rule::Rule;
 use crate::approval::Approval;
 use crate::approval::Risk;
+use crate::approval::Task;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::history::MachineHistory;
@@ -70,6 +72,10 @@ pub fn check(cluster: &Cluster, seen: &Observed, plan: &Plan, approval: &Approva
     };
     if approval.destroy {
         check.destroying(&plan.steps);
+        return check.found;
+    }
+    check.switching_off(&plan.steps);
+    if approval.task == Some(Task::Shutdown) {
         return check.found;
     }
     for step in &plan.steps {
@@ -139,7 +145,9 @@ impl<'a> Check<'a> {
             EffectKind::Clean => {
                 (answered, self.api().is_some() || !self.probe(name).is_some_and(|p| p.datastore))
             }
-            EffectKind::Install | EffectKind::Switch | EffectKind::Init => (answered, true),
+            EffectKind::Install | EffectKind::Switch | EffectKind::Init | EffectKind::Reboot => {
+                (answered, true)
+            }
             EffectKind::GenerateSecrets
             | EffectKind::PlanMachines
             | EffectKind::ApplyMachines
@@ -166,6 +174,9 @@ impl<'a> Check<'a> {
             | EffectKind::DeleteObjects
             | EffectKind::BackUp
             | EffectKind::CheckBackup
+            | EffectKind::PowerOff
+            | EffectKind::BeginShutdown
+            | EffectKind::EndShutdown
             | EffectKind::Defragment
             | EffectKind::Procedure
             | EffectKind::RunScript => (true, true),

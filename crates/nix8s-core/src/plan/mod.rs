@@ -8,6 +8,7 @@ mod purpose;
 mod reason;
 pub mod rule;
 mod sentence;
+mod upkeep_reason;
 pub mod wait;
 
 use jiff::Timestamp;

@@ -21,6 +21,12 @@ sentences! {
     InstallationWasBrokenOff { os: String } "it runs {os}; its installation was interrupted before the first boot";
     IsNixOs { os: String } "it runs {os} already: it gets secrets and an identity mark, and nothing is erased";
 
+    // Reboots and shutdowns.
+    RebootWasRequested "requested with `nix8s reboot`";
+    ShutdownWasRequested "requested with `nix8s shutdown`";
+    StartWasRequested "requested with `nix8s start`";
+    BackupBeforeShutdown "a disk may not survive the shutdown";
+
     // Virtual machines.
     MachinesHaveChanged "the configured machines have changed since its last run";
     MayBeGone { name: MachineName } "{name} has not answered for a while, and may be gone";
@@ -150,6 +156,8 @@ impl Purpose {
                 | Self::JoinsWithoutData { .. }
                 | Self::NotAMemberYet
                 | Self::ShouldRun { .. }
+                | Self::ShutdownWasRequested
+                | Self::StartWasRequested
                 | Self::CopiedFirst
                 | Self::PodsMoveFirst
                 | Self::PodsMayReturn

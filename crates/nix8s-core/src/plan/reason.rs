@@ -1,7 +1,7 @@
 //! Why something is not done: every sentence about blocked work, with its cause and what the user can do.
 //!
-//! Planning returns one of these values; tests compare them, JSON contains them, and only this file has their
-//! wording.
+//! Planning returns one of these values; tests compare them, JSON contains them, and only this file and
+//! `upkeep_reason.rs` have their wording.
 
 use std::net::IpAddr;
 
@@ -14,6 +14,7 @@ use super::Several;
 use super::Sign;
 use super::Silence;
 use super::sentence::sentences;
+use super::upkeep_reason::add_upkeep_reasons;
 use crate::effect::Cause;
 use crate::effect::EffectKind;
 use crate::model::List;
@@ -22,7 +23,7 @@ use crate::model::Networks;
 use crate::model::Role;
 use crate::model::Version;
 
-sentences! {
+add_upkeep_reasons! {
     /// Why something is not done.
     Reason
 
@@ -39,13 +40,6 @@ sentences! {
         "{name} runs {os}, which is not checked (`provisioning.manual.validateNixos`)";
     [AsAsked] NothingToErase { name: MachineName }
         "{name} needs no installation and is not erased: `nix8s node reinstall {name}` installs it again";
-    [AsAsked] RunsPreviousKernel { name: MachineName } "{name} runs the previous kernel until it is rebooted";
-    [AsAsked] StartsLater { name: MachineName, system: String } "{name} boots {system} at its next restart, as requested";
-    [AsAsked] RunsAsTest { name: MachineName, system: String, back: String }
-        "{name} tests {system}, and boots {back} at its next restart: `nix8s node rebuild {name} --action switch` keeps the new system";
-    [AsAsked] TestIsOver { name: MachineName, system: String }
-        "{name} rolled back from {system}, which it was testing. `nix8s node rebuild {name}` installs it; so does a change of the \
-         configuration";
     [NotNamed] HasSomethingToDo { name: MachineName } "{name} has pending changes, and --node does not name it";
     [NotNamed] WouldBeInstalled { name: MachineName } "{name} would be installed, and --node does not name it";
     [NotNamed] WouldBeTakenOver { name: MachineName } "{name} would be adopted, and --node does not name it";

@@ -63,6 +63,16 @@ pub(super) fn comes_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'
     cx.cluster.backup.is_on && fresh(cx).is_none() && take(cx, Purpose::BackupBeforeRemoval, out)
 }
 
+/// Plans a backup before a shutdown, and returns whether the shutdown has to wait. A failed backup is not retried, because the power
+/// may be about to fail.
+pub(super) fn comes_before_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
+    let has_failed = cx.seen.history.failures.contains_key(&EffectKind::BackUp);
+    cx.cluster.backup.is_on
+        && !has_failed
+        && fresh(cx).is_none()
+        && take(cx, Purpose::BackupBeforeShutdown, out)
+}
+
 /// Plans a backup before the first control plane gets a version, unless there is a recent one of the cluster as it is. Returns whether the
 /// upgrade has to wait for it. A backup in the middle of a rollout would be the newest, and not lead back.
 pub(super) fn comes_before_upgrade(

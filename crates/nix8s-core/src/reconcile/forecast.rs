@@ -69,7 +69,7 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
         }
         now += SignedDuration::from_mins(5);
         seen.at = now;
-        if evaluate_next(cluster, &mut seen) {
+        if approval.task.is_none() && evaluate_next(cluster, &mut seen) {
             reported.clear();
         }
         let facts = Facts::new(cluster, &seen, now, approval, When::Foreseen);
@@ -237,6 +237,12 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
                 }
             }
         }
+        Effect::Reboot { machine, boot } => change_probe(seen, machine, |probe| {
+            (probe.boot_id, probe.needs_reboot) = (Some(format!("after-{boot}")), false);
+        }),
+        Effect::PowerOff { machine } => {
+            seen.machines.insert(machine.clone(), MachineSeen { reach: Reach::TimedOut, probe: None });
+        }
         Effect::Defragment { machine } => change_probe(seen, machine, |probe| probe.etcd_data = None),
         Effect::BackUp { .. } => (seen.backup.made, seen.backup.is_incomplete) = (Some(now), false),
         Effect::Procedure { machine, action: ProcedureAction::Record(record) } => {
@@ -247,6 +253,8 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
         | Effect::Build { remote: false, .. }
         | Effect::Drain { .. }
         | Effect::CheckGates { .. }
+        | Effect::BeginShutdown
+        | Effect::EndShutdown
         | Effect::Forget { .. }
         | Effect::Procedure { .. }
         | Effect::RunScript { .. } => {}

@@ -21,7 +21,9 @@ mod metadata;
 mod objects;
 mod peers;
 mod platform;
+mod power;
 mod removal;
+mod rollout;
 mod script;
 mod secret_files;
 mod secrets;
@@ -32,6 +34,7 @@ mod worker;
 use jiff::Timestamp;
 
 use crate::approval::Approval;
+use crate::approval::Task;
 use crate::model::Cluster;
 use crate::model::phase_name;
 use crate::observed::Observed;
@@ -54,6 +57,7 @@ pub use forecast::forecast;
 pub enum Kind {
     Secrets,
     VirtualMachines,
+    Power,
     Machines,
     MembershipData,
     SecretFiles,
@@ -103,6 +107,14 @@ pub const RECONCILERS: &[Reconciler] = &[
         writes: Kind::VirtualMachines,
         phase: Some(phase_name::PROVISIONING),
         plan: creation::plan,
+    },
+    Reconciler {
+        name: "power",
+        does: "machines are switched on",
+        reads: &[],
+        writes: Kind::Power,
+        phase: None,
+        plan: power::plan,
     },
     Reconciler {
         name: "machine",
@@ -270,9 +282,18 @@ fn plan_in(cx: &PlanContext<'_>) -> Plan {
         return Plan { cluster: cx.cluster.name.clone(), at: cx.now, steps: Vec::new(), waits };
     }
     let mut out = PlanBuilder::new(cx);
-    for reconciler in RECONCILERS {
-        out.by(reconciler.name, reconciler.phase);
-        (reconciler.plan)(cx, &mut out);
+    if cx.seen.history.is_shut_down || cx.approval.task == Some(Task::Shutdown) {
+        out.by("power", None);
+        power::plan_shutdown(cx, &mut out);
+    } else {
+        let is_needed = |reconciler: &&Reconciler| {
+            cx.approval.task.is_none()
+                || matches!(reconciler.writes, Kind::Power | Kind::Systems | Kind::Kubeconfig)
+        };
+        for reconciler in RECONCILERS.iter().filter(is_needed) {
+            out.by(reconciler.name, reconciler.phase);
+            (reconciler.plan)(cx, &mut out);
+        }
     }
     let (mut steps, waits) = out.into_parts();
     peers::assign_peers(cx, &mut steps);

@@ -130,7 +130,7 @@ fn depart(
         && !is_cleaned
     {
         if node.ready {
-            links.extend(super::system::drain(cx, view, why.clone()));
+            links.extend(super::rollout::drain(cx, view, why.clone()));
         } else if !runs_installer && !cx.seen.has_lost_data(name) && !restarts::is_exhausted(view) {
             // Without a working kubelet its pods cannot be moved within their disruption budgets.
             let since = view.history.not_ready_since.unwrap_or(cx.now);

@@ -4,7 +4,6 @@
 use jiff::SignedDuration;
 
 use super::assessment::change::Class;
-use super::assessment::change::differences;
 use super::assessment::context::PlanContext;
 use super::assessment::disruption::Disruption;
 use super::assessment::joining;
@@ -12,12 +11,16 @@ use super::assessment::machines::Machines;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
+use super::rollout::changes;
+use super::rollout::gates;
+use super::rollout::reboot;
+use super::rollout::roll;
+use super::rollout::switch;
 use crate::approval::Risk;
 use crate::build_location::is_built_on_machine;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::model::Action;
-use crate::model::Reboot;
 use crate::model::Role;
 use crate::observed::System;
 use crate::plan::PlannedEffect;
@@ -37,7 +40,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         out.wait(None, reason.clone());
     } else if let Some(error) = &cx.seen.no_systems {
         out.wait(None, Reason::CannotBeEvaluated { error: error.clone() });
-    } else if cx.seen.wanted.known().is_none() && cx.views.values().any(runs) {
+    } else if cx.seen.wanted.known().is_none() && cx.approval.task.is_none() && cx.views.values().any(runs) {
         out.wait(None, Reason::SystemsAreUnknown);
     }
     for (&name, &volume) in &cx.disruptions.behind {
@@ -199,16 +202,19 @@ fn may_join_ahead(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) ->
 
 /// A machine outside Kubernetes.
 fn outside(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    let Some(wanted) = view.wanted else { return };
     if !cx.is_named(view.name) {
         return out.refuse_change(view.name);
     }
-    if view.changes_role() {
+    if view.changes_role() || (view.wanted.is_none() && cx.approval.task.is_none()) {
         return;
     }
-    if view.class == Class::Same {
-        return settle(cx, view, out);
+    if cx.disruptions.granted.get(view.name) == Some(&Disruption::Reboot) {
+        return reboot(cx, view, out);
     }
+    let Some(wanted) = view.wanted.filter(|_| view.class != Class::Same) else {
+        out.refuse_change(view.name);
+        return settle(cx, view, out);
+    };
     let there = copied(cx, view, wanted, out);
     if !cx.disruptions.granted.contains_key(view.name) {
         return out.refuse_change(view.name);
@@ -237,6 +243,7 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
             }
         }
         (Some(Disruption::Renew | Disruption::Components), _) => super::heal::upkeep(cx, view, out),
+        (Some(Disruption::Reboot), _) => reboot(cx, view, out),
         (Some(Disruption::Units), _) => {
             if let Some((effect, purpose)) = super::assessment::upkeep::restart_stale_units(cx, view) {
                 out.step(Risk::Interrupts, effect, purpose);
@@ -284,100 +291,6 @@ pub(super) fn copied(
     cx.foresee
 }
 
-fn changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
-    let Some(running) = view.running() else {
-        return Purpose::ShouldRun { system: wanted.path.short().to_owned() };
-    };
-    let parts = differences(running, wanted);
-    let is_reconfigured = view.is_control_plane_node()
-        && running.foundation.as_ref().is_some_and(|it| it.distribution.row().upgrades_components)
-        && running.version == wanted.version
-        && running.parts.kubernetes != wanted.parts.kubernetes;
-    match super::assessment::release::brings_etcd_3_6(view) {
-        _ if parts.is_empty() => Purpose::AskedForAgain,
-        true => Purpose::DiffersWithEtcd36 { parts },
-        false if is_reconfigured => Purpose::DiffersInStaticPods { parts },
-        false => Purpose::Differs { parts },
-    }
-}
-
-fn switch(cx: &PlanContext<'_>, view: &MachineView<'_>, wanted: &System) -> Effect {
-    // A reboot would undo a test.
-    let reboot = if view.action == Action::Test { Reboot::Never } else { cx.cluster.upgrade.reboot };
-    let restarts = match reboot {
-        Reboot::Always => true,
-        Reboot::Never => false,
-        Reboot::Auto => view.running().is_some_and(|running| {
-            running.parts.kernel != wanted.parts.kernel || running.parts.initrd != wanted.parts.initrd
-        }),
-    };
-    let restarts = restarts && view.action == Action::Switch;
-    Effect::Switch {
-        machine: view.name.clone(),
-        system: wanted.path.clone(),
-        reboot,
-        action: view.action,
-        restarts,
-    }
-}
-
-/// The health checks after a switch. Changes that need a reboot are checked after it.
-fn gates(view: &MachineView<'_>, wanted: &System) -> Option<PlannedEffect> {
-    let effect = Effect::CheckGates { machine: view.name.clone(), system: wanted.path.clone() };
-    (view.action != Action::Boot).then_some((effect, Purpose::HealthChecks))
-}
-
-/// Updates one machine: drains it if necessary, switches the system, runs the health checks, and uncordons
-/// it.
-pub(super) fn roll(
-    cx: &PlanContext<'_>,
-    view: &MachineView<'_>,
-    wanted: &System,
-    class: Class,
-    out: &mut PlanBuilder<'_, '_>,
-) {
-    let name = view.name;
-    let mut links: Vec<PlannedEffect> = Vec::new();
-    let drains = class == Class::Drain;
-    if drains {
-        let mut moves = drain(cx, view, changes(view, wanted));
-        // A drain that cannot succeed would only use up its time limit.
-        if !has_room_elsewhere(cx, view) {
-            moves.retain(|(effect, _)| !matches!(effect, Effect::Drain { .. }));
-        }
-        links.extend(moves);
-    }
-    links.extend(super::assessment::release::components(cx, view, wanted));
-    links.push((switch(cx, view, wanted), changes(view, wanted)));
-    links.extend(gates(view, wanted));
-    if drains && view.node_seen().is_some_and(|n| n.cordon != crate::observed::Cordon::Foreign) {
-        links.push((Effect::Uncordon { machine: name.clone() }, Purpose::PodsMayReturn));
-    }
-    out.chain(Risk::Interrupts, links);
-}
-
-/// Whether another node can take pods: it is Ready, schedulable, and has no taint that keeps them away.
-fn has_room_elsewhere(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
-    let nodes = cx.api.into_iter().flat_map(|api| &api.nodes);
-    let keeps_away = |taint: &String| taint.ends_with(":NoSchedule") || taint.ends_with(":NoExecute");
-    let mut others = nodes.filter(|(name, _)| *name != view.name);
-    others.any(|(_, node)| {
-        node.ready && node.cordon != crate::observed::Cordon::Foreign && !node.taints.iter().any(keeps_away)
-    })
-}
-
-/// Drains a node. If the user cordoned it, that cordon is not changed.
-pub(super) fn drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
-    let machine = view.name.clone();
-    let mut links = Vec::new();
-    if view.node_seen().is_some_and(|n| n.cordon == crate::observed::Cordon::None) {
-        links.push((Effect::Cordon { machine: machine.clone() }, why));
-    }
-    let timeout = cx.cluster.upgrade.drain_timeout;
-    links.push((Effect::Drain { machine, timeout }, Purpose::PodsMoveFirst));
-    links
-}
-
 /// Restarts nodes that are not Ready, a limited number of times.
 fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     // The node of a control plane may be Ready although its etcd has stopped.
@@ -386,7 +299,8 @@ fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
     {
         return out.wait(Some(view.name), reason);
     }
-    let is_mended = cx.disruptions.granted.get(view.name) == Some(&Disruption::Components);
+    let is_mended =
+        matches!(cx.disruptions.granted.get(view.name), Some(Disruption::Components | Disruption::Reboot));
     if view.situation != Situation::NotReady || is_mended || !cx.is_named(view.name) {
         return;
     }
@@ -419,14 +333,14 @@ fn settle(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
     let ready =
         view.machine.is_some_and(|m| m.role == Role::None) || view.node_seen().is_some_and(|n| n.ready);
     let exhausted = super::assessment::restarts::is_exhausted(view);
-    let good = view.history.good.as_ref() == Some(&running.path);
+    let good = view.history.good.as_ref() == Some(&running.path) && !view.has_unchecked_reboot();
     let uncordon = view.is_down() && Rule::CordonOwner.allows(view.is_our_cordon());
     let mut links: Vec<PlannedEffect> = Vec::new();
     if !good && (ready || exhausted) {
         let effect = Effect::CheckGates { machine: name.clone(), system: running.path.clone() };
         links.push((effect, Purpose::NotCheckedYet));
     }
-    if uncordon && ready {
+    if uncordon && ready && !super::power::await_other_nodes(cx, view, out) {
         links.push((Effect::Uncordon { machine: name.clone() }, Purpose::IsReadyAgain));
     }
     if !links.is_empty() {

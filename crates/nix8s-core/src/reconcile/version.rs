@@ -25,7 +25,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             {
                 continue;
             }
-            super::system::roll(cx, view, wanted, Class::Drain, out);
+            super::rollout::roll(cx, view, wanted, Class::Drain, out);
         }
     }
 }

@@ -220,6 +220,7 @@ fn is_incidental(saved: &SavedCluster, step: &Step) -> bool {
         | Kind::UpgradeComponents
         | Kind::WriteSecretFiles
         | Kind::StartMachine
+        | Kind::Reboot
         | Kind::Join
         | Kind::Clean
         | Kind::DeleteNode => Some(step.risk) <= approved,
@@ -232,6 +233,9 @@ fn is_incidental(saved: &SavedCluster, step: &Step) -> bool {
         | Kind::Switch
         | Kind::LeaveEtcd
         | Kind::Forget
+        | Kind::PowerOff
+        | Kind::BeginShutdown
+        | Kind::EndShutdown
         | Kind::InstallPlatform
         | Kind::ApplyObjects
         | Kind::DeleteObjects => false,

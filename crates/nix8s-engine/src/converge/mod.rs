@@ -60,6 +60,7 @@ pub use claim::Exclusive;
 use claim::LeaseState;
 pub use keep::LoopEnd;
 pub use keep::keep;
+use nix8s_core::approval::Task;
 use patience::Patience;
 use patience::expected;
 use patience::given_up;
@@ -140,7 +141,8 @@ pub async fn converge(
     };
     run.close(&mut journal, &ending, hear).await?;
     let approval = &world.approval;
-    let whole = approval.nodes.is_none() && approval.phase.is_none() && !approval.destroy;
+    let whole =
+        approval.nodes.is_none() && approval.phase.is_none() && !approval.destroy && approval.task.is_none();
     if ending == Ending::Converged && whole {
         run.report.reconcilers = reconcilers(world, hear).await;
     }
@@ -240,7 +242,8 @@ impl<'a> Run<'a> {
         }
         self.claim.release(&self.world).await;
         let Some(began) = self.began.take() else { return Ok(()) };
-        if self.sharing.has_failed() {
+        // The control planes have received the record of a shutdown before they stopped.
+        if self.sharing.has_failed() && self.world.approval.task != Some(Task::Shutdown) {
             let text = "no control plane has accepted the shared record, so other computers do not know about this run yet";
             hear.hear(&Progress::Warning { text: text.to_owned() });
         }

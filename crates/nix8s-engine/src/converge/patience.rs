@@ -121,6 +121,7 @@ fn resolves_itself(cause: Cause) -> bool {
         | Cause::NotNamed
         | Cause::DiskFull
         | Cause::Unfinished
+        | Cause::ShutDown
         | Cause::LostData => false,
     }
 }

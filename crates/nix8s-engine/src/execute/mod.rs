@@ -16,6 +16,7 @@ mod lima;
 mod objects;
 mod platform;
 mod pods;
+mod power;
 mod procedure;
 mod running;
 mod schedule;
@@ -269,7 +270,10 @@ fn end(
 async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> StepResult {
     match effect {
         Effect::GenerateSecrets { missing } => cluster::generate_secrets(world, missing).await,
-        Effect::ElectFirstServer { .. } | Effect::Forget { .. } => Ok(None),
+        Effect::ElectFirstServer { .. }
+        | Effect::Forget { .. }
+        | Effect::BeginShutdown
+        | Effect::EndShutdown => Ok(None),
         Effect::PlanMachines { digest, machines } => creation::plan(world, digest, machines).await,
         Effect::ApplyMachines { digest, new, changes: _ } => creation::apply(world, digest, new).await,
         Effect::StartMachine { machine, settings } => lima::start(world, machine, settings).await,
@@ -354,6 +358,8 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         }
         Effect::BackUp { via } => cluster::back_up(world, via).await,
         Effect::CheckBackup => cluster::check_backup(world).await,
+        Effect::Reboot { machine, boot } => power::reboot(world, machine, boot).await,
+        Effect::PowerOff { machine } => power::power_off(world, machine).await,
         Effect::Defragment { machine } => system::defragment(world, machine).await,
         Effect::Procedure { machine, action } => procedure::run_action(world, machine, action, hold).await,
         Effect::RunScript { script, machine, digest, .. } => {

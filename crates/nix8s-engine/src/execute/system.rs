@@ -45,7 +45,7 @@ use crate::world::World;
 
 /// How long a machine may take to answer again after a switch: it boots, waits ten minutes for a confirmation that does
 /// not arrive, rolls back, and boots again; servers with much memory and many disks take minutes for each boot.
-const COMES_BACK: Duration = Duration::from_secs(1800);
+pub(super) const COMES_BACK: Duration = Duration::from_secs(1800);
 
 /// Builds a system on this computer; the result must be the planned one.
 pub async fn build(world: &World, name: &MachineName, system: &StorePath, version: &Version) -> StepResult {

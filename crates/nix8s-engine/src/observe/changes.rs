@@ -34,7 +34,12 @@ pub fn changes(world: &World, seen: &Observed) -> Vec<What> {
         let history = seen.history.machines.get(name).unwrap_or(&unknown);
         let marked = recognised(world, name, machine, history, &mut changes);
         let node = seen.api.known().and_then(|api| api.nodes.get(name));
-        sight(name, machine, history, &mut changes);
+        let is_back = history.is_powered_off && !seen.history.is_shut_down;
+        if is_back && machine.reach == Reach::Answered {
+            changes.push(What::Sighted { machine: name.clone() });
+        } else {
+            sight(name, machine, history, &mut changes);
+        }
         if let Some(node) = node {
             if marked {
                 joined(world.cluster.machines.get(name).map(|m| &**m), name, node, history, &mut changes);

@@ -123,6 +123,9 @@ async fn inspect_and_report(
         let (machines, api) = join(machines(world, history), api(world)).await;
         return (Observed { machines, api, ..unasked(world, history, at) }, Vec::new());
     }
+    if world.approval.task.is_some() {
+        return (inspect_for_task(world, history, watching).await, Vec::new());
+    }
     let (announce, states) = watch::channel(None);
     let probes = async {
         let machines = probe_machines(world, history, watching).await;
@@ -166,6 +169,21 @@ async fn inspect_and_report(
         },
         warnings,
     )
+}
+
+/// Observes without Nix and Helm, so that a task also works without the internet, and with a configuration that does not evaluate.
+async fn inspect_for_task(world: &World, history: &History, watching: Watching<'_>) -> Observed {
+    let at = world.ports.clock.now();
+    let kubeconfig =
+        asked(world, secrets::check_kubeconfig(&world.cluster.name), secrets::kubeconfig_checked);
+    let (machines, mut api, kubeconfig) =
+        join3(probe_machines(world, history, watching), api(world), kubeconfig).await;
+    if let Known::Known(api) = &mut api {
+        label_servers(api, &machines);
+    }
+    let (kubeconfig, backup) =
+        (kubeconfig.map_or(Known::Unknown, Known::Known), Times::of(last_backup(world).as_ref(), at));
+    Observed { machines, api, kubeconfig, backup, created: created(world), ..unasked(world, history, at) }
 }
 
 /// What Lima says of its machines, if the cluster has any.

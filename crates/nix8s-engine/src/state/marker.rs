@@ -77,7 +77,14 @@ pub fn ask(store: &dyn Store, name: &str, whats: &[What]) -> io::Result<()> {
 }
 
 fn is_ask(what: &What) -> bool {
-    matches!(what, What::Retry { .. } | What::Rebuild { .. } | What::Reinstall { .. } | What::Renew { .. })
+    matches!(
+        what,
+        What::Retry { .. }
+            | What::Rebuild { .. }
+            | What::Reinstall { .. }
+            | What::Renew { .. }
+            | What::Reboot { .. }
+    )
 }
 
 /// The requests in order, and the files to remove once they are recorded.

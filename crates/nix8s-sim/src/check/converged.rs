@@ -119,6 +119,7 @@ fn wait_untrue(
                 || has_bare_pod(world, wait.machine.as_ref())
         }
         Cause::DiskFull => host.is_some_and(|m| world.now < m.full),
+        Cause::ShutDown => world.hosts.values().any(|host| !host.power),
         Cause::LostData => !world.api_answers(),
         Cause::Unfinished => {
             world.hosts.values().any(|host| host.installed.as_ref().is_some_and(|it| it.procedure.is_some()))

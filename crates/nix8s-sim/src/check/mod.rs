@@ -17,6 +17,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
+use nix8s_core::approval::Task;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 
@@ -158,12 +159,23 @@ impl World {
         self.check.broken(rule, Some(machine), text, now);
     }
 
-    /// Whether the user is removing the whole cluster: then no majority, budget or limit applies.
+    /// Whether the user is removing or shutting down the whole cluster: then no majority, budget or limit applies.
     pub(crate) fn is_taken_down(&self) -> bool {
-        self.check.approval.as_ref().is_some_and(|approval| approval.destroy)
+        self.check
+            .approval
+            .as_ref()
+            .is_some_and(|approval| approval.destroy || approval.task == Some(Task::Shutdown))
     }
 
-    /// A machine is cleaned because the whole cluster is removed. Control planes with data must be the last
+    /// A machine is switched off, which only a shutdown of the whole cluster may do.
+    pub(crate) fn check_power_off(&mut self, name: &MachineName) {
+        if !self.is_taken_down() {
+            self.broken("r4", name, "it was switched off although the cluster is not shut down".to_owned());
+        }
+        self.check_taken_down(name);
+    }
+
+    /// A machine is cleaned or switched off because the whole cluster is taken down. Control planes with data must be the last
     /// ones, and machines of other clusters must not be touched. Workers that do not answer or cannot be
     /// cleaned do not block the rest.
     pub(crate) fn check_taken_down(&mut self, name: &MachineName) {

@@ -19,7 +19,9 @@ fn level(version: &Version) -> (u32, Option<u32>) {
 impl World {
     /// Rule 17: one more machine is interrupted or removed.
     pub(crate) fn check_affected(&mut self, name: &MachineName) {
-        let Some(approval) = self.check.approval.as_ref().filter(|_| !self.is_being_restored()) else {
+        let Some(approval) =
+            self.check.approval.as_ref().filter(|_| !self.is_being_restored() && !self.is_taken_down())
+        else {
             return;
         };
         if approval.nodes.as_ref().is_some_and(|n| n.contains(name))
@@ -39,7 +41,7 @@ impl World {
 
     /// Rule 5: nix8s takes a worker out of service.
     pub(crate) fn check_worker_down(&mut self, name: &MachineName, what: &str) {
-        if self.fleet.upgrade.strategy == Strategy::Parallel {
+        if self.fleet.upgrade.strategy == Strategy::Parallel || self.is_taken_down() {
             return;
         }
         let Some(this) = self.nodes.get(name) else { return };

@@ -229,6 +229,7 @@ fn put(world: &mut World, name: &MachineName, kind: &BuiltSystem, mark: &Mark) {
         running: path.clone(),
         default: path,
         once: None,
+        booted: None,
         mark: Some(mark.clone()),
         procedure: None,
         shared_record: None,

@@ -7,6 +7,7 @@ pub mod k0s;
 mod kubeadm;
 mod lima;
 mod on_node;
+mod power;
 mod recovery;
 mod remote_build;
 mod secret;

@@ -113,6 +113,9 @@ impl SimExec {
                 if let Some(done) = self.run_secret_command(&to, command).await {
                     return done;
                 }
+                if let Some(done) = self.run_power_command(&to, command).await {
+                    return done;
+                }
                 if let Some(done) = self.run_transfer_command(&to, command).await {
                     return done;
                 }
@@ -182,8 +185,9 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         mark: host.installed.as_ref().and_then(|i| i.mark.clone()),
         copied: if nixos { host.store.keys().cloned().collect() } else { Default::default() },
         boots: host.installed.as_ref().filter(|_| nixos).map(|i| i.default.clone()),
+        boot_id: Some(host.boots.to_string()),
         generation: None,
-        needs_reboot: false,
+        needs_reboot: world.runs_previous_kernel(host),
         pending: host
             .switch
             .as_ref()

@@ -246,6 +246,7 @@ impl Maker<'_> {
             running: path.clone(),
             default: path.clone(),
             once: None,
+            booted: None,
             procedure: None,
             shared_record: None,
             secrets: BTreeMap::new(),

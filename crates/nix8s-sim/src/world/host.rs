@@ -126,6 +126,9 @@ pub enum Content {
 pub struct Installed {
     /// The active system.
     pub running: StorePath,
+    /// The system whose kernel is running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub booted: Option<StorePath>,
     /// The default for boots.
     pub default: StorePath,
     /// The system that the boot loader starts for the next boot only.

@@ -45,6 +45,7 @@ impl World {
         host.up_at = up_at;
         if let (Running::NixOs, Some(installed)) = (&host.os, &mut host.installed) {
             installed.running = installed.once.take().unwrap_or_else(|| installed.default.clone());
+            installed.booted = Some(installed.running.clone());
             resume(host);
         }
         let boot = host.boots;
@@ -96,6 +97,12 @@ impl World {
             // The previous system stays the default until the confirmation.
             installed.once = Some(to.clone());
         }
+    }
+
+    /// Whether the running system has another kernel or initrd than the machine has booted.
+    pub fn runs_previous_kernel(&self, host: &Host) -> bool {
+        let booted = host.installed.as_ref().and_then(|installed| installed.booted.as_ref());
+        booted.is_some_and(|booted| self.needs_reboot(&host.name, booted, Reboot::Auto))
     }
 
     /// Whether activating a system reboots the machine.

@@ -55,6 +55,10 @@ pub enum Command {
     Graph(commands::graph::GraphArgs),
     Explain(commands::explain::ExplainArgs),
     Node(commands::node::NodeArgs),
+    #[command(alias = "restart")]
+    Reboot(commands::reboot::RebootArgs),
+    Shutdown(commands::shutdown::ShutdownArgs),
+    Start(commands::shutdown::StartArgs),
     Pxe(commands::pxe::PxeArgs),
     Discover(commands::discover::DiscoverArgs),
     Lima(commands::lima::LimaArgs),

@@ -11,7 +11,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Set up a cluster", &["iso", "init", "validate", "doctor"]),
     ("Change a cluster", &["plan", "apply", "node", "update", "destroy"]),
     ("Use and watch a cluster", &["kubeconfig", "status", "events", "logs", "ssh", "exec", "report"]),
-    ("Keep a cluster running", &["run", "operator", "monitoring"]),
+    ("Keep a cluster running", &["run", "operator", "monitoring", "reboot", "shutdown", "start"]),
     ("Protect and repair a cluster", &["backup", "restore", "recover", "secrets", "certs", "support"]),
     ("Work without the internet", &["images", "bundle"]),
     ("Practise without machines", &["rehearse", "simulate"]),

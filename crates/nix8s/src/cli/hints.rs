@@ -15,10 +15,8 @@ const SHOW: &str = "`nix8s node show NODE` shows a machine, `nix8s config show` 
                     defaults.";
 const DRAIN: &str = "`nix8s node drain NODE` evicts pods and pauses the machine; `nix8s node undrain NODE` \
                      ends that.";
-const REBOOT: &str = "First `nix8s node drain NODE`, then `nix8s ssh NODE -- reboot`, and `nix8s node \
-                      undrain NODE`.";
-const POWER_OFF: &str = "First `nix8s node drain NODE`, then `nix8s ssh NODE -- poweroff`. To switch off a whole cluster, skip the \
-                         drain and begin with the workers.";
+const POWER_OFF: &str = "`nix8s shutdown` switches off a whole cluster. For one machine, run `nix8s node drain NODE`, then \
+                         `nix8s ssh NODE -- poweroff`.";
 const DELETE: &str = "`nix8s node delete NODE` removes a machine from its cluster; `nix8s destroy CLUSTER` \
                       removes a whole cluster, after asking for its name.";
 const ONE_MACHINE: &str = "Commands for one machine are in `nix8s node --help`.";
@@ -64,8 +62,7 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
         &["resume", "uncordon", "undrain"],
         "`nix8s node undrain NODE` resumes a machine after `nix8s node drain NODE`.",
     ),
-    (&["reboot", "restart"], REBOOT),
-    (&["halt", "poweroff", "shutdown", "stop"], POWER_OFF),
+    (&["halt", "poweroff", "stop"], POWER_OFF),
     (&["delete", "remove", "rm"], DELETE),
     (
         &["down", "nuke", "teardown", "uninstall"],

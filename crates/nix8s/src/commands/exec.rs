@@ -13,6 +13,7 @@ use crate::context::Cx;
 use crate::context::access;
 use crate::context::complete;
 use crate::context::project;
+use crate::context::selection;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
@@ -47,6 +48,9 @@ pub struct ExecArgs {
     /// Only machines with this role
     #[arg(long, value_name = "ROLE", value_enum)]
     role: Option<Which>,
+    /// Only this machine, or the machines that a selector such as label:zone=a matches; may be repeated
+    #[arg(long = "node", value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
+    nodes: Vec<String>,
     /// Time limit for each machine, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     timeout: u64,
@@ -78,15 +82,16 @@ impl Which {
 
 /// Runs the command everywhere.
 pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
-    let ExecArgs { cluster, role, timeout, command } = args;
+    let ExecArgs { cluster, role, nodes, timeout, command } = args;
     access::refuse_simulated(cx, "exec")?;
-    let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
+    let (cluster, selected) =
+        selection::select_in_one_cluster(&project::load_fleet(cx)?, cluster.as_deref(), nodes)?;
     let is_meant = |is: Role| role.is_none_or(|role| role.role() == is);
     let (command, timeout) = (access::build_argv(command), Duration::from_secs(*timeout));
     let mut commands: Vec<(MachineName, Command)> = cluster
         .machines
         .values()
-        .filter(|machine| is_meant(machine.role))
+        .filter(|machine| is_meant(machine.role) && selected.contains(&machine.name))
         .map(|machine| (machine.name.clone(), access::build_user_command(machine, &command, timeout)))
         .collect();
     commands.sort_by(|(a, _), (b, _)| natural(a.as_str(), b.as_str()));

@@ -1,7 +1,7 @@
 //! The user's approval, from flags and policy.
 
-use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use clap_complete::engine::ArgValueCandidates;
 use nix8s_core::approval::Approval;
@@ -12,8 +12,10 @@ use nix8s_core::model::EraseScope;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Policy;
+use nix8s_core::selector::is_selector;
 
 use crate::context::complete;
+use crate::context::project;
 use crate::context::suggest;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -22,7 +24,8 @@ use crate::error::ErrorKind;
 #[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "Approval")]
 pub struct ApprovalArgs {
-    /// Change only this machine; may be repeated. This also approves a change of its role
+    /// Change only this machine, or the machines that a selector such as label:zone=a matches; may be repeated. This also approves a
+    /// change of their role
     #[arg(long = "node", value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     nodes: Vec<String>,
     /// Machines that may be erased: NODE (system and etcd disks), NODE:foreign (whatever is on them), NODE:all (data
@@ -85,19 +88,9 @@ impl ApprovalArgs {
     ) -> Result<Approval, CliError> {
         let Self { nodes, erase, max_affected } = self;
         let known = &history.machines.keys().cloned().collect();
-        let mut approval = Approval {
-            erase: BTreeMap::new(),
-            erase_all_new: false,
-            offered: BTreeSet::new(),
-            nodes: None,
-            phase: None,
-            max_affected: *max_affected,
-            denied,
-            approved: BTreeMap::new(),
-            destroy: false,
-        };
+        let mut approval = Approval { max_affected: *max_affected, denied, ..Approval::default() };
         for node in nodes {
-            approval.nodes.get_or_insert_default().insert(resolve_machine_name(cluster, known, node)?);
+            approval.nodes.get_or_insert_default().extend(resolve_machine_names(cluster, known, node)?);
         }
         for what in erase {
             if what == "all-new" {
@@ -143,8 +136,21 @@ pub fn list_denied_risks(policy: Policy, flags: &ApprovalArgs, history: &History
     allowed.into_iter().filter(|(_, allowed)| !allowed).map(|(risk, _)| risk).collect()
 }
 
+/// The machine with this name, or the machines that this selector matches.
+pub fn resolve_machine_names(
+    cluster: &Cluster,
+    known: &BTreeSet<MachineName>,
+    argument: &str,
+) -> Result<Vec<MachineName>, CliError> {
+    if !is_selector(argument) {
+        return Ok(vec![resolve_machine_name(cluster, known, argument)?]);
+    }
+    let found = project::match_selector([&Arc::new(cluster.clone())].into_iter(), argument)?;
+    Ok(found.iter().map(|found| found.machine.name.clone()).collect())
+}
+
 /// The machine with this name or this member name.
-pub fn resolve_machine_name(
+fn resolve_machine_name(
     cluster: &Cluster,
     known: &BTreeSet<MachineName>,
     name: &str,

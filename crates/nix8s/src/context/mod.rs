@@ -20,6 +20,7 @@ pub mod owner;
 pub mod parallel;
 pub mod project;
 pub mod scratch_flake;
+pub mod selection;
 mod simulated_members;
 pub mod sources;
 pub mod state_dir;

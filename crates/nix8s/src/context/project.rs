@@ -7,6 +7,8 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
+use nix8s_core::selector::Selector;
+use nix8s_core::selector::is_selector;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Severity;
 use nix8s_engine::redaction::register_secrets;
@@ -131,9 +133,40 @@ pub fn match_machines(fleet: &Fleet, name: &str) -> Vec<ConfiguredMachine> {
         .collect()
 }
 
-/// The machine with this name, or the only one with this member name.
+/// The machines that a selector matches, of which there must be at least one.
+pub fn match_selector<'c>(
+    clusters: impl Iterator<Item = &'c Arc<Cluster>>,
+    text: &str,
+) -> Result<Vec<ConfiguredMachine>, CliError> {
+    let selector = parse_selector(text)?;
+    let all = clusters.flat_map(|cluster| cluster.machines.values().map(move |machine| (cluster, machine)));
+    let found: Vec<_> = all
+        .filter(|(_, machine)| selector.matches(machine))
+        .map(|(cluster, machine)| ConfiguredMachine {
+            cluster: Arc::clone(cluster),
+            machine: Arc::clone(machine),
+        })
+        .collect();
+    if found.is_empty() {
+        let error = CliError::new(ErrorKind::Usage, format!("{text} matches no machine"));
+        return Err(error.hint(
+            "Selectors use the labels and templates in the configuration, which `nix8s config show` prints.",
+        ));
+    }
+    Ok(found)
+}
+
+fn parse_selector(text: &str) -> Result<Selector, CliError> {
+    text.parse::<Selector>().map_err(|error| CliError::new(ErrorKind::Usage, error.to_string()))
+}
+
+/// The machine with this name, or the only machine that this member name or selector matches.
 pub fn find_machine(fleet: &Fleet, name: &str) -> Result<ConfiguredMachine, CliError> {
-    let mut found = match_machines(fleet, name);
+    let mut found = if is_selector(name) {
+        match_selector(fleet.clusters.values(), name)?
+    } else {
+        match_machines(fleet, name)
+    };
     match found.len() {
         1 => Ok(found.remove(0)),
         0 => {

@@ -35,11 +35,11 @@ documents! {
     sorted_keys = true {
         Message<'_>: [
             "apply", "run", "destroy", "restore", "recover", "certs rotate", "secrets deliver --cancel",
-            "lima up", "pxe serve", "status --watch"
+            "lima up", "pxe serve", "status --watch", "reboot", "shutdown", "start"
         ],
         RequestOutput<'_>: [
             "node delete", "node undelete", "node drain", "node undrain", "node replace",
-            "node rebuild", "node reinstall", "node retry", "certs renew"
+            "node rebuild", "node reinstall", "node retry", "certs renew", "reboot --later"
         ],
         backups::BackupListOutput<'_>: ["backup list"],
         backups::BackupShowOutput<'_>: ["backup show"],

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
+use nix8s_core::approval::Task;
 use nix8s_core::model::Cluster;
 use nix8s_core::saved_plan::SavedCluster;
 use nix8s_engine::converge;
@@ -29,6 +30,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
 use crate::operations::saved_plan::explain_outdated_plan;
+use crate::output::Format;
 use crate::report::screen::Screen;
 use crate::report::screen::ScreenObserver;
 use crate::report::summary;
@@ -65,10 +67,13 @@ pub fn converge_cluster(
     let began = Instant::now();
     let offered = approval.offered.clone();
     let changed = changed::list_config_changes(cx, &cluster.name, state)?;
-    let (destroys, is_saved) = (approval.destroy, saved_plan.is_some());
+    let (destroys, task, is_saved) = (approval.destroy, approval.task, saved_plan.is_some());
     // A user who takes a cluster down is waiting, and should soon see which machines do not answer.
-    let (command, patience) =
-        if destroys { ("destroy", Duration::from_secs(30)) } else { ("apply", PATIENCE) };
+    let (command, patience) = if destroys {
+        ("destroy", Duration::from_secs(30))
+    } else {
+        (task.map_or("apply", Task::as_str), PATIENCE)
+    };
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
     let mut stop = signal::stop_on_signal(screen.teller())?;
     let report = environment::build_runtime(cx.global)?.block_on(async {
@@ -103,7 +108,9 @@ pub fn converge_cluster(
             .hint(format!("{fix} No more steps were started: run `nix8s {command}` again to resume."))
         })
     })?;
-    if !destroys {
+    // A finished task says nothing about the rest of the configuration, and has a closing line of its own.
+    let is_task_done = task.is_some() && matches!(report.ending, Ending::Converged | Ending::InPart { .. });
+    if !destroys && !(is_task_done && cx.out.format == Format::Text) {
         let run = Run {
             cluster,
             report: &report,
@@ -113,7 +120,7 @@ pub fn converge_cluster(
             is_saved,
         };
         summary::show(cx.out, &run);
-        if report.ending == Ending::Converged {
+        if report.ending == Ending::Converged && task.is_none() {
             changed::save_converged_config(cx, &changed::resolve_cluster_config(cx, &cluster.name)?, state);
         }
     }

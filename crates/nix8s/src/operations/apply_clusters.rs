@@ -83,7 +83,8 @@ pub fn preview_clusters(cx: &Cx<'_>, args: &Request, fleet: &Fleet) -> Result<Ex
     Ok(Exit::Done)
 }
 
-fn print_plans(cx: &Cx<'_>, views: &[View<'_>]) {
+/// Prints plans as text or as JSON lines.
+pub fn print_plans(cx: &Cx<'_>, views: &[View<'_>]) {
     match cx.out.format {
         Format::Text => cx.out.report(&format!("{}\n", render(views, cx.out.detail, cx.out.paint))),
         Format::Json => {

@@ -30,6 +30,7 @@ pub mod saved_plan;
 pub mod secrets;
 pub mod simulate;
 pub mod support;
+pub mod task;
 pub mod update;
 pub mod user_credential;
 pub mod validate;

@@ -74,6 +74,8 @@ pub struct PlannedCluster {
 enum Mode {
     Observe,
     ObserveAndSave,
+    /// Plans as if these requests had been recorded.
+    Assume(Vec<What>),
     Recall(Box<LastObservation>),
 }
 
@@ -149,6 +151,17 @@ pub fn plan_with_approval(
     plan_cluster(cx, cluster, approval.clone(), &state, Mode::Observe)
 }
 
+/// Plans a task as if the user's requests had been recorded.
+pub fn plan_task(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    approval: &Approval,
+    requests: &[What],
+) -> Result<PlannedCluster, CliError> {
+    let state = state_dir::open_to_read(cx, &cluster.name)?;
+    plan_cluster(cx, cluster, approval.clone(), &state, Mode::Assume(requests.to_vec()))
+}
+
 /// Plans from the last recorded observation, and prints its age.
 pub fn plan_offline(
     cx: &Cx<'_>,
@@ -201,10 +214,10 @@ fn plan_cluster(
     state: &Arc<StateDir>,
     mode: Mode,
 ) -> Result<PlannedCluster, CliError> {
-    let history = state_dir::read_history(state)?;
-    own_authority::ensure_authority_is_usable(cx, cluster, &history)?;
-    systems::prepare_systems(cx, cluster, &history)?;
-    let changed = changed::list_config_changes(cx, &cluster.name, state)?;
+    let (changed, requests) = match &mode {
+        Mode::Assume(requests) => (Vec::new(), requests.clone()),
+        _ => (prepare_evaluation(cx, cluster, state)?, Vec::new()),
+    };
     let is_saved = matches!(mode, Mode::ObserveAndSave);
     let settings = is_saved.then(|| saved_plan::digest_configuration(cx, cluster)).transpose()?;
     environment::build_runtime(cx.global)?.block_on(async {
@@ -215,7 +228,9 @@ fn plan_cluster(
             Journal::open(ports.store.clone(), ports.clock.clone(), world.run.clone()).map_err(unreadable)?;
         let mut sharing = Sharing::open(&world, &journal, Direction::Import).map_err(unreadable)?;
         journal.record([What::RunStarted { command: "plan".to_owned() }]).map_err(unreadable)?;
-        marker::take_in(&*ports.store, cluster, &mut journal).map_err(unreadable)?;
+        marker::take_in(&*ports.store, cluster, &mut journal)
+            .and_then(|()| journal.record(requests))
+            .map_err(unreadable)?;
         let warn = |text: &str| {
             cx.out.say(&format!("{} {}: {}", cx.out.paint_err.yellow("warning:"), cluster.name, clean(text)));
         };
@@ -259,6 +274,18 @@ fn plan_cluster(
         state_dir::print_warnings(cx, state);
         Ok(PlannedCluster { changed, plan, forecast, systems, over_limit, saved })
     })
+}
+
+/// Writes the flake, and returns the changes in the configuration.
+fn prepare_evaluation(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    state: &Arc<StateDir>,
+) -> Result<Vec<String>, CliError> {
+    let history = state_dir::read_history(state)?;
+    own_authority::ensure_authority_is_usable(cx, cluster, &history)?;
+    systems::prepare_systems(cx, cluster, &history)?;
+    changed::list_config_changes(cx, &cluster.name, state)
 }
 
 async fn record_plan(

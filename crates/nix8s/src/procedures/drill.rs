@@ -14,7 +14,7 @@ use nix8s_sim::rehearse::drill::Disaster;
 
 use crate::backups;
 use crate::context::Cx;
-use crate::context::approval::resolve_machine_name;
+use crate::context::approval::resolve_machine_names;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -35,10 +35,10 @@ pub fn run_drill(cx: &Cx<'_>, start: Start, names: &[String]) -> Result<DrillRep
             "--faults has no effect with --lose: a fire drill has no other faults",
         ));
     }
-    let lost: BTreeSet<MachineName> = names
-        .iter()
-        .map(|name| resolve_machine_name(&cluster, &BTreeSet::new(), name))
-        .collect::<Result<_, _>>()?;
+    let mut lost = BTreeSet::new();
+    for name in names {
+        lost.extend(resolve_machine_names(&cluster, &BTreeSet::new(), name)?);
+    }
     let state = state_dir::open_to_read(cx, &cluster.name)?;
     let observation =
         last_observation::read(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?;

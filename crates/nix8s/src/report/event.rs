@@ -47,6 +47,7 @@ pub fn machine(what: &What) -> Option<&MachineName> {
         | What::Undeleted { machine }
         | What::Retry { machine }
         | What::Rebuild { machine, .. }
+        | What::Reboot { machine, .. }
         | What::Renew { machine }
         | What::Reinstall { machine, .. } => Some(machine),
     }
@@ -120,6 +121,8 @@ fn text(what: &What, paint: Paint) -> String {
             let text = format!("erase {} and install it again", words::scope(*scope));
             saw("request ", machine, &text)
         }
+        What::Reboot { machine, batch: Some(_) } => saw("request ", machine, "reboot the machine"),
+        What::Reboot { machine, batch: None } => saw("request ", machine, "cancel the reboot"),
         What::Renew { machine } => saw("request ", machine, "renew its certificates"),
         What::Reinstall { machine, scope: None } => saw("request ", machine, "do not reinstall it"),
         What::BackupFound { name } => format!("{} the backup {}", paint.cyan("found   "), clean(name)),

@@ -64,6 +64,8 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
     }
     words.extend(counted("joins", EffectKind::Join));
     words.extend(counted("updates", EffectKind::Switch));
+    words.extend(counted("reboots", EffectKind::Reboot));
+    words.extend(counted("shuts down", EffectKind::PowerOff));
     words.extend(counted("rolls back", EffectKind::Rollback));
     words.extend(counted("updates secret files on", EffectKind::WriteSecretFiles));
     let has_units = steps.iter().any(|step| matches!(step.effect, Effect::RestartUnits { .. }));

@@ -283,6 +283,8 @@ impl Run {
             What::HooksKnown { .. } | What::BackupFound { .. } => {}
             What::Imported { .. } => self.mark(event, "imported the changes of another computer", News::Good),
             What::Rebuild { .. } => self.mark(event, "requested: install its system again", News::Good),
+            What::Reboot { batch: Some(_), .. } => self.mark(event, "requested: reboot", News::Good),
+            What::Reboot { batch: None, .. } => self.mark(event, "requested: cancel the reboot", News::Good),
             What::Renew { .. } => self.mark(event, "requested: renew its certificates", News::Good),
             What::Reinstall { scope: Some(_), .. } => {
                 self.mark(event, "requested: erase it and install it again", News::Good);

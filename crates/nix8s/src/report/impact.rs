@@ -62,7 +62,7 @@ pub fn of(view: View<'_>) -> Impact<'_> {
     let control_planes: BTreeSet<&MachineName> = control_planes.filter(|name| !has_left(name)).collect();
     let leaving = with(EffectKind::LeaveEtcd);
     impact.leaves_two = !leaving.is_empty() && control_planes.difference(&leaving).count() == 2;
-    let few = control_planes.len() < KEEP_ANSWERING;
+    let few = control_planes.len() < KEEP_ANSWERING && with(EffectKind::PowerOff).is_empty();
     for Step { effect, .. } in steps() {
         match effect {
             Effect::Cordon { machine }
@@ -81,8 +81,8 @@ pub fn of(view: View<'_>) -> Impact<'_> {
             }
             _ => {}
         }
-        if let Effect::Switch { machine, restarts, .. } = effect {
-            if *restarts {
+        if let Effect::Switch { machine, .. } | Effect::Reboot { machine, .. } = effect {
+            if !matches!(effect, Effect::Switch { restarts: false, .. }) {
                 impact.restarts.insert(machine);
             }
             if cordoned.contains(machine) && !drained.contains(machine) {
@@ -126,6 +126,9 @@ pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
             takes(&impact.api_away),
             listed(&impact.api_away)
         ));
+    }
+    if view.plan.steps.iter().chain(view.forecast).any(|step| step.effect.kind() == EffectKind::PowerOff) {
+        lines.push("all workloads and the Kubernetes API stop until you run `nix8s start`".to_owned());
     }
     if impact.leaves_two {
         lines.push("2 control planes are left: if either is lost, etcd stops".to_owned());

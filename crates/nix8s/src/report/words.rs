@@ -65,6 +65,7 @@ pub fn format_purpose(step: &Step, detail: Detail, paint: Paint) -> String {
 pub fn format_transitive_verb(kind: EffectKind) -> String {
     match kind {
         EffectKind::CheckGates => "check the health of".to_owned(),
+        EffectKind::PowerOff => verb(kind),
         EffectKind::Build => "build the systems of".to_owned(),
         EffectKind::Copy => "copy the systems to".to_owned(),
         EffectKind::SetMetadata => "update the Node objects of".to_owned(),
@@ -138,6 +139,10 @@ pub fn effect(effect: &Effect) -> String {
         Effect::DeleteObjects { set, objects, stay, ends } => {
             objects::describe_deletion(set, objects, stay, *ends)
         }
+        Effect::Reboot { .. } => "reboot".to_owned(),
+        Effect::PowerOff { .. } => "shut down".to_owned(),
+        Effect::BeginShutdown => "record that the cluster is shut down".to_owned(),
+        Effect::EndShutdown => "record that the cluster is starting".to_owned(),
         Effect::Defragment { .. } => "defragment etcd".to_owned(),
         Effect::Procedure { action, .. } => describe_action(action),
         Effect::BackUp { via } => format!("back up the cluster from {via}"),
@@ -234,6 +239,10 @@ pub fn system(effect: &Effect) -> Option<&str> {
         | Effect::DeleteObjects { .. }
         | Effect::BackUp { .. }
         | Effect::CheckBackup
+        | Effect::Reboot { .. }
+        | Effect::PowerOff { .. }
+        | Effect::BeginShutdown
+        | Effect::EndShutdown
         | Effect::Defragment { .. }
         | Effect::Procedure { .. }
         | Effect::RunScript { .. } => None,

@@ -33,6 +33,7 @@ mod node;
 mod objects;
 mod on_node;
 mod place;
+mod power;
 mod procedures;
 mod project;
 mod recover;

@@ -39,6 +39,7 @@ pages! {
     network_boot "docs/network-boot.md"
     operator "docs/operator.md"
     provisioning "docs/provisioning.md"
+    reboot "docs/reboot.md"
     remove_cluster "docs/remove-cluster.md"
     restore "docs/restore.md"
     run "docs/run.md"

@@ -133,6 +133,20 @@ impl<'d> Members<'d> {
     }
 }
 
+/// The template of a member, and the templates that it extends. A cycle has been reported, and ends the list.
+fn list_templates(document: &Tree, member: &Tree) -> Vec<String> {
+    let mut names = Vec::new();
+    let mut next = get::text(member, &["node"]).or_else(|| get::text(member, &["node", "extends"]));
+    while let Some(name) = next.filter(|name| names.len() < TEMPLATES_MAX && !names.contains(name)) {
+        next = get::text(document, &["nodes", &name, "extends"]);
+        names.push(name);
+    }
+    names
+}
+
+/// Limits the work for each member if a generated document has a very long chain of templates.
+const TEMPLATES_MAX: usize = 32;
+
 /// The provisioner of a cluster or member.
 fn read_provisioner(tree: &Tree) -> Option<Provisioner> {
     Provisioner::named(&get::text(tree, &["provisioner"])?)
@@ -204,6 +218,7 @@ impl<'d> Common<'_, 'd> {
         let public_ip = get::parsed(&settings.tree, &["network", "publicIp"]);
         let machine = Machine {
             member: entry.key.parse().ok()?,
+            templates: list_templates(self.cx.document, &entry.tree),
             name,
             role,
             ip,

@@ -24,6 +24,7 @@ use crate::syntax::tree::Tree;
 pub const RECONCILERS: &[&str] = &[
     "secrets",
     "creation",
+    "power",
     "machine",
     "control-plane",
     "worker",

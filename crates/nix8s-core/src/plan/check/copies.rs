@@ -14,7 +14,7 @@ impl Check<'_> {
         let is_drained =
             |name: &MachineName| self.node(name).is_some_and(|node| node.cordon == Cordon::Managed);
         let stops = |name: &&MachineName| {
-            let kinds = [EffectKind::Cordon, EffectKind::Drain, EffectKind::Clean];
+            let kinds = [EffectKind::Cordon, EffectKind::Drain, EffectKind::Clean, EffectKind::Reboot];
             kinds.iter().any(|kind| self.has(name, *kind))
                 || (self.has(name, EffectKind::Switch) && is_drained(name))
         };

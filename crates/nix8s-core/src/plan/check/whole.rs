@@ -19,7 +19,11 @@ pub(super) fn goes_down<'a>(
     let takes = |e: &&Effect| {
         matches!(
             e.kind(),
-            EffectKind::Cordon | EffectKind::Drain | EffectKind::UpgradeComponents | EffectKind::LeaveEtcd
+            EffectKind::Cordon
+                | EffectKind::Drain
+                | EffectKind::UpgradeComponents
+                | EffectKind::LeaveEtcd
+                | EffectKind::Reboot
         ) || matches!(e, Effect::Clean { orphan: false, .. })
     };
     by_machine.iter().filter(|(_, effects)| effects.iter().any(takes)).map(|(name, _)| *name).collect()

@@ -113,9 +113,14 @@ fn wrong_clock(cx: &Machines<'_>, name: &MachineName) -> Option<Reason> {
 
 /// Whether a machine could be updated if it were next: nothing that an update needs was given up.
 pub fn is_able(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    [EffectKind::Build, EffectKind::Copy, EffectKind::Drain, EffectKind::Switch, EffectKind::CheckGates]
-        .into_iter()
-        .all(|kind| {
-            blocked(cx, Some(view.name), kind).is_none_or(|refusal| refusal.cause() != Cause::GivenUp)
-        })
+    [
+        EffectKind::Build,
+        EffectKind::Copy,
+        EffectKind::Drain,
+        EffectKind::Switch,
+        EffectKind::Reboot,
+        EffectKind::CheckGates,
+    ]
+    .into_iter()
+    .all(|kind| blocked(cx, Some(view.name), kind).is_none_or(|refusal| refusal.cause() != Cause::GivenUp))
 }

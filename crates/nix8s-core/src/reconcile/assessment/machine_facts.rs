@@ -104,6 +104,18 @@ impl<'a> MachineFacts<'a> {
         self.probe.is_some_and(|p| p.pending)
     }
 
+    /// The boot that has to end because the user has requested a reboot.
+    pub fn find_boot_to_end(&self) -> Option<&'a str> {
+        let (request, boot) = (self.history.reboot.as_ref()?, self.probe?.boot_id.as_deref()?);
+        request.boot.as_deref().is_none_or(|begun| begun == boot).then_some(boot)
+    }
+
+    /// Whether a requested reboot has happened, or may be happening now, and the health checks have not run since.
+    pub fn has_unchecked_reboot(&self) -> bool {
+        self.history.reboot.as_ref().is_some_and(|request| request.boot.is_some())
+            && self.find_boot_to_end().is_none()
+    }
+
     /// Whether its wanted system failed its health checks on it.
     pub fn wanted_is_bad(&self) -> bool {
         self.why_bad().is_some()

@@ -93,6 +93,10 @@ fn phase_of(kind: EffectKind) -> Option<&'static str> {
         EffectKind::Confirm
         | EffectKind::BackUp
         | EffectKind::CheckBackup
+        | EffectKind::Reboot
+        | EffectKind::PowerOff
+        | EffectKind::BeginShutdown
+        | EffectKind::EndShutdown
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::CheckGates

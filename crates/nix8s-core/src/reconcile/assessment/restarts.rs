@@ -86,5 +86,5 @@ pub fn away_by_us<'c>(
 /// Whether a machine was restarted since it was last Ready, or a switch was started on it whose result is not
 /// known yet.
 fn is_by_us(view: &MachineView<'_>) -> bool {
-    view.history.restarts.is_some() || view.history.updating.is_some()
+    view.history.restarts.is_some() || view.history.updating.is_some() || view.has_unchecked_reboot()
 }

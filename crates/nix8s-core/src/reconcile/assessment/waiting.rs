@@ -80,6 +80,9 @@ fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if let Some((reported, advice)) = denied(view) {
         return Reason::IsDenied { name, reported, advice };
     }
+    if view.history.is_powered_off {
+        return Reason::IsPoweredOff { name };
+    }
     if let Some((at, wanted)) = view.moves() {
         // For a control plane, the message explains how it can be moved.
         return match view.is_control_plane_node() {

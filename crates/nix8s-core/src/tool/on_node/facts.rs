@@ -65,6 +65,7 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         },
         copied: copied.collect(),
         boots: facts.lines("boots").find_map(store_path),
+        boot_id: facts.whole("boot-id").filter(|id| !id.is_empty()),
         generation: facts.lines("generation").find_map(generation),
         needs_reboot: facts.has("restart"),
         pending: facts.has("armed"),

@@ -183,6 +183,24 @@ pub fn rollback(machine: &Machine, to: &StorePath) -> Command {
     Command::on(machine, argv, Duration::from_secs(900))
 }
 
+/// Reboots the machine, unless the boot with this ID has ended. The command prints [`HAS_REBOOTED`] in that case.
+pub fn reboot(machine: &Machine, boot: &str) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "reboot", boot], SHORT).over_new_connection()
+}
+
+/// The output of [`reboot`] after the reboot.
+pub const HAS_REBOOTED: &str = "rebooted";
+
+/// Shuts the machine down.
+pub fn power_off(machine: &Machine) -> Command {
+    Command::on(machine, ["nix8s", "on-node", "power-off"], SHORT)
+}
+
+/// Only logs in, to find out whether the machine is running.
+pub fn log_in(machine: &Machine) -> Command {
+    Command::on(machine, ["true"], Duration::from_secs(20)).over_new_connection()
+}
+
 /// Runs the health checks that the machine can run itself: units and local addresses.
 pub fn gates(machine: &Machine, gates: &Gates) -> Command {
     // A Node stays Ready for 40 seconds or more after its kubelet has died, which is longer than the default soak.

@@ -87,6 +87,7 @@ if [ -e "$root/etc/NIXOS" ] || [ -e "$root/run/current-system" ]; then
     show system "$root/run/current-system/etc/nix8s/system.json"
   section boots
   boots=$(readlink -f "$root/nix/var/nix/profiles/system") && printf ' %s\n' "$boots"
+  show boot-id "$root/proc/sys/kernel/random/boot_id"
   section generation
   readlink "$root/nix/var/nix/profiles/system" | lines
   # Compares what the machine has booted with what it would boot now.

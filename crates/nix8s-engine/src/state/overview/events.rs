@@ -108,6 +108,7 @@ impl Overview {
             | What::HooksKnown { .. }
             | What::Rebuild { .. }
             | What::Reinstall { .. }
+            | What::Reboot { .. }
             | What::Renew { .. }
             | What::Migrated { .. } => {}
         }

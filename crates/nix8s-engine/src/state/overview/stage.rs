@@ -12,7 +12,9 @@ pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
     match effect.kind() {
         EffectKind::StartMachine | EffectKind::Install | EffectKind::Adopt => Some(Stage::Provisioning),
         EffectKind::Init | EffectKind::Join => Some(Stage::Joining),
-        EffectKind::UpgradeComponents | EffectKind::Switch | EffectKind::Rollback => Some(Stage::Updating),
+        EffectKind::UpgradeComponents | EffectKind::Switch | EffectKind::Rollback | EffectKind::Reboot => {
+            Some(Stage::Updating)
+        }
         EffectKind::LeaveEtcd | EffectKind::DeleteNode => Some(Stage::Deleting),
         EffectKind::Cordon | EffectKind::Drain if leaves => Some(Stage::Draining),
         EffectKind::Cordon | EffectKind::Drain => Some(Stage::Updating),
@@ -38,6 +40,9 @@ pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
         | EffectKind::DeleteObjects
         | EffectKind::BackUp
         | EffectKind::CheckBackup
+        | EffectKind::PowerOff
+        | EffectKind::BeginShutdown
+        | EffectKind::EndShutdown
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => None,
@@ -79,6 +84,10 @@ pub(super) fn done(effect: &Effect) -> Option<Stage> {
         | EffectKind::DeleteObjects
         | EffectKind::BackUp
         | EffectKind::CheckBackup
+        | EffectKind::Reboot
+        | EffectKind::PowerOff
+        | EffectKind::BeginShutdown
+        | EffectKind::EndShutdown
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => None,

@@ -12,6 +12,7 @@ use crate::context::approval::ApprovalArgs;
 use crate::context::complete;
 use crate::context::known_clusters::RecordedMachine;
 use crate::context::project;
+use crate::context::selection;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::operations::apply_clusters::Request;
@@ -38,7 +39,7 @@ The same happens when `nodes/NODE/config-hash` is removed from the state directo
 #[derive(Debug, clap::Args)]
 #[command(after_help = REBUILD_EXAMPLES)]
 pub struct RebuildArgs {
-    /// The machine's name, or its member's if that is unique
+    /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(required_unless_present = "all", conflicts_with = "all", add = ArgValueCandidates::new(complete::list_machines))]
     node: Option<String>,
     /// All configured machines of the cluster
@@ -129,7 +130,7 @@ Example:
 #[derive(Debug, clap::Args)]
 #[command(after_help = RETRY_EXAMPLES)]
 pub struct RetryArgs {
-    /// The machine's name, or its member's if that is unique
+    /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
@@ -140,9 +141,12 @@ pub fn rebuild(cx: &Cx<'_>, args: &RebuildArgs) -> Result<Exit, CliError> {
     let action = action.map(How::action);
     let found: Vec<RecordedMachine> = match node {
         Some(node) => {
-            let found = catch_up::find_machine(cx, node)?;
-            ensure_configured(&found)?;
-            vec![found]
+            let find = |name: &String| {
+                let found = catch_up::find_machine(cx, name)?;
+                ensure_configured(&found)?;
+                Ok(found)
+            };
+            selection::expand_selector(cx, node)?.iter().map(find).collect::<Result<_, CliError>>()?
         }
         None => list_members(cx, cluster.as_deref())?,
     };
@@ -202,6 +206,10 @@ pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
 /// Records that failed steps may be tried again.
 pub fn retry(cx: &Cx<'_>, args: &RetryArgs) -> Result<Exit, CliError> {
     let RetryArgs { node } = args;
+    selection::repeat_for_machines(cx, node, |node| request_retry(cx, node))
+}
+
+fn request_retry(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
     let machine = ensure_not_removed(&found)?.clone();
     submit_requests(cx, &found, "node retry", vec![What::Retry { machine }])?;

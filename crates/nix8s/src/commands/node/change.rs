@@ -10,6 +10,7 @@ use crate::context::Cx;
 use crate::context::complete;
 use crate::context::known_clusters;
 use crate::context::known_clusters::RecordedMachine;
+use crate::context::selection;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::Exit;
@@ -27,7 +28,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = DELETE_EXAMPLES)]
 pub struct DeleteArgs {
-    /// The machine's name, or its member's if that is unique
+    /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
     /// The machine is gone for good, which only you can know
@@ -43,7 +44,7 @@ Example:
 #[derive(Debug, clap::Args)]
 #[command(after_help = UNDELETE_EXAMPLES)]
 pub struct UndeleteArgs {
-    /// The machine's name, or its member's if that is unique
+    /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
@@ -84,13 +85,21 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
 /// Marks a machine for removal.
 pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
     let DeleteArgs { node, lost } = args;
+    if *lost {
+        // Only the user can know that a machine is gone, so a selector must match exactly one machine.
+        return mark_for_removal(cx, node, true);
+    }
+    selection::repeat_for_machines(cx, node, |node| mark_for_removal(cx, node, false))
+}
+
+fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
     let (leaving, text) = if was_removed(&found)? {
         (
             Leaving::InOrder,
             format!("was already removed; `nix8s node undelete {}` adds it again", found.machine),
         )
-    } else if *lost {
+    } else if lost {
         (Leaving::Lost, "is marked as lost: the next apply removes it from the cluster".to_owned())
     } else {
         (
@@ -114,6 +123,10 @@ pub fn delete(cx: &Cx<'_>, args: &DeleteArgs) -> Result<Exit, CliError> {
 /// Withdraws a removal.
 pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
     let UndeleteArgs { node } = args;
+    selection::repeat_for_machines(cx, node, |node| withdraw_removal(cx, node))
+}
+
+fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
     write_marker(cx, &found, |state| marker::undelete(state, &found.machine))?;
     print_request(

@@ -8,6 +8,7 @@ use crate::context::access;
 use crate::context::complete;
 use crate::context::project;
 use crate::context::project::ConfiguredMachine;
+use crate::context::selection;
 use crate::context::sources;
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -41,8 +42,7 @@ pub fn run(cx: &Cx<'_>, args: &HardwareArgs) -> Result<Exit, CliError> {
     let HardwareArgs { nodes } = args;
     access::refuse_simulated(cx, "node hardware")?;
     let fleet = project::load_fleet(cx)?;
-    let found: Vec<ConfiguredMachine> =
-        nodes.iter().map(|node| project::find_machine(&fleet, node)).collect::<Result<_, _>>()?;
+    let found = selection::select_machines(&fleet, nodes)?;
     let directory = sources::find_project_directory(cx).map_err(|error| {
         CliError::new(ErrorKind::File, "could not find the directory of the configuration").because(error)
     })?;

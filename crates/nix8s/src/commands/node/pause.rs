@@ -9,6 +9,7 @@ use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
 use crate::context::project::ConfiguredMachine;
+use crate::context::selection;
 use crate::error::CliError;
 use crate::error::Exit;
 use crate::operations::pause::drain_machine;
@@ -31,7 +32,7 @@ To remove a machine from its cluster: `nix8s node delete`.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = DRAIN_EXAMPLES)]
 pub struct DrainArgs {
-    /// The machine's name, or its member's if that is unique
+    /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
     /// How long it may take, for example 30m [default: upgrade.drainTimeout]
@@ -47,7 +48,7 @@ Example:
 #[derive(Debug, clap::Args)]
 #[command(after_help = UNDRAIN_EXAMPLES)]
 pub struct UndrainArgs {
-    /// The machine's name, or its member's if that is unique
+    /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }
@@ -55,6 +56,10 @@ pub struct UndrainArgs {
 /// Pauses a machine.
 pub fn drain(cx: &Cx<'_>, args: &DrainArgs) -> Result<Exit, CliError> {
     let DrainArgs { node, timeout } = args;
+    selection::repeat_for_machines(cx, node, |node| pause_machine(cx, node, *timeout))
+}
+
+fn pause_machine(cx: &Cx<'_>, node: &str, timeout: Option<Duration>) -> Result<Exit, CliError> {
     let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     let name = found.machine.name.clone();
     let timeout = timeout.unwrap_or(found.cluster.upgrade.drain_timeout);
@@ -72,6 +77,10 @@ pub fn drain(cx: &Cx<'_>, args: &DrainArgs) -> Result<Exit, CliError> {
 /// Ends a pause.
 pub fn undrain(cx: &Cx<'_>, args: &UndrainArgs) -> Result<Exit, CliError> {
     let UndrainArgs { node } = args;
+    selection::repeat_for_machines(cx, node, |node| resume_machine(cx, node))
+}
+
+fn resume_machine(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
     let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     uncordon_machine(cx, &found)?;
     reported(cx, &found, "resumed", "accepts pods again and is included in the next apply");

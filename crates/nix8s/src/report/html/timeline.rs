@@ -74,6 +74,10 @@ fn colour(kind: EffectKind) -> &'static str {
         | EffectKind::DeleteObjects
         | EffectKind::BackUp
         | EffectKind::CheckBackup
+        | EffectKind::Reboot
+        | EffectKind::PowerOff
+        | EffectKind::BeginShutdown
+        | EffectKind::EndShutdown
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => "k-other",

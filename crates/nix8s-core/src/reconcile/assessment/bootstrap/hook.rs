@@ -81,6 +81,10 @@ fn stops(kind: EffectKind) -> &'static [Moment] {
         | EffectKind::DeleteObjects
         | EffectKind::BackUp
         | EffectKind::CheckBackup
+        | EffectKind::Reboot
+        | EffectKind::PowerOff
+        | EffectKind::BeginShutdown
+        | EffectKind::EndShutdown
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => &[],

@@ -18,6 +18,7 @@ use super::machines::Machines;
 use super::situation::Situation;
 use super::upkeep;
 use super::view::MachineView;
+use crate::approval::Task;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::Reach;
@@ -55,6 +56,8 @@ pub enum Disruption {
     Version,
     /// It gets another system of the same version.
     System(Class),
+    /// The user has requested a reboot.
+    Reboot,
 }
 
 impl Disruption {
@@ -63,9 +66,14 @@ impl Disruption {
         matches!(self, Self::Renew | Self::Units | Self::System(Class::InPlace))
     }
 
+    /// Whether a command with this task may cause the disruption.
+    fn belongs_to(self, task: Task) -> bool {
+        matches!((task, self), (Task::Reboot, Self::Reboot))
+    }
+
     /// Whether it does not need the wanted system.
     fn needs_no_system(self) -> bool {
-        matches!(self, Self::Leave | Self::Renew | Self::Units | Self::Components)
+        matches!(self, Self::Leave | Self::Renew | Self::Units | Self::Components | Self::Reboot)
     }
 }
 
@@ -129,7 +137,12 @@ pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
 fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -> Vec<Candidate<'c, 'a>> {
     let mut candidates = Vec::new();
     for view in cx.views.values() {
-        let Some(kind) = kind_of(cx, view) else { continue };
+        let is_in_task = |kind: &Disruption| cx.approval.task.is_none_or(|task| kind.belongs_to(task));
+        let Some(kind) =
+            kind_of(cx, view).filter(is_in_task).or_else(|| find_reboot(view).filter(is_in_task))
+        else {
+            continue;
+        };
         if !cx.is_named(view.name) {
             let reason = Reason::HasSomethingToDo { name: view.name.clone() };
             disruptions.refused.insert(view.name, reason.into());
@@ -189,10 +202,18 @@ fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
     }
 }
 
+/// A requested reboot comes after other changes, because a new system may reboot the machine anyway.
+fn find_reboot(view: &MachineView<'_>) -> Option<Disruption> {
+    let is_managed = matches!(view.situation, Situation::Update | Situation::Same | Situation::NotReady);
+    view.find_boot_to_end()
+        .filter(|_| is_managed && !view.has_unconfirmed_switch())
+        .map(|_| Disruption::Reboot)
+}
+
 /// The upkeep that a machine needs. An update that has drained the machine is finished first, and upkeep that
 /// was given up does not block updates.
 fn upkeep_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
-    if view.is_our_cordon() {
+    if view.is_our_cordon() || cx.approval.task.is_some() {
         None
     } else if upkeep::upgrade(cx, view).is_some() {
         Some(Disruption::Components)

@@ -38,7 +38,9 @@ impl<'a> Order<'a> {
         let first = cx.first_server();
         let system = |control_plane: bool| {
             let wanted = |c: &&Candidate<'_, 'a>| {
-                matches!(c.kind, Disruption::System(_)) && c.control_plane == control_plane && able(c)
+                matches!(c.kind, Disruption::System(_) | Disruption::Reboot)
+                    && c.control_plane == control_plane
+                    && able(c)
             };
             let mut all = candidates.iter().filter(wanted).map(|c| c.view.name);
             all.clone().find(|name| *name != first).or_else(|| all.next())
@@ -93,10 +95,10 @@ impl<'a> Order<'a> {
             (Disruption::Version, true) if first => 1,
             (Disruption::Version, true) => 2,
             (Disruption::Version, false) => 3,
-            (Disruption::System(_), false) if self.updates_control_planes_first(cx) => 7,
-            (Disruption::System(_), false) => 4,
-            (Disruption::System(_), true) if first => 6,
-            (Disruption::System(_), true) => 5,
+            (Disruption::System(_) | Disruption::Reboot, false) if self.updates_control_planes_first(cx) => 7,
+            (Disruption::System(_) | Disruption::Reboot, false) => 4,
+            (Disruption::System(_) | Disruption::Reboot, true) if first => 6,
+            (Disruption::System(_) | Disruption::Reboot, true) => 5,
         }
     }
 
@@ -119,8 +121,8 @@ impl<'a> Order<'a> {
                 Some(who) => Some(Reason::VersionsGoToControlPlanes { name, other: who.clone() }),
                 None => self.refusal_by_version(cx, c),
             },
-            (Disruption::System(_), _) if c.begun => None,
-            (Disruption::System(_), true) => {
+            (Disruption::System(_) | Disruption::Reboot, _) if c.begun => None,
+            (Disruption::System(_) | Disruption::Reboot, true) => {
                 let workers = self.worker_to_update.filter(|_| !self.updates_control_planes_first(cx));
                 if let Some(who) = workers {
                     return Some(Reason::ChangesGoToWorkers { name, other: who.clone() });
@@ -129,7 +131,7 @@ impl<'a> Order<'a> {
                 let other = self.control_plane_to_update.filter(|who| is_first && *who != c.view.name)?;
                 Some(Reason::FirstServerLast { name, other: other.clone() })
             }
-            (Disruption::System(_), false) => {
+            (Disruption::System(_) | Disruption::Reboot, false) => {
                 let first = self
                     .control_plane_before_workers
                     .or(self.control_plane_to_update.filter(|_| cx.cluster.upgrade.control_planes_first))?;

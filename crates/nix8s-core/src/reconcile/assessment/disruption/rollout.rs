@@ -66,6 +66,7 @@ pub(super) fn not_ready_for_it(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opti
     let kinds: &[EffectKind] = match c.kind {
         Disruption::Renew | Disruption::Units => &[EffectKind::Restart],
         Disruption::Components => &[EffectKind::UpgradeComponents],
+        Disruption::Reboot => &[EffectKind::Cordon, EffectKind::Drain, EffectKind::Reboot],
         Disruption::Leave | Disruption::Version | Disruption::System(_) => {
             &[EffectKind::Cordon, EffectKind::Drain, EffectKind::UpgradeComponents, EffectKind::Switch]
         }
@@ -173,6 +174,7 @@ impl<'a> Unproven<'a> {
             let waits = bad
                 || may_be_switching
                 || v.has_unconfirmed_switch()
+                || v.has_unchecked_reboot()
                 || (v.class == Class::Same && ill && !proven);
             waits && !is_leaving(v) && v.situation != Situation::Paused && v.machine.is_some_and(|m| !m.skip)
         };

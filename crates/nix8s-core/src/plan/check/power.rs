@@ -1,0 +1,40 @@
+//! Checks the steps that switch machines off.
+
+use super::Check;
+use crate::approval::Task;
+use crate::effect::Effect;
+use crate::model::MachineName;
+use crate::model::Role;
+use crate::plan::Step;
+use crate::plan::rule::Rule;
+
+impl Check<'_> {
+    /// Only `nix8s shutdown` switches machines off (rule 4): machines with the cluster's mark (rule 1), and workers first (rule 8).
+    pub(super) fn switching_off(&mut self, steps: &[Step]) {
+        for step in steps {
+            let Effect::PowerOff { machine } = &step.effect else { continue };
+            if self.approval.task != Some(Task::Shutdown) {
+                self.broken(Rule::EtcdQuorum, &step.id, "the user has not asked for a shutdown".to_owned());
+            }
+            if !self.has_mark(machine) {
+                let text = format!("{machine} does not carry the mark of {}", self.cluster.name);
+                self.broken(Rule::UnknownIsNotAbsent, &step.id, text);
+            }
+            let has_datastore = |name| self.probe(name).is_some_and(|probe| probe.datastore);
+            let is_worker = |name| {
+                let joined = self.seen.history.machines.get(name).and_then(|history| history.joined.as_ref());
+                joined.is_some_and(|joined| joined.role == Role::Worker) && !has_datastore(name)
+            };
+            if has_datastore(machine)
+                && let Some(worker) = self.by_machine.keys().copied().find(|name| is_worker(name))
+            {
+                self.broken(Rule::Order, &step.id, format!("{machine} does not wait for {worker}"));
+            }
+        }
+    }
+
+    fn has_mark(&self, name: &MachineName) -> bool {
+        let mark = self.probe(name).and_then(|probe| probe.mark.as_ref());
+        mark.is_some_and(|mark| mark.cluster == self.cluster.name.as_str() && mark.machine == name.as_str())
+    }
+}

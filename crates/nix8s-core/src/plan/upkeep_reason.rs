@@ -1,0 +1,30 @@
+//! The rows of [`super::Reason`] about reboots, shutdowns and other routine maintenance.
+
+/// Defines the enum from the given rows and from the rows below.
+macro_rules! add_upkeep_reasons {
+    ($($rows:tt)*) => { sentences! { $($rows)*
+
+    // Reboots.
+    [AsAsked] RunsPreviousKernel { name: MachineName } "{name} runs the previous kernel until it is rebooted: `nix8s reboot {name}`";
+    [AsAsked] StartsLater { name: MachineName, system: String } "{name} boots {system} at its next restart, as requested";
+    [AsAsked] RunsAsTest { name: MachineName, system: String, back: String }
+        "{name} tests {system}, and boots {back} at its next restart: `nix8s node rebuild {name} --action switch` keeps the new system";
+    [AsAsked] TestIsOver { name: MachineName, system: String }
+        "{name} rolled back from {system}, which it was testing. `nix8s node rebuild {name}` installs it; so does a change of the \
+         configuration";
+
+    // Shutdown and start.
+    [ShutDown] ClusterIsShutDown { cluster: String } "{cluster} is shut down: run `nix8s start {cluster}`";
+    [ShutDown] ShutDownClusterRuns { cluster: String, machines: List }
+        "{cluster} is recorded as shut down, but these machines are running: {machines}. Run `nix8s start {cluster}` to use the cluster, \
+         or `nix8s shutdown {cluster}` to switch the machines off";
+    [ShutDown] IsSilentInShutdown { name: MachineName }
+        "nix8s could not log in to {name}, so the machine may still be running: switch it off by hand";
+    [Silent] IsPoweredOff { name: MachineName } "{name} was shut down, and does not answer yet: switch the machine on if it is still off";
+    [Earlier] AwaitsOtherNodes { name: MachineName, other: MachineName }
+        "{name} stays cordoned until {other} is Ready, for at most 10 minutes, so that pods spread over all nodes";
+
+    }};
+}
+
+pub(super) use add_upkeep_reasons;

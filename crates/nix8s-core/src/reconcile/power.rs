@@ -1,0 +1,132 @@
+//! power: shuts a whole cluster down, and starts the cluster again.
+
+use jiff::SignedDuration;
+
+use super::assessment::context::PlanContext;
+use super::assessment::situation::Situation;
+use super::assessment::view::MachineView;
+use super::assessment::waiting;
+use super::builder::PlanBuilder;
+use crate::approval::Risk;
+use crate::approval::Task;
+use crate::effect::Effect;
+use crate::effect::EffectKind;
+use crate::model::List;
+use crate::model::Role;
+use crate::observed::Cordon;
+use crate::plan::Purpose;
+use crate::plan::Reason;
+
+/// How long the first nodes stay cordoned after a start while other nodes are missing. Most servers boot within this time.
+const START_TOGETHER: SignedDuration = SignedDuration::from_mins(10);
+
+/// Plans for a cluster that is not shut down.
+pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    if cx.approval.task.is_none() {
+        return;
+    }
+    // The reconciler that usually reports these machines has no part in a task.
+    for view in list_installed(cx).filter(|view| cx.is_named(view.name)) {
+        if let Some(reason) = waiting::wait(view, cx) {
+            out.wait(Some(view.name), reason);
+        }
+    }
+}
+
+/// Plans a shutdown, or the end of a shutdown. Only `nix8s shutdown` switches machines off: a service that did so would undo the work of
+/// a user who has just switched the machines on.
+pub(super) fn plan_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    match cx.approval.task {
+        Some(Task::Shutdown) if cx.seen.history.is_shut_down => switch_off(cx, out),
+        Some(Task::Shutdown) => begin_shutdown(cx, out),
+        Some(Task::Start) => drop(out.step(Risk::None, Effect::EndShutdown, Purpose::StartWasRequested)),
+        _ => {
+            let cluster = cx.cluster.name.to_string();
+            let machines = List::of(list_running(cx).map(|view| view.name));
+            let reason = match machines.is_empty() {
+                true => Reason::ClusterIsShutDown { cluster },
+                false => Reason::ShutDownClusterRuns { cluster, machines },
+            };
+            out.wait(None, reason);
+        }
+    }
+}
+
+/// Reports, and returns, whether a node stays cordoned because other nodes are still starting. The shutdown has ended all pods, and
+/// their replacements would all be scheduled on the first node.
+pub(super) fn await_other_nodes(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    out: &mut PlanBuilder<'_, '_>,
+) -> bool {
+    let until = cx.seen.history.started_at.map(|at| at + START_TOGETHER);
+    let Some(until) = until.filter(|until| cx.now < *until && !cx.foresee) else { return false };
+    // The API server shows the status from before the shutdown for another 40 seconds.
+    let is_starting = |other: &&MachineView<'_>| {
+        other.is_our_cordon()
+            && (other.probe.is_none_or(|probe| !probe.kubelet)
+                || other.node_seen().is_some_and(|node| !node.ready))
+    };
+    let Some(other) = cx.views.values().find(is_starting) else { return false };
+    let reason = Reason::AwaitsOtherNodes { name: view.name.clone(), other: other.name.clone() };
+    out.wait_until(Some(view.name), reason, until.min(cx.next_observation()));
+    true
+}
+
+fn begin_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    if !super::backup::comes_before_shutdown(cx, out) {
+        out.step(Risk::None, Effect::BeginShutdown, Purpose::ShutdownWasRequested);
+    }
+}
+
+fn switch_off(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    for view in list_installed(cx).filter(|view| view.probe.is_none() && !view.history.is_powered_off) {
+        out.wait(Some(view.name), Reason::IsSilentInShutdown { name: view.name.clone() });
+    }
+    // Pods of the first workers must not move to machines that are about to stop. A failed cordon is not worth a delay.
+    let needs_cordon = |view: &&MachineView<'_>| {
+        view.node_seen().is_some_and(|node| node.cordon == Cordon::None)
+            && !view.history.failures.contains_key(&EffectKind::Cordon)
+    };
+    for view in list_running(cx).filter(needs_cordon) {
+        out.step(
+            Risk::Interrupts,
+            Effect::Cordon { machine: view.name.clone() },
+            Purpose::ShutdownWasRequested,
+        );
+    }
+    if out.has(EffectKind::Cordon) {
+        return;
+    }
+    let first = list_running(cx).map(rank_for_shutdown).min();
+    for view in list_running(cx).filter(|view| Some(rank_for_shutdown(view)) == first) {
+        out.step(
+            Risk::Interrupts,
+            Effect::PowerOff { machine: view.name.clone() },
+            Purpose::ShutdownWasRequested,
+        );
+    }
+}
+
+/// Machines outside Kubernetes stop last, because they may provide storage or the network.
+fn rank_for_shutdown(view: &MachineView<'_>) -> u8 {
+    let has_datastore = view.probe.is_some_and(|probe| probe.datastore);
+    match view.role_now().or(view.machine.map(|machine| machine.role)) {
+        Some(Role::Worker) if !has_datastore => 0,
+        Some(Role::Worker | Role::ControlPlane) => 1,
+        Some(Role::None) | None => 2,
+    }
+}
+
+fn list_installed<'c, 'a>(cx: &'c PlanContext<'a>) -> impl Iterator<Item = &'c MachineView<'a>> {
+    cx.views.values().filter(|view| {
+        view.was_provisioned()
+            && !view.history.lost
+            && !matches!(view.situation, Situation::Skip | Situation::Away)
+    })
+}
+
+/// Another machine at the same address is never switched off.
+fn list_running<'c, 'a>(cx: &'c PlanContext<'a>) -> impl Iterator<Item = &'c MachineView<'a>> {
+    list_installed(cx).filter(|view| view.is_provisioned(cx.cluster) && !view.is_other_hardware())
+}

@@ -1,0 +1,136 @@
+//! The steps that update or reboot one machine during a rollout.
+
+use super::assessment::change::Class;
+use super::assessment::change::differences;
+use super::assessment::context::PlanContext;
+use super::assessment::view::MachineView;
+use super::builder::PlanBuilder;
+use crate::approval::Risk;
+use crate::effect::Effect;
+use crate::model::Action;
+use crate::model::Reboot;
+use crate::observed::Cordon;
+use crate::observed::System;
+use crate::plan::PlannedEffect;
+use crate::plan::Purpose;
+
+/// What differs between the running system and the wanted system.
+pub(super) fn changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
+    let Some(running) = view.running() else {
+        return Purpose::ShouldRun { system: wanted.path.short().to_owned() };
+    };
+    let parts = differences(running, wanted);
+    let is_reconfigured = view.is_control_plane_node()
+        && running.foundation.as_ref().is_some_and(|it| it.distribution.row().upgrades_components)
+        && running.version == wanted.version
+        && running.parts.kubernetes != wanted.parts.kubernetes;
+    match super::assessment::release::brings_etcd_3_6(view) {
+        _ if parts.is_empty() => Purpose::AskedForAgain,
+        true => Purpose::DiffersWithEtcd36 { parts },
+        false if is_reconfigured => Purpose::DiffersInStaticPods { parts },
+        false => Purpose::Differs { parts },
+    }
+}
+
+pub(super) fn switch(cx: &PlanContext<'_>, view: &MachineView<'_>, wanted: &System) -> Effect {
+    // A reboot would undo a test.
+    let reboot = if view.action == Action::Test { Reboot::Never } else { cx.cluster.upgrade.reboot };
+    let restarts = match reboot {
+        Reboot::Always => true,
+        Reboot::Never => false,
+        Reboot::Auto => view.running().is_some_and(|running| {
+            running.parts.kernel != wanted.parts.kernel || running.parts.initrd != wanted.parts.initrd
+        }),
+    };
+    let restarts = restarts && view.action == Action::Switch;
+    Effect::Switch {
+        machine: view.name.clone(),
+        system: wanted.path.clone(),
+        reboot,
+        action: view.action,
+        restarts,
+    }
+}
+
+/// The health checks after a switch. Changes that need a reboot are checked after it.
+pub(super) fn gates(view: &MachineView<'_>, wanted: &System) -> Option<PlannedEffect> {
+    let effect = Effect::CheckGates { machine: view.name.clone(), system: wanted.path.clone() };
+    (view.action != Action::Boot).then_some((effect, Purpose::HealthChecks))
+}
+
+/// Updates one machine: drains it if necessary, switches the system, runs the health checks, and uncordons
+/// it.
+pub(super) fn roll(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    wanted: &System,
+    class: Class,
+    out: &mut PlanBuilder<'_, '_>,
+) {
+    let mut links: Vec<PlannedEffect> = Vec::new();
+    let drains = class == Class::Drain;
+    if drains {
+        links.extend(take_out_of_service(cx, view, changes(view, wanted)));
+    }
+    links.extend(super::assessment::release::components(cx, view, wanted));
+    links.push((switch(cx, view, wanted), changes(view, wanted)));
+    links.extend(gates(view, wanted));
+    links.extend(uncordon(view).filter(|_| drains));
+    out.chain(Risk::Interrupts, links);
+}
+
+/// Reboots one machine: drains the node, reboots, runs the health checks, and uncordons the node.
+pub(super) fn reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let (Some(boot), Some(running)) = (view.find_boot_to_end(), view.running()) else { return };
+    let machine = view.name.clone();
+    let system = view.probe.and_then(|probe| probe.boots.as_ref()).unwrap_or(&running.path).clone();
+    let mut links = view
+        .node_seen()
+        .map_or_else(Vec::new, |_| take_out_of_service(cx, view, Purpose::RebootWasRequested));
+    // The kubelet of a node that is not Ready would never confirm that an evicted pod has ended.
+    if !view.node_seen().is_some_and(|node| node.ready) {
+        links.retain(|(effect, _)| !matches!(effect, Effect::Drain { .. }));
+    }
+    links.push((
+        Effect::Reboot { machine: machine.clone(), boot: boot.to_owned() },
+        Purpose::RebootWasRequested,
+    ));
+    links.push((Effect::CheckGates { machine, system }, Purpose::HealthChecks));
+    links.extend(uncordon(view));
+    out.chain(Risk::Interrupts, links);
+}
+
+fn take_out_of_service(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
+    let mut links = drain(cx, view, why);
+    // A drain that cannot succeed would only use up its time limit.
+    if !has_room_elsewhere(cx, view) {
+        links.retain(|(effect, _)| !matches!(effect, Effect::Drain { .. }));
+    }
+    links
+}
+
+fn uncordon(view: &MachineView<'_>) -> Option<PlannedEffect> {
+    view.node_seen().filter(|node| node.cordon != Cordon::Foreign)?;
+    Some((Effect::Uncordon { machine: view.name.clone() }, Purpose::PodsMayReturn))
+}
+
+/// Whether another node can take pods: it is Ready, schedulable, and has no taint that keeps them away.
+fn has_room_elsewhere(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
+    let nodes = cx.api.into_iter().flat_map(|api| &api.nodes);
+    let keeps_away = |taint: &String| taint.ends_with(":NoSchedule") || taint.ends_with(":NoExecute");
+    let mut others = nodes.filter(|(name, _)| *name != view.name);
+    others
+        .any(|(_, node)| node.ready && node.cordon != Cordon::Foreign && !node.taints.iter().any(keeps_away))
+}
+
+/// Drains a node. If the user cordoned it, that cordon is not changed.
+pub(super) fn drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
+    let machine = view.name.clone();
+    let mut links = Vec::new();
+    if view.node_seen().is_some_and(|n| n.cordon == Cordon::None) {
+        links.push((Effect::Cordon { machine: machine.clone() }, why));
+    }
+    let timeout = cx.cluster.upgrade.drain_timeout;
+    links.push((Effect::Drain { machine, timeout }, Purpose::PodsMoveFirst));
+    links
+}

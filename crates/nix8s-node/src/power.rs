@@ -1,0 +1,62 @@
+//! Reboots a machine, or shuts the machine down.
+
+use std::fs;
+
+use nix8s_core::tool::on_node::HAS_REBOOTED;
+
+use super::failed;
+use super::machine::Machine;
+use super::record;
+use crate::error::ErrorKind;
+use crate::error::NodeError;
+
+/// Exists while the machine is about to reboot or shut down, so that nothing else starts in the last seconds. The file is gone after
+/// the boot.
+pub const BOOTS: &str = "/run/nix8s/boots";
+
+/// Ends the boot with this ID. The caller repeats the command until another boot answers.
+pub fn reboot(machine: &Machine, boot: &str) -> Result<(), NodeError> {
+    if machine.boot_id()? != boot {
+        println!("{HAS_REBOOTED}");
+        return Ok(());
+    }
+    end_boot(machine, "reboot")
+}
+
+/// Shuts the machine down. The kubelet delays the shutdown until it has stopped its pods.
+pub fn power_off(machine: &Machine) -> Result<(), NodeError> {
+    end_boot(machine, "poweroff")
+}
+
+/// Reboots after a second, so that the answer is sent first.
+pub fn reboot_soon(machine: &Machine) -> Result<(), NodeError> {
+    schedule_systemctl(machine, "reboot")
+}
+
+fn end_boot(machine: &Machine, verb: &str) -> Result<(), NodeError> {
+    let _lock = record::lock(machine)?;
+    if let Some(switch) = record::pending_switch(machine)? {
+        let message = format!("a switch to {} is still waiting for confirmation", switch.to);
+        return Err(NodeError::new(ErrorKind::Refused, message));
+    }
+    if machine.at(BOOTS).exists() { Ok(()) } else { schedule_systemctl(machine, verb) }
+}
+
+fn schedule_systemctl(machine: &Machine, verb: &str) -> Result<(), NodeError> {
+    machine.write(BOOTS, b"").map_err(|error| failed(format!("could not write {BOOTS}")).because(error))?;
+    let scheduled = machine.run(&[
+        "systemd-run",
+        "--quiet",
+        "--collect",
+        "--on-active=1s",
+        "--timer-property=AccuracySec=100ms",
+        "--timer-property=DefaultDependencies=no",
+        "--property=DefaultDependencies=no",
+        "systemctl",
+        verb,
+    ]);
+    if scheduled.is_err() {
+        let _ = fs::remove_file(machine.at(BOOTS));
+    }
+    scheduled
+}

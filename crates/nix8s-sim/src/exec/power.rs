@@ -1,0 +1,46 @@
+//! The commands that reboot machines and switch machines off.
+
+use nix8s_core::model::MachineName;
+use nix8s_core::tool::Command;
+use nix8s_core::tool::Output;
+use nix8s_core::tool::on_node::HAS_REBOOTED;
+use nix8s_engine::port::ExecError;
+
+use super::Connection;
+use super::SimExec;
+use super::prints;
+use super::words;
+use crate::world::World;
+
+impl SimExec {
+    /// Runs the command if it concerns the power of a running machine.
+    pub(super) async fn run_power_command(
+        &self,
+        to: &Connection,
+        command: &Command,
+    ) -> Option<Result<Output, ExecError>> {
+        Some(match words(command).as_slice() {
+            ["nix8s", "on-node", "reboot", boot] => self.effect(to, (0, 1), |w, m| reboot(w, m, boot)).await,
+            ["nix8s", "on-node", "power-off"] => self.effect(to, (5, 30), power_off).await,
+            _ => return None,
+        })
+    }
+}
+
+fn reboot(world: &mut World, name: &MachineName, boot: &str) -> Output {
+    if world.hosts[name].boots.to_string() != boot {
+        return prints(HAS_REBOOTED);
+    }
+    world.check_pods_left(name, "rebooted");
+    world.check_worker_down(name, "a reboot");
+    world.check_copies(name, "a reboot");
+    world.check_control_plane_down(name, "a reboot");
+    world.reboot(name);
+    prints("")
+}
+
+fn power_off(world: &mut World, name: &MachineName) -> Output {
+    world.check_power_off(name);
+    world.power_off(name);
+    prints("")
+}

@@ -1,0 +1,147 @@
+//! `nix8s reboot`: reboots machines one after the other.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use clap_complete::engine::ArgValueCandidates;
+use nix8s_core::approval::Task;
+use nix8s_core::digest;
+use nix8s_core::event::What;
+use nix8s_core::history::History;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::List;
+use nix8s_core::model::MachineName;
+
+use crate::catch_up;
+use crate::context::Cx;
+use crate::context::complete;
+use crate::context::project;
+use crate::context::selection;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::operations::requests::print_request;
+use crate::operations::requests::submit_requests;
+use crate::operations::task::TaskArgs;
+use crate::operations::task::TaskRequest;
+use crate::operations::task::lock_cluster;
+use crate::operations::task::run_task;
+use crate::report::names::count;
+
+const EXAMPLES: &str = "\
+Examples:
+  nix8s reboot w3                   drain, reboot, check health, uncordon
+  nix8s reboot --all                workers first, then each control plane
+  nix8s reboot label:zone=a         the machines with this label
+  nix8s reboot --all --later        leave it to `nix8s run` or the next apply
+  nix8s reboot --all --cancel       withdraw the reboots that are left
+
+If the command is interrupted, run it again: the machines that have rebooted are not rebooted a second time.";
+
+/// Reboot machines in a rollout, with drains and health checks
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub struct RebootArgs {
+    /// Machines, or selectors: label:KEY=VALUE, template:NAME or role:ROLE
+    #[arg(value_name = "NODE", required_unless_present = "all", conflicts_with = "all", add = ArgValueCandidates::new(complete::list_machines))]
+    nodes: Vec<String>,
+    /// All machines of the cluster
+    #[arg(long)]
+    all: bool,
+    /// The cluster; may be left out when there is only one, or when the names are unique
+    #[arg(long, value_name = "CLUSTER", add = ArgValueCandidates::new(complete::list_clusters))]
+    cluster: Option<String>,
+    /// Only record the request, which `nix8s run` or the next `apply` carries out
+    #[arg(long, conflicts_with_all = ["dry_run", "cancel"])]
+    later: bool,
+    /// Withdraw the request to reboot these machines
+    #[arg(long, conflicts_with = "dry_run")]
+    cancel: bool,
+    #[command(flatten)]
+    task: TaskArgs,
+}
+
+/// Reboots machines, or records a request.
+pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
+    let RebootArgs { nodes, all: _, cluster, later, cancel, task } = args;
+    let (cluster, selected) =
+        selection::select_in_one_cluster(&project::load_fleet(cx)?, cluster.as_deref(), nodes)?;
+    let locked = lock_cluster(cx, Arc::clone(&cluster), Task::Reboot)?;
+    let machines = list_installed(&cluster, &locked.history, selected)?;
+    let batch = digest::of(List::of(&machines).to_string().as_bytes());
+    let events: Vec<What> = machines
+        .iter()
+        .map(|name| What::Reboot { machine: name.clone(), batch: (!cancel).then(|| batch.clone()) })
+        .collect();
+    if *later || *cancel {
+        drop(locked);
+        return record_requests(cx, &machines, events);
+    }
+    let is_left = |name: &&MachineName| {
+        locked.history.machines[*name].reboot.as_ref().is_some_and(|request| request.batch == batch)
+    };
+    let left = machines.iter().filter(is_left).count();
+    if left > 0 {
+        cx.out.say(&format!(
+            "Continuing the earlier request: {left} of {} left.",
+            count(machines.len(), "machine")
+        ));
+    }
+    let closing_line = format!("The reboot of {} has finished.", count(machines.len(), "machine"));
+    let events = if left > 0 { Vec::new() } else { events };
+    let exit = run_task(
+        cx,
+        &locked,
+        TaskRequest { task: Task::Reboot, machines: Some(machines.clone()), events, closing_line },
+        *task,
+    );
+    let history = state_dir::read_history(&locked.state)?;
+    let left = List::of(
+        machines
+            .iter()
+            .filter(|name| history.machines.get(*name).is_some_and(|machine| machine.reboot.is_some())),
+    );
+    if !left.is_empty() && !task.dry_run {
+        cx.out.say(&format!("The reboot of {left} is still requested, and the next `apply` continues it. `--cancel` withdraws the request."));
+    }
+    exit
+}
+
+/// Leaves out the machines that nix8s does not manage at the moment.
+fn list_installed(
+    cluster: &Cluster,
+    history: &History,
+    mut selected: BTreeSet<MachineName>,
+) -> Result<BTreeSet<MachineName>, CliError> {
+    selected.retain(|name| {
+        let is_installed = history
+            .machines
+            .get(name)
+            .is_some_and(|machine| machine.provisioned.is_some() && !machine.removed);
+        is_installed && !cluster.machines[name].skip
+    });
+    if selected.is_empty() {
+        let message = "the selected machines are not installed, were removed, or have `skip: true`";
+        return Err(CliError::new(ErrorKind::Usage, message).hint("`nix8s status` shows the machines."));
+    }
+    Ok(selected)
+}
+
+fn record_requests(
+    cx: &Cx<'_>,
+    machines: &BTreeSet<MachineName>,
+    events: Vec<What>,
+) -> Result<Exit, CliError> {
+    let (kind, text) = match events.first() {
+        Some(What::Reboot { batch: Some(_), .. }) => {
+            ("reboot", "will be rebooted by `nix8s run` or by the next apply")
+        }
+        _ => ("kept", "will not be rebooted"),
+    };
+    let found: Vec<_> =
+        machines.iter().map(|name| catch_up::find_machine(cx, name.as_str())).collect::<Result<_, _>>()?;
+    submit_requests(cx, &found[0], "reboot", events)?;
+    found.iter().for_each(|found| print_request(cx, found, kind, text));
+    Ok(Exit::Done)
+}

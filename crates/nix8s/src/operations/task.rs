@@ -1,0 +1,110 @@
+//! Runs a command that does one job on a cluster, such as a reboot: shows the plan, asks, records the request, and carries the plan out.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::approval::Risk;
+use nix8s_core::approval::Task;
+use nix8s_core::event::What;
+use nix8s_core::history::History;
+use nix8s_core::model::Cluster;
+use nix8s_core::model::MachineName;
+use nix8s_engine::state::dir::StateDir;
+
+use crate::catch_up;
+use crate::context::Cx;
+use crate::context::confirmation;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::error::Exit;
+use crate::operations::apply::RunApproval;
+use crate::operations::apply::choose_exit_code;
+use crate::operations::apply::converge_cluster;
+use crate::operations::apply_clusters::print_plans;
+use crate::operations::plan::plan_task;
+use crate::operations::requests::record_events;
+use crate::output::Format;
+
+/// The flags of every task.
+#[derive(Debug, Clone, Copy, clap::Args)]
+pub struct TaskArgs {
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Show the plan, and change nothing
+    #[arg(long, conflicts_with = "yes")]
+    pub dry_run: bool,
+}
+
+/// A task, and what the user has asked for with it.
+pub struct TaskRequest {
+    /// The job to do.
+    pub task: Task,
+    /// The only machines to work on.
+    pub machines: Option<BTreeSet<MachineName>>,
+    /// The events that are recorded once the user has confirmed the plan.
+    pub events: Vec<What>,
+    /// The last line of a successful run.
+    pub closing_line: String,
+}
+
+/// An installed cluster, with the lock of its state.
+pub struct LockedCluster {
+    /// The configuration.
+    pub cluster: Arc<Cluster>,
+    /// The state directory.
+    pub state: Arc<StateDir>,
+    /// The history, including the decisions of other computers.
+    pub history: History,
+}
+
+/// Takes the lock, for which a running `nix8s run` pauses.
+pub fn lock_cluster(cx: &Cx<'_>, cluster: Arc<Cluster>, task: Task) -> Result<LockedCluster, CliError> {
+    let state = state_dir::open_to_plan(cx, &cluster.name, task.as_str())?;
+    catch_up::import_latest_record(cx, &cluster, &state)?;
+    let history = state_dir::read_history(&state)?;
+    // The machines of a cluster that is shut down cannot tell a new computer about themselves.
+    if task != Task::Start && history.machines.values().all(|machine| machine.provisioned.is_none()) {
+        let message = format!("{} has no installed machines", cluster.name);
+        return Err(CliError::new(ErrorKind::NotKnownYet, message).hint("Run `nix8s apply` first."));
+    }
+    Ok(LockedCluster { cluster, state, history })
+}
+
+/// Carries a task out. The command itself approves the interruptions, so `policy` does not apply.
+pub fn run_task(
+    cx: &Cx<'_>,
+    locked: &LockedCluster,
+    request: TaskRequest,
+    args: TaskArgs,
+) -> Result<Exit, CliError> {
+    let LockedCluster { cluster, state, .. } = locked;
+    let TaskRequest { task, machines, events, closing_line } = request;
+    let approval =
+        Approval { task: Some(task), nodes: machines, max_affected: Some(u32::MAX), ..Approval::default() };
+    let planned = plan_task(cx, cluster, &approval, &events)?;
+    if args.dry_run || !planned.plan.is_empty() {
+        print_plans(cx, &[planned.view(cluster)]);
+    }
+    if args.dry_run {
+        return Ok(Exit::Done);
+    }
+    let asked = confirmation::choose_approver(args.yes);
+    if task != Task::Start {
+        confirmation::confirm_plan(
+            cx.out,
+            asked,
+            Risk::Interrupts,
+            "`--yes` carries out the plan without asking.",
+        )?;
+    }
+    record_events(state, planned.plan.at, task.as_str(), events)?;
+    let report = converge_cluster(cx, cluster, state, RunApproval::confirmed(approval, Risk::Interrupts))?;
+    let exit = choose_exit_code(&report, asked, cluster)?;
+    if exit == Exit::Done && cx.out.format == Format::Text {
+        cx.out.data(&format!("{closing_line}\n"));
+    }
+    Ok(exit)
+}
