@@ -32,6 +32,8 @@ pub enum Risk {
 pub enum Task {
     /// `nix8s reboot`.
     Reboot,
+    /// `nix8s rollback`.
+    Rollback,
     /// `nix8s shutdown`.
     Shutdown,
     /// `nix8s start`.
@@ -43,6 +45,7 @@ impl Task {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Reboot => "reboot",
+            Self::Rollback => "rollback",
             Self::Shutdown => "shutdown",
             Self::Start => "start",
         }

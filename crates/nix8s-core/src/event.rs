@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -11,6 +12,7 @@ use serde::Serialize;
 use crate::effect::Cause;
 use crate::effect::Effect;
 use crate::effect::FailureClass;
+use crate::hold::Hold;
 use crate::model::Action;
 use crate::model::EraseScope;
 use crate::model::MachineName;
@@ -196,6 +198,14 @@ pub enum What {
         /// A digest of all machines that the command has selected. `None` withdraws the request.
         batch: Option<String>,
     },
+    /// `nix8s rollback` was run.
+    HoldBegan {
+        /// The systems that the machines keep.
+        #[schemars(with = "serde_json::Value")]
+        hold: Arc<Hold>,
+    },
+    /// `nix8s rollback --release` was run, or the configuration of a held machine has changed.
+    HoldEnded,
     /// `node reinstall`: the user approved erasing and reinstalling a machine.
     Reinstall {
         /// The machine to reinstall.

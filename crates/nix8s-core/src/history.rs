@@ -10,6 +10,7 @@ mod shared;
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -23,6 +24,7 @@ use crate::event::Event;
 use crate::event::Migrated;
 use crate::event::What;
 use crate::hardware::Hardware;
+use crate::hold::Hold;
 use crate::model::MachineName;
 use crate::model::Transition;
 
@@ -64,6 +66,9 @@ pub struct History {
     /// The number of machines from which `nix8s destroy` has removed Kubernetes, until it has finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed: Option<u32>,
+    /// The earlier systems that `nix8s rollback` has selected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Arc<Hold>>,
     /// Whether `nix8s shutdown` has begun, and `nix8s start` has not been run since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_shut_down: bool,
@@ -196,6 +201,8 @@ impl History {
             What::LostSight { machine } => self.machine(machine).silent_since = Some(at),
             What::Sighted { machine } => self.record_answer(machine),
             What::Reboot { machine, batch } => self.request_reboot(machine, batch.as_deref()),
+            What::HoldBegan { hold } => self.hold = Some(Arc::clone(hold)),
+            What::HoldEnded => self.hold = None,
             What::NotReady { machine } => self.machine(machine).not_ready_since = Some(at),
             What::Ready { machine } => {
                 let history = self.machine(machine);

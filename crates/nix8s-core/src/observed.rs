@@ -5,7 +5,6 @@
 mod etcd;
 mod layout;
 mod managed;
-mod system;
 mod volume;
 
 use std::collections::BTreeMap;
@@ -28,6 +27,8 @@ use crate::model::Version;
 use crate::objects::SetSeen;
 use crate::procedure::ProcedureRecord;
 use crate::secret::Secret;
+pub use crate::system::Foundation;
+pub use crate::system::System;
 pub use etcd::EtcdData;
 pub use etcd::EtcdMember;
 pub use etcd::Outage;
@@ -41,8 +42,6 @@ pub use managed::CORDON_ANNOTATION;
 pub use managed::MANAGED_ANNOTATION;
 pub use managed::Managed;
 pub use managed::PAUSED_ANNOTATION;
-pub use system::Foundation;
-pub use system::System;
 pub use volume::CopyState;
 pub use volume::Volume;
 
@@ -95,6 +94,33 @@ pub struct Observed {
     pub backup: crate::backup::Times,
     /// The history, read from events.
     pub history: History,
+}
+
+impl Observed {
+    /// Replaces the configured systems by the held systems, if the cluster is held at an earlier run.
+    pub fn apply_hold(&mut self) {
+        let Some(hold) = &self.history.hold else { return };
+        let mut wanted = self.wanted.known().cloned().unwrap_or_default();
+        // A machine that is about to be installed again has lost its earlier systems.
+        let is_installed = |name: &MachineName| {
+            let probe = self.machines.get(name).and_then(|machine| machine.probe.as_ref());
+            let is_reinstalled = self
+                .history
+                .machines
+                .get(name)
+                .is_some_and(|it| it.reinstall.is_some() && it.joined.is_none());
+            !is_reinstalled && probe.is_none_or(|probe| probe.running.is_some() && probe.os != Os::Installer)
+        };
+        let held: Vec<_> = hold.machines.iter().filter(|(name, _)| is_installed(name)).collect();
+        wanted.extend(held.iter().copied().map(|(name, held)| (name.clone(), held.system.clone())));
+        // A machine that is new since the rollback is built at the evaluated version.
+        if wanted.len() == held.len()
+            && let Some(version) = wanted.values().filter_map(|system| system.version.as_ref()).max()
+        {
+            self.wanted_version = version.clone();
+        }
+        self.wanted = Known::Known(wanted);
+    }
 }
 
 /// One observation of a machine.

@@ -5,6 +5,7 @@ pub mod converge;
 pub mod doctor;
 pub mod ending;
 pub mod execute;
+pub mod hold;
 pub mod kubeconfig;
 mod objects;
 pub mod observe;

@@ -1,5 +1,7 @@
 //! What steps change in the history when they start, fail or are done.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 
 use super::Failures;
@@ -76,6 +78,9 @@ impl History {
         match effect {
             Effect::Install { machine, installation, .. } => {
                 self.installed.insert(machine.clone());
+                if let Some(hold) = &mut self.hold {
+                    Arc::make_mut(hold).machines.remove(machine);
+                }
                 if self.machine(machine).provisioned.is_some() {
                     self.lose_scripts(machine);
                 }

@@ -4,6 +4,7 @@
 //! erase a machine, because a file on a machine must not be able to order an erasure.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -19,6 +20,7 @@ use super::Provisioned;
 use super::RebootRequest;
 use super::ScriptHistory;
 use super::SetFailed;
+use crate::hold::Hold;
 use crate::model::Action;
 use crate::model::Cluster;
 use crate::model::MachineName;
@@ -96,6 +98,8 @@ field_groups! {
         renewed: Option<Timestamp>,
         reboot: Option<RebootRequest>,
     }
+    /// The earlier systems that the cluster is held at.
+    HeldSystems of History { hold: Option<Arc<Hold>> }
     /// Whether the user has shut the cluster down.
     Shutdown of History { is_shut_down: bool, started_at: Option<Timestamp> }
     /// The events that trigger a machine's hooks.
@@ -118,6 +122,8 @@ pub enum Fact {
     Objects(AppliedObjects),
     /// Whether the cluster is shut down.
     Shutdown(Shutdown),
+    /// The earlier systems that the cluster is held at.
+    Hold(HeldSystems),
     /// The last run of the script with this name.
     Script(Option<MachineName>, String, ScriptHistory),
     /// A machine's installation and membership.
@@ -144,6 +150,7 @@ impl Fact {
             Self::ClusterTriggers(_) => "triggers".to_owned(),
             Self::Objects(_) => "objects".to_owned(),
             Self::Shutdown(_) => "shutdown".to_owned(),
+            Self::Hold(_) => "hold".to_owned(),
             Self::Script(None, script, _) => format!("script:{script}"),
             Self::Script(Some(machine), script, _) => format!("{machine}/script:{script}"),
             Self::Installation(machine, _) => format!("{machine}/installation"),
@@ -163,6 +170,7 @@ impl Fact {
             Self::ClusterTriggers(_) => Self::ClusterTriggers(ClusterTriggers::default()),
             Self::Objects(_) => Self::Objects(AppliedObjects::default()),
             Self::Shutdown(_) => Self::Shutdown(Shutdown::default()),
+            Self::Hold(_) => Self::Hold(HeldSystems::default()),
             Self::Script(machine, script, _) => {
                 Self::Script(machine.clone(), script.clone(), ScriptHistory::default())
             }
@@ -197,6 +205,7 @@ impl History {
             Fact::ClusterTriggers(ClusterTriggers::copy_from(self)),
             Fact::Objects(AppliedObjects::copy_from(self)),
             Fact::Shutdown(Shutdown::copy_from(self)),
+            Fact::Hold(HeldSystems::copy_from(self)),
         ];
         facts.extend(self.machines.iter().flat_map(|(name, machine)| list_machine_facts(name, machine)));
         let scripts = self
@@ -224,6 +233,7 @@ impl History {
                 Fact::ClusterTriggers(triggers) => triggers.copy_into(self),
                 Fact::Objects(objects) => objects.copy_into(self),
                 Fact::Shutdown(shutdown) => shutdown.copy_into(self),
+                Fact::Hold(hold) => hold.copy_into(self),
                 Fact::Script(machine, name, script) => {
                     self.script_mut(name, machine.as_ref()).clone_from(script);
                 }

@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use super::Day;
 use super::DiskSizes;
 use super::Fault;
 use super::MisfitList;

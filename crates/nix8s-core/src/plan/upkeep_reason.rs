@@ -13,6 +13,13 @@ macro_rules! add_upkeep_reasons {
         "{name} rolled back from {system}, which it was testing. `nix8s node rebuild {name}` installs it; so does a change of the \
          configuration";
 
+    // Rollbacks.
+    [AsAsked] IsHeld { cluster: String, run: u32, date: Day }
+        "{cluster} is held at the systems of run {run} ({date}) until you change a machine's configuration, or run `nix8s rollback {cluster} --release`";
+    [Refused] HeldSystemIsGone { name: MachineName, cluster: String }
+        "the system that {name} should return to is no longer on the machine: restore the earlier configuration, or run `nix8s rollback \
+         {cluster} --release`";
+
     // Shutdown and start.
     [ShutDown] ClusterIsShutDown { cluster: String } "{cluster} is shut down: run `nix8s start {cluster}`";
     [ShutDown] ShutDownClusterRuns { cluster: String, machines: List }

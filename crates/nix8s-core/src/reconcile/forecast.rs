@@ -69,7 +69,7 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
         }
         now += SignedDuration::from_mins(5);
         seen.at = now;
-        if approval.task.is_none() && evaluate_next(cluster, &mut seen) {
+        if approval.task.is_none() && seen.history.hold.is_none() && evaluate_next(cluster, &mut seen) {
             reported.clear();
         }
         let facts = Facts::new(cluster, &seen, now, approval, When::Foreseen);

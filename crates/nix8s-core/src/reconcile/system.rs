@@ -23,6 +23,7 @@ use crate::effect::Effect;
 use crate::model::Action;
 use crate::model::Role;
 use crate::observed::System;
+use crate::plan::Day;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -42,6 +43,12 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         out.wait(None, Reason::CannotBeEvaluated { error: error.clone() });
     } else if cx.seen.wanted.known().is_none() && cx.approval.task.is_none() && cx.views.values().any(runs) {
         out.wait(None, Reason::SystemsAreUnknown);
+    }
+    if let Some(hold) = &cx.seen.history.hold {
+        out.wait(
+            None,
+            Reason::IsHeld { cluster: cx.cluster.name.to_string(), run: hold.run, date: Day(hold.at) },
+        );
     }
     for (&name, &volume) in &cx.disruptions.behind {
         let reason = Reason::IsBehindOnVolume { name: name.clone(), volume: volume.to_owned() };
@@ -276,6 +283,19 @@ pub(super) fn copied(
     let Some(probe) = view.probe else { return false };
     if probe.copied.contains(&wanted.path) {
         return true;
+    }
+    if cx
+        .seen
+        .history
+        .hold
+        .as_ref()
+        .is_some_and(|hold| hold.machines.get(view.name).is_some_and(|held| held.system == *wanted))
+    {
+        out.wait(
+            Some(view.name),
+            Reason::HeldSystemIsGone { name: view.name.clone(), cluster: cx.cluster.name.to_string() },
+        );
+        return false;
     }
     let machine = view.name.clone();
     let version = cx.seen.wanted_version.clone();

@@ -33,7 +33,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Reports machines that have finished one of several upgrades and wait for the others.
 fn say_what_follows(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (step, end) = (&cx.seen.wanted_version, &cx.cluster.version);
-    if step == end {
+    if step == end || cx.seen.history.hold.is_some() {
         return;
     }
     for view in cx.views.values().filter(|v| v.class == Class::Same && v.machine.is_some()) {

@@ -47,6 +47,15 @@ pub fn changes(world: &World, seen: &Observed) -> Vec<What> {
             readiness(name, seen, node, history, &mut changes);
         }
     }
+    if seen
+        .history
+        .hold
+        .as_ref()
+        .zip(seen.wanted.known())
+        .is_some_and(|(hold, configured)| hold.is_superseded_by(configured))
+    {
+        changes.push(What::HoldEnded);
+    }
     changes.extend(hooks(world, seen));
     for (name, history) in &seen.history.machines {
         let tombstone = history.removed && history.joined.is_none();

@@ -100,12 +100,15 @@ pub async fn observe(
         journal.record(changes)?;
         seen.history = journal.history().clone();
     }
+    seen.apply_hold();
     Ok(seen)
 }
 
 /// Observes everything and records nothing, for commands that only read; also returns warnings for the user.
 pub async fn inspect(world: &World, history: &History) -> (Observed, Vec<String>) {
-    inspect_and_report(world, history, Watching::QUIETLY).await
+    let (mut seen, warnings) = inspect_and_report(world, history, Watching::QUIETLY).await;
+    seen.apply_hold();
+    (seen, warnings)
 }
 
 async fn inspect_and_report(
@@ -224,7 +227,12 @@ pub async fn recall(
     let seen = together(outside, systems, secrets, history, &mut warnings);
     let secret_files = user_secrets::digest_files(world).await;
     let backup = Times::of(last_backup(world).as_ref(), world.ports.clock.now());
-    (Observed { backup, created: created(world), secret_files, build_platforms, ..seen }, warnings)
+    let mut seen = Observed { backup, created: created(world), secret_files, build_platforms, ..seen };
+    seen.history
+        .hold
+        .take_if(|hold| seen.wanted.known().is_some_and(|configured| hold.is_superseded_by(configured)));
+    seen.apply_hold();
+    (seen, warnings)
 }
 
 /// The record of the newest backup. An unreadable record counts as no backup: making another one does no harm.

@@ -188,6 +188,10 @@ impl World {
             return;
         }
         let Some(version) = kind.system.version else { return };
+        // After `nix8s rollback`, workers differ from the configuration on purpose.
+        if self.system_of(name, &version).is_some_and(|configured| configured.system.path != *to) {
+            return;
+        }
         let first = self.common.etcd.as_ref().map(|e| e.first.clone());
         let pending = self.fleet.machines.values().find(|other| {
             let earlier = other.role == Role::Worker

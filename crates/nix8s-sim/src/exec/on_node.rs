@@ -27,6 +27,7 @@ use nix8s_core::tool::kubeadm::ENCRYPTION_FILE;
 use nix8s_core::tool::on_node::Expected;
 use nix8s_core::tool::on_node::MEMBERSHIP_FILE;
 use nix8s_core::tool::on_node::NOT_CONFIRMED;
+use nix8s_core::tool::on_node::system::DESCRIPTION;
 use nix8s_engine::port::ExecError;
 
 use super::SimExec;
@@ -87,6 +88,13 @@ impl SimExec {
             ["nix8s", "on-node", "k3s-renew"] => self.effect(&to, (1, 3), renew).await,
             ["nix-store", "--realise", derivation, "--add-root", _] => {
                 self.effect(&to, (40, 120), |w, m| realise(w, m, derivation)).await
+            }
+            ["cat", path] if path.ends_with(DESCRIPTION) => {
+                let system = StorePath::new(path.trim_end_matches(DESCRIPTION));
+                self.effect(&to, (0, 1), |w, _| {
+                    prints(serde_json::to_string(&w.systems[&system].system).expect("plain data"))
+                })
+                .await
             }
             ["journalctl", ..] => {
                 self.effect(&to, (0, 2), |_, m| {

@@ -57,6 +57,7 @@ pub enum Command {
     Node(commands::node::NodeArgs),
     #[command(alias = "restart")]
     Reboot(commands::reboot::RebootArgs),
+    Rollback(commands::rollback::RollbackArgs),
     Shutdown(commands::shutdown::ShutdownArgs),
     Start(commands::shutdown::StartArgs),
     Pxe(commands::pxe::PxeArgs),

@@ -9,7 +9,7 @@ use crate::cli::arguments::Cli;
 
 const GROUPS: &[(&str, &[&str])] = &[
     ("Set up a cluster", &["iso", "init", "validate", "doctor"]),
-    ("Change a cluster", &["plan", "apply", "node", "update", "destroy"]),
+    ("Change a cluster", &["plan", "apply", "node", "update", "rollback", "destroy"]),
     ("Use and watch a cluster", &["kubeconfig", "status", "events", "logs", "ssh", "exec", "report"]),
     ("Keep a cluster running", &["run", "operator", "monitoring", "reboot", "shutdown", "start"]),
     ("Protect and repair a cluster", &["backup", "restore", "recover", "secrets", "certs", "support"]),

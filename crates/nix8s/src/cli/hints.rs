@@ -68,11 +68,7 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
         &["down", "nuke", "teardown", "uninstall"],
         "`nix8s destroy CLUSTER` removes a whole cluster, after asking for its name.",
     ),
-    (
-        &["revert", "rollback", "undo"],
-        "Restore the previous configuration, then `nix8s apply`. A machine whose new system fails rolls back \
-         automatically.",
-    ),
+    (&["revert", "undo"], "`nix8s rollback` returns the machines to the systems of an earlier run."),
     (
         &["etcd", "snapshot"],
         "`nix8s backup now` backs up the cluster, including etcd, and `nix8s restore` restores it.",

@@ -77,6 +77,7 @@ fn dispatch_command(cx: &Cx<'_>, command: &Command) -> Result<Exit, CliError> {
         Command::Explain(args) => commands::explain::run(cx, args),
         Command::Node(args) => commands::node::run(cx, args),
         Command::Reboot(args) => commands::reboot::run(cx, args),
+        Command::Rollback(args) => commands::rollback::run(cx, args),
         Command::Shutdown(args) => commands::shutdown::shut_down(cx, args),
         Command::Start(args) => commands::shutdown::start(cx, args),
         Command::Pxe(args) => commands::pxe::run(cx, args),

@@ -33,6 +33,7 @@ pub mod rehearse;
 pub mod report;
 pub mod reset;
 pub mod restore;
+pub mod rollback;
 pub mod run;
 pub mod secrets;
 pub mod shutdown;

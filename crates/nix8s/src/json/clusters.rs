@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use jiff::Timestamp;
 use nix8s_core::event::Event;
 use nix8s_core::event::Migrated;
 use nix8s_core::images::ImageName;
 use nix8s_core::import::Note;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::StorePath;
 use nix8s_core::operator::kubernetes_cluster::Phase;
 use nix8s_core::operator::kubernetes_cluster::PlanStatus;
 use nix8s_core::plan::Wait;
@@ -187,4 +189,24 @@ pub struct OperatorCluster<'a> {
 pub struct RehearseOutput<'a> {
     pub version: u32,
     pub rehearsals: &'a [Rehearsal],
+}
+
+/// The runs that a cluster can return to.
+#[derive(Serialize, JsonSchema)]
+pub struct RollbackListOutput<'a> {
+    pub version: u32,
+    pub cluster: &'a ClusterName,
+    /// Oldest first.
+    pub runs: Vec<ListedRun<'a>>,
+}
+
+/// A run that changed a system.
+#[derive(Serialize, JsonSchema)]
+pub struct ListedRun<'a> {
+    /// The value for `--to`.
+    pub number: u32,
+    pub at: Timestamp,
+    /// Whether the cluster is held at this run.
+    pub held: bool,
+    pub systems: &'a BTreeMap<MachineName, StorePath>,
 }

@@ -35,7 +35,7 @@ documents! {
     sorted_keys = true {
         Message<'_>: [
             "apply", "run", "destroy", "restore", "recover", "certs rotate", "secrets deliver --cancel",
-            "lima up", "pxe serve", "status --watch", "reboot", "shutdown", "start"
+            "lima up", "pxe serve", "status --watch", "reboot", "shutdown", "start", "rollback"
         ],
         RequestOutput<'_>: [
             "node delete", "node undelete", "node drain", "node undrain", "node replace",
@@ -54,6 +54,7 @@ documents! {
         clusters::KubeconfigOutput<'_>: ["kubeconfig"],
         clusters::ImagesOutput<'_>: ["images"],
         clusters::BundleOutput<'_>: ["bundle create", "bundle load"],
+        clusters::RollbackListOutput<'_>: ["rollback --list"],
         clusters::ResetOutput<'_>: ["reset"],
         clusters::MigrateOutput<'_>: ["state migrate"],
         clusters::SupportOutput<'_>: ["support"],

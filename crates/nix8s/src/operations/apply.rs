@@ -120,7 +120,10 @@ pub fn converge_cluster(
             is_saved,
         };
         summary::show(cx.out, &run);
-        if report.ending == Ending::Converged && task.is_none() {
+        if report.ending == Ending::Converged
+            && task.is_none()
+            && state_dir::read_history(state)?.hold.is_none()
+        {
             changed::save_converged_config(cx, &changed::resolve_cluster_config(cx, &cluster.name)?, state);
         }
     }

@@ -26,6 +26,7 @@ pub mod refusal;
 pub mod rehearse;
 pub mod requests;
 pub mod reset;
+pub mod rollback;
 pub mod saved_plan;
 pub mod secrets;
 pub mod simulate;

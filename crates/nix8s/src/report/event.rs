@@ -30,6 +30,8 @@ pub fn machine(what: &What) -> Option<&MachineName> {
         | What::ClusterFound
         | What::ApiLost
         | What::ApiBack
+        | What::HoldBegan { .. }
+        | What::HoldEnded
         | What::HooksKnown { .. }
         | What::Migrated { .. } => None,
         What::Started { effect }
@@ -123,6 +125,10 @@ fn text(what: &What, paint: Paint) -> String {
         }
         What::Reboot { machine, batch: Some(_) } => saw("request ", machine, "reboot the machine"),
         What::Reboot { machine, batch: None } => saw("request ", machine, "cancel the reboot"),
+        What::HoldBegan { hold } => {
+            format!("{} return to the systems of run {}", paint.cyan("request "), hold.run)
+        }
+        What::HoldEnded => format!("{} the configured systems apply again", paint.cyan("released")),
         What::Renew { machine } => saw("request ", machine, "renew its certificates"),
         What::Reinstall { machine, scope: None } => saw("request ", machine, "do not reinstall it"),
         What::BackupFound { name } => format!("{} the backup {}", paint.cyan("found   "), clean(name)),

@@ -285,6 +285,8 @@ impl Run {
             What::Rebuild { .. } => self.mark(event, "requested: install its system again", News::Good),
             What::Reboot { batch: Some(_), .. } => self.mark(event, "requested: reboot", News::Good),
             What::Reboot { batch: None, .. } => self.mark(event, "requested: cancel the reboot", News::Good),
+            What::HoldBegan { .. } => self.mark(event, "requested: return to earlier systems", News::Good),
+            What::HoldEnded => self.mark(event, "the configured systems apply again", News::Good),
             What::Renew { .. } => self.mark(event, "requested: renew its certificates", News::Good),
             What::Reinstall { scope: Some(_), .. } => {
                 self.mark(event, "requested: erase it and install it again", News::Good);

@@ -41,6 +41,7 @@ mod rehearse;
 mod remote_build;
 mod report;
 mod reset;
+mod rollback;
 mod run;
 mod saved_plan;
 mod scripts;

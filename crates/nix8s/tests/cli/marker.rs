@@ -43,7 +43,7 @@ const COMMANDS: &str = "validate; validate --full; doctor; config show; config e
     events --simulate; report --simulate; graph; explain clusters; node list --simulate; discover; monitoring alerts; pxe settings dnsmasq; lima status; \
     iso build cp1; hive build; ssh cp1; exec prod -- true; logs cp1; kubeconfig; operator manifests; secrets check; secrets show; \
     backup list; backup now --simulate; restore prod --from newest --simulate; recover prod --simulate; certs check --simulate; update; state push; \
-    reboot --all --simulate --yes; shutdown --simulate --dry-run; start --simulate; support; completions bash; man; version; init; simulate power-off w2; destroy prod --simulate; reset prod --simulate";
+    reboot --all --simulate --yes; shutdown --simulate --dry-run; start --simulate; rollback --simulate --list; support; completions bash; man; version; init; simulate power-off w2; destroy prod --simulate; reset prod --simulate";
 
 /// Serves a directory to clients that log in with this password.
 fn serve_directory(directory: PathBuf, password: &str) -> String {

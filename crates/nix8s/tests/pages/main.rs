@@ -40,6 +40,7 @@ pages! {
     operator "docs/operator.md"
     provisioning "docs/provisioning.md"
     reboot "docs/reboot.md"
+    rollback "docs/rollback.md"
     remove_cluster "docs/remove-cluster.md"
     restore "docs/restore.md"
     run "docs/run.md"

@@ -8,11 +8,11 @@ use serde::Deserialize;
 use super::equipment::parse_equipment;
 use super::lsblk::BlockDevice;
 use super::lsblk::BlockDevices;
+use super::system::parse_system;
 use crate::authority::Trust;
 use crate::authority::certificate;
 use crate::hardware::Disk;
 use crate::hardware::Hardware;
-use crate::model::Parts;
 use crate::model::StorePath;
 use crate::observed::EtcdData;
 use crate::observed::EtcdMember;
@@ -167,26 +167,11 @@ impl<'a> Facts<'a> {
         )
     }
 
-    /// The running system. It reports the digests of its parts; if it does not, all of them count as
-    /// different.
     fn running(&self) -> Option<System> {
-        #[derive(Deserialize)]
-        struct Says {
-            parts: Arc<Parts>,
-            version: Option<crate::model::Version>,
-            #[serde(default)]
-            foundation: serde_json::Value,
-            #[serde(default)]
-            layout: Option<Arc<BTreeMap<String, String>>>,
-        }
-        let path = store_path(self.lines("running").next()?)?;
-        let says = self.whole("system").and_then(|text| serde_json::from_str::<Says>(&text).ok());
-        let Some(Says { parts, version, foundation, layout }) = says else {
-            let parts = Arc::default();
-            return Some(System { path, parts, version: None, foundation: None, layout: None, needs: None });
-        };
-        let foundation = serde_json::from_value(foundation).ok();
-        Some(System { path, parts, version, foundation, layout, needs: None })
+        Some(parse_system(
+            store_path(self.lines("running").next()?)?,
+            &self.whole("system").unwrap_or_default(),
+        ))
     }
 
     fn disks(&self) -> Result<Vec<Disk>, NotUnderstood> {
@@ -304,6 +289,7 @@ fn component(line: &str) -> Option<crate::model::Version> {
 mod tests {
     use super::*;
     use crate::hardware::DiskContent;
+    use crate::model::Parts;
 
     fn probe(more: &str) -> Probe {
         read(&format!("{FIRST}\n{more}= end\n")).unwrap()

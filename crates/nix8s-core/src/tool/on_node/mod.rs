@@ -7,6 +7,7 @@ mod equipment;
 mod facts;
 mod lsblk;
 pub mod report;
+pub mod system;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -105,6 +105,8 @@ impl Overview {
             | What::Retry { .. }
             | What::WaitBegan { .. }
             | What::WaitEnded { .. }
+            | What::HoldBegan { .. }
+            | What::HoldEnded
             | What::HooksKnown { .. }
             | What::Rebuild { .. }
             | What::Reinstall { .. }

@@ -68,7 +68,7 @@ impl Disruption {
 
     /// Whether a command with this task may cause the disruption.
     fn belongs_to(self, task: Task) -> bool {
-        matches!((task, self), (Task::Reboot, Self::Reboot))
+        matches!((task, self), (Task::Reboot, Self::Reboot) | (Task::Rollback, Self::System(_)))
     }
 
     /// Whether it does not need the wanted system.

@@ -1,0 +1,72 @@
+//! Finds the earlier runs in the event log that `nix8s rollback` can return to.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use crate::effect::Effect;
+use crate::event::Event;
+use crate::event::What;
+use crate::history::History;
+use crate::model::MachineName;
+use crate::model::StorePath;
+
+/// A run after which the machines had passed their health checks with other systems than before.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EarlierRun {
+    /// Counts these runs from 1.
+    pub number: u32,
+    /// When the run ended.
+    pub at: Timestamp,
+    /// The system of each machine.
+    pub systems: BTreeMap<MachineName, StorePath>,
+}
+
+/// The successful runs of `apply` and `run` that changed a system, oldest first.
+pub fn list_earlier_runs(events: &[Event]) -> Vec<EarlierRun> {
+    let (mut history, mut runs, mut is_task) = (History::default(), Vec::<EarlierRun>::new(), false);
+    for event in events {
+        history.apply(event);
+        match &event.what {
+            What::RunStarted { command } => is_task = !["apply", "run"].contains(&command.as_str()),
+            What::RunEnded { outcome }
+                if !is_task
+                    && history.hold.is_none()
+                    && ["converged", "in-part"].contains(&outcome.as_str()) =>
+            {
+                let systems = list_proven_systems(&history);
+                if !systems.is_empty() && runs.last().is_none_or(|last| last.systems != systems) {
+                    runs.push(EarlierRun { number: runs.len() as u32 + 1, at: event.at, systems });
+                }
+            }
+            _ => {}
+        }
+    }
+    runs
+}
+
+/// The newest run in which a machine had another system than now. A held cluster goes further back.
+pub fn find_previous_run<'r>(runs: &'r [EarlierRun], history: &History) -> Option<&'r EarlierRun> {
+    let differs = |(name, system): (&MachineName, &StorePath)| {
+        let machine = history.machines.get(name).filter(|machine| machine.provisioned.is_some());
+        machine.is_some_and(|machine| {
+            machine.good.as_ref() != Some(system) || machine.untried || machine.updating.is_some()
+        })
+    };
+    let is_earlier = |run: &&EarlierRun| history.hold.as_ref().is_none_or(|hold| run.at < hold.at);
+    runs.iter().rev().filter(is_earlier).find(|run| run.systems.iter().any(differs))
+}
+
+/// The system that was last prepared for each machine, which a halted rollout has not activated.
+pub fn list_prepared_systems(events: &[Event]) -> BTreeMap<&MachineName, &StorePath> {
+    let started = events.iter().filter_map(|event| match &event.what {
+        What::Started { effect: Effect::Build { machine, system, .. } } => Some((machine, system)),
+        _ => None,
+    });
+    started.collect()
+}
+
+fn list_proven_systems(history: &History) -> BTreeMap<MachineName, StorePath> {
+    let members = history.machines.iter().filter(|(_, machine)| !machine.removed);
+    members.filter_map(|(name, machine)| Some((name.clone(), machine.good.clone()?))).collect()
+}

@@ -1,0 +1,38 @@
+//! Reads the description that a system has of itself, `etc/nix8s/system.json`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Deserialize;
+
+use crate::model::Machine;
+use crate::model::Parts;
+use crate::model::StorePath;
+use crate::model::Version;
+use crate::observed::System;
+use crate::tool::Command;
+use crate::tool::SHORT;
+
+/// The path of the description in a system.
+pub const DESCRIPTION: &str = "/etc/nix8s/system.json";
+
+/// Prints the description of a system that is on the machine.
+pub fn read_description(machine: &Machine, system: &StorePath) -> Command {
+    Command::on(machine, ["cat".to_owned(), format!("{system}{DESCRIPTION}")], SHORT)
+}
+
+/// Parses a description. Without a valid description, every part of the system counts as different from other systems.
+pub fn parse_system(path: StorePath, description: &str) -> System {
+    #[derive(Default, Deserialize)]
+    struct Description {
+        parts: Arc<Parts>,
+        version: Option<Version>,
+        #[serde(default)]
+        foundation: serde_json::Value,
+        #[serde(default)]
+        layout: Option<Arc<BTreeMap<String, String>>>,
+    }
+    let Description { parts, version, foundation, layout } =
+        serde_json::from_str(description).unwrap_or_default();
+    System { path, parts, version, foundation: serde_json::from_value(foundation).ok(), layout, needs: None }
+}

@@ -1,0 +1,115 @@
+//! Prepares a rollback: checks that the machines still have the systems of an earlier run, and may return to these systems.
+
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+
+use futures_util::StreamExt;
+use futures_util::stream;
+use nix8s_core::earlier_run::EarlierRun;
+use nix8s_core::history::History;
+use nix8s_core::hold::HeldMachine;
+use nix8s_core::hold::Hold;
+use nix8s_core::model::Machine;
+use nix8s_core::model::MachineName;
+use nix8s_core::model::StorePath;
+use nix8s_core::model::Version;
+use nix8s_core::observed::Probe;
+use nix8s_core::observed::System;
+use nix8s_core::tool::on_node::system::parse_system;
+use nix8s_core::tool::on_node::system::read_description;
+
+use crate::observe;
+use crate::world::World;
+
+/// Why a cluster cannot return to an earlier run.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HoldError {
+    /// The garbage collector or a reinstallation has deleted the system.
+    #[error("{0} no longer has the system of that run")]
+    SystemIsGone(MachineName),
+    /// The system has another Kubernetes version.
+    #[error("{machine} would go from Kubernetes {runs} to {earlier}")]
+    OtherVersion {
+        /// The first such machine.
+        machine: MachineName,
+        /// Its present version.
+        runs: Box<Version>,
+        /// Its version in the earlier run.
+        earlier: Box<Version>,
+    },
+    /// Without the description, the version is unknown.
+    #[error("the earlier system of {0} could not be read: {1}")]
+    Unreadable(MachineName, String),
+    /// No machine could confirm that the Kubernetes version stays the same.
+    #[error("no machine of that run answers")]
+    NoAnswer,
+}
+
+/// Reads the earlier systems from the machines. `configured` has the systems that the configuration was last known to describe.
+///
+/// # Errors
+/// If a machine that answers cannot return to its earlier system.
+pub async fn prepare_hold(
+    world: &World,
+    history: &History,
+    run: &EarlierRun,
+    configured: &[(&MachineName, &StorePath)],
+) -> Result<Hold, HoldError> {
+    let seen = observe::machines(world, history).await;
+    let probe = |name: &MachineName| seen.get(name)?.probe.as_ref().filter(|probe| probe.running.is_some());
+    if !run.systems.keys().any(|name| probe(name).is_some()) {
+        return Err(HoldError::NoAnswer);
+    }
+    let installed = world.cluster.machines.values().filter_map(|machine| {
+        let known = history.machines.get(&machine.name).filter(|known| !machine.skip && !known.removed)?;
+        // A machine that has joined since that run keeps its system.
+        Some((machine, known, run.systems.get(&machine.name).or(known.good.as_ref())?))
+    });
+    let held = stream::iter(installed).map(async |(machine, known, path)| {
+        let name = &machine.name;
+        let mut instead_of: BTreeSet<StorePath> =
+            match history.hold.as_ref().and_then(|hold| hold.machines.get(name)) {
+                Some(held) => held.instead_of.clone(),
+                None => known.bad.keys().chain(&known.updating).chain(&known.good).cloned().collect(),
+            };
+        instead_of
+            .extend(configured.iter().filter(|(of, _)| *of == name).map(|(_, system)| (*system).clone()));
+        let system = read_earlier_system(world, machine, probe(name), path).await?;
+        Ok((name.clone(), HeldMachine { system, instead_of }))
+    });
+    let held: Vec<_> = held.buffered(world.cluster.concurrency().observe.max(1)).collect().await;
+    let machines: BTreeMap<_, _> = held.into_iter().collect::<Result<_, _>>()?;
+    Ok(Hold { run: run.number, at: run.at, machines })
+}
+
+async fn read_earlier_system(
+    world: &World,
+    machine: &Machine,
+    probe: Option<&Probe>,
+    path: &StorePath,
+) -> Result<System, HoldError> {
+    let name = machine.name.clone();
+    // A rollback is often needed while a machine is down. That machine is drained and switched when it answers again.
+    let Some(probe) = probe else { return Ok(parse_system(path.clone(), "")) };
+    if !probe.copied.contains(path) {
+        return Err(HoldError::SystemIsGone(name));
+    }
+    let system = match world.exec(&read_description(machine, path)).await {
+        Ok(output) if output.status == 0 => parse_system(path.clone(), &output.stdout),
+        Ok(output) => return Err(HoldError::Unreadable(name, output.stderr.trim().to_owned())),
+        Err(error) => return Err(HoldError::Unreadable(name, error.to_string())),
+    };
+    // kubeadm upgrades the static pods before the system.
+    let runs =
+        probe.running.as_ref().and_then(|running| running.version.as_ref()).max(probe.components.as_ref());
+    match (runs, &system.version) {
+        (Some(runs), Some(earlier)) if (runs.minor, runs.patch) != (earlier.minor, earlier.patch) => {
+            Err(HoldError::OtherVersion {
+                machine: name,
+                runs: runs.clone().into(),
+                earlier: earlier.clone().into(),
+            })
+        }
+        _ => Ok(system),
+    }
+}

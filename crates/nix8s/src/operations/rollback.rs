@@ -1,0 +1,92 @@
+//! Chooses the earlier run for `nix8s rollback`, and turns that run into a hold.
+
+use std::sync::Arc;
+
+use nix8s_core::approval::Approval;
+use nix8s_core::earlier_run::EarlierRun;
+use nix8s_core::earlier_run::find_previous_run;
+use nix8s_core::earlier_run::list_earlier_runs;
+use nix8s_core::earlier_run::list_prepared_systems;
+use nix8s_core::event::Event;
+use nix8s_core::hold::Hold;
+use nix8s_engine::hold::HoldError;
+use nix8s_engine::hold::prepare_hold;
+use nix8s_engine::port::Store;
+use nix8s_engine::port::StoreLocation;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::overview;
+
+use crate::context::Cx;
+use crate::context::environment;
+use crate::context::state_dir;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::operations::task::LockedCluster;
+
+/// The whole event log.
+pub fn read_all_events(state: &StateDir) -> Result<Vec<Event>, CliError> {
+    state
+        .events_after(StoreLocation::default())
+        .map(|(events, _)| events)
+        .map_err(|error| state_dir::explain_io_error(state, error))
+}
+
+/// The hold at the run with this number, or at the previous run. An unfinished rollback is continued instead of going further back.
+pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> Result<Arc<Hold>, CliError> {
+    let LockedCluster { cluster, state, history } = locked;
+    let is_unfinished = |hold: &&Arc<Hold>| {
+        hold.machines.iter().any(|(name, held)| {
+            history.machines.get(name).is_some_and(|it| it.good.as_ref() != Some(&held.system.path))
+        })
+    };
+    if let Some(hold) =
+        history.hold.as_ref().filter(|hold| number.is_none() && (is_unfinished(hold) || history.is_under_way))
+    {
+        return Ok(Arc::clone(hold));
+    }
+    let events = read_all_events(state)?;
+    let runs = list_earlier_runs(&events);
+    let run = match number {
+        Some(number) => runs.iter().find(|run| run.number == number),
+        None => find_previous_run(&runs, history),
+    };
+    let run = run.ok_or_else(|| {
+        let which = number.map_or_else(
+            || "no earlier run with other systems".to_owned(),
+            |number| format!("no run {number}"),
+        );
+        CliError::new(
+            ErrorKind::Usage,
+            format!("the event log of {} on this computer has {which}", cluster.name),
+        )
+        .hint("`nix8s rollback --list` shows the runs.")
+    })?;
+    let overview = overview::read(&**state).map_err(|error| state_dir::explain_io_error(state, error))?;
+    let last_seen =
+        overview.iter().filter(|_| history.hold.is_none()).flat_map(|overview| &overview.machines);
+    let last_seen = last_seen.filter_map(|(name, machine)| Some((name, machine.wanted.as_ref()?)));
+    let configured: Vec<_> = last_seen.chain(list_prepared_systems(&events)).collect();
+    environment::build_runtime(cx.global)?.block_on(async {
+        let world = environment::open_read_only(cx, cluster, state, Approval::default())?;
+        prepare_hold(&world, history, run, &configured)
+            .await
+            .map(Arc::new)
+            .map_err(|error| explain_refusal(run, &error))
+    })
+}
+
+fn explain_refusal(run: &EarlierRun, error: &HoldError) -> CliError {
+    let (kind, hint) = match error {
+        HoldError::OtherVersion { .. } => (
+            ErrorKind::Rule,
+            "A rollback never changes the Kubernetes version. To undo an upgrade, restore a backup with `nix8s restore`.",
+        ),
+        HoldError::SystemIsGone(_) => {
+            (ErrorKind::MachineFailed, "Restore the earlier configuration, and run `nix8s apply`.")
+        }
+        HoldError::Unreadable(..) | HoldError::NoAnswer => {
+            (ErrorKind::MachineFailed, "`nix8s doctor` checks the connections.")
+        }
+    };
+    CliError::new(kind, format!("could not return to run {}: {error}", run.number)).hint(hint)
+}

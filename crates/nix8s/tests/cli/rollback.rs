@@ -1,0 +1,93 @@
+//! `nix8s rollback` on simulated machines.
+
+use crate::power::kill_at_each_moment;
+use crate::power::list_done;
+use crate::project::Project;
+use crate::recover::install_cluster;
+use crate::recover::run;
+use crate::recover::run_checked;
+
+const ROLLBACK: &str = "rollback --yes --simulate";
+
+pub fn edit_configuration(project: &Project, from: &str, to: &str) {
+    let text = std::fs::read_to_string(project.path().join("nix8s.yaml")).unwrap();
+    assert!(text.contains(from), "{text}");
+    project.write("nix8s.yaml", text.replacen(from, to, 1).as_bytes());
+}
+
+fn list_systems(project: &Project) -> Vec<String> {
+    let status = run(project, "node list --simulate -o json").json();
+    status["machines"].as_array().unwrap().iter().map(|machine| machine["system"].to_string()).collect()
+}
+
+/// A cluster after its second run, and the systems of its first run.
+fn update_cluster(distribution: &str) -> (Project, Vec<String>) {
+    let project = install_cluster(distribution, 3);
+    let first = list_systems(&project);
+    edit_configuration(&project, "server: { ", "server: { boot: { kernelParams: [one] }, ");
+    run_checked(&project, "apply --yes --simulate");
+    assert_ne!(list_systems(&project), first);
+    (project, first)
+}
+
+#[test]
+fn a_rollback_builds_nothing_and_holds_until_the_configuration_changes() {
+    for distribution in ["k3s", "kubeadm"] {
+        let (project, first) = update_cluster(distribution);
+        let builds = list_done(&project, "build").len();
+        run_checked(&project, ROLLBACK);
+        let applied = run_checked(&project, "apply --yes --simulate");
+        assert!(
+            run_checked(&project, "plan --simulate").contains("held at the systems of run 1"),
+            "{applied}"
+        );
+        assert_eq!((list_systems(&project), list_done(&project, "build").len()), (first.clone(), builds));
+
+        edit_configuration(&project, "[one]", "[two]");
+        run_checked(&project, "apply --yes --simulate");
+        assert!(!run_checked(&project, "plan --simulate").contains("held"));
+        assert_ne!(list_systems(&project), first);
+    }
+}
+
+#[test]
+fn a_killed_rollback_is_finished_by_the_same_command() {
+    let (project, first) = update_cluster("k3s");
+    let switches = list_done(&project, "switch").len();
+    kill_at_each_moment(&project, ROLLBACK, 53, |copy| {
+        run_checked(copy, ROLLBACK);
+        assert_eq!(list_systems(copy), first);
+        assert!(list_done(copy, "switch").len() <= switches + 4);
+    });
+}
+
+#[test]
+fn a_released_cluster_returns_to_the_configured_systems() {
+    let (project, _) = update_cluster("k3s");
+    let second = list_systems(&project);
+    run_checked(&project, ROLLBACK);
+    assert!(run(&project, ROLLBACK).stderr.contains("no earlier run"));
+    run_checked(&project, "rollback --release --simulate");
+    run_checked(&project, "apply --yes --simulate");
+    assert_eq!(list_systems(&project), second);
+}
+
+#[test]
+fn a_rollback_does_not_downgrade_kubernetes() {
+    let project = install_cluster("k3s", 1);
+    edit_configuration(&project, "'1.35'", "'1.36'");
+    run_checked(&project, "apply --yes --simulate");
+    let refused = run(&project, ROLLBACK);
+    assert!(refused.code == 4 && refused.stderr.contains("from Kubernetes v1.36"), "{}", refused.all());
+    assert!(!run_checked(&project, "plan --simulate").contains("held"));
+}
+
+#[test]
+fn a_machine_that_was_down_follows_the_rollback_when_it_answers_again() {
+    let (project, first) = update_cluster("k3s");
+    run_checked(&project, "simulate power-off w1");
+    assert_eq!(run(&project, ROLLBACK).code, 1);
+    run_checked(&project, "simulate power-on w1");
+    run_checked(&project, "apply --yes --simulate");
+    assert_eq!(list_systems(&project), first);
+}
