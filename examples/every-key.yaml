@@ -39,7 +39,7 @@ nodes:
       swapSize: 8G
       rootSize: 100G
       filesystem: { type: ext4, options: [noatime] }
-      encryption: { enable: true, keyFile: ./keys/disk }
+      encryption: { enable: true, keyFile: ./keys/disk, unlock: tang, tang: { url: "http://10.0.0.5:7500", thumbprint: l3fZGUCmnvKQF_OA6VZF9jf8z2s } }
       disks:
         main: /dev/disk/by-id/nvme-main
         etcd: /dev/disk/by-id/nvme-etcd
@@ -60,6 +60,7 @@ nodes:
       kernelModules: [kvm-intel]
     hardware: { cpu: { vendor: intel, updateMicrocode: true } }
     skipHardwareChecks: [secure-boot]
+    power: { method: none, address: "https://10.0.9.1", username: admin, password: "${secret:bmc}", ca: ./bmc.pem, insecure: false, bootTimeout: 15m }
     profiles: [minimal]
     ssh:
       host: machine.example.com
@@ -168,6 +169,8 @@ clusters:
     pki: { external: false, caCert: null, caKey: null }
     provisioner: nixos-anywhere
     build: auto
+    maintenance: { timeZone: Europe/Berlin, windows: [{ days: [sat], start: "22:00", end: "06:00" }], timePerMachine: 15m }
+    notify: { url: "https://chat.example.com/hooks/${secret:chat-hook}" }
     upgrade:
       strategy: rolling
       maxUnavailable: 1
@@ -342,7 +345,7 @@ clusters:
           swapSize: none
           rootSize: 100G
           filesystem: { type: xfs, options: [noatime] }
-          encryption: { enable: true, keyFile: ./keys/disk }
+          encryption: { enable: true, keyFile: ./keys/disk, unlock: tang, tang: { url: "http://10.0.0.5:7500", thumbprint: l3fZGUCmnvKQF_OA6VZF9jf8z2s } }
           disks: { main: /dev/disk/by-id/nvme-all, etcd: /dev/disk/by-id/nvme-all-etcd, data: [/dev/disk/by-id/ata-all] }
         extensions:
           drbd: { enable: true, devices: [/dev/disk/by-id/ata-drbd] }
@@ -354,6 +357,7 @@ clusters:
         boot: { loader: grub, kernelParams: [quiet], kernelModules: [kvm-amd] }
         hardware: { cpu: { vendor: amd, updateMicrocode: true } }
         skipHardwareChecks: [secure-boot]
+        power: { method: redfish, address: "https://10.0.9.2", username: admin, password: "${secret:bmc}", ca: ./bmc.pem, insecure: false, bootTimeout: 15m }
         profiles: [minimal]
         ssh:
           host: 10.0.0.22
@@ -514,6 +518,7 @@ policy:
   interrupt: true
   remove: false
   erase: false
+  powerCycle: false
   maxAffected: 5
 
 bootstrap:

@@ -36,6 +36,7 @@ let
       stops.unlessHalf config.disko.devices.disk.second.device
     )}
     ${lib.concatMapStrings stops.unlessData (builtins.attrNames data)}
+    ${lib.optionalString parts.isEnrolled "${config.system.build.enrolDisks} --check"}
     ${lib.optionalString parts.encrypted (lib.concatMapStrings stops.unlessOpens devices)}
     ${lib.optionalString (config.disko.devices.zpool ? nix8sdata) (
       stops.unlessPool "nix8sdata" "<(${members})" imported

@@ -33,5 +33,6 @@
     ./loader.nix
     ./present.nix
     ./rule.nix
+    ./unlock.nix
   ];
 }

@@ -1,6 +1,6 @@
 # Unlocking encrypted disks at boot. The key itself is on the machine only while disko formats, in memory. At
-# boot it is typed at a console (the other disks are tried with the same key), or read from the machine's TPM,
-# after `systemd-cryptenroll` has stored it there.
+# boot it is typed at a console (the other disks are tried with the same key), or comes from the method that
+# unlock.nix sets up.
 {
   lib,
   config,

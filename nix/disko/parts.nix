@@ -13,6 +13,8 @@ let
 
   isX86 = lib.hasPrefix "x86_64" node.system;
   encrypted = install.encryption.enable;
+  # Whether nix8s maintains the key slots (unlock.nix).
+  isEnrolled = encrypted && install.encryption.unlock != null;
   # `rest` and `none` are values in the configuration.
   sized = size: if size == null || size == "rest" then null else size;
 
@@ -24,6 +26,7 @@ rec {
   inherit
     isX86
     encrypted
+    isEnrolled
     share
     stops
     ;
@@ -171,8 +174,13 @@ rec {
         passwordFile = "/run/nix8s-disk.key";
         settings = {
           allowDiscards = true;
-          crypttabExtraOpts = [ "tpm2-device=auto" ] ++ lib.optional (!needed) "nofail";
+          crypttabExtraOpts =
+            [ "tpm2-device=auto" ]
+            ++ lib.optional (!needed) "nofail"
+            # Otherwise three wrong keys end the boot, and only a reset helps.
+            ++ lib.optional (needed && isEnrolled) "tries=0";
         };
+        postCreateHook = lib.optionalString isEnrolled "${config.system.build.enrolDisks} /run/nix8s-recovery.key /run/nix8s-disk.key";
         inherit content;
       };
 

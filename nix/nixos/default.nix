@@ -13,5 +13,6 @@
     ./swap.nix
     ./system.nix
     ./users.nix
+    ./wake-on-lan.nix
   ];
 }

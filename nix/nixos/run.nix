@@ -131,7 +131,10 @@ let
       path = [
         config.nix.package
         pkgs.age
+        pkgs.curl
         pkgs.git
+        pkgs.gnupg
+        pkgs.ipmitool
         pkgs.nixos-anywhere
         pkgs.openssh
         pkgs.sops

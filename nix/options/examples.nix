@@ -75,6 +75,7 @@
       restartUnits = [ "k3s.service" ];
       folder = "etcd";
       groupsClaim = "roles";
+      address = "https://10.0.9.11";
       host = "203.0.113.10";
       image = "ubuntu-24.04";
       jump = "admin@bastion.example.com:22";

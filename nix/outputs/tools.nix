@@ -48,6 +48,7 @@ in
             nix8s
             pkgs.age
             pkgs.kubectl
+            pkgs.ipmitool
             pkgs.nixos-anywhere
             pkgs.sops
           ];

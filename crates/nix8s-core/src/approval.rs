@@ -82,6 +82,9 @@ pub struct Approval {
     /// The only job of this run. Such a run evaluates no systems.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<Task>,
+    /// Whether no person has started this run. Such a run keeps to the maintenance windows, and leaves no machine waiting at its console.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unattended: bool,
 }
 
 impl Approval {

@@ -377,6 +377,38 @@ pub enum Effect {
     BeginShutdown,
     /// Records that the cluster is no longer shut down.
     EndShutdown,
+    /// Gives encrypted disks the recovery key, and a working key slot for the configured unlock method.
+    EnrolDisks {
+        /// The machine.
+        machine: MachineName,
+        /// The system whose script enrols the keys.
+        system: StorePath,
+        /// Whether the other methods are removed, because the machine runs that system now.
+        finish: bool,
+    },
+    /// Sends the recovery key to the initrd of a machine that waits for it.
+    Unlock {
+        /// The machine.
+        machine: MachineName,
+    },
+    /// Switches a machine on through its BMC or Wake-on-LAN.
+    PowerOn {
+        /// The machine.
+        machine: MachineName,
+        /// The machine's UUID, if it is known and no other machine has the same UUID.
+        uuid: Option<String>,
+        /// Whether the machine boots from the network once.
+        netboot: bool,
+    },
+    /// Cuts the power of a hung machine through its BMC, and switches the machine on again.
+    PowerCycle {
+        /// The machine.
+        machine: MachineName,
+        /// The machine's UUID, if it is known and no other machine has the same UUID.
+        uuid: Option<String>,
+        /// The system that hangs during its trial boot.
+        system: Option<StorePath>,
+    },
     /// One action of a procedure, such as a restore. Only [`crate::procedure_plan`] plans these actions.
     Procedure {
         /// The machine that the action concerns.

@@ -149,6 +149,9 @@ impl History {
                 self.done_before.retain(|_, run| *run == event.run);
                 self.installed = self.done_before.keys().cloned().collect();
                 self.is_under_way = true;
+                if command == "start" {
+                    self.retry_power_on();
+                }
                 self.retry_secrets();
             }
             What::RunEnded { outcome } => {
@@ -226,6 +229,7 @@ impl History {
                 let history = self.machine(machine);
                 history.failures.clear();
                 history.bad.clear();
+                history.power_attempt = None;
                 history.renewed = None;
                 history.held = None;
                 // Steps for the cluster as a whole are retried with any of its machines.

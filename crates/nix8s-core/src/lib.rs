@@ -27,6 +27,7 @@ pub mod images;
 pub mod import;
 pub mod input;
 pub mod lifecycle;
+pub mod maintenance;
 pub mod membership;
 pub mod model;
 pub mod monitoring;

@@ -35,7 +35,7 @@ const ALERTS: &[Alert] = &[
     ),
     alert(
         "Nix8sNotAsConfigured",
-        "nix8s_converged == 0",
+        r#"nix8s_converged == 0 unless ignoring (cause) nix8s_waits{cause="window"} > 0"#,
         "6h",
         "warning",
         "the cluster has not been as configured for hours",

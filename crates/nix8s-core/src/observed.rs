@@ -140,6 +140,8 @@ pub enum Reach {
     Unknown,
     /// The connection was refused.
     Refused,
+    /// Its initrd answers, and waits for the key of an encrypted disk.
+    Locked,
     /// There was no answer.
     TimedOut,
     /// It has another host key, so it may not be the machine that nix8s manages.
@@ -186,6 +188,9 @@ pub struct Probe {
     /// The ID of the current boot, which the kernel chooses at random.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot_id: Option<String>,
+    /// The types of the LUKS tokens that all of its encrypted disks have.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub disk_tokens: BTreeSet<String>,
     /// The number of its generation (`/nix/var/nix/profiles/system-N-link`).
     #[serde(default)]
     pub generation: Option<u32>,
@@ -301,6 +306,7 @@ impl Probe {
             running: None,
             boots: None,
             boot_id: None,
+            disk_tokens: BTreeSet::new(),
             generation: None,
             needs_reboot: false,
             copied: BTreeSet::new(),

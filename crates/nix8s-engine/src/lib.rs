@@ -6,6 +6,7 @@ pub mod doctor;
 pub mod ending;
 pub mod execute;
 pub mod hold;
+mod initrd;
 pub mod kubeconfig;
 mod objects;
 pub mod observe;

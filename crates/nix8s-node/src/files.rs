@@ -11,6 +11,7 @@ use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery::AUTHORIZED_KEYS;
 use nix8s_core::secret::delivery::HOST_KEY;
+use nix8s_core::secret::delivery::INITRD_KEY;
 use nix8s_core::secret::delivery::INSTALLER_KEYS;
 use nix8s_core::secret::delivery::SECRETS;
 use nix8s_core::tool::k3s::SAVED_TOKEN;
@@ -100,7 +101,8 @@ fn holds_secrets(path: &str) -> bool {
     let is_token =
         |name: &str| [Secret::Token, Secret::AgentToken].iter().any(|secret| secret.to_string() == name);
     let token = path.strip_prefix(SECRETS).and_then(|rest| rest.strip_prefix('/'));
-    [HOST_KEY, AUTHORIZED_KEYS, INSTALLER_KEYS].contains(&path.strip_suffix(".pub").unwrap_or(path))
+    [HOST_KEY, INITRD_KEY, AUTHORIZED_KEYS, INSTALLER_KEYS]
+        .contains(&path.strip_suffix(".pub").unwrap_or(path))
         || token.is_some_and(is_token)
 }
 

@@ -149,6 +149,14 @@ enum Verb {
     /// Shuts this machine down
     #[command(after_help = EXAMPLES)]
     PowerOff,
+    /// Sends a Wake-on-LAN packet from this computer
+    #[command(after_help = EXAMPLES)]
+    Wake {
+        /// The MAC address of the machine to wake
+        mac: nix8s_core::model::MacAddr,
+        /// The broadcast address
+        broadcast: std::net::Ipv4Addr,
+    },
     /// Asks health checks, from stdin
     #[command(after_help = EXAMPLES)]
     Gates,
@@ -325,6 +333,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::Resume => switch::resume(&machine),
         Verb::Reboot { boot } => power::reboot(&machine, boot),
         Verb::PowerOff => power::power_off(&machine),
+        Verb::Wake { mac, broadcast } => power::wake(*mac, *broadcast),
         Verb::Gates => {
             // The process that confirmed the last switch may have been killed before it cancelled the rollback.
             if let Ok(Some(nonce)) = record::over(&machine) {

@@ -1,7 +1,10 @@
-//! Reboots a machine, or shuts the machine down.
+//! Reboots a machine, shuts the machine down, or wakes another machine.
 
 use std::fs;
+use std::net::Ipv4Addr;
+use std::net::UdpSocket;
 
+use nix8s_core::model::MacAddr;
 use nix8s_core::tool::on_node::HAS_REBOOTED;
 
 use super::failed;
@@ -26,6 +29,18 @@ pub fn reboot(machine: &Machine, boot: &str) -> Result<(), NodeError> {
 /// Shuts the machine down. The kubelet delays the shutdown until it has stopped its pods.
 pub fn power_off(machine: &Machine) -> Result<(), NodeError> {
     end_boot(machine, "poweroff")
+}
+
+/// Broadcasts the magic packet: six bytes 0xff, and the MAC address 16 times. Nothing acknowledges the packet, so it is sent three times.
+pub fn wake(mac: MacAddr, broadcast: Ipv4Addr) -> Result<(), NodeError> {
+    let bytes: Vec<u8> =
+        mac.to_string().split(':').filter_map(|byte| u8::from_str_radix(byte, 16).ok()).collect();
+    let packet = [vec![0xff; 6], bytes.repeat(16)].concat();
+    let sent = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).and_then(|socket| {
+        socket.set_broadcast(true)?;
+        (0..3).try_for_each(|_| socket.send_to(&packet, (broadcast, 9)).map(drop))
+    });
+    sent.map_err(|error| failed(format!("could not send a packet to {broadcast}")).because(error))
 }
 
 /// Reboots after a second, so that the answer is sent first.

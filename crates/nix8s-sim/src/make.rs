@@ -63,6 +63,8 @@ pub fn host_for(seed: u64, machine: &Machine) -> Host {
         all.push(SimDisk { paths, serial, size, content: Content::Empty, data, details });
     }
     Host {
+        disk_marker: None,
+        stall: None,
         name: machine.name.clone(),
         address: machine.ssh.host.clone().unwrap_or_else(|| machine.name.to_string()),
         uuid,

@@ -67,6 +67,7 @@ async fn installed(cluster: &Cluster, ports: &Ports) {
         let kexec = nixos_anywhere::kexec(machine, cluster, system);
         assert_eq!(ports.exec.run(&kexec).await.unwrap().status, 0);
         let given = nixos_anywhere::InstallRequest {
+            recovery_key: None,
             system,
             mark: &mark,
             scope: EraseScope::System,

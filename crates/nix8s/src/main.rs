@@ -8,6 +8,7 @@ mod computer;
 mod context;
 mod error;
 mod explain;
+mod git;
 mod global;
 mod json;
 mod netboot;

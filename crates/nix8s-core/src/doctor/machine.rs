@@ -93,6 +93,10 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Findin
             let runs = probed.seen.probe.as_ref().map(|probe| runs(&probe.os)).unwrap_or_default();
             Finding::ok(Check::Ssh, format!("{name} answers at {at}{runs}"))
         }
+        Reach::Locked => problem(
+            format!("{name} waits for the key of its encrypted disk"),
+            "`nix8s apply` unlocks the disk.".to_owned(),
+        ),
         Reach::Refused => problem(
             format!("{name} is up, but nothing listens at {at}"),
             format!(
@@ -148,6 +152,7 @@ fn answers(reach: &Reach) -> &'static str {
         Reach::Answered => "answers",
         Reach::Unknown
         | Reach::Refused
+        | Reach::Locked
         | Reach::TimedOut
         | Reach::WrongKey { .. }
         | Reach::UnknownKey { .. }

@@ -74,6 +74,10 @@ impl Effect {
             Self::PowerOff { .. } => EffectKind::PowerOff,
             Self::BeginShutdown => EffectKind::BeginShutdown,
             Self::EndShutdown => EffectKind::EndShutdown,
+            Self::EnrolDisks { .. } => EffectKind::EnrolDisks,
+            Self::Unlock { .. } => EffectKind::Unlock,
+            Self::PowerOn { .. } => EffectKind::PowerOn,
+            Self::PowerCycle { .. } => EffectKind::PowerCycle,
             Self::Procedure { .. } => EffectKind::Procedure,
         }
     }
@@ -119,6 +123,10 @@ impl Effect {
             | Self::Forget { machine, .. }
             | Self::Reboot { machine, .. }
             | Self::PowerOff { machine }
+            | Self::EnrolDisks { machine, .. }
+            | Self::Unlock { machine }
+            | Self::PowerOn { machine, .. }
+            | Self::PowerCycle { machine, .. }
             | Self::Defragment { machine }
             | Self::Procedure { machine, .. }
             | Self::SetMetadata { machine, .. } => Some(machine),
@@ -165,6 +173,10 @@ impl Effect {
             | EffectKind::PowerOff
             | EffectKind::BeginShutdown
             | EffectKind::EndShutdown
+            | EffectKind::EnrolDisks
+            | EffectKind::Unlock
+            | EffectKind::PowerOn
+            | EffectKind::PowerCycle
             | EffectKind::Defragment
             | EffectKind::Procedure => Lane::Free,
             EffectKind::RunScript => Lane::Script,
@@ -188,6 +200,7 @@ impl Effect {
             | EffectKind::DeleteNode
             | EffectKind::Reboot
             | EffectKind::PowerOff
+            | EffectKind::PowerCycle
             | EffectKind::DeleteObjects => true,
             EffectKind::GenerateSecrets
             | EffectKind::PlanMachines
@@ -218,6 +231,9 @@ impl Effect {
             | EffectKind::CheckBackup
             | EffectKind::BeginShutdown
             | EffectKind::EndShutdown
+            | EffectKind::EnrolDisks
+            | EffectKind::Unlock
+            | EffectKind::PowerOn
             | EffectKind::Defragment
             | EffectKind::Procedure
             | EffectKind::RunScript => false,

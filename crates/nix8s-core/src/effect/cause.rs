@@ -80,6 +80,8 @@ pub enum Cause {
     DiskFull,
     /// The cluster was shut down with `nix8s shutdown`.
     ShutDown,
+    /// The maintenance window is closed, or closes too soon.
+    Window,
     /// A pause between two machines of a rollout.
     Pause,
 }
@@ -108,7 +110,7 @@ impl Cause {
             | Self::Tombstone
             | Self::AsAsked
             | Self::NotNamed => ResolvedBy::Info,
-            Self::BackOff | Self::Earlier | Self::Unavailable | Self::Pause | Self::Quorum => {
+            Self::BackOff | Self::Earlier | Self::Unavailable | Self::Window | Self::Pause | Self::Quorum => {
                 ResolvedBy::Time
             }
             Self::Silent

@@ -49,6 +49,10 @@ pub enum EffectKind {
     PowerOff,
     BeginShutdown,
     EndShutdown,
+    EnrolDisks,
+    Unlock,
+    PowerOn,
+    PowerCycle,
     Procedure,
 }
 
@@ -102,6 +106,10 @@ impl EffectKind {
             Self::PowerOff => "power-off",
             Self::BeginShutdown => "begin-shutdown",
             Self::EndShutdown => "end-shutdown",
+            Self::EnrolDisks => "enrol-disks",
+            Self::Unlock => "unlock",
+            Self::PowerOn => "power-on",
+            Self::PowerCycle => "power-cycle",
             Self::Procedure => "procedure",
         }
     }

@@ -22,6 +22,7 @@ use crate::procedure::ProcedureAction;
 
 impl History {
     pub(super) fn failed(&mut self, effect: &Effect, failure: &Failure, at: Timestamp) {
+        self.fail_power_step(effect, failure.bad_system.is_some());
         if let Effect::RunScript { .. } = effect {
             return self.script_failed(effect, failure, at);
         }
@@ -70,6 +71,7 @@ impl History {
     }
 
     pub(super) fn started(&mut self, effect: &Effect, at: Timestamp) {
+        self.begin_power_step(effect, at);
         if effect.interrupts()
             && let Some(machine) = effect.machine()
         {
@@ -141,6 +143,10 @@ impl History {
             | Effect::CheckBackup
             | Effect::BeginShutdown
             | Effect::EndShutdown
+            | Effect::EnrolDisks { .. }
+            | Effect::Unlock { .. }
+            | Effect::PowerOn { .. }
+            | Effect::PowerCycle { .. }
             | Effect::Defragment { .. }
             | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}
@@ -160,6 +166,7 @@ impl History {
     }
 
     pub(super) fn done(&mut self, effect: &Effect, at: Timestamp) {
+        self.end_power_step(effect, at);
         match effect.machine() {
             Some(name) => {
                 self.machine(&name.clone()).failures.remove(&effect.kind());
@@ -295,6 +302,10 @@ impl History {
             | Effect::CheckBackup
             | Effect::Reboot { .. }
             | Effect::PowerOff { .. }
+            | Effect::EnrolDisks { .. }
+            | Effect::Unlock { .. }
+            | Effect::PowerOn { .. }
+            | Effect::PowerCycle { .. }
             | Effect::Defragment { .. }
             | Effect::Procedure { .. }
             | Effect::RunScript { .. } => {}

@@ -85,6 +85,18 @@ pub struct MachineHistory {
     /// Whether `nix8s shutdown` has switched the machine off, and the machine has not answered since the cluster was started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_powered_off: bool,
+    /// What nix8s has tried with its power since the machine last answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power_attempt: Option<EffectKind>,
+    /// The system that the machine is booting on trial, and since when.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trial_boot: Option<(StorePath, Timestamp)>,
+    /// When nix8s cordoned the node, until nix8s uncordons the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cordoned_at: Option<Timestamp>,
+    /// How long the node was cordoned the last time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_outage: Option<jiff::SignedDuration>,
     /// The history of its scripts, by name.
     #[serde(default)]
     pub scripts: BTreeMap<String, ScriptHistory>,

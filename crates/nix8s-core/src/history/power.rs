@@ -1,13 +1,69 @@
-//! What reboots and shutdowns change in the history.
+//! What reboots, shutdowns and power control change in the history.
 
 use jiff::Timestamp;
 
 use super::History;
 use super::RebootRequest;
+use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::MachineName;
 
 impl History {
+    /// A power cycle counts from its start, so that a killed run never cuts the power a second time.
+    pub(super) fn begin_power_step(&mut self, effect: &Effect, at: Timestamp) {
+        let Some(name) = effect.machine() else { return };
+        match effect {
+            Effect::Switch { system, restarts, .. } => {
+                self.machine(name).trial_boot = restarts.then(|| (system.clone(), at))
+            }
+            Effect::Cordon { .. } => self.machine(name).cordoned_at = Some(at),
+            Effect::PowerOff { .. } => self.machine(name).power_attempt = None,
+            Effect::PowerCycle { system, .. } => {
+                let machine = self.machine(name);
+                (machine.power_attempt, machine.updating) = (Some(EffectKind::PowerCycle), None);
+                let why = "the machine hung during the trial boot, and had to be power-cycled";
+                machine.bad.extend(system.clone().map(|system| (system, why.to_owned())));
+                machine.failures.remove(&EffectKind::Switch);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn end_power_step(&mut self, effect: &Effect, at: Timestamp) {
+        let Some(machine) = effect.machine().and_then(|name| self.machines.get_mut(name)) else { return };
+        match effect.kind() {
+            EffectKind::PowerOn => machine.power_attempt = Some(EffectKind::PowerOn),
+            EffectKind::Uncordon => {
+                machine.last_outage =
+                    machine.cordoned_at.take().map(|since| at.duration_since(since)).or(machine.last_outage);
+                machine.trial_boot = None;
+            }
+            EffectKind::Switch
+            | EffectKind::Confirm
+            | EffectKind::CheckGates
+            | EffectKind::Install
+            | EffectKind::PowerCycle => {
+                machine.trial_boot = None;
+            }
+            _ => {}
+        }
+    }
+
+    /// A power cycle that may have reached the BMC fails permanently, so every other failure may be retried.
+    pub(super) fn fail_power_step(&mut self, effect: &Effect, has_rolled_back: bool) {
+        let Some(machine) = effect.machine().and_then(|name| self.machines.get_mut(name)) else { return };
+        machine.power_attempt.take_if(|_| effect.kind() == EffectKind::PowerCycle);
+        machine.trial_boot.take_if(|_| has_rolled_back);
+    }
+
+    /// `nix8s start` tries again to switch machines on.
+    pub(super) fn retry_power_on(&mut self) {
+        for machine in self.machines.values_mut() {
+            machine.power_attempt.take_if(|kind| *kind == EffectKind::PowerOn);
+            machine.failures.remove(&EffectKind::PowerOn);
+        }
+    }
+
     pub(super) fn request_reboot(&mut self, name: &MachineName, batch: Option<&str>) {
         let machine = self.machine(name);
         machine.reboot = batch.map(|batch| RebootRequest { batch: batch.to_owned(), boot: None });
@@ -31,7 +87,10 @@ impl History {
     pub(super) fn record_answer(&mut self, name: &MachineName) {
         let is_shut_down = self.is_shut_down;
         let machine = self.machine(name);
-        machine.silent_since = None;
+        (machine.silent_since, machine.power_attempt) = (None, None);
+        machine.failures.retain(|kind, _| {
+            !matches!(kind, EffectKind::PowerOn | EffectKind::PowerCycle | EffectKind::Unlock)
+        });
         machine.is_powered_off &= is_shut_down;
     }
 
@@ -39,7 +98,7 @@ impl History {
         (self.is_shut_down, self.started_at) = (false, Some(at));
         for machine in self.machines.values_mut() {
             // The time without power must not count as a fault of the machine.
-            (machine.not_ready_since, machine.restarts) = (None, None);
+            (machine.not_ready_since, machine.restarts, machine.cordoned_at) = (None, None, None);
             machine.silent_since = machine.silent_since.map(|_| at);
             machine.failures.remove(&EffectKind::PowerOff);
         }

@@ -54,6 +54,8 @@ impl Machine {
             disks: Arc::default(),
             install: true,
             disk_key: None,
+            encryption: None,
+            power: None,
             by_hand: ByHand::default(),
             vm: None,
             hardware: None,

@@ -41,5 +41,6 @@ pub mod script;
 pub mod size;
 pub mod snapshot;
 pub mod terraform;
+mod upkeep;
 pub mod version;
 pub mod vip;

@@ -76,7 +76,7 @@ fn switch_on(shown: &mut Json, features: &[&str]) {
 /// Keys that only affect what nix8s does: changing them does not change the NixOS system.
 const NOT_OF_SYSTEMS: [&[&str]; 3] = [
     &["reconciler", "policy", "bootstrap", "acknowledgedWarnings"],
-    &["upgrade", "gates", "scripts", "helm", "manifests", "provisioner", "build"],
+    &["upgrade", "maintenance", "notify", "gates", "scripts", "helm", "manifests", "provisioner", "build"],
     &["skip", "scripts", "external"],
 ];
 

@@ -22,4 +22,5 @@ pub mod script;
 pub mod secret_files;
 pub mod settings;
 pub mod terraform;
+pub(super) mod upkeep;
 pub mod watched;

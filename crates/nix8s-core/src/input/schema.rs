@@ -23,5 +23,6 @@ pub mod node;
 pub mod platform;
 #[rustfmt::skip]
 pub mod script;
+pub mod upkeep;
 
 pub use document::DOCUMENT;

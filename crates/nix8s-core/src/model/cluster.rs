@@ -32,6 +32,7 @@ use super::RunsOn;
 use super::SecretSettings;
 use super::Terraform;
 use super::Version;
+use crate::maintenance::Maintenance;
 use crate::provision::FirstSystem;
 
 /// The branch of nixpkgs for configurations that name none. Changing it would update the machines of all such projects,
@@ -98,6 +99,12 @@ pub struct Cluster {
     pub machines: BTreeMap<MachineName, Arc<Machine>>,
     /// The fleet's loop settings, copied here for planning.
     pub reconciler: ReconcilerSettings,
+    /// The maintenance windows.
+    #[serde(skip)]
+    pub maintenance: Option<Maintenance>,
+    /// The URL that is notified about rollouts. It may refer to a secret.
+    #[serde(skip)]
+    pub webhook: Option<String>,
     /// The fleet's policy, copied here for planning.
     pub policy: Policy,
 }

@@ -9,12 +9,16 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
 
+use super::Bmc;
 use super::DiskRule;
+use super::Encryption;
 use super::MacAddr;
 use super::MachineName;
 use super::MemberName;
+use super::Power;
 use super::Provisioner;
 use super::Requirements;
+use super::Unlock;
 use super::Vm;
 
 /// The port of every control plane's own API server.
@@ -66,6 +70,12 @@ pub struct Machine {
     /// The file on this computer with the key of its encrypted disks, if they are encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_key: Option<String>,
+    /// How its disks are unlocked, if they are encrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Arc<Encryption>>,
+    /// Its BMC, or Wake-on-LAN. A machine that has left the configuration has no power control.
+    #[serde(skip)]
+    pub power: Option<Arc<Power>>,
     /// Digests of the parts of its system, to classify changes.
     pub parts: Arc<Parts>,
     /// How a new system is activated.
@@ -78,6 +88,19 @@ pub struct Machine {
 }
 
 impl Machine {
+    /// The configured method that unlocks its disks.
+    pub fn unlock(&self) -> Option<&Unlock> {
+        self.encryption.as_ref()?.unlock.as_ref()
+    }
+
+    /// Its BMC.
+    pub fn bmc(&self) -> Option<&Bmc> {
+        match self.power.as_deref()? {
+            Power::Bmc(bmc) => Some(bmc),
+            Power::WakeOnLan { .. } => None,
+        }
+    }
+
     /// The address of its API server for programs on this computer.
     pub fn api_from_here(&self) -> Option<String> {
         let port = self.vm.as_ref().and_then(|vm| vm.api);

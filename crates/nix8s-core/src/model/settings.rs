@@ -46,4 +46,7 @@ pub struct Policy {
     pub erase: bool,
     /// How many machines one run may interrupt or remove. `None`: half of the workers, or 5 if that is more.
     pub max_affected: Option<u32>,
+    /// Whether a machine that only fails to answer may be power-cycled.
+    #[serde(default)]
+    pub power_cycle: bool,
 }

@@ -177,6 +177,10 @@ impl<'a> Check<'a> {
             | EffectKind::PowerOff
             | EffectKind::BeginShutdown
             | EffectKind::EndShutdown
+            | EffectKind::EnrolDisks
+            | EffectKind::Unlock
+            | EffectKind::PowerOn
+            | EffectKind::PowerCycle
             | EffectKind::Defragment
             | EffectKind::Procedure
             | EffectKind::RunScript => (true, true),

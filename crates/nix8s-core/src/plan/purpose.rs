@@ -26,6 +26,14 @@ sentences! {
     ShutdownWasRequested "requested with `nix8s shutdown`";
     StartWasRequested "requested with `nix8s start`";
     BackupBeforeShutdown "a disk may not survive the shutdown";
+    IsToBeInstalled "the machine does not answer, and is not installed yet";
+    HangsInTrialBoot { minutes: i64 } "the machine has not answered for {minutes} minutes since its trial boot began; it will boot its previous system";
+    IsHung { minutes: i64 } "the machine has not answered for {minutes} minutes, and `policy.powerCycle` allows this";
+
+    // Encrypted disks.
+    MustUnlockAtBoot { method: &'static str } "the disks must open at the next boot (unlock: {method})";
+    UnlockMethodIsNew { method: &'static str } "the key slots do not match `unlock: {method}` yet";
+    WaitsForDiskKey "the initrd waits for the disk key";
 
     // Virtual machines.
     MachinesHaveChanged "the configured machines have changed since its last run";

@@ -31,6 +31,17 @@ macro_rules! add_upkeep_reasons {
     [Earlier] AwaitsOtherNodes { name: MachineName, other: MachineName }
         "{name} stays cordoned until {other} is Ready, for at most 10 minutes, so that pods spread over all nodes";
 
+    // Maintenance windows and encrypted disks.
+    [Window] AwaitsWindow { name: MachineName, start: String }
+        "{name} waits for the maintenance window at {start}. To start now, run `nix8s apply`";
+    [NeedsApproval] NeedsConsole { name: MachineName }
+        "{name} must be rebooted, and someone must then type the disk passphrase at its console: run `nix8s apply` when you are there, or \
+         set `install.encryption.unlock`";
+    [Silent] IsLocked { name: MachineName } "{name} waits for the key of its encrypted disk";
+    [Silent] WasPowerCycled { name: MachineName }
+        "{name} was power-cycled, and does not answer yet. nix8s does not cut the power again: check the console if the machine stays silent";
+    [Silent] WasPoweredOn { name: MachineName } "{name} was switched on, and does not answer yet: check its console if it stays silent";
+
     }};
 }
 

@@ -60,7 +60,8 @@ pub fn plan_delivery(
     sequence.add_end();
 
     let has_arrived = |secret: &&Secret| match secret {
-        Secret::HostKey(name) => machines().any(|present| present.name() == name),
+        Secret::RecoveryKey(_) => false,
+        Secret::HostKey(name) | Secret::InitrdKey(name) => machines().any(|present| present.name() == name),
         Secret::DeployKey | Secret::Token | Secret::AgentToken => survey.unavailable.is_empty(),
     };
     let delivered: BTreeSet<Secret> =

@@ -224,6 +224,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
             Effect::PlanMachines { .. }
             | Effect::StartMachine { .. }
             | Effect::Install { .. }
+            | Effect::EnrolDisks { .. }
             | Effect::Adopt { .. } => (EffectKind::GenerateSecrets, None),
             Effect::Join { machine, .. } | Effect::Init { machine } => {
                 (EffectKind::WriteMembership, Some(machine.clone()))

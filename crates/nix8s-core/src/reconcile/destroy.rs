@@ -91,7 +91,7 @@ fn out_of_reach(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
                 advice,
             });
         }
-        Reach::Unknown | Reach::Refused | Reach::TimedOut => {
+        Reach::Unknown | Reach::Refused | Reach::Locked | Reach::TimedOut => {
             return Some(Reason::IsSilentInDestroy { name, cluster });
         }
     }

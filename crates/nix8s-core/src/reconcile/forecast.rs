@@ -253,6 +253,10 @@ fn expect(cluster: &Cluster, seen: &mut Observed, effect: &Effect, now: Timestam
         | Effect::Build { remote: false, .. }
         | Effect::Drain { .. }
         | Effect::CheckGates { .. }
+        | Effect::EnrolDisks { .. }
+        | Effect::Unlock { .. }
+        | Effect::PowerOn { .. }
+        | Effect::PowerCycle { .. }
         | Effect::BeginShutdown
         | Effect::EndShutdown
         | Effect::Forget { .. }

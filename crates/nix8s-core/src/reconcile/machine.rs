@@ -59,7 +59,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             continue;
         }
         let Some(machine) = view.machine else { continue };
-        let lacks = |secret: &Secret| !matches!(secret, Secret::HostKey(other) if other != view.name);
+        let lacks = |secret: &Secret| secret.machine().is_none_or(|owner| owner == view.name);
         if missing.iter().any(lacks) && matches!(view.situation, Situation::Provision(_) | Situation::Adopt) {
             out.wait(Some(view.name), Reason::LacksSecrets { name: view.name.clone() });
             continue;

@@ -22,12 +22,14 @@ mod objects;
 mod peers;
 mod platform;
 mod power;
+mod power_control;
 mod removal;
 mod rollout;
 mod script;
 mod secret_files;
 mod secrets;
 mod system;
+mod unlock;
 mod version;
 mod worker;
 
@@ -110,7 +112,7 @@ pub const RECONCILERS: &[Reconciler] = &[
     },
     Reconciler {
         name: "power",
-        does: "machines are switched on",
+        does: "machines are switched on and unlocked, and hung machines are power-cycled",
         reads: &[],
         writes: Kind::Power,
         phase: None,

@@ -22,6 +22,7 @@ const START_TOGETHER: SignedDuration = SignedDuration::from_mins(10);
 
 /// Plans for a cluster that is not shut down.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    super::power_control::plan(cx, out);
     if cx.approval.task.is_none() {
         return;
     }

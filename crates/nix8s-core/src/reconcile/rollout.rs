@@ -2,9 +2,12 @@
 
 use super::assessment::change::Class;
 use super::assessment::change::differences;
+use super::assessment::change::reboots_into;
 use super::assessment::context::PlanContext;
+use super::assessment::unattended::limit_drain;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
+use super::unlock;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::model::Action;
@@ -35,14 +38,7 @@ pub(super) fn changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
 pub(super) fn switch(cx: &PlanContext<'_>, view: &MachineView<'_>, wanted: &System) -> Effect {
     // A reboot would undo a test.
     let reboot = if view.action == Action::Test { Reboot::Never } else { cx.cluster.upgrade.reboot };
-    let restarts = match reboot {
-        Reboot::Always => true,
-        Reboot::Never => false,
-        Reboot::Auto => view.running().is_some_and(|running| {
-            running.parts.kernel != wanted.parts.kernel || running.parts.initrd != wanted.parts.initrd
-        }),
-    };
-    let restarts = restarts && view.action == Action::Switch;
+    let restarts = reboots_into(cx.cluster, view, wanted);
     Effect::Switch {
         machine: view.name.clone(),
         system: wanted.path.clone(),
@@ -67,7 +63,7 @@ pub(super) fn roll(
     class: Class,
     out: &mut PlanBuilder<'_, '_>,
 ) {
-    let mut links: Vec<PlannedEffect> = Vec::new();
+    let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
     let drains = class == Class::Drain;
     if drains {
         links.extend(take_out_of_service(cx, view, changes(view, wanted)));
@@ -84,9 +80,10 @@ pub(super) fn reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut Pla
     let (Some(boot), Some(running)) = (view.find_boot_to_end(), view.running()) else { return };
     let machine = view.name.clone();
     let system = view.probe.and_then(|probe| probe.boots.as_ref()).unwrap_or(&running.path).clone();
-    let mut links = view
-        .node_seen()
-        .map_or_else(Vec::new, |_| take_out_of_service(cx, view, Purpose::RebootWasRequested));
+    let mut links = Vec::from_iter(unlock::prepare_reboot(view, &system));
+    if view.node_seen().is_some() {
+        links.extend(take_out_of_service(cx, view, Purpose::RebootWasRequested));
+    }
     // The kubelet of a node that is not Ready would never confirm that an evicted pod has ended.
     if !view.node_seen().is_some_and(|node| node.ready) {
         links.retain(|(effect, _)| !matches!(effect, Effect::Drain { .. }));
@@ -130,7 +127,7 @@ pub(super) fn drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) 
     if view.node_seen().is_some_and(|n| n.cordon == Cordon::None) {
         links.push((Effect::Cordon { machine: machine.clone() }, why));
     }
-    let timeout = cx.cluster.upgrade.drain_timeout;
+    let timeout = limit_drain(cx, view);
     links.push((Effect::Drain { machine, timeout }, Purpose::PodsMoveFirst));
     links
 }

@@ -9,6 +9,7 @@ use super::assessment::disruption::Disruption;
 use super::assessment::joining;
 use super::assessment::machines::Machines;
 use super::assessment::situation::Situation;
+use super::assessment::unattended::await_console;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
 use super::rollout::changes;
@@ -16,6 +17,7 @@ use super::rollout::gates;
 use super::rollout::reboot;
 use super::rollout::roll;
 use super::rollout::switch;
+use super::unlock;
 use crate::approval::Risk;
 use crate::build_location::is_built_on_machine;
 use crate::effect::Cause;
@@ -76,6 +78,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             out.wait(Some(view.name), reason);
         }
         as_asked(view, out);
+        unlock::finish_enrolment(cx, view, out);
         match view.situation {
             Situation::Join | Situation::Orphan | Situation::Unknown if view.node_seen().is_none() => {
                 before_joining(cx, view, out);
@@ -186,11 +189,12 @@ fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBu
     {
         return;
     }
-    if let Some(reason) = may_join_ahead(cx, view, wanted) {
+    if let Some(reason) = may_join_ahead(cx, view, wanted).or_else(|| await_console(cx, view, true)) {
         return out.wait(Some(view.name), reason);
     }
     if copied(cx, view, wanted, out) {
-        out.step(Risk::None, switch(cx, view, wanted), Purpose::NotAMemberYet);
+        let switch = (switch(cx, view, wanted), Purpose::NotAMemberYet);
+        out.chain(Risk::None, unlock::prepare_update(cx, view, wanted).into_iter().chain([switch]).collect());
     }
 }
 
@@ -228,7 +232,8 @@ fn outside(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'
     }
     if there {
         let reason = changes(view, wanted);
-        let mut links = vec![(switch(cx, view, wanted), reason)];
+        let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
+        links.push((switch(cx, view, wanted), reason));
         links.extend(gates(view, wanted));
         out.chain(Risk::Interrupts, links);
     }

@@ -220,6 +220,10 @@ fn is_incidental(saved: &SavedCluster, step: &Step) -> bool {
         | Kind::UpgradeComponents
         | Kind::WriteSecretFiles
         | Kind::StartMachine
+        | Kind::EnrolDisks
+        | Kind::Unlock
+        | Kind::PowerOn
+        | Kind::PowerCycle
         | Kind::Reboot
         | Kind::Join
         | Kind::Clean

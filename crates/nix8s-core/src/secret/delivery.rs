@@ -10,6 +10,7 @@ use super::Publics;
 use crate::model::Cluster;
 use crate::model::Machine;
 use crate::model::Role;
+use crate::model::Unlock;
 use crate::redacted::Redacted;
 use crate::secret::Secret;
 
@@ -18,6 +19,9 @@ pub const SECRETS: &str = "var/lib/nix8s/secrets";
 
 /// A machine's SSH host key; the public key has the suffix `.pub`.
 pub const HOST_KEY: &str = "etc/ssh/ssh_host_ed25519_key";
+
+/// The key of the SSH server in the initrd; the public key has the suffix `.pub`.
+pub const INITRD_KEY: &str = "var/lib/nix8s/secrets/initrd-key";
 
 /// Public keys, one per line, that may log in as the user that nix8s deploys with.
 pub const AUTHORIZED_KEYS: &str = "etc/ssh/nix8s_authorized_keys";
@@ -70,6 +74,11 @@ pub fn files(
         let public = format!("{} {}\n", public(host_key)?.now, machine.name);
         files.insert(format!("{HOST_KEY}.pub"), File::public(public));
     }
+    if machine.unlock() == Some(&Unlock::Ssh) {
+        let key = Secret::InitrdKey(machine.name.clone());
+        files.insert(INITRD_KEY.to_owned(), File::private(text(key.clone())?));
+        files.insert(format!("{INITRD_KEY}.pub"), File::public(format!("{}\n", public(key)?.now)));
+    }
     let deploy = public(Secret::DeployKey)?.all().map(|key| format!("{key} nix8s-{}\n", cluster.name));
     let users = cluster.secrets.ssh_pub_key.iter().map(|key| format!("{}\n", key.trim()));
     files.insert(AUTHORIZED_KEYS.to_owned(), File::public(deploy.chain(users).collect::<String>()));
@@ -95,6 +104,8 @@ fn tokens(cluster: &Cluster, machine: &Machine) -> Vec<Secret> {
 pub fn has(cluster: &Cluster, machine: &Machine, secret: &Secret) -> bool {
     match secret {
         Secret::DeployKey => true,
+        Secret::RecoveryKey(_) => false,
+        Secret::InitrdKey(name) => *name == machine.name && machine.unlock() == Some(&Unlock::Ssh),
         Secret::HostKey(name) => *name == machine.name && !cluster.keeps_host_key(machine),
         Secret::Token | Secret::AgentToken => tokens(cluster, machine).contains(secret),
     }

@@ -61,21 +61,22 @@ pub fn write(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted {
         out.push_str("user:\n");
         kept.user.iter().for_each(|(name, value)| text(&mut out, "", &quoted(name), value));
     }
-    let mut in_hosts = false;
+    let mut section = None;
     for (secret, value) in &kept.values {
         let (key, indent) = match secret {
             Secret::Token => ("token", ""),
             Secret::AgentToken => ("agentToken", ""),
             Secret::DeployKey => ("deployKey", ""),
-            Secret::HostKey(machine) => {
-                if !in_hosts {
-                    out.push_str("hostKeys:\n");
-                    in_hosts = true;
-                }
-                (machine.as_str(), "  ")
-            }
+            Secret::HostKey(_) => ("hostKeys", "  "),
+            Secret::RecoveryKey(_) => ("recoveryKeys", "  "),
+            Secret::InitrdKey(_) => ("initrdKeys", "  "),
         };
-        let _ = writeln!(out, "{indent}{}:", if in_hosts { quoted(key) } else { key.to_owned() });
+        if section.replace(key) != Some(key) {
+            let _ = writeln!(out, "{key}:");
+        }
+        if let Some(machine) = secret.machine() {
+            let _ = writeln!(out, "{indent}{}:", quoted(machine.as_str()));
+        }
         text(&mut out, indent, "value", &value.text);
         if let Some(made) = value.made {
             let _ = writeln!(out, "{indent}  made: {made:.0}");
@@ -180,18 +181,22 @@ impl Reader {
                 "token" => self.secret(Secret::Token, tree),
                 "agentToken" => self.secret(Secret::AgentToken, tree),
                 "deployKey" => self.secret(Secret::DeployKey, tree),
-                "hostKeys" => {
-                    for entry in tree.entries() {
-                        match entry.key.parse::<MachineName>() {
-                            Ok(machine) => self.secret(Secret::HostKey(machine), &entry.tree),
-                            Err(_) => self.wrong(&entry.tree, "this is not the name of a machine"),
-                        }
-                    }
-                }
+                "hostKeys" => self.read_machine_secrets(Secret::HostKey, tree),
+                "recoveryKeys" => self.read_machine_secrets(Secret::RecoveryKey, tree),
+                "initrdKeys" => self.read_machine_secrets(Secret::InitrdKey, tree),
                 _ => {
-                    let what = "there is no such key here; there are version, cluster, recipients, user, token, agentToken, deployKey, hostKeys and formerTokens";
+                    let what = "there is no such key here; there are version, cluster, recipients, user, token, agentToken, deployKey, hostKeys, recoveryKeys, initrdKeys and formerTokens";
                     self.wrong.push(Wrong { line: key_span.line, what: what.to_owned() });
                 }
+            }
+        }
+    }
+
+    fn read_machine_secrets(&mut self, kind: fn(MachineName) -> Secret, tree: &Tree) {
+        for entry in tree.entries() {
+            match entry.key.parse() {
+                Ok(machine) => self.secret(kind(machine), &entry.tree),
+                Err(_) => self.wrong(&entry.tree, "this is not the name of a machine"),
             }
         }
     }

@@ -24,6 +24,7 @@ pub use store::Value;
 
 use crate::model::Cluster;
 use crate::model::Machine;
+use crate::model::Unlock;
 
 /// The secrets that a cluster needs.
 pub fn wanted(cluster: &Cluster) -> BTreeSet<Secret> {
@@ -36,7 +37,13 @@ pub(crate) fn each_wanted(cluster: &Cluster) -> impl Iterator<Item = Secret> {
     let tokens = tokens.then_some([Secret::Token, Secret::AgentToken]).into_iter().flatten();
     let needs_key = |machine: &&Arc<Machine>| !machine.skip && !cluster.keeps_host_key(machine);
     let keys = cluster.machines.values().filter(needs_key).map(|m| Secret::HostKey(m.name.clone()));
-    tokens.chain([Secret::DeployKey]).chain(keys)
+    let unlocking = cluster.machines.values().filter(|machine| !machine.skip).flat_map(|machine| {
+        let recovery = machine.unlock().map(|_| Secret::RecoveryKey(machine.name.clone()));
+        let initrd =
+            (machine.unlock() == Some(&Unlock::Ssh)).then(|| Secret::InitrdKey(machine.name.clone()));
+        recovery.into_iter().chain(initrd)
+    });
+    tokens.chain([Secret::DeployKey]).chain(keys).chain(unlocking)
 }
 
 /// A private key in the format of ssh-keygen. OpenSSH does not accept other line ends, or a missing one at
@@ -49,8 +56,8 @@ pub fn key_text(written: &str) -> String {
 /// Whether a secret is a key pair, not a token.
 pub fn is_key(secret: &Secret) -> bool {
     match secret {
-        Secret::Token | Secret::AgentToken => false,
-        Secret::DeployKey | Secret::HostKey(_) => true,
+        Secret::Token | Secret::AgentToken | Secret::RecoveryKey(_) => false,
+        Secret::DeployKey | Secret::HostKey(_) | Secret::InitrdKey(_) => true,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Which secrets there are, and their names on the command line and in reports: `token`, `agent-token`, `deploy-key`, `host-key/NAME`.
+//! Which secrets there are, and their names on the command line and in reports.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,8 +8,6 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use crate::model::MachineName;
-
-const HOST_KEY: &str = "host-key/";
 
 /// The secrets of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -23,6 +21,25 @@ pub enum Secret {
     DeployKey,
     /// A machine's SSH host key.
     HostKey(MachineName),
+    /// The passphrase that opens a machine's encrypted disks if the configured method fails.
+    RecoveryKey(MachineName),
+    /// The key of the SSH server in a machine's initrd. nix8s also logs in there with this key.
+    InitrdKey(MachineName),
+}
+
+impl Secret {
+    /// The machine to which the secret belongs, unless the secret belongs to the cluster.
+    pub fn machine(&self) -> Option<&MachineName> {
+        match self {
+            Self::Token | Self::AgentToken | Self::DeployKey => None,
+            Self::HostKey(machine) | Self::RecoveryKey(machine) | Self::InitrdKey(machine) => Some(machine),
+        }
+    }
+
+    /// Whether a machine's disks are unlocked with the secret. `nix8s secrets deliver` cannot replace such a secret.
+    pub fn unlocks_disks(&self) -> bool {
+        matches!(self, Self::RecoveryKey(_) | Self::InitrdKey(_))
+    }
 }
 
 impl fmt::Display for Secret {
@@ -31,14 +48,16 @@ impl fmt::Display for Secret {
             Self::Token => f.write_str("token"),
             Self::AgentToken => f.write_str("agent-token"),
             Self::DeployKey => f.write_str("deploy-key"),
-            Self::HostKey(machine) => write!(f, "{HOST_KEY}{machine}"),
+            Self::HostKey(machine) => write!(f, "host-key/{machine}"),
+            Self::RecoveryKey(machine) => write!(f, "recovery-key/{machine}"),
+            Self::InitrdKey(machine) => write!(f, "initrd-key/{machine}"),
         }
     }
 }
 
 /// The error for a string that does not name a secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("it is not one of token, agent-token, deploy-key, host-key/NAME")]
+#[error("it is not one of token, agent-token, deploy-key, host-key/NAME, recovery-key/NAME, initrd-key/NAME")]
 pub struct NoSecret;
 
 impl FromStr for Secret {
@@ -50,8 +69,14 @@ impl FromStr for Secret {
             "agent-token" => Ok(Self::AgentToken),
             "deploy-key" => Ok(Self::DeployKey),
             other => {
-                let machine = other.strip_prefix(HOST_KEY).ok_or(NoSecret)?;
-                Ok(Self::HostKey(machine.parse().map_err(|_| NoSecret)?))
+                let (kind, machine) = other.split_once('/').ok_or(NoSecret)?;
+                let machine = machine.parse().map_err(|_| NoSecret)?;
+                match kind {
+                    "host-key" => Ok(Self::HostKey(machine)),
+                    "recovery-key" => Ok(Self::RecoveryKey(machine)),
+                    "initrd-key" => Ok(Self::InitrdKey(machine)),
+                    _ => Err(NoSecret),
+                }
             }
         }
     }

@@ -63,6 +63,18 @@ forms! {
     /// A range or a network.
     IP_POOL = "a network such as 10.0.9.0/24 or a range such as 10.0.9.1-10.0.9.9",
         |t| only(range(t).is_some() || cidr(t).is_ok());
+    /// A name in the IANA database.
+    TIME_ZONE = "a time zone such as Europe/Berlin or UTC", |t| only(jiff::tz::TimeZone::get(t).is_ok_and(|zone| !zone.is_unknown()));
+    /// Hours and minutes.
+    TIME_OF_DAY = "a time of day such as \"02:30\"", |t| only(t.len() == 5 && t.contains(':') && t.parse::<jiff::civil::Time>().is_ok());
+    /// A URL that may be in the Nix store.
+    PLAIN_URL = "a URL such as http://192.168.1.5:7500", |t| only(is_plain_url(t));
+    /// A URL, or a secret that holds a URL.
+    WEBHOOK = "a URL such as https://chat.example.com/hooks/${secret:hook}",
+        |t| only(["http://", "https://", "${secret:"].iter().any(|start| t.starts_with(start)) && t.bytes().all(|b| b.is_ascii_graphic()));
+    /// A SHA-1 or SHA-256 thumbprint in base64url (RFC 7638).
+    THUMBPRINT = "a thumbprint as `tang-show-keys` prints it",
+        |t| only(matches!(t.len(), 27 | 43) && t.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_".contains(&b)));
     /// The address of a network card.
     MAC = "a MAC address such as aa:bb:cc:dd:ee:01", |t| only(t.parse::<MacAddr>().is_ok());
     /// Greater than zero, at most a year.
@@ -169,6 +181,16 @@ forms! {
 
 fn only(good: bool) -> Result<(), Option<String>> {
     if good { Ok(()) } else { Err(None) }
+}
+
+/// Whether a string is an HTTP or HTTPS URL without a login and without a query.
+pub fn is_plain_url(text: &str) -> bool {
+    let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
+    rest.is_some_and(|rest| {
+        !rest.is_empty()
+            && !rest.starts_with('/')
+            && rest.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._:/[]".contains(&b))
+    })
 }
 
 /// The number of a percentage from 1% to 100%.

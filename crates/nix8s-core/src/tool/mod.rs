@@ -3,6 +3,7 @@
 
 pub mod authority;
 pub mod backup;
+pub mod bmc;
 pub mod boot_image;
 pub mod boot_loader;
 pub mod colmena;
@@ -38,6 +39,7 @@ pub mod sops_yaml;
 pub mod ssh;
 pub mod ssh_agent;
 pub mod terraform;
+pub mod unlock;
 pub mod usb;
 pub mod version;
 

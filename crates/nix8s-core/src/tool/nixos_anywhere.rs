@@ -11,6 +11,8 @@ use super::SHORT;
 use super::error_message::ErrorMessage;
 use super::error_message::permanent;
 use super::error_message::transient;
+use super::unlock::RECOVERY_KEY;
+use super::unlock::RECOVERY_KEY_IN_INSTALLER;
 use crate::model::Anywhere;
 use crate::model::Cluster;
 use crate::model::EraseScope;
@@ -34,6 +36,8 @@ pub struct InstallRequest<'a> {
     pub scope: EraseScope,
     /// The files with its secrets, by path without the leading slash.
     pub secrets: BTreeMap<String, File>,
+    /// The recovery key of its disks, if an unlock method is configured.
+    pub recovery_key: Option<File>,
 }
 
 /// The system of a machine.
@@ -66,8 +70,13 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     let joins_via = machine.ssh.user != "root" && anywhere.has(InstallPhase::Kexec);
     let mut argv = reaching(machine, cluster, given.system, joins_via.then_some(RUNS_ALREADY));
     let mut say = |words: &[&str]| argv.extend(words.iter().map(|word| (*word).to_owned()));
-    if let Some(key) = machine.disk_key.as_ref().filter(|_| anywhere.has(InstallPhase::Disko)) {
-        say(&["--disk-encryption-keys", DISK_KEY, key]);
+    let recovery = given.recovery_key.as_ref().map(|_| format!("{FILES}/{RECOVERY_KEY}"));
+    let keys = [
+        (DISK_KEY, machine.disk_key.as_ref().or(recovery.as_ref())),
+        (RECOVERY_KEY_IN_INSTALLER, recovery.as_ref()),
+    ];
+    for (path, key) in keys.into_iter().filter(|_| anywhere.has(InstallPhase::Disko)) {
+        key.into_iter().for_each(|key| say(&["--disk-encryption-keys", path, key]));
     }
     // The file is passed even if it is empty, so that one from an earlier attempt is overwritten.
     let keeps = machine.disks.kept().next().is_some() && anywhere.has(InstallPhase::Disko);
@@ -83,6 +92,7 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
     let mut command = called(machine, argv);
     let secrets = given.secrets.into_iter().map(|(path, file)| (format!("{EXTRA}/{path}"), file));
     command.files.extend(secrets);
+    command.files.extend(given.recovery_key.map(|key| (RECOVERY_KEY.to_owned(), key)));
     let mark = serde_json::to_string(given.mark).expect("a mark is three strings");
     command.files.insert(format!("{EXTRA}{IDENTITY_FILE}"), File::public(mark));
     if keeps {
@@ -321,7 +331,7 @@ mod tests {
             BuildOn::Auto | BuildOn::Local => System::Here { disko: &disko, path: &path },
             BuildOn::Remote => System::There("/project"),
         };
-        install(machine, cluster, InstallRequest { system, mark: &mark, scope, secrets })
+        install(machine, cluster, InstallRequest { recovery_key: None, system, mark: &mark, scope, secrets })
     }
 
     fn argv(anywhere: &str, machine: &str) -> String {

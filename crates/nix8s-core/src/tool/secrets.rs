@@ -88,6 +88,14 @@ pub fn files(cluster: &ClusterName, machine: &MachineName, installer: Option<&Pu
     Command::here(argv, SHORT)
 }
 
+/// Prints the keys that unlock a machine's disks, in the format of [`files`].
+pub fn ask_unlock_keys(cluster: &ClusterName, machine: &MachineName) -> Command {
+    Command::here(
+        ["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str(), "--unlock"],
+        SHORT,
+    )
+}
+
 /// A file as [`files`] prints it.
 #[derive(Serialize, Deserialize)]
 struct Printed {

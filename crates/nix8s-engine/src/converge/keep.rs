@@ -18,6 +18,8 @@ use super::Report;
 use super::Run;
 use super::Settings;
 use super::patience::next_observation;
+use super::webhook;
+use super::webhook::Notifier;
 use crate::ending::Ending;
 use crate::progress::Observer;
 use crate::progress::Progress;
@@ -49,13 +51,15 @@ pub async fn keep(
 ) -> io::Result<LoopEnd> {
     let (tell, reported) = mpsc::channel(user_reconcilers::MESSAGES);
     let (sender, settled) = watch::channel(BTreeSet::new());
+    let (queue, queued) = mpsc::channel(webhook::QUEUE);
+    let notified = webhook::send_notifications(world, queued, tell.clone());
     let supervised = user_reconcilers::supervise(world, settled, wake.touches(), tell);
     let kept = async {
         let mut hear = ForwardingObserver { hear, reported, settled: Some(sender) };
         // Users' reconcilers end with the loop, because it drops the sender that they listen to.
-        round(world, wake, stop, &mut hear).await
+        round(world, wake, stop, &mut Notifier::new(&mut hear, queue)).await
     };
-    let (kept, ()) = tokio::join!(kept, supervised);
+    let (kept, (), ()) = tokio::join!(kept, supervised, notified);
     kept
 }
 

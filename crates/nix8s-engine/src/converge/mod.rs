@@ -10,6 +10,7 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod waiting;
+mod webhook;
 
 use std::io;
 use std::sync::Arc;

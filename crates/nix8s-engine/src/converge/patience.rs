@@ -62,6 +62,8 @@ pub(super) fn patience(waits: &[Wait], interval: Duration, patience: Duration) -
     for wait in waits {
         let limit = match (wait.cause.ends(), wait.until) {
             (ResolvedBy::Info, _) => continue,
+            // A window may be days away, and the loop must keep repairing meanwhile.
+            _ if wait.cause == Cause::Window => Duration::ZERO,
             (ResolvedBy::Time, Some(_)) => return Patience::UntilTimeout,
             // It depends on the steps before it, whose own waits set the limit; two intervals in case none is listed.
             (ResolvedBy::Time, None) => interval * 2,
@@ -121,6 +123,7 @@ fn resolves_itself(cause: Cause) -> bool {
         | Cause::NotNamed
         | Cause::DiskFull
         | Cause::Unfinished
+        | Cause::Window
         | Cause::ShutDown
         | Cause::LostData => false,
     }
@@ -163,7 +166,7 @@ fn awaits_starting_node(wait: &Wait) -> bool {
 pub(super) fn next_observation(waits: &[Wait], now: Timestamp, interval: Duration) -> Timestamp {
     let open = |wait: &&Wait| wait.cause.ends() != ResolvedBy::Info;
     let earliest = waits.iter().filter(open).filter_map(|wait| wait.until).min();
-    let all_timed = waits.iter().filter(open).all(|wait| wait.until.is_some());
+    let all_timed = waits.iter().filter(open).all(|wait| wait.until.is_some() && wait.cause != Cause::Window);
     let at = match earliest {
         Some(until) if all_timed => until,
         Some(until) => until.min(now + interval),

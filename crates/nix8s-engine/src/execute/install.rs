@@ -28,6 +28,7 @@ use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::on_node;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
+use nix8s_core::tool::unlock::RECOVERY_KEY;
 
 use super::StepResult;
 use super::access::machine;
@@ -41,6 +42,7 @@ use super::failure::unknown_output;
 use super::join;
 use super::system::ensure_planned_system;
 use super::system::find_derivation;
+use crate::initrd;
 use crate::state::layout;
 use crate::world::World;
 
@@ -81,6 +83,10 @@ pub async fn install(world: &World, name: &MachineName, install: Install<'_>) ->
         Some([disko, path]) => nixos_anywhere::System::Here { disko, path },
         None => nixos_anywhere::System::There(&world.flake),
     };
+    let recovery_key = match machine.unlock() {
+        Some(_) => initrd::load_keys(world, machine).await.map_err(transient)?.remove(RECOVERY_KEY),
+        None => None,
+    };
     let host_key = confirm(world, machine, &install).await?;
     let secrets = secrets_of(world, name, PublicKey::try_from(host_key.clone()).ok()).await?;
     let machine = if install.kexec && world.cluster.anywhere.has(InstallPhase::Kexec) {
@@ -98,7 +104,8 @@ pub async fn install(world: &World, name: &MachineName, install: Install<'_>) ->
         Arc::clone(machine)
     };
     let mark = mark(world, name, install.installation);
-    let given = nixos_anywhere::InstallRequest { system, mark: &mark, scope: install.scope, secrets };
+    let given =
+        nixos_anywhere::InstallRequest { system, mark: &mark, scope: install.scope, secrets, recovery_key };
     let command = nixos_anywhere::install(&machine, &world.cluster, given);
     run(world, "installing with nixos-anywhere", &command)
         .await

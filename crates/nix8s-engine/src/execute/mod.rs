@@ -2,6 +2,7 @@
 
 mod access;
 mod blocked;
+mod bmc;
 mod cluster;
 mod copy;
 mod creation;
@@ -25,6 +26,7 @@ mod secret_files;
 mod system;
 #[cfg(test)]
 mod tests;
+mod unlock;
 
 use std::io;
 use std::sync::Arc;
@@ -360,6 +362,14 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::CheckBackup => cluster::check_backup(world).await,
         Effect::Reboot { machine, boot } => power::reboot(world, machine, boot).await,
         Effect::PowerOff { machine } => power::power_off(world, machine).await,
+        Effect::PowerOn { machine, uuid, netboot } => {
+            power::power_on(world, machine, uuid.as_deref(), *netboot).await
+        }
+        Effect::PowerCycle { machine, uuid, .. } => power::cycle_power(world, machine, uuid.as_deref()).await,
+        Effect::EnrolDisks { machine, system, finish } => {
+            unlock::enrol_disks(world, machine, system, *finish).await
+        }
+        Effect::Unlock { machine } => unlock::unlock_disks(world, machine).await,
         Effect::Defragment { machine } => system::defragment(world, machine).await,
         Effect::Procedure { machine, action } => procedure::run_action(world, machine, action, hold).await,
         Effect::RunScript { script, machine, digest, .. } => {

@@ -1,19 +1,29 @@
-//! Reboots machines, and shuts machines down.
+//! Reboots machines, shuts machines down, and controls their power.
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+use nix8s_core::event::Failure;
+use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::Power;
+use nix8s_core::tool::bmc;
+use nix8s_core::tool::bmc::BmcAction;
 use nix8s_core::tool::on_node;
 
 use super::POLL;
 use super::StepResult;
 use super::access::machine;
+use super::bmc::Session;
 use super::failure::hint;
 use super::failure::no_answer;
+use super::failure::permanent;
+use super::failure::run;
 use super::failure::transient;
 use super::failure::unknown_output;
 use super::system::COMES_BACK;
 use super::system::check_restart;
+use super::unlock::unlock_if_locked;
 use crate::port::ExecError;
 use crate::progress::StepPhase;
 use crate::world::World;
@@ -42,8 +52,10 @@ pub async fn reboot(world: &World, name: &MachineName, boot: &str) -> StepResult
     let deadline = world.ports.clock.now() + COMES_BACK;
     while world.ports.clock.now() < deadline {
         world.sleep(POLL).await;
-        if world.exec(&command).await.is_ok_and(|output| output.stdout.trim() == on_node::HAS_REBOOTED) {
-            return Ok(None);
+        match world.exec(&command).await {
+            Ok(output) if output.stdout.trim() == on_node::HAS_REBOOTED => return Ok(None),
+            Ok(_) => {}
+            Err(_) => drop(unlock_if_locked(world, machine).await?),
         }
     }
     Err(hint(
@@ -67,11 +79,71 @@ pub async fn power_off(world: &World, name: &MachineName) -> StepResult {
         if let Err(ExecError::Refused | ExecError::TimedOut | ExecError::NotConnected { .. }) =
             world.exec(&on_node::log_in(machine)).await
         {
-            return Ok(None);
+            return Ok(await_power_off(world, machine, deadline).await.err().map(|failure| failure.message));
         }
     }
     Err(hint(
         transient("the machine still answers 5 minutes after the order to shut down"),
         format!("`nix8s logs {name}` shows the cause"),
     ))
+}
+
+/// Waits until the BMC reports that the power is off. Otherwise an immediate `nix8s start` would find the machine still on.
+async fn await_power_off(world: &World, machine: &Machine, deadline: Timestamp) -> Result<(), Failure> {
+    let Some(bmc) = machine.bmc() else { return Ok(()) };
+    while Session::open(world, bmc).await?.is_on {
+        if world.ports.clock.now() >= deadline {
+            return Err(transient("the BMC reports that the machine is still on"));
+        }
+        world.sleep(POLL).await;
+    }
+    Ok(())
+}
+
+/// Switches a machine on. A machine that is on already is left alone.
+pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, netboot: bool) -> StepResult {
+    let machine = machine(world, name)?;
+    let bmc = match (machine.power.as_deref(), machine.mac) {
+        (Some(Power::Bmc(bmc)), _) => bmc,
+        (Some(Power::WakeOnLan { address }), Some(mac)) => {
+            return run(world, "sending the Wake-on-LAN packet", &bmc::wake(mac, address))
+                .await
+                .map(|_| None);
+        }
+        _ => return Err(permanent("the machine has no power control")),
+    };
+    let session = Session::open(world, bmc).await?;
+    // Switching on harms no data, so a BMC that reveals nothing about its machine is accepted.
+    session.identify(machine, uuid).await?;
+    if session.is_on {
+        return Ok(Some("the machine was on already".to_owned()));
+    }
+    if netboot {
+        session.request(BmcAction::NetbootOnce).await?;
+    }
+    session.request(BmcAction::On).await?;
+    Ok(None)
+}
+
+/// Cuts the power of a machine that is still silent, after the BMC has proved that it belongs to that machine.
+pub async fn cycle_power(world: &World, name: &MachineName, uuid: Option<&str>) -> StepResult {
+    let machine = machine(world, name)?;
+    let bmc = machine.bmc().ok_or_else(|| permanent("the machine has no BMC"))?;
+    let session = Session::open(world, bmc).await?;
+    if !session.identify(machine, uuid).await? {
+        let message = format!(
+            "the BMC at {} reports no UUID or MAC address that identifies {name}, so the power was not cut",
+            bmc.address
+        );
+        return Err(hint(permanent(message), "reset the machine by hand"));
+    }
+    if !session.is_on {
+        return Ok(Some("the machine is switched off, and stays off until you run `nix8s start`".to_owned()));
+    }
+    if world.exec(&on_node::log_in(machine)).await.is_ok() {
+        return Ok(Some("the machine answers again, so the power was not cut".to_owned()));
+    }
+    // A request without an answer may have been carried out, so it is never repeated automatically.
+    session.request(BmcAction::Cycle).await.map_err(|failure| permanent(failure.message))?;
+    Ok(None)
 }

@@ -37,6 +37,7 @@ use super::failure::run;
 use super::failure::transient;
 use super::failure::unknown_output;
 use super::kubelet::renew_certificate;
+use super::unlock::unlock_if_locked;
 use crate::observe::machine::inspect;
 use crate::port::ExecError;
 use crate::state::evaluations::find_evaluation;
@@ -155,7 +156,9 @@ pub async fn confirm_boot(world: &World, name: &MachineName, system: &StorePath)
 
 async fn confirm(world: &World, machine: &Machine, system: &StorePath, nonce: u64) -> StepResult {
     let doing = "confirming the switch over a new connection";
-    let deadline = world.ports.clock.now() + COMES_BACK;
+    // The next plan power-cycles a machine with a BMC, which is faster than waiting for the machine.
+    let limit = machine.bmc().map_or(COMES_BACK, |bmc| bmc.boot_timeout);
+    let deadline = world.ports.clock.now() + limit;
     loop {
         match world.exec(&on_node::confirm_switch(machine, nonce)).await {
             Ok(output) if output.status == 0 => return Ok(None),
@@ -169,9 +172,13 @@ async fn confirm(world: &World, machine: &Machine, system: &StorePath, nonce: u6
             Ok(output) if world.ports.clock.now() >= deadline => return Err(unknown_output(doing, &output)),
             Err(error) if world.ports.clock.now() >= deadline => {
                 let failure = no_answer(doing, &error);
-                return Err(Failure { message: format!("{} within 30 minutes", failure.message), ..failure });
+                return Err(Failure {
+                    message: format!("{} within {} minutes", failure.message, limit.as_secs() / 60),
+                    ..failure
+                });
             }
-            Ok(_) | Err(_) => {}
+            Ok(_) => {}
+            Err(_) => drop(unlock_if_locked(world, machine).await?),
         }
         world.sleep(POLL).await;
     }

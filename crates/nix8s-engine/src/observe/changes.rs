@@ -140,13 +140,14 @@ fn sight(name: &MachineName, machine: &MachineSeen, history: &MachineHistory, ch
             changes.push(What::Sighted { machine: name.clone() });
         }
         // Only machines that once answered count as silent; the others were not expected to answer yet.
-        Reach::Refused | Reach::TimedOut
+        Reach::Refused | Reach::Locked | Reach::TimedOut
             if history.silent_since.is_none() && history.provisioned.is_some() =>
         {
             changes.push(What::LostSight { machine: name.clone() });
         }
         Reach::Answered
         | Reach::Refused
+        | Reach::Locked
         | Reach::TimedOut
         | Reach::WrongKey { .. }
         | Reach::UnknownKey { .. }

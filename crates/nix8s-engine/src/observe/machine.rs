@@ -5,6 +5,7 @@ use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Reach;
 use nix8s_core::tool::on_node;
 
+use crate::initrd;
 use crate::port::ExecError;
 use crate::world::World;
 use nix8s_core::tool::last_lines;
@@ -35,6 +36,11 @@ pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSe
         }
         Err(error @ (ExecError::NoAddress | ExecError::Missing { .. })) => {
             return nothing(Reach::Unknown, Some(error.to_string()));
+        }
+        Err(ExecError::Refused | ExecError::TimedOut | ExecError::NotConnected { .. })
+            if initrd::is_locked(world, machine).await =>
+        {
+            Reach::Locked
         }
         Err(ExecError::NotConnected { reported }) => return nothing(Reach::TimedOut, Some(reported)),
         Err(ExecError::Refused) => Reach::Refused,

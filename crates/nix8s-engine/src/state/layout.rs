@@ -36,6 +36,8 @@ pub const TERRAFORM_README: &str = "terraform/README";
 pub const TERRAFORM_FILE: &str = "terraform/main.tf.json";
 /// What Terraform has planned.
 pub const TERRAFORM_PLAN: &str = "terraform/plan";
+/// The branch and the commit that `nix8s run --branch` uses.
+pub const GIT: &str = "git.json";
 /// When a loop last observed the cluster (`nix8s run`).
 pub const HEARTBEAT: &str = "heartbeat.json";
 /// Written when a user creates a marker: a paused loop then observes the cluster at once.

@@ -88,6 +88,20 @@ pub struct Overview {
     /// The NixOS releases that the machines run.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub nixos_releases: BTreeSet<String>,
+    /// The Git branch that `nix8s run` follows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub git: Option<GitStatus>,
+}
+
+/// The state of `nix8s run --branch`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct GitStatus {
+    /// The branch.
+    pub branch: String,
+    /// The commit in use.
+    pub commit: String,
+    /// Why the newest commit of the branch is not in use, or could not be fetched.
+    pub problem: Option<String>,
 }
 
 /// The results of a script on all machines that it applies to.
@@ -205,6 +219,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
         overview.take_in(event);
     }
     overview.reconcilers = read_statuses(store)?;
+    overview.git = store.read(layout::GIT)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     overview.backup = store.read(layout::BACKUP)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     Ok(Some(overview))
 }
@@ -326,6 +341,7 @@ fn overview(
     });
     let probes = || seen.machines.values().filter_map(|machine| machine.probe.as_ref());
     Overview {
+        git: None,
         schema: SCHEMA,
         place,
         cluster: cluster.name.clone(),

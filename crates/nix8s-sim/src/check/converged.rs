@@ -126,7 +126,7 @@ fn wait_untrue(
         }
         Cause::Unknown => !world.api_answers() || host.is_some_and(|m| !m.answers(world.now)),
         Cause::NotReady => !world.api_answers() || node.is_none_or(|n| !n.ready),
-        Cause::BackOff | Cause::Pause => has_bare_pod(world, wait.machine.as_ref()),
+        Cause::BackOff | Cause::Pause | Cause::Window => has_bare_pod(world, wait.machine.as_ref()),
         Cause::Unavailable if copies_are_old(world) => true,
         Cause::Earlier | Cause::Unavailable | Cause::Quorum => others_block,
         // No simulated life contains a downgrade, and every approval is given: only the data of the whole

@@ -7,6 +7,7 @@ pub mod k0s;
 mod kubeadm;
 mod lima;
 mod on_node;
+mod out_of_band;
 mod power;
 mod recovery;
 mod remote_build;
@@ -145,7 +146,7 @@ fn reach(world: &World, address: Option<&str>) -> Result<Connection, ExecError> 
     if !host.power || world.now < host.operator_cut || host.os == Running::Nothing {
         return Err(ExecError::TimedOut);
     }
-    if world.now < host.up_at {
+    if world.now < host.up_at || host.stall.is_some() {
         return Err(ExecError::Refused);
     }
     if !host.key_known {

@@ -194,6 +194,7 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
         copied: if nixos { host.store.keys().cloned().collect() } else { Default::default() },
         boots: host.installed.as_ref().filter(|_| nixos).map(|i| i.default.clone()),
         boot_id: Some(host.boots.to_string()),
+        disk_tokens: host.disk_marker.iter().filter(|_| nixos).cloned().collect(),
         generation: None,
         needs_reboot: world.runs_previous_kernel(host),
         pending: host

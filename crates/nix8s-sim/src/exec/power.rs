@@ -22,6 +22,9 @@ impl SimExec {
         Some(match words(command).as_slice() {
             ["nix8s", "on-node", "reboot", boot] => self.effect(to, (0, 1), |w, m| reboot(w, m, boot)).await,
             ["nix8s", "on-node", "power-off"] => self.effect(to, (5, 30), power_off).await,
+            ["sh", "-c", _, script, _, _, marker] if script.ends_with("/enrol-disks") => {
+                self.effect(to, (2, 5), |w, m| enrol_disks(w, m, marker)).await
+            }
             _ => return None,
         })
     }
@@ -42,5 +45,12 @@ fn reboot(world: &mut World, name: &MachineName, boot: &str) -> Output {
 fn power_off(world: &mut World, name: &MachineName) -> Output {
     world.check_power_off(name);
     world.power_off(name);
+    prints("")
+}
+
+fn enrol_disks(world: &mut World, name: &MachineName, marker: &str) -> Output {
+    if let Some(host) = world.host_mut(name).filter(|_| !marker.is_empty()) {
+        host.disk_marker = Some(marker.to_owned());
+    }
     prints("")
 }

@@ -44,6 +44,9 @@ const FULL: &str = "error: writing to file: No space left on device";
 
 impl SimExec {
     pub(super) async fn here(&self, command: &Command) -> Result<Output, ExecError> {
+        if let Some(output) = self.shared.with(|w| super::out_of_band::run_command(w, command)) {
+            return Ok(output);
+        }
         Ok(match words(command).as_slice() {
             ["nix", "eval", _, _, "--json", attribute] => self.evaluate(attribute).await,
             ["nix", "path-info", .., system] => self.shared.with(|w| transfer::describe_closure(w, system)),

@@ -187,7 +187,7 @@ impl Maker<'_> {
             Some(Reach::Unknown) | None => {
                 self.assume(Some(name), "whether it answers was never recorded: it does");
             }
-            Some(Reach::Refused | Reach::TimedOut) => host.power = false,
+            Some(Reach::Refused | Reach::Locked | Reach::TimedOut) => host.power = false,
             Some(Reach::Denied { .. }) => {
                 self.assume(Some(name), "it refused logins when it was last checked: it accepts them now");
             }

@@ -325,6 +325,7 @@ pub fn rule(cause: Cause) -> Option<Rule> {
         | Cause::NoPodNetwork
         | Cause::LostData
         | Cause::Unfinished
+        | Cause::Window
         | Cause::ShutDown
         | Cause::WrongClock
         | Cause::DiskFull

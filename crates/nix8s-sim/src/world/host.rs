@@ -74,8 +74,23 @@ pub struct Host {
     /// The system that was lost with the last switch, for example in a power failure.
     #[serde(default)]
     pub lost: Option<StorePath>,
+    /// The LUKS token that records the unlock method of its disks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_marker: Option<String>,
+    /// Why its boot does not end by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall: Option<Stall>,
     /// Systems that failed their health checks on it, as seen from outside.
     pub failed: BTreeMap<StorePath, Ms>,
+}
+
+/// Why a boot has stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Stall {
+    /// The initrd waits for the disk key on its SSH port.
+    Locked,
+    /// The kernel hangs.
+    Hung,
 }
 
 /// The operating systems of a machine.
@@ -244,7 +259,7 @@ pub struct Health {
 impl Host {
     /// Whether it is powered on and has finished booting.
     pub fn is_up(&self, now: Ms) -> bool {
-        self.power && now >= self.up_at && self.os != Running::Nothing
+        self.power && now >= self.up_at && self.stall.is_none() && self.os != Running::Nothing
     }
 
     /// Whether the computer that runs nix8s can reach it.

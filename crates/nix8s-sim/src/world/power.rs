@@ -4,6 +4,7 @@ use nix8s_core::model::Action;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Reboot;
 use nix8s_core::model::StorePath;
+use nix8s_core::model::Unlock;
 use nix8s_core::switch::BOOTED_WITHIN;
 use nix8s_core::switch::CONFIRMED_WITHIN;
 
@@ -12,6 +13,7 @@ use super::World;
 use super::due::Due;
 use super::host::Host;
 use super::host::Running;
+use super::host::Stall;
 use super::host::Switch;
 use super::host::SwitchState;
 use super::system::Poison;
@@ -48,14 +50,30 @@ impl World {
             installed.booted = Some(installed.running.clone());
             resume(host);
         }
-        let boot = host.boots;
+        let (boot, system) = (host.boots, host.running().cloned());
+        let asks_for_key =
+            self.fleet.machines.get(name).is_some_and(|machine| machine.unlock() == Some(&Unlock::Ssh));
+        let stall = system.and_then(|system| match self.poison_of(&system) {
+            Some(Poison::HangsAtBoot) => Some(Stall::Hung),
+            _ => asks_for_key.then_some(Stall::Locked),
+        });
+        self.host_mut(name).into_iter().for_each(|host| host.stall = stall);
         self.refresh(name);
         self.later(takes, Due::Booted(name.clone(), boot));
     }
 
+    /// Continues a boot that has waited for its disk key.
+    pub fn unlock(&mut self, name: &MachineName) {
+        let Some(host) = self.host_mut(name) else { return };
+        if host.stall.take_if(|stall| *stall == Stall::Locked).is_some() {
+            let boot = host.boots;
+            self.booted(name, boot);
+        }
+    }
+
     pub(super) fn booted(&mut self, name: &MachineName, boot: u32) {
         let Some(host) = self.host_mut(name) else { return };
-        if host.boots != boot || !host.power {
+        if host.boots != boot || !host.power || host.stall.is_some() {
             return;
         }
         if host.os == Running::NixOs {
@@ -172,9 +190,9 @@ impl World {
         if switch.nonce != nonce || switch.state != SwitchState::Unconfirmed {
             return;
         }
-        if !host.power || now < host.up_at {
+        if !host.power || now < host.up_at || host.stall.is_some() {
             // The unit that runs at boot checks again as soon as the machine is up.
-            let wait = if host.power { host.up_at - now } else { 60 * SECOND };
+            let wait = if host.power && now < host.up_at { host.up_at - now } else { 60 * SECOND };
             return self.later(wait + SECOND, Due::GoBack(name.clone(), nonce.to_owned()));
         }
         switch.state = SwitchState::RolledBack;

@@ -43,6 +43,8 @@ pub enum Poison {
     NeverReady,
     /// The machine cannot be reached any more.
     CutsNetwork,
+    /// Its kernel hangs during the boot, so that only a power cycle helps.
+    HangsAtBoot,
 }
 
 /// The newest patch release of each minor release in this world's nixpkgs.

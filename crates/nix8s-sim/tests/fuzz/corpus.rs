@@ -141,6 +141,7 @@ fn probe(random: &mut Random, machine: &Machine, system: &System) -> Probe {
         running: (is_nixos && random.chance(500)).then(|| system.clone()),
         copied: BTreeSet::new(),
         boots: None,
+        disk_tokens: Default::default(),
         boot_id: None,
         generation: None,
         needs_reboot: random.chance(100),

@@ -2,15 +2,18 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::path::PathBuf;
 
 use clap_complete::engine::ArgValueCandidates;
 
 use crate::context::Cx;
 use crate::context::complete;
 use crate::context::project;
+use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::git::UserClone;
 use crate::serve::keeper::keep_cluster;
 use crate::serve::systemd;
 use crate::serve::unit;
@@ -19,6 +22,7 @@ const EXAMPLES: &str = "\
 Examples:
   nix8s run prod                                 check and repair until stopped
   nix8s run prod --listen 127.0.0.1:9108         /metrics, /healthz, and a page
+  nix8s run prod --branch main                   deploy each new commit of main
   nix8s run prod --unit > nix8s-prod.service     a systemd unit for that
   nix8s run --simulate --pace 1 --faults some    on simulated machines
 
@@ -35,6 +39,12 @@ pub struct RunArgs {
     /// Serve HTTP on ADDRESS:PORT: readable by everyone who can connect, and without secrets
     #[arg(long, value_name = "ADDR")]
     listen: Option<SocketAddr>,
+    /// Follow this branch of the remote `origin` in the project's Git clone
+    #[arg(long, value_name = "NAME")]
+    branch: Option<String>,
+    /// Accept only commits that a key in FILE has signed: OpenSSH allowed signers, or OpenPGP public keys
+    #[arg(long, value_name = "FILE", requires = "branch")]
+    signers: Option<PathBuf>,
     /// Print a systemd unit that runs this command line from this directory, as this user, and end
     #[arg(long)]
     unit: bool,
@@ -42,15 +52,18 @@ pub struct RunArgs {
 
 /// Keeps the cluster as configured until it is asked to stop.
 pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
-    let RunArgs { cluster, listen, unit } = args;
+    let RunArgs { cluster, listen, branch, signers, unit } = args;
     refuse(cx)?;
+    // The signature is checked first, because reading a flake already evaluates its code.
+    let open = |branch| UserClone::open(systems::require_project_directory(cx)?, branch, signers.clone());
+    let clone = branch.as_deref().map(open).transpose()?;
     let fleet = project::load_fleet(cx)?;
     let wanted = project::select_cluster(&fleet, cluster.as_deref())?;
     if *unit {
         cx.out.data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::unit)?);
         return Ok(Exit::Done);
     }
-    keep_cluster(cx, &fleet, wanted, *listen)
+    keep_cluster(cx, &fleet, wanted, *listen, clone)
 }
 
 /// Refuses flags that do not work with a loop.

@@ -17,7 +17,7 @@ use crate::context::flake_files;
 use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::operator::git::Repository;
+use crate::git::Repository;
 
 const FLAKE: &str = "flake.nix";
 

@@ -11,11 +11,11 @@ use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::tool::nix;
 
-use super::git::Repository;
 use super::order::Order;
 use super::workspace::Workspace;
 use crate::context::systems;
 use crate::error::CliError;
+use crate::git::Repository;
 
 const TOKEN: &str = "join-token";
 

@@ -8,7 +8,6 @@ mod document;
 pub mod exec;
 mod flake;
 mod garbage;
-mod git;
 mod http;
 mod injection;
 mod inventory;

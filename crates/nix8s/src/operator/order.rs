@@ -15,7 +15,7 @@ use nix8s_core::operator::standalone;
 use nix8s_core::operator::ticket::Ticket;
 use nix8s_core::redacted::Redacted;
 
-use crate::operator::git::Repository;
+use crate::git::Repository;
 
 /// What is kept, and how it is to be.
 #[derive(Debug, Clone, PartialEq)]

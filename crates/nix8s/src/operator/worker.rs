@@ -55,12 +55,12 @@ use crate::context::systems;
 use crate::context::vault;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::git::Repository;
 use crate::global::Global;
 use crate::operator::approvals;
 use crate::operator::counts::Counts;
 use crate::operator::document;
 use crate::operator::document::Written;
-use crate::operator::git::Repository;
 use crate::operator::order::Order;
 use crate::operator::order::Report;
 use crate::operator::workspace::Workspace;
@@ -301,6 +301,7 @@ impl Worker {
 
     /// Keeps the cluster as it is ordered. Returns whether that is over.
     fn keep(&self, work: &Work<'_>, approval: Approval, stop: &mut Stop) -> Result<bool, CliError> {
+        let approval = Approval { is_unattended: true, ..approval };
         let mut hear = self.build_listener(work);
         let kept = environment::build_runtime(work.cx.global)?.block_on(async {
             let environment = work.environment(approval)?;

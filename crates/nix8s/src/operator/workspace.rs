@@ -23,8 +23,8 @@ use crate::context::project;
 use crate::context::sources;
 use crate::error::CliError;
 use crate::error::ErrorKind;
+use crate::git::Repository;
 use crate::global::Global;
-use crate::operator::git::Repository;
 use crate::output::Colour;
 use crate::output::Format;
 

@@ -66,6 +66,12 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
     words.extend(counted("updates", EffectKind::Switch));
     words.extend(counted("reboots", EffectKind::Reboot));
     words.extend(counted("shuts down", EffectKind::PowerOff));
+    words.extend(
+        steps.iter().any(|step| step.effect == Effect::EndShutdown).then(|| "starts the cluster".to_owned()),
+    );
+    words.extend(counted("switches on", EffectKind::PowerOn));
+    words.extend(counted("unlocks", EffectKind::Unlock));
+    words.extend(counted("power-cycles", EffectKind::PowerCycle));
     words.extend(counted("rolls back", EffectKind::Rollback));
     words.extend(counted("updates secret files on", EffectKind::WriteSecretFiles));
     let has_units = steps.iter().any(|step| matches!(step.effect, Effect::RestartUnits { .. }));

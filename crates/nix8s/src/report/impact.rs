@@ -157,14 +157,7 @@ pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
     if !impact.restarts.is_empty() {
         lines.push(format!("restarts: {}", listed(&impact.restarts)));
     }
-    let is_encrypted = |name: &&MachineName| {
-        view.cluster.machines.get(*name).is_some_and(|machine| machine.disk_key.is_some())
-    };
-    let encrypted: BTreeSet<&MachineName> =
-        impact.restarts.iter().chain(impact.laid_out.keys()).copied().filter(is_encrypted).collect();
-    if !encrypted.is_empty() {
-        lines.push(format!("someone must type the disk passphrase at the console after the restart, unless a TPM unlocks the disk: {}", listed(&encrypted)));
-    }
+    lines.extend(describe_consoles(view, &impact, detail));
     if !impact.loses_empty_dir.is_empty() {
         lines.push("evicted pods lose the data in their emptyDir volumes".to_owned());
     }
@@ -188,4 +181,26 @@ pub fn list_erased_disks(view: View<'_>, detail: Detail, paint: Paint) -> Vec<St
     let summary =
         (!folded.is_empty()).then(|| format!("{} (-v lists them)", names::count(folded.len(), "empty disk")));
     listed.iter().map(describe).chain(summary).collect()
+}
+
+/// The machines that will ask for a disk passphrase. A step that enrols the disks precedes every reboot that needs no person.
+fn describe_consoles(view: View<'_>, impact: &Impact<'_>, detail: Detail) -> Option<String> {
+    let steps = view.plan.steps.iter().chain(view.forecast);
+    let enrolments = steps.filter(|step| step.effect.kind() == EffectKind::EnrolDisks);
+    let enrolled: BTreeSet<&MachineName> =
+        enrolments.filter_map(|step| step.effect.machine()).chain(impact.laid_out.keys().copied()).collect();
+    let find_encryption = |name: &MachineName| view.cluster.machines.get(name)?.encryption.as_ref();
+    let needs_console = |name: &&MachineName| {
+        find_encryption(name).is_some_and(|it| it.needs_console(&BTreeSet::new(), enrolled.contains(*name)))
+    };
+    let names: BTreeSet<&MachineName> =
+        impact.restarts.iter().chain(impact.laid_out.keys()).copied().filter(needs_console).collect();
+    let is_unset = names.iter().any(|name| find_encryption(name).is_some_and(|it| it.unlock.is_none()));
+    let unless = if is_unset { ", unless a TPM unlocks the disk" } else { "" };
+    (!names.is_empty()).then(|| {
+        format!(
+            "someone must type the disk passphrase at the console after the restart{unless}: {}",
+            names::machines(&Vec::from_iter(names), view.cluster, detail)
+        )
+    })
 }

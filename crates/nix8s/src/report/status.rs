@@ -64,6 +64,12 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
     }
     let mut kept = kept(overview, now.unwrap_or(overview.at), paint);
     kept.extend(warn_about_support(overview, now.unwrap_or(overview.at), paint));
+    if let Some(git) = &overview.git {
+        kept.push(format!("Git: commit {:.12} of {}", git.commit, clean(&git.branch)));
+        kept.extend(
+            git.problem.iter().map(|problem| paint.yellow(&format!("Git: {}", clean(problem))).to_string()),
+        );
+    }
     if !kept.is_empty() {
         let _ = writeln!(out, "\n  {}", kept.join("\n  "));
     }

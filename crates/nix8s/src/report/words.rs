@@ -141,6 +141,14 @@ pub fn effect(effect: &Effect) -> String {
         }
         Effect::Reboot { .. } => "reboot".to_owned(),
         Effect::PowerOff { .. } => "shut down".to_owned(),
+        Effect::PowerOn { netboot: true, .. } => "switch on, and boot from the network once".to_owned(),
+        Effect::PowerOn { netboot: false, .. } => "switch on".to_owned(),
+        Effect::PowerCycle { .. } => "power-cycle through the BMC".to_owned(),
+        Effect::EnrolDisks { finish: false, .. } => "enrol and test the disk keys".to_owned(),
+        Effect::EnrolDisks { finish: true, .. } => {
+            "remove the other unlock methods from the disks".to_owned()
+        }
+        Effect::Unlock { .. } => "unlock the disks over SSH".to_owned(),
         Effect::BeginShutdown => "record that the cluster is shut down".to_owned(),
         Effect::EndShutdown => "record that the cluster is starting".to_owned(),
         Effect::Defragment { .. } => "defragment etcd".to_owned(),
@@ -243,6 +251,10 @@ pub fn system(effect: &Effect) -> Option<&str> {
         | Effect::PowerOff { .. }
         | Effect::BeginShutdown
         | Effect::EndShutdown
+        | Effect::EnrolDisks { .. }
+        | Effect::Unlock { .. }
+        | Effect::PowerOn { .. }
+        | Effect::PowerCycle { .. }
         | Effect::Defragment { .. }
         | Effect::Procedure { .. }
         | Effect::RunScript { .. } => None,
@@ -290,17 +302,21 @@ fn scope_words(scope: EraseScope) -> &'static str {
 }
 
 fn secrets<'a>(missing: impl Iterator<Item = &'a Secret>) -> String {
-    let (mut words, mut keys) = (Vec::new(), 0);
+    let (mut words, mut keys, mut recovery) = (Vec::new(), 0, 0);
     for secret in missing {
         match secret {
             Secret::Token => words.push("the server token".to_owned()),
             Secret::AgentToken => words.push("the agent token".to_owned()),
             Secret::DeployKey => words.push("the deploy key".to_owned()),
-            Secret::HostKey(_) => keys += 1,
+            Secret::HostKey(_) | Secret::InitrdKey(_) => keys += 1,
+            Secret::RecoveryKey(_) => recovery += 1,
         }
     }
     if keys > 0 {
         words.push(count(keys, "SSH host key"));
+    }
+    if recovery > 0 {
+        words.push(count(recovery, "disk recovery key"));
     }
     sentence_list(&words)
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use std::time::Instant;
 
 use jiff::Timestamp;
+use nix8s_core::approval::Approval;
 use nix8s_core::event::EVENT_VERSION;
 use nix8s_core::event::Event;
 use nix8s_core::model::Cluster;
@@ -30,6 +31,7 @@ use notify::RecommendedWatcher;
 use serde_json::Value;
 use serde_json::json;
 
+use super::follower::Follower;
 use crate::catch_up;
 use crate::computer::signal;
 use crate::context::Cx;
@@ -46,6 +48,7 @@ use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::error::Exit;
+use crate::git::UserClone;
 use crate::netboot::reports::Current;
 use crate::report::failure;
 use crate::report::screen::Screen;
@@ -76,6 +79,8 @@ struct Keeper<'a> {
     /// The current configuration.
     configured: Mutex<Value>,
     missing: Mutex<Missing>,
+    /// The Git branch that the project follows.
+    follower: Option<Follower>,
 }
 
 /// Machines that are missing from the new configuration, and since when.
@@ -90,6 +95,7 @@ pub fn keep_cluster(
     fleet: &Fleet,
     wanted: Arc<Cluster>,
     listen: Option<SocketAddr>,
+    clone: Option<UserClone>,
 ) -> Result<Exit, CliError> {
     let mut state = state_dir::open_to_plan(cx, &wanted.name, state_dir::SERVICE)?;
     handover::offer_handover(&state).map_err(|error| state_dir::explain_io_error(&state, error))?;
@@ -97,11 +103,16 @@ pub fn keep_cluster(
     systems::prepare_systems(cx, &wanted, &state_dir::read_history(&state)?)?;
     let patience = wanted.reconciler.timeout + PATIENCE;
     let board = Shared::new(Board::new(wanted.name.as_str(), Timestamp::now(), patience));
+    let caller = Caller::new();
+    let first_wake = caller.listen();
+    // An earlier service may have followed a branch.
+    let _ = state.remove(layout::GIT);
     let keeper = Keeper {
         cx,
         state: state_dir::open_to_read(cx, &wanted.name)?,
         board,
-        caller: Caller::new(),
+        follower: clone.map(|clone| Follower::start(cx, clone, &wanted, caller.clone())),
+        caller,
         fleet: site::share_fleet(fleet),
         settled: Mutex::default(),
         configured: Mutex::default(),
@@ -120,7 +131,7 @@ pub fn keep_cluster(
     let mut stop = signal::stop_on_signal(screen.teller())?;
     systemd::ready(&keeper.board);
     let runtime = environment::build_runtime(cx.global)?;
-    let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, keeper.caller.listen());
+    let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, first_wake);
     loop {
         if let Ok(configured) = changed::resolve_cluster_config(cx, &cluster.name) {
             *keeper.configured.lock().unwrap_or_else(PoisonError::into_inner) = configured;
@@ -143,6 +154,7 @@ pub fn keep_cluster(
             LoopEnd::Reconfigured if handover::is_handover_requested(&state) => {}
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
+                keeper.follower.iter().for_each(|follower| follower.check_out_accepted(cx));
                 match sources::list_files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {
                     _watcher = now;
                     keeper.reload_config(&cluster)
@@ -216,6 +228,7 @@ impl Keeper<'_> {
         }
         let approval =
             none.build_approval(cluster, &history, approval::list_denied_risks(policy, &none, &history))?;
+        let approval = Approval { is_unattended: true, ..approval };
         let environment = environment::open_for_changes(self.cx, cluster, state, approval)?;
         let watched = sources::find_project_directory(self.cx)
             .map(|directory| watcher::watch_paths(&directory, state.root(), cluster, &self.caller));
@@ -254,6 +267,7 @@ impl Keeper<'_> {
             let configured = self.configured.lock().unwrap_or_else(PoisonError::into_inner);
             changed::save_converged_config(self.cx, &configured, state);
         }
+        self.follower.iter().for_each(|follower| follower.write_status(state));
         let sign = json!({
             "schema": 1,
             "at": board.probed,

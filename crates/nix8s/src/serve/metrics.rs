@@ -85,6 +85,15 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
     );
     let last = "Time when everything was last as configured (Unix time), 0 if never";
     gauge(&mut all, "nix8s_last_converged_timestamp_seconds", last, seconds(board.converged));
+    if let Some(git) = overview.and_then(|overview| overview.git.as_ref()) {
+        let labels = vec![
+            ("branch".to_owned(), git.branch.replace('"', "'")),
+            ("commit".to_owned(), git.commit.clone()),
+        ];
+        all.register("nix8s_git", "The branch and the commit in use", Info::new(labels));
+        let current = "0 if the newest commit of the branch was refused or could not be fetched";
+        gauge(&mut all, "nix8s_git_current", current, i64::from(git.problem.is_none()));
+    }
     backups_and_certificates(&mut all, overview);
     let ended = Family::<Step, Counter<u64, AtomicU64>>::default();
     // Alerts ask for an increase, which Prometheus does not see in a series that begins with 1.

@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::project::Project;
 use crate::project::SMALL;
 
-struct Loop {
+pub struct Loop {
     child: Child,
     stdout: BufReader<ChildStdout>,
     stderr: BufReader<ChildStderr>,
@@ -26,10 +26,15 @@ struct Loop {
 
 impl Loop {
     fn begin(project: &Project) -> Self {
+        Self::begin_with(project, &[])
+    }
+
+    pub fn begin_with(project: &Project, more: &[&str]) -> Self {
         // Simulated time and its timeouts continue while this computer is busy with other work: a minute in a tenth of
         // a second leaves enough reserve.
         let args = ["run", "--simulate", "--pace", "10", "-o", "json", "--listen", "127.0.0.1:0"];
-        let mut child = project.command(&args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child =
+            project.command(&args).args(more).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let stdout = BufReader::new(child.stdout.take().unwrap());
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
         let printed = read_until(&mut stderr, "Listening");
@@ -38,18 +43,36 @@ impl Loop {
     }
 
     /// Reads messages until the loop pauses with this ending.
-    fn rests(&mut self, how: &str) {
-        let is_it = |line: &Value| line["type"] == "rested" && line["ending"] == how;
+    pub fn rests(&mut self, how: &str) {
+        let is_it = |line: &Value| {
+            line["type"] == "rested" && (line["ending"] == how || line["ending"][how].is_object())
+        };
         while !is_it(&self.line()) {}
     }
 
-    fn line(&mut self) -> Value {
+    /// Reads standard error until a line has these words. The loop must not block on its standard output meanwhile.
+    pub fn wait_for_message(&mut self, words: &str) -> String {
+        let Self { stdout, stderr, .. } = self;
+        let is_found = std::sync::atomic::AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !is_found.load(std::sync::atomic::Ordering::Relaxed)
+                    && stdout.read_line(&mut String::new()).unwrap() > 0
+                {}
+            });
+            let line = read_until(stderr, words);
+            is_found.store(true, std::sync::atomic::Ordering::Relaxed);
+            line
+        })
+    }
+
+    pub fn line(&mut self) -> Value {
         let mut line = String::new();
         assert_ne!(self.stdout.read_line(&mut line).unwrap(), 0, "it ended: {:?}", self.child.wait());
         serde_json::from_str(&line).unwrap()
     }
 
-    fn get(&self, path: &str) -> (u16, String) {
+    pub fn get(&self, path: &str) -> (u16, String) {
         self.send_request(&format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", self.at))
     }
 
@@ -62,7 +85,7 @@ impl Loop {
         (status, answer.split_once("\r\n\r\n").unwrap().1.to_owned())
     }
 
-    fn end(mut self) -> (Option<i32>, String) {
+    pub fn end(mut self) -> (Option<i32>, String) {
         rustix::process::kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         self.stdout.read_to_string(&mut String::new()).unwrap();
         let mut printed = String::new();

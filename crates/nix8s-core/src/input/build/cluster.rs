@@ -26,6 +26,7 @@ use crate::input::fleet::objects;
 use crate::input::fleet::script;
 use crate::input::fleet::secret_files::read_secret_files;
 use crate::input::fleet::terraform;
+use crate::input::fleet::upkeep::read_maintenance;
 use crate::input::fleet::watched::read_watched_settings;
 use crate::input::get;
 use crate::input::get::Table;
@@ -53,6 +54,7 @@ use crate::model::Upgrade;
 use crate::model::Version;
 use crate::platform;
 use crate::redacted::Redacted;
+use crate::redacted::reference::list_names;
 use crate::setting::form::percentage;
 use crate::syntax::code;
 use crate::syntax::report::Path;
@@ -111,8 +113,12 @@ pub fn build_cluster(
         check::own_flake::refuse_system_settings(&cluster, &ha, &members.all, report);
     }
     let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
+    let mut secrets = SecretSettings { files, ..read_secret_settings(cx.document, tree, &name) };
+    // The password of a BMC may come from a template.
+    let passwords = members.all.iter().filter_map(|member| Some(&member.machine.bmc()?.password));
+    secrets.references.extend(passwords.flat_map(|password| list_names(password)).map(str::to_owned));
     Some(Cluster {
-        secrets: SecretSettings { files, ..read_secret_settings(cx.document, tree, &name) },
+        secrets,
         backup: read_backup(tree),
         images: read_image_access(tree),
         watched: read_watched_settings(tree, distribution),
@@ -136,6 +142,8 @@ pub fn build_cluster(
         bootstrap,
         machines: collect_machines(members.all, has_cozystack),
         reconciler: cx.reconciler.clone(),
+        maintenance: read_maintenance(tree),
+        webhook: get::text(tree, &["notify", "url"]),
         policy: cx.policy,
     })
 }

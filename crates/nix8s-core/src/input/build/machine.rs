@@ -239,6 +239,8 @@ impl<'d> Common<'_, 'd> {
             hardware,
             requirements: Arc::clone(&settings.requirements),
             disk_key: settings.disk_key.clone(),
+            encryption: settings.encryption.clone(),
+            power: settings.power.clone(),
             parts,
             action: if provisioner == Provisioner::NixosRebuild { self.action } else { Action::Switch },
             vm,

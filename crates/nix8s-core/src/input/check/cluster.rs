@@ -46,6 +46,8 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
     super::passed_flags::check_flags(cx, members, report);
     super::access::check_access(cx, report);
     super::nat::check_public_addresses(cx, ha, members, report);
+    super::upkeep::check_power(cx, members, report);
+    super::upkeep::check_maintenance(cx, report);
 }
 
 fn control_planes(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {

@@ -30,7 +30,7 @@ pub fn check(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         for key in ["swapSize", "rootSize"].into_iter().filter(|key| is_size(key)) {
             say(&["install", key], "cannot be used: disko describes the disks", "set it under disko");
         }
-        if member.settings.disk_key.is_some() {
+        if member.settings.encryption.is_some() {
             let help = "use its type luks under disko, with passwordFile: /run/nix8s-disk.key";
             say(&["install", "encryption"], "cannot be used: disko describes the disks", help);
         }

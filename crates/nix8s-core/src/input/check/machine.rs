@@ -216,7 +216,7 @@ fn file_system(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     if let Some(encryption) = encryption {
         let path = &install.key("encryption");
         if member.settings.install {
-            super::content::needs(Some(encryption), "keyFile", path, report);
+            super::upkeep::check_encryption(member, encryption, path, report);
         } else {
             let message =
                 "has no effect: nix8s does not partition the disks of this machine (install.enable: false)"

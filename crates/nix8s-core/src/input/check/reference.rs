@@ -69,6 +69,7 @@ fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
             let kind = document.at(&["provisioning", "terraform", "backend", "type"]).and_then(Tree::text);
             kind.is_some_and(|kind| find_backend_variable(&kind, key).is_some())
         }
+        ["nodes", _, "power", "password"] => true,
         ["bootstrap", .., "text"] | ["provisioning", "external", "settings", ..] => true,
         ["clusters", _, below @ ..] => matches!(
             below,
@@ -79,6 +80,8 @@ fn is_resolved_at(document: &Tree, keys: &[&str]) -> bool {
                 | ["gates", _, "url"]
                 | ["pki", "caKey"]
                 | ["proxy", "password"]
+                | ["notify", "url"]
+                | ["members", .., "power", "password"]
                 // The name of a registry has dots.
                 | ["registries", .., "password"]
                 | ["backup", "accessKey" | "secretKey"]

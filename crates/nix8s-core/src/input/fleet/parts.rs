@@ -11,6 +11,7 @@ use super::watched::describe_fetched_settings;
 use crate::digest;
 use crate::model::Distribution;
 use crate::model::Parts;
+use crate::model::Power;
 use crate::model::Role;
 use crate::syntax::json::canonical;
 use crate::syntax::tree::Tree;
@@ -115,6 +116,7 @@ pub fn of(settings: &Settings, cluster: &ClusterParts, role: Role, address: Opti
         }
     }
     raw_nixos(&mut rest, tree);
+    rest.extend(matches!(settings.power.as_deref(), Some(Power::WakeOnLan { .. })).then_some("wake-on-lan;"));
     extensions(&mut rest, tree);
     rest.push_str(&cluster.everywhere);
     rest.push_str(&format!("{role:?}"));

@@ -12,12 +12,16 @@ use super::super::schema::node::INSTALL;
 use super::super::schema::node::SSH;
 use super::super::table;
 use super::requirements::read_requirements;
+use super::upkeep::read_encryption;
+use super::upkeep::read_power;
 use crate::hardware::DiskKind;
 use crate::hardware::RULE_DISK;
 use crate::model::DiskRule;
 use crate::model::Disks;
+use crate::model::Encryption;
 use crate::model::MacAddr;
 use crate::model::NodeMeta;
+use crate::model::Power;
 use crate::model::Requirements;
 use crate::model::Role;
 use crate::model::Ssh;
@@ -47,6 +51,10 @@ pub struct Settings {
     pub install: bool,
     /// The file on this computer with the key of its encrypted disks.
     pub disk_key: Option<String>,
+    /// How its disks are unlocked, if they are encrypted.
+    pub encryption: Option<Arc<Encryption>>,
+    /// Its BMC, or Wake-on-LAN.
+    pub power: Option<Arc<Power>>,
     /// Whether its address is configured in its system.
     pub has_static_address: bool,
 }
@@ -64,6 +72,8 @@ impl Settings {
             install: Table::new(tree.get("install"), &INSTALL).flag("enable"),
             disk_key: get::text(tree, &["install", "encryption", "keyFile"])
                 .filter(|_| tree.at(&["install", "encryption"]).is_some_and(is_asked_for)),
+            encryption: read_encryption(tree).map(Arc::new),
+            power: read_power(tree).map(Arc::new),
             has_static_address: match get::flag(tree, &["network", "dhcp"]) {
                 Some(dhcp) => !dhcp,
                 // With a prefix length and a gateway, the address is meant to be static.

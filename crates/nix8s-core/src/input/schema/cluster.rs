@@ -38,6 +38,8 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("systemsFrom", Kind::Words(&["nixosConfigurations", "clusterConfig"], &[]), "Take the systems from the project's flake.nix: `nixosConfigurations` that run Kubernetes themselves, or the systems that `mkClusterNodes` makes from a `clusterConfig`."),
         key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built: on this computer (`local`), on the machine (`remote`), or on the machine only if Nix on this computer cannot build for its architecture (`auto`, the default)."),
         key("upgrade", UPGRADE, "How changes are rolled out to the machines."),
+        key("maintenance", super::upkeep::MAINTENANCE, "Maintenance windows."),
+        key("notify", super::upkeep::NOTIFY, "Notifications about rollouts."),
         key("gates", GATES, "Health checks that a machine must pass after a change, before the next one is changed."),
         key("etcd", ETCD, "The cluster's datastore."),
         key("backup", BACKUP, "Backups that nix8s makes by itself: as often as `schedule` says, before an upgrade, and before a control plane leaves."),

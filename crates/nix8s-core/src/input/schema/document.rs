@@ -45,6 +45,7 @@ pub const POLICY: Kind = Kind::Table(&[&[
     key_or("interrupt", Kind::Flag, "true", "Restart services, drain and reboot machines without asking."),
     key_or("remove", Kind::Flag, "false", "Remove machines, charts and workloads from the cluster without asking."),
     key_or("erase", Kind::Flag, "false", "Has no effect: disks are erased only with `--erase NODE` or `nix8s node reinstall NODE`."),
+    key_or("powerCycle", Kind::Flag, "false", "Power-cycle a machine with a BMC that has not answered for `power.bootTimeout`, and whose node is not Ready."),
     key("maxAffected", Kind::Int(1, 1_000_000), "How many machines one run may interrupt or remove (rule 17). By default half of the workers, or 5 if that is more."),
 ]]);
 

@@ -12,6 +12,8 @@ use crate::setting::key_or;
 use crate::setting::older;
 use crate::provision;
 use crate::provision::lima;
+use super::upkeep::ENCRYPTION;
+use super::upkeep::POWER;
 
 /// A template.
 pub const NODE: Kind = Kind::Table(&[
@@ -43,6 +45,7 @@ pub const SETTINGS: &[Key] = &[
     key("skipHardwareChecks", Kind::List(&Kind::Words(HARDWARE_CHECKS, &[])), "Hardware checks that do not block the installation of this machine. If a skipped check was right, the machine is erased and does not come back."),
     key("profiles", Kind::List(&Kind::Text(&form::PLAIN)), "NixOS profiles. nix8s has `minimal`, and your own modules can read other names from `node.profiles`. The lists of the template and the member are combined."),
     key("ssh", SSH, "How nix8s connects to the machine."),
+    key("power", POWER, "Power control with a BMC or Wake-on-LAN."),
     key("kubernetes", KUBERNETES, "Labels, taints and annotations of the Node."),
     key("k3s", K3S, "Settings of k3s on this machine, in addition to those of the cluster."),
     key("kubeadm", KUBEADM, "Settings of the kubelet on this machine, in addition to those of the cluster."),
@@ -182,11 +185,6 @@ const DISKS: Kind = Kind::Table(&[&[
 pub const FILESYSTEM: Kind = Kind::Table(&[&[
     key_or("type", Kind::Words(&["ext4", "xfs", "btrfs"], &[]), "ext4", "The type of the root file system."),
     key("options", WORDS, "Mount options of the root file system."),
-]]);
-
-const ENCRYPTION: Kind = Kind::Table(&[&[
-    key("enable", Kind::Flag, "Encrypt the disks."),
-    key("keyFile", Kind::Text(&form::FILE), "The file on this computer with the encryption key. While disks are partitioned, the machine has it at /run/nix8s-disk.key."),
 ]]);
 
 const GPU: &[Key] = &[

@@ -12,6 +12,17 @@ impl Check<'_> {
     /// Only `nix8s shutdown` switches machines off (rule 4): machines with the cluster's mark (rule 1), and workers first (rule 8).
     pub(super) fn switching_off(&mut self, steps: &[Step]) {
         for step in steps {
+            if let Effect::PowerCycle { machine, system, .. } = &step.effect {
+                let is_alive =
+                    self.probe(machine).is_some() || self.node(machine).is_some_and(|node| node.ready);
+                if is_alive || (system.is_none() && !self.cluster.policy.power_cycle) {
+                    self.broken(
+                        Rule::UnknownIsNotAbsent,
+                        &step.id,
+                        format!("{machine} is not known to hang"),
+                    );
+                }
+            }
             let Effect::PowerOff { machine } = &step.effect else { continue };
             if self.approval.task != Some(Task::Shutdown) {
                 self.broken(Rule::EtcdQuorum, &step.id, "the user has not asked for a shutdown".to_owned());

@@ -1,7 +1,11 @@
 //! Classifies the change from one system to another by what differs.
 
+use super::machine_facts::MachineFacts;
+use crate::model::Action;
+use crate::model::Cluster;
 use crate::model::List;
 use crate::model::Parts;
+use crate::model::Reboot;
 use crate::observed::System;
 
 /// What a change of system requires.
@@ -29,6 +33,19 @@ pub fn class_of(running: &System, wanted: &System) -> Class {
         && *network == w.network
         && running.version == wanted.version;
     if same { Class::InPlace } else { Class::Drain }
+}
+
+/// Whether activating the wanted system reboots the machine.
+pub fn reboots_into(cluster: &Cluster, machine: &MachineFacts<'_>, wanted: &System) -> bool {
+    let differs = |running: &System| {
+        running.parts.kernel != wanted.parts.kernel || running.parts.initrd != wanted.parts.initrd
+    };
+    machine.action == Action::Switch
+        && match cluster.upgrade.reboot {
+            Reboot::Always => true,
+            Reboot::Never => false,
+            Reboot::Auto => machine.running().is_some_and(differs),
+        }
 }
 
 /// The parts that differ, for display.

@@ -116,6 +116,7 @@ pub fn is_able(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     [
         EffectKind::Build,
         EffectKind::Copy,
+        EffectKind::EnrolDisks,
         EffectKind::Drain,
         EffectKind::Switch,
         EffectKind::Reboot,

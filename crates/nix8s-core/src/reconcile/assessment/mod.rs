@@ -18,6 +18,7 @@ pub mod phase;
 pub mod release;
 pub mod restarts;
 pub mod situation;
+pub(super) mod unattended;
 pub mod upkeep;
 pub mod view;
 pub mod waiting;

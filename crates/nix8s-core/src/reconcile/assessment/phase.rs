@@ -97,6 +97,10 @@ fn phase_of(kind: EffectKind) -> Option<&'static str> {
         | EffectKind::PowerOff
         | EffectKind::BeginShutdown
         | EffectKind::EndShutdown
+        | EffectKind::EnrolDisks
+        | EffectKind::Unlock
+        | EffectKind::PowerOn
+        | EffectKind::PowerCycle
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::CheckGates

@@ -83,7 +83,15 @@ pub fn situation(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situa
     let probe = match (view.reach, view.probe) {
         (Reach::WrongKey { .. } | Reach::UnknownKey { .. }, _) => return Situation::WrongKey,
         (Reach::Answered, Some(probe)) => probe,
-        (Reach::Answered | Reach::Unknown | Reach::Refused | Reach::TimedOut | Reach::Denied { .. }, _) => {
+        (
+            Reach::Answered
+            | Reach::Unknown
+            | Reach::Refused
+            | Reach::Locked
+            | Reach::TimedOut
+            | Reach::Denied { .. },
+            _,
+        ) => {
             return if view.was_provisioned() { Situation::Silent } else { Situation::NotThereYet };
         }
     };

@@ -65,7 +65,12 @@ fn other_key(view: &MachineView<'_>) -> Option<Reason> {
         Reach::UnknownKey { fingerprint } => {
             Some(Reason::HostKeyUnknown { name, fingerprint: fingerprint.clone() })
         }
-        Reach::Unknown | Reach::Refused | Reach::TimedOut | Reach::Denied { .. } | Reach::Answered => None,
+        Reach::Unknown
+        | Reach::Refused
+        | Reach::Locked
+        | Reach::TimedOut
+        | Reach::Denied { .. }
+        | Reach::Answered => None,
     }
 }
 
@@ -80,8 +85,12 @@ fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     if let Some((reported, advice)) = denied(view) {
         return Reason::IsDenied { name, reported, advice };
     }
-    if view.history.is_powered_off {
-        return Reason::IsPoweredOff { name };
+    match view.history.power_attempt {
+        _ if *view.reach == Reach::Locked => return Reason::IsLocked { name },
+        Some(EffectKind::PowerCycle) => return Reason::WasPowerCycled { name },
+        Some(_) if view.history.is_powered_off => return Reason::WasPoweredOn { name },
+        None if view.history.is_powered_off => return Reason::IsPoweredOff { name },
+        Some(_) | None => {}
     }
     if let Some((at, wanted)) = view.moves() {
         // For a control plane, the message explains how it can be moved.
@@ -127,6 +136,9 @@ fn not_there_yet(view: &MachineView<'_>) -> Reason {
     let name = view.name.clone();
     if let Some((reported, advice)) = denied(view) {
         return Reason::NewIsDenied { name, reported, advice };
+    }
+    if view.history.power_attempt.is_some() {
+        return Reason::WasPoweredOn { name };
     }
     if view.machine.is_some_and(|machine| machine.by_hand.may_be_silent) {
         return Reason::NeedNotAnswer { name };

@@ -27,6 +27,7 @@ use crate::model::VmSettings;
 use crate::plan::Purpose;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::reconcile::assessment::unattended::await_window;
 
 /// A machine that has been silent for longer than any restart takes may have been destroyed by another program.
 const MAY_BE_GONE: SignedDuration = SignedDuration::from_mins(10);
@@ -151,6 +152,10 @@ fn apply(
         .collect();
     if let Some(reason) = cannot_restart(cx, &updated) {
         out.wait(None, reason);
+        return true;
+    }
+    if let Some(refusal) = updated.iter().find_map(|name| await_window(cx, cx.of(name)?)) {
+        out.refuse(None, refusal);
         return true;
     }
     let erases = changed(ResourceAction::destroys).into_iter().any(|name| !is_blank(cx, name));

@@ -1,6 +1,7 @@
 //! Parses the output of `probe.sh` on a machine: os-release(5), lsblk(8), systemctl(1), etcd's JSON gateway.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::Deserialize;
@@ -66,6 +67,11 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         copied: copied.collect(),
         boots: facts.lines("boots").find_map(store_path),
         boot_id: facts.whole("boot-id").filter(|id| !id.is_empty()),
+        disk_tokens: (facts
+            .lines("luks")
+            .map(|line| line.split_whitespace().map(str::to_owned).collect::<BTreeSet<_>>()))
+        .reduce(|shared, tokens| &shared & &tokens)
+        .unwrap_or_default(),
         generation: facts.lines("generation").find_map(generation),
         needs_reboot: facts.has("restart"),
         pending: facts.has("armed"),

@@ -88,6 +88,13 @@ if [ -e "$root/etc/NIXOS" ] || [ -e "$root/run/current-system" ]; then
   section boots
   boots=$(readlink -f "$root/nix/var/nix/profiles/system") && printf ' %s\n' "$boots"
   show boot-id "$root/proc/sys/kernel/random/boot_id"
+  # One line for each encrypted disk, with the types of its LUKS tokens.
+  section luks
+  for mapped in "$root"/dev/mapper/nix8s-*; do
+    [ -e "$mapped" ] || continue
+    device=$(cryptsetup status "${mapped##*/}" | sed -n 's/^ *device: *//p')
+    [ -z "$device" ] || printf ' %s\n' "$(cryptsetup luksDump "$device" | sed -n '/^Tokens:/,/^Digests:/s/^  [0-9]*: //p' | tr '\n' ' ')"
+  done
   section generation
   readlink "$root/nix/var/nix/profiles/system" | lines
   # Compares what the machine has booted with what it would boot now.

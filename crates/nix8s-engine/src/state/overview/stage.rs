@@ -43,6 +43,10 @@ pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
         | EffectKind::PowerOff
         | EffectKind::BeginShutdown
         | EffectKind::EndShutdown
+        | EffectKind::EnrolDisks
+        | EffectKind::Unlock
+        | EffectKind::PowerOn
+        | EffectKind::PowerCycle
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => None,
@@ -88,6 +92,10 @@ pub(super) fn done(effect: &Effect) -> Option<Stage> {
         | EffectKind::PowerOff
         | EffectKind::BeginShutdown
         | EffectKind::EndShutdown
+        | EffectKind::EnrolDisks
+        | EffectKind::Unlock
+        | EffectKind::PowerOn
+        | EffectKind::PowerCycle
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => None,

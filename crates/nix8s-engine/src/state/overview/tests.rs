@@ -38,6 +38,7 @@ fn a_machine_whose_step_has_started_no_longer_waits() {
         reason: None,
     };
     let mut overview = Overview {
+        git: None,
         schema: SCHEMA,
         place: StoreLocation::default(),
         cluster: "prod".parse().unwrap(),

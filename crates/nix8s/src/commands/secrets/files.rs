@@ -7,6 +7,7 @@ use crate::context::Cx;
 use crate::context::project;
 use crate::error::CliError;
 use crate::error::Exit;
+use crate::operations::secrets::files::collect_unlock_keys;
 use crate::operations::secrets::files::prepare_machine_files;
 
 const EXAMPLES: &str = "\
@@ -24,16 +25,22 @@ pub struct FilesArgs {
     /// The host key that the machine shows until it is installed
     #[arg(long, value_name = "KEY", value_parser = |text: &str| PublicKey::try_from(text.to_owned()))]
     installer_key: Option<PublicKey>,
+    /// Print the keys that unlock its disks instead
+    #[arg(long, conflicts_with = "installer_key")]
+    unlock: bool,
 }
 
 /// Prints the files.
 pub fn run(cx: &Cx<'_>, args: &FilesArgs) -> Result<Exit, CliError> {
-    let FilesArgs { cluster, machine, installer_key } = args;
+    let FilesArgs { cluster, machine, installer_key, unlock } = args;
     super::for_programs(cx, "files")?;
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, Some(cluster))?;
     let machine = project::find_machine(&fleet, machine)?.machine;
-    let files = prepare_machine_files(cx, &cluster, &machine, installer_key.as_ref())?;
+    let files = match unlock {
+        true => collect_unlock_keys(cx, &cluster, &machine)?,
+        false => prepare_machine_files(cx, &cluster, &machine, installer_key.as_ref())?,
+    };
     cx.out.data(&format!("{}\n", secrets::print_files(&files).expose()));
     Ok(Exit::Done)
 }

@@ -169,7 +169,9 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         cx.out.data(Redacted::new(secrets.chain(own).chain(former).collect::<String>()).expose());
     } else if *public {
         let comment = |secret: &Secret| match secret {
-            Secret::HostKey(machine) => machine.to_string(),
+            Secret::HostKey(machine) | Secret::RecoveryKey(machine) | Secret::InitrdKey(machine) => {
+                machine.to_string()
+            }
             Secret::DeployKey | Secret::Token | Secret::AgentToken => format!("nix8s-{}", cluster.name),
         };
         let lines = chosen.iter().filter_map(|secret| Some(format!("{} {}\n", of(secret)?, comment(secret))));

@@ -9,10 +9,12 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::Provisioner;
 use nix8s_core::operator::convert::KEYS;
+use nix8s_core::secret::Secret;
 use nix8s_core::secret::delivery;
 use nix8s_core::secret::delivery::File;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_core::tool::secrets;
+use nix8s_core::tool::unlock;
 use nix8s_engine::port::Exec;
 
 use crate::computer::real_time;
@@ -62,13 +64,8 @@ pub fn prepare_machine_files(
     let vault = vault::open_vault(cx, cluster)?;
     let all = vault.read()?.all();
     let publics = vault.derive_public_keys(&all)?;
-    let mut files = delivery::files(cluster, machine, &all, &publics).map_err(|missing| {
-        CliError::new(
-            ErrorKind::Secrets,
-            format!("{} needs the secret {missing}, which does not exist", machine.name),
-        )
-        .hint("`nix8s secrets generate` creates it.")
-    })?;
+    let mut files = delivery::files(cluster, machine, &all, &publics)
+        .map_err(|missing| explain_missing(machine, &missing))?;
     let mut more = derive_resource_key(cx, machine)?;
     if machine.provisioner == Provisioner::Lima {
         more += &read_lima_key().map_err(|(path, error)| {
@@ -89,4 +86,36 @@ pub fn prepare_machine_files(
     // From now on the machine may show its new key.
     vault.trust_host_keys(&publics, Some(&machine.name))?;
     Ok(files)
+}
+
+/// Collects the keys that open a machine's disks, and the key of its initrd.
+pub fn collect_unlock_keys(
+    cx: &Cx<'_>,
+    cluster: &Arc<Cluster>,
+    machine: &Machine,
+) -> Result<BTreeMap<String, File>, CliError> {
+    let vault = vault::open_vault(cx, cluster)?;
+    let all = vault.read()?.all();
+    let publics = vault.derive_public_keys(&all)?;
+    let mut files = delivery::files(cluster, machine, &all, &publics)
+        .map_err(|missing| explain_missing(machine, &missing))?;
+    files.retain(|path, _| path.starts_with(delivery::INITRD_KEY));
+    let recovery = Secret::RecoveryKey(machine.name.clone());
+    let recovery = all.values.get(&recovery).ok_or_else(|| explain_missing(machine, &recovery))?;
+    files.insert(unlock::RECOVERY_KEY.to_owned(), File::private(recovery.text.clone()));
+    // Only the first enrolment needs the passphrase, so a computer without the file can still reboot the machine.
+    if let Some(file) = &machine.disk_key
+        && let Ok(text) = std::fs::read_to_string(systems::require_project_directory(cx)?.join(file))
+    {
+        files.insert(unlock::PASSPHRASE.to_owned(), File::private(text));
+    }
+    Ok(files)
+}
+
+fn explain_missing(machine: &Machine, missing: &Secret) -> CliError {
+    CliError::new(
+        ErrorKind::Secrets,
+        format!("{} needs the secret {missing}, which does not exist", machine.name),
+    )
+    .hint("`nix8s secrets generate` creates it.")
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use nix8s_core::model::Cluster;
+use nix8s_core::secret::ClusterSecrets;
 use nix8s_core::secret::Secret;
 use nix8s_core::secret::store::Unchanged;
 
@@ -35,6 +36,17 @@ pub fn rotate_secrets(
     }
 }
 
+/// The named secrets, or all secrets that `nix8s secrets deliver` can replace.
+fn select_rotatable(only: &[Secret], held: &ClusterSecrets) -> Result<BTreeSet<Secret>, CliError> {
+    if let Some(secret) = only.iter().find(|secret| secret.unlocks_disks()) {
+        let message =
+            format!("{secret} cannot be rotated, because the machine's disks would keep the previous key");
+        return Err(CliError::new(ErrorKind::Usage, message)
+            .hint("The manual's page on disk encryption shows how to replace the key."));
+    }
+    Ok(select_secrets(only, held)?.into_iter().filter(|secret| !secret.unlocks_disks()).collect())
+}
+
 fn rotate_in_file(
     cx: &Cx<'_>,
     cluster: &Arc<Cluster>,
@@ -47,7 +59,7 @@ fn rotate_in_file(
     }
     let lock = vault.lock()?;
     let held = vault.read()?;
-    let chosen = select_secrets(only, &held.all())?;
+    let chosen = select_rotatable(only, &held.all())?;
     if let Some(fixed) = chosen.iter().find(|secret| held.fixed.contains_key(*secret)) {
         let message = format!("{fixed} is set in the configuration, which nix8s does not change");
         return Err(
@@ -76,7 +88,7 @@ fn rotate_simulated(
     let rotate = |world: &mut nix8s_sim::world::World| {
         // A refusal for one secret must leave the other secrets unchanged.
         let mut changed = world.clone();
-        let chosen = select_secrets(rotation.only, &nix8s_sim::supplies::read_secrets(world))?;
+        let chosen = select_rotatable(rotation.only, &nix8s_sim::supplies::read_secrets(world))?;
         for secret in &chosen {
             let result = if rotation.delivered {
                 changed.forget_previous_value(secret)

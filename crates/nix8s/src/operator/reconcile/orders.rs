@@ -23,7 +23,7 @@ use nix8s_core::operator::standalone;
 use nix8s_core::redacted::Redacted;
 use nix8s_engine::port::KubeError;
 
-use crate::operator::git::Repository;
+use crate::git::Repository;
 use crate::operator::order::Order;
 use crate::operator::order::Wanted;
 use crate::operator::reconcile::Operator;
@@ -126,7 +126,9 @@ impl Operator {
     pub async fn check_credentials(&mut self, namespace: &str, named: Option<&LocalRef>) -> Option<Refusal> {
         let name = &named.filter(|_| !self.global.simulate)?.name;
         let message = match self.read_secret(namespace, name, SETTLED_AGE).await {
-            Ok(data) if data.contains_key("token") || data.contains_key("ssh-privatekey") => return None,
+            Ok(data) if ["token", "ssh-privatekey", "signers"].iter().any(|key| data.contains_key(*key)) => {
+                return None;
+            }
             Ok(_) => format!("the Secret {name} has neither token nor ssh-privatekey"),
             Err(error) => error.to_string(),
         };
@@ -145,7 +147,7 @@ impl Operator {
             Some(secret) => self.read_secret(namespace, secret, SETTLED_AGE).await?,
             None => BTreeMap::new(),
         };
-        Ok(Some(Repository { url, reference, credentials }))
+        Ok(Some(Repository { url, reference, credentials: Some(credentials) }))
     }
 }
 

@@ -78,6 +78,10 @@ fn colour(kind: EffectKind) -> &'static str {
         | EffectKind::PowerOff
         | EffectKind::BeginShutdown
         | EffectKind::EndShutdown
+        | EffectKind::EnrolDisks
+        | EffectKind::Unlock
+        | EffectKind::PowerOn
+        | EffectKind::PowerCycle
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => "k-other",

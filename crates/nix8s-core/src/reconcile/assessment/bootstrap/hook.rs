@@ -85,6 +85,10 @@ fn stops(kind: EffectKind) -> &'static [Moment] {
         | EffectKind::PowerOff
         | EffectKind::BeginShutdown
         | EffectKind::EndShutdown
+        | EffectKind::EnrolDisks
+        | EffectKind::Unlock
+        | EffectKind::PowerOn
+        | EffectKind::PowerCycle
         | EffectKind::Defragment
         | EffectKind::Procedure
         | EffectKind::RunScript => &[],

@@ -16,6 +16,7 @@ use super::change::Class;
 use super::failure::Refusal;
 use super::machines::Machines;
 use super::situation::Situation;
+use super::unattended;
 use super::upkeep;
 use super::view::MachineView;
 use crate::approval::Task;
@@ -111,12 +112,15 @@ pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
             continue;
         }
         let refusal = approval::of_the_user(cx, c)
+            .or_else(|| await_console(cx, c))
             .or_else(|| replacement::refusal(cx, c))
             .or_else(|| rollout::system_refusal(cx, c, halted.as_ref()))
-            .or_else(|| order.refusal(cx, c))
-            .or_else(|| unproven.refusal(cx, c))
-            .or_else(|| rollout::await_other_units(cx, c, &disruptions))
             .map(Refusal::from)
+            .or_else(|| await_window(cx, c))
+            .or_else(|| {
+                let reason = order.refusal(cx, c).or_else(|| unproven.refusal(cx, c));
+                reason.or_else(|| rollout::await_other_units(cx, c, &disruptions)).map(Refusal::from)
+            })
             .or_else(|| rollout::not_ready_for_it(cx, c))
             .or_else(|| rollout::foreseen_later(cx, c, order.rank(cx, c), &mut foreseen))
             .or_else(|| rollout::pause(cx, c))
@@ -132,6 +136,20 @@ pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
         }
     }
     disruptions
+}
+
+fn await_console(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+    match c.kind {
+        Disruption::Version | Disruption::System(_) => unattended::await_console(cx, c.view, true),
+        Disruption::Reboot => unattended::await_console(cx, c.view, false),
+        Disruption::Leave | Disruption::Renew | Disruption::Units | Disruption::Components => None,
+    }
+}
+
+/// An update that is refused halfway is uncordoned. A removal cannot be taken back, and a lost machine has nothing to interrupt.
+fn await_window(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
+    let is_exempt = c.kind == Disruption::Leave && (c.begun || c.view.history.lost || c.view.node_absent());
+    unattended::await_window(cx, c.view).filter(|_| !is_exempt)
 }
 
 fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -> Vec<Candidate<'c, 'a>> {

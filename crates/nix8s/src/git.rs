@@ -1,4 +1,7 @@
-//! A repository at exactly the commit that a reference names. Nothing is fetched while that stays the same.
+//! Git repositories that the operator and `nix8s run` follow. Nothing is fetched while a reference names the same commit.
+
+mod clone;
+mod signature;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,14 +30,17 @@ use rustix::process::kill_process_group;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
+pub use clone::UserClone;
+
 /// Which repository, and how it is reached.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Repository {
     pub url: String,
     /// A branch, a tag or a commit; by default the branch that the repository shows first.
     pub reference: Option<String>,
-    /// The Secret with `token`, or with `ssh-privatekey` and `known_hosts`.
-    pub credentials: BTreeMap<String, Redacted>,
+    /// The operator's Secret, with `token`, or with `ssh-privatekey` and `known_hosts`, and optionally with `signers`. With `None`, Git
+    /// uses the user's own configuration and keys.
+    pub credentials: Option<BTreeMap<String, Redacted>>,
 }
 
 /// How long a question may take, and how long a transfer.
@@ -45,6 +51,10 @@ const FETCH: Duration = Duration::from_secs(900);
 const PROTOCOLS: &str = "https:http:ssh:git";
 
 impl Repository {
+    fn find_credential(&self, key: &str) -> Option<&Redacted> {
+        self.credentials.as_ref()?.get(key)
+    }
+
     /// Its address without a password or a token, for messages and metrics.
     pub fn redact_url(&self) -> String {
         Scrubber::new([]).scrub(&self.url)
@@ -134,7 +144,8 @@ impl Repository {
     /// # Errors
     /// When the commit cannot be had, or files cannot be written.
     pub fn check_out(&self, commit: &str, directory: &Path) -> Result<bool, CliError> {
-        let place = digest::of(self.url.as_bytes());
+        let signers = self.find_credential("signers").map(Redacted::expose);
+        let place = digest::of([&self.url, signers.unwrap_or_default()].concat().as_bytes());
         let mark = directory.join(".git").join("nix8s-commit");
         if fs::read_to_string(&mark).is_ok_and(|known| known == format!("{place} {commit}")) {
             return Ok(false);
@@ -144,9 +155,10 @@ impl Repository {
         };
         file::make_directory(directory).map_err(failed)?;
         self.run(directory, &["init", "--quiet"], ASK)?;
+        self.fetch(commit, directory)?;
+        signers.map(|signers| self.verify_signature(directory, commit, signers)).transpose()?;
         // Until this commit is accepted, the directory has none.
         fs::write(&mark, "").map_err(failed)?;
-        self.fetch(commit, directory)?;
         self.run(directory, &["checkout", "--quiet", "--force", "--detach", commit], ASK)?;
         self.refuse_links_out(directory)?;
         fs::write(&mark, format!("{place} {commit}")).map_err(failed)?;
@@ -204,8 +216,18 @@ impl Repository {
         Ok(())
     }
 
-    /// Runs git without anything that the user or the computer configured, and without a question to a person.
     fn run(&self, directory: &Path, arguments: &[&str], limit: Duration) -> Result<String, CliError> {
+        self.run_with(directory, arguments, limit, &[])
+    }
+
+    /// Runs git without a question to a person. The operator's git ignores everything that is configured on its computer.
+    fn run_with(
+        &self,
+        directory: &Path,
+        arguments: &[&str],
+        limit: Duration,
+        environment: &[(&str, &Path)],
+    ) -> Result<String, CliError> {
         let failed = |error: io::Error| {
             let kind = if error.kind() == io::ErrorKind::NotFound {
                 ErrorKind::NoProgram
@@ -232,16 +254,21 @@ impl Repository {
             .env("GIT_TERMINAL_PROMPT", "0")
             // An additional file called `*` would otherwise add the keys of machines to the flake.
             .env("GIT_LITERAL_PATHSPECS", "1")
-            .env("GIT_CONFIG_NOSYSTEM", "1")
-            .env("GIT_CONFIG_GLOBAL", "/dev/null");
-        command.env("GIT_ALLOW_PROTOCOL", if cfg!(test) { "file" } else { PROTOCOLS });
+            .envs(environment.iter().copied());
         let key = self.write_key(directory).map_err(failed)?;
-        let identity = key.as_ref().map(|key| format!("-i {} -o IdentitiesOnly=yes", quote_path(key)));
-        let hosts = self.write_known_hosts(directory).map_err(failed)?;
-        let ssh =
-            format!("ssh -o BatchMode=yes -o ConnectTimeout=15 {hosts} {}", identity.unwrap_or_default());
-        command.env("GIT_SSH_COMMAND", ssh);
-        if let Some(token) = self.credentials.get("token") {
+        if self.credentials.is_some() {
+            command.env("GIT_CONFIG_NOSYSTEM", "1").env("GIT_CONFIG_GLOBAL", "/dev/null");
+            command.env("GIT_ALLOW_PROTOCOL", if cfg!(test) { "file" } else { PROTOCOLS });
+            let identity = key.as_ref().map(|key| format!("-i {} -o IdentitiesOnly=yes", quote_path(key)));
+            let hosts = self.write_known_hosts(directory).map_err(failed)?;
+            let ssh =
+                format!("ssh -o BatchMode=yes -o ConnectTimeout=15 {hosts} {}", identity.unwrap_or_default());
+            command.env("GIT_SSH_COMMAND", ssh);
+        } else {
+            // `GIT_SSH_COMMAND` would override the user's `core.sshCommand`.
+            command.env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "false");
+        }
+        if let Some(token) = self.find_credential("token") {
             // Neither in the URL, which is in messages, nor in the arguments, which everyone on the computer sees.
             command.env("GIT_CONFIG_COUNT", "1").env("GIT_CONFIG_KEY_0", "http.extraHeader");
             command.env("GIT_CONFIG_VALUE_0", build_authorization_header(token).expose());
@@ -279,7 +306,7 @@ impl Repository {
     /// The host keys that ssh accepts: those in the Secret, or else the one that the server shows first.
     fn write_known_hosts(&self, directory: &Path) -> io::Result<String> {
         let path = directory.with_extension("known_hosts");
-        let check = match self.credentials.get("known_hosts") {
+        let check = match self.find_credential("known_hosts") {
             Some(hosts) => {
                 let text = format!("{}\n", hosts.expose().trim_end());
                 file::replace(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
@@ -292,7 +319,7 @@ impl Repository {
 
     /// Writes the private key for ssh, which takes no other.
     fn write_key(&self, directory: &Path) -> io::Result<Option<PathBuf>> {
-        let Some(key) = self.credentials.get("ssh-privatekey") else { return Ok(None) };
+        let Some(key) = self.find_credential("ssh-privatekey") else { return Ok(None) };
         let path = directory.with_extension("key");
         let text = format!("{}\n", key.expose().trim_end());
         file::replace(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
@@ -368,7 +395,7 @@ mod tests {
             more.iter().for_each(|tag| git(&["tag", "-a", tag, "-m", tag]));
         }
         let url = format!("file://{}", directory.display());
-        Repository { url, reference: None, credentials: BTreeMap::new() }
+        Repository { url, reference: None, credentials: Some(BTreeMap::new()) }
     }
 
     #[test]
@@ -458,7 +485,8 @@ mod tests {
     fn n_09_a_token_is_in_no_message() {
         let directory = tempfile::tempdir().unwrap();
         let credentials = BTreeMap::from([("token".to_owned(), Redacted::from("s3cret"))]);
-        let repository = Repository { url: "file:///nowhere".to_owned(), reference: None, credentials };
+        let repository =
+            Repository { url: "file:///nowhere".to_owned(), reference: None, credentials: Some(credentials) };
         let error = repository.resolve_commit(directory.path()).unwrap_err();
         assert!(!format!("{error} {:?} {repository:?}", error.reported).contains("s3cret"));
     }

@@ -1,0 +1,43 @@
+//! How nix8s controls the power of a machine.
+
+use std::time::Duration;
+
+/// `power` of a machine.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Power {
+    /// A baseboard management controller.
+    Bmc(Bmc),
+    /// Wake-on-LAN, which can only switch a machine on.
+    WakeOnLan {
+        /// The broadcast address for the magic packet.
+        address: String,
+    },
+}
+
+/// A baseboard management controller (BMC).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Bmc {
+    /// The protocol.
+    pub protocol: BmcProtocol,
+    /// Redfish: a URL. IPMI: a host, with an optional port.
+    pub address: String,
+    /// The user name.
+    pub username: String,
+    /// A reference to the password.
+    pub password: String,
+    /// Redfish: the file with the certificate that the BMC's certificate must lead to.
+    pub ca: Option<String>,
+    /// Redfish: whether any certificate is accepted.
+    pub insecure: bool,
+    /// How long the machine may be silent before it counts as hung.
+    pub boot_timeout: Duration,
+}
+
+/// The protocol of a BMC.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BmcProtocol {
+    /// DMTF Redfish.
+    Redfish,
+    /// IPMI 2.0 over LAN.
+    Ipmi,
+}

@@ -1,0 +1,43 @@
+//! The limits of a run without a person: maintenance windows, and passphrases at a machine's console.
+
+use std::time::Duration;
+
+use jiff::SignedDuration;
+
+use super::change::reboots_into;
+use super::failure::Refusal;
+use super::machines::Machines;
+use super::view::MachineView;
+use crate::maintenance::Maintenance;
+use crate::plan::Reason;
+
+/// Why a machine may not be interrupted at this time.
+pub fn await_window(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Refusal> {
+    let (maintenance, needed) = find_windows(cx, view)?;
+    // The estimate is shorter than the longest window, so there is always a next period.
+    let start = maintenance.find_period(cx.now, needed)?.start;
+    let reason = || Reason::AwaitsWindow { name: view.name.clone(), start: maintenance.format_time(start) };
+    (start > cx.now).then(|| Refusal { reason: reason(), until: Some(start) })
+}
+
+/// The time limit of a drain. A blocked drain ends early enough for the node to be uncordoned inside the window.
+pub fn limit_drain(cx: &Machines<'_>, view: &MachineView<'_>) -> Duration {
+    let left = find_windows(cx, view).and_then(|(maintenance, needed)| {
+        let period = maintenance.find_period(cx.now, needed).filter(|period| period.start == cx.now)?;
+        u64::try_from((period.end.duration_since(cx.now) - needed / 2).as_secs()).ok()
+    });
+    left.map_or(Duration::MAX, Duration::from_secs).min(cx.cluster.upgrade.drain_timeout)
+}
+
+fn find_windows<'a>(cx: &Machines<'a>, view: &MachineView<'_>) -> Option<(&'a Maintenance, SignedDuration)> {
+    let maintenance = cx.cluster.maintenance.as_ref().filter(|_| cx.approval.is_unattended)?;
+    Some((maintenance, maintenance.estimate_time(view.history.last_outage)))
+}
+
+/// Why an update, or else a plain reboot, must wait for a person at the machine's console.
+pub fn await_console(cx: &Machines<'_>, view: &MachineView<'_>, is_update: bool) -> Option<Reason> {
+    let (encryption, probe) = (view.machine?.encryption.as_ref()?, view.probe?);
+    let reboots = !is_update || probe.needs_reboot || reboots_into(cx.cluster, view, view.wanted?);
+    (cx.approval.is_unattended && reboots && encryption.needs_console(&probe.disk_tokens, is_update))
+        .then(|| Reason::NeedsConsole { name: view.name.clone() })
+}

@@ -1,0 +1,113 @@
+//! Plans for machines that do not answer: switches machines on, unlocks their disks, and power-cycles hung machines.
+
+use jiff::SignedDuration;
+
+use super::assessment::context::PlanContext;
+use super::assessment::situation::Situation;
+use super::assessment::view::MachineView;
+use super::builder::PlanBuilder;
+use crate::approval::Risk;
+use crate::approval::Task;
+use crate::effect::Effect;
+use crate::effect::EffectKind;
+use crate::model::Provisioner;
+use crate::model::Role;
+use crate::observed::Reach;
+use crate::observed::votes;
+use crate::plan::PlannedEffect;
+use crate::plan::Purpose;
+use crate::plan::rule::Rule;
+
+/// After this time, silence is no longer blamed on a trial boot that no run has followed up.
+const TRIAL_EXPIRES: SignedDuration = SignedDuration::from_hours(24);
+
+/// Plans the steps.
+pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let is_expected = |view: &&MachineView<'_>| {
+        matches!(view.situation, Situation::Silent | Situation::NotThereYet)
+            && cx.is_named(view.name)
+            && !view.history.lost
+            && !view.is_paused()
+    };
+    let silent: Vec<&MachineView<'_>> = cx.views.values().filter(is_expected).collect();
+    for view in silent.iter().filter(|view| *view.reach == Reach::Locked) {
+        out.step(Risk::None, Effect::Unlock { machine: view.name.clone() }, Purpose::WaitsForDiskKey);
+    }
+    // Workers need the control planes, so their turn comes in the next plan.
+    for is_worker in [false, true] {
+        let is_in_turn =
+            |view: &&&MachineView<'_>| view.machine.is_some_and(|it| (it.role == Role::Worker) == is_worker);
+        for (effect, purpose) in silent.iter().filter(is_in_turn).filter_map(|view| switch_on(cx, view)) {
+            out.step(Risk::None, effect, purpose);
+        }
+        if out.has(EffectKind::PowerOn) {
+            return;
+        }
+    }
+    for (effect, purpose) in silent.iter().filter_map(|view| cycle_power(cx, view, silent.len())) {
+        out.step(Risk::Interrupts, effect, purpose);
+    }
+}
+
+/// A machine that someone else has switched off stays off until the user runs `nix8s start`.
+fn switch_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
+    let machine = view.machine.filter(|machine| machine.power.is_some())?;
+    let purpose = match view.situation {
+        _ if view.history.power_attempt.is_some() || !is_unreachable(view) => return None,
+        Situation::NotThereYet if cx.approval.task.is_none() => Purpose::IsToBeInstalled,
+        Situation::Silent if view.history.is_powered_off || cx.approval.task == Some(Task::Start) => {
+            Purpose::StartWasRequested
+        }
+        _ => return None,
+    };
+    let netboot = view.situation == Situation::NotThereYet
+        && machine.provisioner == Provisioner::Pxe
+        && machine.bmc().is_some();
+    Some((Effect::PowerOn { machine: view.name.clone(), uuid: find_unique_uuid(cx, view), netboot }, purpose))
+}
+
+/// `silent` is the number of machines that do not answer. If there are several, the network is the more likely cause.
+fn cycle_power(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> Option<PlannedEffect> {
+    let machine = view.machine?;
+    let limit = SignedDuration::try_from(machine.bmc()?.boot_timeout).ok()?;
+    let mut members = cx.views.values().filter_map(|other| other.probe?.etcd.as_ref());
+    let is_voting = members.any(|members| votes(members, view.name));
+    // A machine that waits for its passphrase is not hung.
+    let may_wait_at_console =
+        machine.encryption.as_ref().is_some_and(|it| it.needs_console(&Default::default(), true));
+    if view.situation != Situation::Silent
+        || !is_unreachable(view)
+        || view.node_seen().is_some_and(|node| node.ready)
+        || Rule::EtcdQuorum.forbids(is_voting)
+        || may_wait_at_console
+        || view.history.is_powered_off
+        || view.history.power_attempt == Some(EffectKind::PowerCycle)
+    {
+        return None;
+    }
+    let trial =
+        view.history.trial_boot.as_ref().filter(|(_, since)| cx.now.duration_since(*since) < TRIAL_EXPIRES);
+    let is_allowed = cx.cluster.policy.power_cycle && silent == 1 && cx.api.is_some();
+    let since = trial.map(|(_, since)| *since).or(view.history.silent_since.filter(|_| is_allowed))?;
+    let minutes = Some(cx.now.duration_since(since)).filter(|silence| *silence >= limit)?.as_mins();
+    let purpose =
+        if trial.is_some() { Purpose::HangsInTrialBoot { minutes } } else { Purpose::IsHung { minutes } };
+    let system = trial.map(|(system, _)| system.clone());
+    Some((
+        Effect::PowerCycle { machine: view.name.clone(), uuid: find_unique_uuid(cx, view), system },
+        purpose,
+    ))
+}
+
+/// A machine that refuses the login is running.
+fn is_unreachable(view: &MachineView<'_>) -> bool {
+    matches!(view.reach, Reach::Refused | Reach::TimedOut)
+}
+
+/// Some boards all have the same UUID, which then identifies no BMC.
+fn find_unique_uuid(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<String> {
+    let uuid = view.history.provisioned.as_ref()?.uuid.as_ref()?;
+    let known =
+        cx.seen.history.machines.values().filter_map(|other| other.provisioned.as_ref()?.uuid.as_ref());
+    (known.filter(|other| *other == uuid).count() == 1).then(|| uuid.clone())
+}

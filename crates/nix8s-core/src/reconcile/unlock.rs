@@ -1,0 +1,61 @@
+//! The steps that keep the key slots of encrypted disks as configured.
+//!
+//! A new method is added before the update that needs it. The other methods are removed only after the update has passed its health checks,
+//! because a machine that rolls back must still be able to open its disks.
+
+use super::assessment::change::reboots_into;
+use super::assessment::context::PlanContext;
+use super::assessment::situation::Situation;
+use super::assessment::view::MachineView;
+use super::builder::PlanBuilder;
+use crate::approval::Risk;
+use crate::effect::Effect;
+use crate::model::StorePath;
+use crate::model::Unlock;
+use crate::observed::System;
+use crate::plan::PlannedEffect;
+use crate::plan::Purpose;
+
+/// The first step of an update that reboots, or that brings a new unlock method.
+pub(super) fn prepare_update(
+    cx: &PlanContext<'_>,
+    view: &MachineView<'_>,
+    wanted: &System,
+) -> Option<PlannedEffect> {
+    let (unlock, is_enrolled) = find_method(view)?;
+    (!is_enrolled || reboots_into(cx.cluster, view, wanted)).then(|| prepare(view, unlock, &wanted.path))?
+}
+
+/// The first step of a reboot. A Tang server that is down, or a TPM that was cleared, is noticed while the machine still runs.
+pub(super) fn prepare_reboot(view: &MachineView<'_>, system: &StorePath) -> Option<PlannedEffect> {
+    let (unlock, is_enrolled) = find_method(view)?;
+    is_enrolled.then(|| prepare(view, unlock, system))?
+}
+
+/// Plans the removal of the other methods.
+pub(super) fn finish_enrolment(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    let (Some((unlock, false)), Some(wanted)) = (find_method(view), view.wanted) else { return };
+    let is_proven = view.situation == Situation::Same
+        && view.running().is_some_and(|running| running.path == wanted.path)
+        && view.history.good.as_ref() == Some(&wanted.path);
+    if is_proven
+        && cx.is_named(view.name)
+        && cx.seen.history.hold.is_none()
+        && !cx.disruptions.granted.contains_key(view.name)
+    {
+        let effect =
+            Effect::EnrolDisks { machine: view.name.clone(), system: wanted.path.clone(), finish: true };
+        out.step(Risk::None, effect, Purpose::UnlockMethodIsNew { method: unlock.as_str() });
+    }
+}
+
+fn prepare(view: &MachineView<'_>, unlock: &Unlock, system: &StorePath) -> Option<PlannedEffect> {
+    let effect = Effect::EnrolDisks { machine: view.name.clone(), system: system.clone(), finish: false };
+    (*unlock != Unlock::Console).then(|| (effect, Purpose::MustUnlockAtBoot { method: unlock.as_str() }))
+}
+
+/// The configured method, and whether the disks are enrolled for it.
+fn find_method<'a>(view: &MachineView<'a>) -> Option<(&'a Unlock, bool)> {
+    let encryption = view.machine?.encryption.as_ref()?;
+    Some((encryption.unlock.as_ref()?, encryption.is_enrolled(&view.probe?.disk_tokens)))
+}

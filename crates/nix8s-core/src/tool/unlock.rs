@@ -1,0 +1,93 @@
+//! Enrols the keys of encrypted disks, and unlocks disks through the initrd's SSH server. `nix/disko/unlock.nix` is the machine's side.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::Command;
+use super::FILES;
+use super::KNOWN_HOSTS;
+use super::ssh;
+use crate::model::Machine;
+use crate::model::Ssh;
+use crate::model::StorePath;
+use crate::secret::delivery::File;
+use crate::secret::delivery::INITRD_KEY;
+
+/// The name of the recovery key among [`UnlockKeys`].
+pub const RECOVERY_KEY: &str = "recovery-key";
+
+/// The name of the user's passphrase among [`UnlockKeys`].
+pub const PASSPHRASE: &str = "passphrase";
+
+/// Where the disk layout reads the recovery key during an installation.
+pub const RECOVERY_KEY_IN_INSTALLER: &str = "/run/nix8s-recovery.key";
+
+/// What the initrd answers to [`ask_initrd`] while a disk waits for its key.
+pub const LOCKED: &str = "locked";
+
+/// The port of the initrd's SSH server. Port 22 would show two different host keys.
+const PORT: &str = "2222";
+
+/// The secrets that unlock one machine, by name.
+pub type UnlockKeys = BTreeMap<String, File>;
+
+/// Runs the enrolment script of a system. With a marker, the script also removes the other methods.
+pub fn enrol_disks(
+    machine: &Machine,
+    system: &StorePath,
+    marker: Option<&str>,
+    keys: &UnlockKeys,
+) -> Command {
+    // A system that `nix8s rollback` returns to may be older than the setting.
+    let run = r#"[ -z "$3" ] && [ ! -e "$0" ] || exec "$0" "$@""#;
+    let script = format!("{system}/etc/nix8s/enrol-disks");
+    let (recovery, passphrase) = (format!("{FILES}/{RECOVERY_KEY}"), format!("{FILES}/{PASSPHRASE}"));
+    let argv = ["sh", "-c", run, &script, &recovery, &passphrase, marker.unwrap_or_default()];
+    let mut files = keys.clone();
+    files.retain(|name, _| name == RECOVERY_KEY || name == PASSPHRASE);
+    Command { files, ..Command::on(machine, argv, Duration::from_secs(600)) }
+}
+
+/// Asks the initrd whether a disk waits for its key. No key is sent.
+pub fn ask_initrd(machine: &Machine, keys: &UnlockKeys) -> Option<Command> {
+    connect_to_initrd(machine, keys, "status")
+}
+
+/// Sends the recovery key to the initrd.
+pub fn send_key(machine: &Machine, keys: &UnlockKeys) -> Option<Command> {
+    let key = format!("{}\n", keys.get(RECOVERY_KEY)?.text.expose());
+    Some(connect_to_initrd(machine, keys, "unlock")?.reading(key))
+}
+
+/// The initrd has no shell for nix8s's usual commands, so this is a plain call of ssh that accepts one host key.
+fn connect_to_initrd(machine: &Machine, keys: &UnlockKeys, request: &str) -> Option<Command> {
+    let own = [
+        "HostKeyAlias=initrd",
+        "IdentitiesOnly=yes",
+        "ControlPath=none",
+        "RequestTTY=no",
+        "RemoteCommand=none",
+    ];
+    let way = Ssh { password_file: None, ..machine.ssh.clone() };
+    let options = own.map(str::to_owned).into_iter().chain(ssh::options(&way));
+    let mut argv = vec!["ssh".to_owned()];
+    argv.extend(options.flat_map(|option| ["-o".to_owned(), option]));
+    let rest = [
+        "-i",
+        &format!("{FILES}/key"),
+        "-p",
+        PORT,
+        "-l",
+        "root",
+        "--",
+        machine.ssh.host.as_deref()?,
+        request,
+    ];
+    argv.extend(rest.map(str::to_owned));
+    let public = keys.get(&format!("{INITRD_KEY}.pub"))?.text.expose();
+    let files = [
+        ("key".to_owned(), keys.get(INITRD_KEY)?.clone()),
+        (KNOWN_HOSTS.to_owned(), File::private(format!("initrd {public}"))),
+    ];
+    Some(Command { files: files.into(), ..Command::here(argv, Duration::from_secs(180)) })
+}

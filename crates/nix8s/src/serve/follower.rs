@@ -1,0 +1,160 @@
+//! Follows a Git branch for `nix8s run`.
+//!
+//! A thread fetches the branch, and validates a copy of each new commit. The loop checks an accepted commit out between two steps, so no
+//! step ever sees the files of two commits.
+
+use std::sync::Arc;
+use std::sync::Mutex;
+use std::sync::PoisonError;
+
+use nix8s_core::model::Cluster;
+use nix8s_core::model::ClusterName;
+use nix8s_core::model::List;
+use nix8s_core::secret::wanted;
+use nix8s_engine::port::Store;
+use nix8s_engine::state::dir::StateDir;
+use nix8s_engine::state::layout;
+use nix8s_engine::state::overview::GitStatus;
+use nix8s_engine::wake::Caller;
+
+use crate::context::Cx;
+use crate::context::project;
+use crate::context::systems;
+use crate::context::vault;
+use crate::error::CliError;
+use crate::error::ErrorKind;
+use crate::git::UserClone;
+use crate::global::Global;
+use crate::operations::validate;
+use crate::operations::validate::CheckResult;
+use crate::output::Detail;
+use crate::output::Output;
+use crate::report::failure::print_error;
+
+/// The part of the follower that the loop holds. The thread ends when the follower is dropped.
+pub struct Follower {
+    clone: UserClone,
+    news: Arc<Mutex<News>>,
+}
+
+/// What the thread has found.
+#[derive(Default)]
+struct News {
+    /// A commit that may be checked out.
+    accepted: Option<String>,
+    /// Why the newest commit is not in use.
+    problem: Option<String>,
+}
+
+impl Follower {
+    /// Starts the thread, which makes the loop reload when it has accepted a commit.
+    pub fn start(cx: &Cx<'_>, clone: UserClone, cluster: &Cluster, caller: Caller) -> Self {
+        let follower = Self { clone: clone.clone(), news: Arc::default() };
+        let (news, global) = (Arc::downgrade(&follower.news), cx.global.clone());
+        let (name, interval) = (cluster.name.clone(), cluster.reconciler.interval);
+        std::thread::spawn(move || {
+            let out = Output::new(global.output, Detail::Quiet, global.color);
+            let mut invalid = None;
+            loop {
+                let found = find_commit(&Cx { global: &global, out: &out }, &clone, &name, &mut invalid);
+                let Some(news) = news.upgrade() else { return };
+                let mut known = news.lock().unwrap_or_else(PoisonError::into_inner);
+                let problem = found.as_ref().err().map(ToString::to_string);
+                if problem != known.problem {
+                    caller.inspect();
+                    if let Err(error) = &found {
+                        print_error(&out, error);
+                        out.say("The previous commit stays in use.");
+                    }
+                }
+                *known = News { accepted: found.ok().flatten(), problem };
+                known.accepted.iter().for_each(|_| caller.reload());
+                drop(known);
+                drop(news);
+                std::thread::sleep(interval);
+            }
+        });
+        follower
+    }
+
+    /// Checks the accepted commit out, if there is one.
+    pub fn check_out_accepted(&self, cx: &Cx<'_>) {
+        let mut news = self.news.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(commit) = news.accepted.take() else { return };
+        match self.clone.fast_forward(&commit) {
+            Ok(()) => cx.out.say(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch)),
+            Err(error) => {
+                print_error(cx.out, &error);
+                news.problem = Some(error.to_string());
+            }
+        }
+    }
+
+    /// Records the commit for `status` and the metrics. The next observation repeats a failed write.
+    pub fn write_status(&self, state: &StateDir) {
+        let Ok(commit) = self.clone.read_head() else { return };
+        let problem = self.news.lock().unwrap_or_else(PoisonError::into_inner).problem.clone();
+        let status = GitStatus { branch: self.clone.branch.clone(), commit, problem };
+        let _ = state.write(layout::GIT, &serde_json::to_vec(&status).expect("plain data"));
+    }
+}
+
+/// A new commit that may be used. `invalid` remembers a commit that failed its validation, because that takes minutes.
+fn find_commit(
+    cx: &Cx<'_>,
+    clone: &UserClone,
+    cluster: &ClusterName,
+    invalid: &mut Option<(String, String)>,
+) -> Result<Option<String>, CliError> {
+    let commit = clone.fetch_branch()?;
+    if commit == clone.read_head()? {
+        return Ok(None);
+    }
+    clone.ensure_acceptable(&commit)?;
+    if let Some((_, message)) = invalid.as_ref().filter(|(known, _)| *known == commit) {
+        return Err(CliError::new(ErrorKind::Configuration, message.clone()));
+    }
+    let Err(error) = validate_commit(cx, clone, &commit, cluster) else { return Ok(Some(commit)) };
+    let message = format!("the commit {commit:.12} cannot be used: {error}");
+    // A failed download is worth another attempt.
+    *invalid = (error.kind == ErrorKind::Configuration).then(|| (commit, message.clone()));
+    Err(CliError { message, ..error })
+}
+
+/// Runs the checks of `nix8s validate --full` on a copy of the commit.
+fn validate_commit(cx: &Cx<'_>, clone: &UserClone, commit: &str, name: &ClusterName) -> Result<(), CliError> {
+    let copy = tempfile::tempdir()
+        .map_err(|error| systems::explain_file_error("could not create a temporary directory", error))?;
+    let directory = clone.check_out_copy(commit, copy.path())?;
+    let file = cx.global.config.as_ref().filter(|path| path.is_file()).and_then(|path| path.file_name());
+    let global = Global { config: Some(directory.join(file.unwrap_or_default())), ..cx.global.clone() };
+    let cx = &Cx { global: &global, out: cx.out };
+    let mut fleet = project::load_fleet(cx)?;
+    fleet.clusters.retain(|_, cluster| cluster.name == *name);
+    let invalid = |message| CliError::new(ErrorKind::Configuration, message);
+    let cluster =
+        fleet.clusters.values().next().ok_or_else(|| invalid(format!("it has no cluster {name}")))?;
+    if cx.global.simulate {
+        return Ok(());
+    }
+    // Secrets that nix8s generated here would exist only in this clone, and would block the next checkout.
+    let existing = vault::open_vault(cx, cluster)?.read()?.all();
+    let missing = List::of(wanted(cluster).iter().filter(|secret| !existing.values.contains_key(secret)));
+    if !missing.is_empty() {
+        return Err(invalid(format!("it lacks the secrets {missing}"))
+            .hint("Run `nix8s secrets generate`, and commit the result."));
+    }
+    match validate::check_fleet(cx, &fleet)?.into_iter().find(|check| check.result == CheckResult::Failed) {
+        Some(check) => {
+            let kind = if check.exit == crate::error::Exit::Configuration {
+                ErrorKind::Configuration
+            } else {
+                ErrorKind::ProgramFailed
+            };
+            let lines = check.message.iter().flat_map(|message| message.lines()).map(str::to_owned).collect();
+            Err(CliError::new(kind, format!("{} fails `nix8s validate --full`", check.name))
+                .with_output(lines))
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,75 @@
+//! `nix8s run --branch` with real Git and real signatures, on simulated machines.
+
+use std::process::Command;
+
+use crate::project::Project;
+use crate::project::SMALL;
+use crate::recover::run;
+use crate::run::Loop;
+
+/// Runs a script in the project's clone. The author works in `.author`, and pushes to `.origin`.
+fn run_script(project: &Project, script: &str) -> String {
+    const PUSH: &str = r#"push() { git -C .author -c user.name=a -c user.email=a@example.com -c gpg.format=ssh commit -qam change --allow-empty "$@"
+        git -C .author push -qf origin HEAD:main; }"#;
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-ec", &format!("{PUSH}\n{script}")])
+        .current_dir(project.path())
+        .env("HOME", project.path().join(".keys"));
+    let output = shell.output().unwrap();
+    assert!(output.status.success(), "{script}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+fn clone_project() -> Project {
+    let project = Project::new(SMALL);
+    run_script(
+        &project,
+        r#"mkdir .keys; for key in good other; do ssh-keygen -q -t ed25519 -N '' -f .keys/$key; done
+        echo "a@example.com $(cat .keys/good.pub)" > .keys/signers
+        git init -q --bare -b main .origin; git clone -q .origin .author; mv nix8s.yaml .author; git -C .author add .; push -S$HOME/good
+        git init -q -b main; git remote add origin $PWD/.origin; git pull -q origin main"#,
+    );
+    project.write(".author/nix8s.yaml", format!("{SMALL}reconciler: {{ interval: 1s }}\n").as_bytes());
+    run_script(&project, "push -S$HOME/good; git pull -q origin main");
+    project
+}
+
+#[test]
+fn only_valid_signed_descendants_are_checked_out() {
+    let project = clone_project();
+    let first = run_script(&project, "git rev-parse HEAD");
+    let mut service = Loop::begin_with(&project, &["--branch", "main", "--signers", ".keys/signers"]);
+    for (script, expected) in [
+        ("push", "is not signed by an allowed signer"),
+        ("push -S$HOME/other", "is not signed by an allowed signer"),
+        (
+            "sed -i s/worker/wroker/ .author/nix8s.yaml; push -S$HOME/good",
+            "cannot be used: the configuration has",
+        ),
+        ("git push -qf origin HEAD~:refs/heads/main", "force-pushed"),
+    ] {
+        run_script(&project, script);
+        service.wait_for_message(expected);
+        assert_eq!(run_script(&project, "git rev-parse HEAD"), first);
+    }
+    let newest = run_script(
+        &project,
+        "sed -i s/wroker/worker/ .author/nix8s.yaml; push -S$HOME/good; git -C .author rev-parse HEAD",
+    );
+    service.wait_for_message("Checked out the commit");
+    while !service.get("/metrics").1.contains(&newest) {
+        service.line();
+    }
+    assert!(run(&project, "status --simulate").stdout.contains(&format!("Git: commit {newest:.12} of main")));
+    assert_eq!(service.end().0, Some(0));
+}
+
+#[test]
+fn the_service_does_not_start_outside_a_clone_or_on_an_unsigned_commit() {
+    const RUN: &str = "run --simulate --pace 1 --branch main --signers .keys/signers";
+    assert!(run(&Project::new(SMALL), RUN).stderr.contains("needs a project in a Git clone"));
+    let project = clone_project();
+    run_script(&project, "push; git pull -q origin main");
+    assert!(run(&project, RUN).stderr.contains("is not signed by an allowed signer"));
+}
