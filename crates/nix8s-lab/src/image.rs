@@ -24,11 +24,20 @@ const PACKAGES: &str = "dosfstools faketime fdisk gdisk grub-common grub-efi-amd
 
 /// The root of an operator who builds images. It contains the second disk of the virtual machines.
 pub fn root() -> Result<PathBuf, LabError> {
+    make_root("image", PACKAGES)
+}
+
+/// The same root with further packages.
+pub fn extend_root(name: &str, packages: &str) -> Result<PathBuf, LabError> {
+    make_root(name, &format!("{PACKAGES} {packages}"))
+}
+
+fn make_root(name: &str, packages: &str) -> Result<PathBuf, LabError> {
     if std::env::consts::ARCH != "x86_64" {
         return Err(LabError::Missing("its virtual machines are x86-64 only".to_owned()));
     }
     let script = [nixos::PROGRAMS, include_str!("image/prepare.sh")].concat();
-    base::debian("image", &format!("{} {PACKAGES}", nixos::PACKAGES), &script)
+    base::debian(name, &format!("{} {packages}", nixos::PACKAGES), &script)
 }
 
 /// Writes the operator's project, whose machines let this SSH key in.

@@ -20,6 +20,7 @@ mod netboot;
 mod nixos;
 mod operator;
 mod programs;
+mod rack;
 mod server;
 mod site;
 mod space;

@@ -53,17 +53,21 @@ impl Lab {
     /// # Panics
     /// If the lab could have been started and did not start.
     pub fn with_server_or_skip() -> Option<Self> {
-        Self::or_skip(Self::with_server())
+        Self::or_skip(Self::with_server(image::root, NEXT, include_str!("server/machine.nix")))
     }
 
-    fn with_server() -> Result<Self, LabError> {
+    pub(crate) fn with_server(
+        root: fn() -> Result<PathBuf, LabError>,
+        release: &str,
+        module: &str,
+    ) -> Result<Self, LabError> {
         const PUT: &str =
             r#"printf '%s' "$2" | install /dev/stdin "/run/lab/operator/root/usr/local/bin/$1""#;
         const SHOW: &str = "cd /run/lab; mkdir -p machine/root/opt/kubernetes operator/root/machine
             mount --rbind kubernetes machine/root/opt/kubernetes; mount --rbind machine/root operator/root/machine";
         let sources = nixos::sources()?;
         installer::find_nixos_anywhere()?;
-        let lab = Self::over(image::root, &[], Some(&[NEXT]))?;
+        let lab = Self::over(root, &[], Some(&[release]))?;
         let space = lab.space();
         space.script("make the root of the medium", include_str!("script/disk.sh"), &["machine", "16m"])?;
         space.script("show the root of the medium", SHOW, &[])?;
@@ -79,7 +83,7 @@ impl Lab {
         }
         let mut medium = Command::new("sh");
         base::made("make the medium", lab.operator(medium.args(["-c", include_str!("server/medium.sh")])))?;
-        nixos::project(&lab, &sources, &[(LAB_MODULE, include_str!("server/machine.nix"))])?;
+        nixos::project(&lab, &sources, &[(LAB_MODULE, module)])?;
         Ok(lab)
     }
 
@@ -109,7 +113,12 @@ impl Lab {
         if let LiveSystem::Image(path) = system {
             qemu.arg(path);
         }
-        let qemu = self.operator(&qemu).spawn().expect("nsenter runs");
+        self.spawn_server(&qemu)
+    }
+
+    /// Runs the program that runs QEMU in the directory `server`.
+    pub(crate) fn spawn_server(&self, program: &Command) -> Server {
+        let qemu = self.operator(program).spawn().expect("nsenter runs");
         Server { qemu, directory: self.home().join("server"), seen: 0 }
     }
 }

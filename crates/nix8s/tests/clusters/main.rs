@@ -43,5 +43,6 @@ mod small;
 mod speed;
 mod team;
 mod unseen;
+mod upkeep;
 mod virtual_machine;
 mod whole;

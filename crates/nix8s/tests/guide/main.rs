@@ -7,5 +7,6 @@
 
 mod cluster;
 mod guide;
+mod rack;
 mod server;
 mod user;

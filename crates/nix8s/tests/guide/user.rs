@@ -77,7 +77,7 @@ impl<'lab> User<'lab> {
     }
 
     /// Runs a command at a terminal, answers its questions with yes, and returns its output and its exit code.
-    fn try_run(&self, typed: &str) -> (String, i32) {
+    pub fn try_run(&self, typed: &str) -> (String, i32) {
         println!("$ {typed}");
         // In a dumb terminal, nix8s draws no live lines.
         let line = format!(
