@@ -64,14 +64,14 @@ test-operator: needs-lab ## the operator in pods of a real cluster keeps another
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make
 	$(CARGO) test --workspace --locked --test operator -- --ignored pod::
 
-test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/performance.md (as root)
+test-features: needs-lab ## long tests of single features on real clusters, such as backups, and the figures of docs/reference/performance.md (as root)
 	$(CARGO) run --locked --quiet --bin nix8s-lab -- --make all
 	$(CARGO) test --workspace --locked --test boot --test operator --test clusters -- --test-threads=3 --ignored $(addprefix --skip=,$(SCENARIOS) $(ALONE) pod::)
 	$(CARGO) test --workspace --locked --test clusters -- --test-threads=1 --ignored $(ALONE)
 
 NEED_CHECKOUTS = : "$${NIX8S_NIXPKGS:?}" "$${NIX8S_DISKO:?}" "$${NIX8S_FLAKE_PARTS:?}" "$${NIX8S_NIXOS_ANYWHERE:?}"
 
-test-machine: needs-lab ## docs/install.md with the real nixos-anywhere, on five containers and on servers in QEMU (as root; docs/lab.md)
+test-machine: needs-lab ## docs/getting-started/install.md with the real nixos-anywhere, on five containers and on servers in QEMU (as root; docs/development/lab.md)
 	@$(NEED_CHECKOUTS)
 	PREFIX=target/installed scripts/install.sh
 	NIX8S_BINARY=$(CURDIR)/target/installed/bin/nix8s $(CARGO) test --workspace --locked --test guide -- --test-threads=1 --ignored

@@ -67,5 +67,5 @@ run plan --simulate
 chapter "That was the simulated world, and took $((SECONDS - start)) seconds."
 cat <<END
 
-For your own cluster, follow docs/install.md: the same commands without --simulate install real machines.
+For your own cluster, follow docs/getting-started/install.md: the same commands without --simulate install real machines.
 END

@@ -258,7 +258,9 @@ impl State {
             }
             Ok(file) => (file, choice.why.as_str()),
             Err(Missing::Boot) => (nothing(choice.boots), choice.why.as_str()),
-            Err(Missing::Loader) => ("nothing", "there is no loader for it (docs/network-boot.md#firmware)"),
+            Err(Missing::Loader) => {
+                ("nothing", "there is no loader for it (docs/guides/network-boot.md#firmware)")
+            }
             Err(Missing::Tftp) => {
                 ("nothing", "its firmware needs TFTP, and provisioning.pxe.tftp.enable is false")
             }
@@ -361,7 +363,7 @@ impl State {
         };
         if booting.is_secure && !image.header.is_some_and(|header| header.is_signed) {
             return Err(format!(
-                "Secure Boot is on, and the kernel of `{}` is not signed: switch it off, or sign the kernel (docs/network-boot.md)",
+                "Secure Boot is on, and the kernel of `{}` is not signed: switch it off, or sign the kernel (docs/guides/network-boot.md)",
                 image.name
             ));
         }

@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn the_change_from_daylight_saving_time_lengthens_a_window_and_never_opens_it_twice() {
-        // On 25 October, Berlin's clocks go back from 03:00 to 02:00 at 01:00 UTC.
+        // On 25 October, Berlin's clocks jump from 03:00 to 02:00 at 01:00 UTC.
         assert_eq!(find("01:00", "04:00", "2026-10-24T12:00"), "10-24 23:00 to 03:00");
         assert_eq!(find("02:00", "02:45", "2026-10-24T12:00"), "10-25 00:00 to 00:45");
         assert_eq!(find("02:00", "02:45", "2026-10-25T01:00"), "11-01 01:00 to 01:45");

@@ -11,7 +11,7 @@ struct Alert {
     /// How long it has to hold.
     lasts: &'static str,
     severity: &'static str,
-    /// What it means, and what to do. The same text is in docs/run.md.
+    /// What it means, and what to do. The same text is in docs/guides/run.md.
     means: &'static str,
 }
 
@@ -271,7 +271,10 @@ mod tests {
     /// Tests of the metrics themselves hold that these pages list what there is.
     #[test]
     fn alerts_and_panels_use_only_metrics_that_exist() {
-        let pages = concat!(include_str!("../../../docs/run.md"), include_str!("../../../docs/operator.md"));
+        let pages = concat!(
+            include_str!("../../../docs/guides/run.md"),
+            include_str!("../../../docs/guides/operator.md")
+        );
         let listed: BTreeSet<&str> = pages.split('`').collect();
         let used = ALERTS.iter().map(|alert| alert.when).chain(PANELS.iter().map(|panel| panel.shows));
         let used: BTreeSet<&str> = used.flat_map(names).collect();
@@ -282,7 +285,7 @@ mod tests {
 
     #[test]
     fn the_manual_explains_every_alert() {
-        let page = include_str!("../../../docs/run.md");
+        let page = include_str!("../../../docs/guides/run.md");
         for alert in ALERTS {
             let row = format!("| `{}` | {} |", alert.name, alert.means);
             assert!(page.contains(&row), "{row}");

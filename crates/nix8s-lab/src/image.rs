@@ -27,7 +27,7 @@ pub fn root() -> Result<PathBuf, LabError> {
     make_root("image", PACKAGES)
 }
 
-/// The same root with further packages.
+/// Makes the root of [`root`] with further packages.
 pub fn extend_root(name: &str, packages: &str) -> Result<PathBuf, LabError> {
     make_root(name, &format!("{PACKAGES} {packages}"))
 }

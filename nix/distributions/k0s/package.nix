@@ -50,7 +50,7 @@ in
       }
       {
         assertion = chosen != null;
-        message = "${path}.k0s.package: there is no package of k0s ${cluster.minor}, because nixpkgs has none. Add the overlay of github:nix-community/k0s-nix to the machines' modules, or set a package in a flake (docs/kubernetes.md, Packages).";
+        message = "${path}.k0s.package: there is no package of k0s ${cluster.minor}, because nixpkgs has none. Add the overlay of github:nix-community/k0s-nix to the machines' modules, or set a package in a flake (docs/concepts/kubernetes.md, Packages).";
       }
       {
         assertion = chosen == null || minorOf chosen == cluster.minor;

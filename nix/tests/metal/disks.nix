@@ -409,7 +409,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
   };
   "disks/disks that nix8s leaves alone need something that starts them" =
     let
-      # The example in docs/configuration.md.
+      # The example in docs/concepts/configuration.md.
       as-it-is = loader: {
         member = {
           install = {

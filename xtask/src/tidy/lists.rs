@@ -7,8 +7,11 @@ use crate::repository::Repository;
 const ROWS: &[(&str, &[&str])] = &[
     ("crates/nix8s-core/src/distribution", &["known_flags"]),
     ("crates/nix8s-core/src/provision", &[]),
-    // What reconcilers write with, and what foresees their next plans.
-    ("crates/nix8s-core/src/reconcile", &["builder", "forecast", "heal"]),
+    // These modules are used by reconcilers, or forecast their next plans.
+    (
+        "crates/nix8s-core/src/reconcile",
+        &["builder", "forecast", "heal", "power_control", "rollout", "unlock"],
+    ),
 ];
 
 /// Complains about source files that are not compiled, and about rows that are missing in their list.

@@ -6,7 +6,7 @@ use super::links::prose;
 use crate::repository::Repository;
 
 /// Documents about the code. Other documents name files of users and machines.
-const DOCUMENTS: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/decisions.md"];
+const DOCUMENTS: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/development/decisions.md"];
 /// Build results, which are not in the repository.
 const MADE: &str = "target/";
 
@@ -54,13 +54,16 @@ mod tests {
     fn a_path_that_does_not_exist_is_found() {
         let text = "`plan/check.rs`, `crates/core/src/plan/`, `src/plan`, `core`, `--a/b c`, `/etc/x`, `target/dist`\n\
                     `plan/turn`, `out.rs`, `lan/check.rs`\n";
-        let files =
-            [("crates/core/src/plan/check.rs", ""), ("docs/decisions.md", text), ("docs/run.md", text)];
+        let files = [
+            ("crates/core/src/plan/check.rs", ""),
+            ("docs/development/decisions.md", text),
+            ("docs/guides/run.md", text),
+        ];
         let complaints = check(&with(&files));
         assert_eq!(
             complaints,
             ["plan/turn", "out.rs", "lan/check.rs"]
-                .map(|path| format!("docs/decisions.md:2: there is no {path}"))
+                .map(|path| format!("docs/development/decisions.md:2: there is no {path}"))
         );
     }
 }

@@ -16,14 +16,14 @@ struct Table {
 const TABLES: &[Table] = &[
     Table {
         source: "crates/nix8s-core/src/effect/kind.rs",
-        document: "docs/plan.md",
+        document: "docs/concepts/plan.md",
         begins: "pub fn as_str(",
         ends: "\n    }\n",
         name: |line| quoted(line).map(|name| format!("| `{name}` |")),
     },
     Table {
         source: "crates/nix8s-core/src/plan/rule.rs",
-        document: "docs/plan.md",
+        document: "docs/concepts/plan.md",
         begins: "pub const RULES",
         ends: "};",
         name: |line| quoted(line).map(|name| format!("| **{name}** |")),
@@ -75,9 +75,9 @@ mod tests {
             "crates/nix8s-core/src/effect/kind.rs",
             "pub fn as_str(self) {\n        Self::LeaveEtcd => \"leave-etcd\",\n        Self::Join => \"join\",\n    }\n",
         );
-        let whole = with(&[source, ("docs/plan.md", "| `leave-etcd` | a |\n| `join` | b |\n")]);
+        let whole = with(&[source, ("docs/concepts/plan.md", "| `leave-etcd` | a |\n| `join` | b |\n")]);
         assert_eq!(missing(&whole, &TABLES[0]), Vec::<String>::new());
-        let part = with(&[source, ("docs/plan.md", "| `join` | b |\n")]);
+        let part = with(&[source, ("docs/concepts/plan.md", "| `join` | b |\n")]);
         assert_eq!(missing(&part, &TABLES[0]).len(), 1);
     }
 }

@@ -3,6 +3,7 @@
 //! Strings that become part of a command line, a path or a Nix expression are limited to plain characters here.
 
 mod access;
+mod url;
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -16,6 +17,8 @@ use crate::value::Networks;
 use crate::value::size::NotAnAmount;
 use crate::value::size::parse_duration;
 use crate::value::size::parse_size;
+
+pub use url::is_plain_url;
 
 /// A form of string.
 #[derive(Debug)]
@@ -181,16 +184,6 @@ forms! {
 
 fn only(good: bool) -> Result<(), Option<String>> {
     if good { Ok(()) } else { Err(None) }
-}
-
-/// Whether a string is an HTTP or HTTPS URL without a login and without a query.
-pub fn is_plain_url(text: &str) -> bool {
-    let rest = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
-    rest.is_some_and(|rest| {
-        !rest.is_empty()
-            && !rest.starts_with('/')
-            && rest.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._:/[]".contains(&b))
-    })
 }
 
 /// The number of a percentage from 1% to 100%.

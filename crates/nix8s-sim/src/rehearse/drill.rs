@@ -149,7 +149,7 @@ pub fn run_drill(disaster: Disaster, observer: &mut dyn Observer) -> Drill {
     drill
 }
 
-/// Chooses the tasks as docs/restore.md tells users to; `None` if the data is gone.
+/// Chooses the tasks as docs/guides/restore.md tells users to; `None` if the data is gone.
 fn choose_tasks(world: &World, lost: &BTreeSet<MachineName>, backup: Option<String>) -> Option<Vec<Task>> {
     let cluster = &world.fleet;
     let mut tasks: Vec<Task> = lost.iter().cloned().map(Task::Replace).collect();

@@ -58,7 +58,7 @@ pub fn select_in_one_cluster(
     Ok((cluster, selected.iter().map(|found| found.machine.name.clone()).collect()))
 }
 
-/// The names that an argument stands for. A name is not looked up, because its machine may have left the configuration.
+/// The names that an argument selects. A name is not looked up, because its machine may have left the configuration.
 pub fn expand_selector(cx: &Cx<'_>, argument: &str) -> Result<Vec<String>, CliError> {
     if !is_selector(argument) {
         return Ok(vec![argument.to_owned()]);

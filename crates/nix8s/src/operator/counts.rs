@@ -278,11 +278,12 @@ mod tests {
 
     #[test]
     fn the_manual_lists_everything_that_is_counted() {
-        let (counts, page) = (Counts::new(Requests::default()), include_str!("../../../../docs/operator.md"));
+        let (counts, page) =
+            (Counts::new(Requests::default()), include_str!("../../../../docs/guides/operator.md"));
         let counters = counts.counters().map(|(name, _, _)| format!("`{name}_total`"));
         let times = counts.times().map(|(name, _, _)| format!("`{name}`"));
         for name in counters.iter().chain(&times) {
-            assert!(page.contains(name), "{name} is not in docs/operator.md");
+            assert!(page.contains(name), "{name} is not in docs/guides/operator.md");
         }
     }
 }

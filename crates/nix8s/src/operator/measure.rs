@@ -145,12 +145,12 @@ mod tests {
         let clusters = &mut known.entry("default".to_owned()).or_default().clusters;
         clusters.all.insert("prod".to_owned(), Default::default());
         let text = render_metrics(&known, &Counts::new(Requests::default()));
-        let page = include_str!("../../../../docs/operator.md");
+        let page = include_str!("../../../../docs/guides/operator.md");
         let names: Vec<&str> =
             text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" gauge")).collect();
         assert_eq!(names.len(), 10, "{text}");
         for name in names {
-            assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/operator.md");
+            assert!(page.contains(&format!("`{name}`")), "{name} is not in docs/guides/operator.md");
         }
     }
 }

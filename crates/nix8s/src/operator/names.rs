@@ -21,7 +21,7 @@ pub fn choose_default_image() -> String {
 pub fn explain_local_image(cx: &Cx<'_>, setting: &str) {
     if choose_default_image() == LOCAL_IMAGE {
         cx.out.say(&format!(
-            "No registry has the image {LOCAL_IMAGE}.\nBuild the image as docs/operator.md describes, push it to your registry, and name it with {setting}."
+            "No registry has the image {LOCAL_IMAGE}.\nBuild the image as docs/guides/operator.md describes, push it to your registry, and name it with {setting}."
         ));
     }
 }

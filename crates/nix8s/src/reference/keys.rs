@@ -83,7 +83,7 @@ type Row = (String, KeyAtPath);
 pub fn page() -> String {
     let mut out = format!(
         "# Keys of the configuration\n\n{MADE} How documents are put together is explained in \
-         [configuration](../configuration.md); [examples/every-key.yaml](../../examples/every-key.yaml) shows every key \
+         [configuration](../concepts/configuration.md); [examples/every-key.yaml](../../examples/every-key.yaml) shows every key \
          in its place.\n\n`*` is a name that you choose, `[]` each item of a list. A default is what holds \
          where neither the document nor a template says anything. Where none is given, its sentence says what holds, or \
          nothing is set. Keys that begin with `x-` are \

@@ -40,9 +40,10 @@ const ERRORS: &str = "A command that fails prints one line, `error[N8S-0214]: ..
 
 /// The introduction to blocked steps, with a table of their causes.
 fn waits() -> String {
-    let mut out = "The plan lists what cannot be done now as [blocked](../plan.md#blocked-steps).\n\n\
+    let mut out =
+        "The plan lists what cannot be done now as [blocked](../concepts/plan.md#blocked-steps).\n\n\
                    | cause | meaning | ends |\n|---|---|---|"
-        .to_owned();
+            .to_owned();
     for page in all().iter().filter(|page| page.kind == PageKind::Wait) {
         let [.., ends] = page.text.as_slice() else { continue };
         write!(out, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capital(&page.title))

@@ -1,4 +1,4 @@
-//! Metrics in OpenMetrics text (the format that Prometheus reads). Names are documented in docs/run.md;
+//! Metrics in OpenMetrics text (the format that Prometheus reads). Names are documented in docs/guides/run.md;
 //! counters get `_total` as their ending, and information `_info`.
 //!
 //! No metric has a label for machines, because a fleet of thousands would have as many series. `status` lists machines.

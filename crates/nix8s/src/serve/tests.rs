@@ -120,7 +120,10 @@ fn answers_of_the_boot_server_are_counted_by_kind() {
         .into_iter()
         .chain(["nix8s_boot_answers_total", "nix8s_boot_problems_total"])
     {
-        assert!(include_str!("../../../../docs/network-boot.md").contains(&format!("`{name}`")), "{name}");
+        assert!(
+            include_str!("../../../../docs/guides/network-boot.md").contains(&format!("`{name}`")),
+            "{name}"
+        );
     }
 }
 
@@ -139,10 +142,10 @@ fn metrics_are_reported_as_documented() {
     lines.sort_unstable_by_key(|line| line.trim_start_matches(['#', ' ']));
     insta::assert_snapshot!(lines.join("\n"));
     assert!(!text.contains("prod-w1"), "no series per machine");
-    let page = include_str!("../../../../docs/run.md");
+    let page = include_str!("../../../../docs/guides/run.md");
     let names = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
     for name in names {
-        assert!(page.contains(&format!("`{name}")), "{name} is not in docs/run.md");
+        assert!(page.contains(&format!("`{name}")), "{name} is not in docs/guides/run.md");
     }
 }
 

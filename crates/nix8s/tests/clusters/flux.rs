@@ -1,4 +1,4 @@
-//! The steps of docs/handover.md, with Flux's real controllers. They run next to the cluster, because the lab has no registry.
+//! The steps of docs/guides/handover.md, with Flux's real controllers. They run next to the cluster, because the lab has no registry.
 
 use nix8s_lab::Distribution;
 use nix8s_lab::FIRST;

@@ -1,6 +1,6 @@
-//! The commands of docs/install.md.
+//! The commands of docs/getting-started/install.md.
 
-const PAGE: &str = include_str!("../../../../docs/install.md");
+const PAGE: &str = include_str!("../../../../docs/getting-started/install.md");
 
 /// The router of the guide's network.
 pub const GATEWAY: &str = "192.168.1.1";

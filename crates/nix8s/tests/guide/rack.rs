@@ -1,4 +1,4 @@
-//! An encrypted server in QEMU, from switched off to unattended reboots: docs/power.md and docs/encryption.md with a real BMC, TPM and Tang server.
+//! An encrypted server in QEMU, from switched off to unattended reboots: docs/guides/power.md and docs/guides/encryption.md with a real BMC, TPM and Tang server.
 
 use nix8s_lab::LAB_MODULE;
 use nix8s_lab::Lab;
@@ -35,7 +35,7 @@ const APPLY: &str = "nix8s apply --yes --node home-nas";
 const REBOOT: &str = "nix8s reboot --yes home-nas";
 const START_TANG: &str = "trap '' HUP; setsid socat TCP-LISTEN:7500,reuseaddr,fork EXEC:\"/usr/libexec/tangd $HOME/server/tang\" > /dev/null 2>&1 & echo $! > ~/tang.pid";
 
-/// Runs a command until it prints a text, and then kills the command. A run would wait for minutes before it gives up.
+/// Runs a command until it prints these words, and then kills the command. A run would wait for minutes before it gives up.
 fn run_until(user: &User<'_>, command: &str, text: &str) {
     user.run(&format!(
         "{command} > ~/output 2>&1 < /dev/null & until grep -q '{text}' ~/output; do kill -0 $! || break; sleep 1; done; kill -KILL $!; cat ~/output; grep -q '{text}' ~/output"

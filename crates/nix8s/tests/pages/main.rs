@@ -1,6 +1,7 @@
 //! README and the pages of docs as tests: their commands are run in order, and must print the output on the page.
 //!
-//! `SNAPSHOTS=overwrite cargo test -p nix8s --test pages` updates the outputs; then read the diff.
+//! `SNAPSHOTS=overwrite cargo test -p nix8s --test pages` updates the outputs; then read the diff. `NIX8S_PAGE=backup.md`
+//! selects one page.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
@@ -8,64 +9,34 @@ mod page;
 
 use page::Page;
 
-macro_rules! pages {
-    ($($test:ident $path:literal)*) => {
-        const PAGES: &[&str] = &[$($path),*];
-        $(
-            #[test]
-            fn $test() {
-                Page::read($path).hold();
-            }
-        )*
-    };
-}
-
-pages! {
-    readme "README.md"
-    adopt "docs/adopt.md"
-    air_gap "docs/air-gap.md"
-    registries "docs/registries.md"
-    sign_on "docs/sign-on.md"
-    migrate "docs/migrate.md"
-    own_flake "docs/own-flake.md"
-    backup "docs/backup.md"
-    certificates "docs/certificates.md"
-    configuration "docs/configuration.md"
-    fire_drill "docs/fire-drill.md"
-    hardware "docs/hardware.md"
-    install "docs/install.md"
-    lab "docs/lab.md"
-    machines "docs/machines.md"
-    network_boot "docs/network-boot.md"
-    operator "docs/operator.md"
-    provisioning "docs/provisioning.md"
-    reboot "docs/reboot.md"
-    rollback "docs/rollback.md"
-    encryption "docs/encryption.md"
-    power "docs/power.md"
-    maintenance_windows "docs/maintenance-windows.md"
-    git "docs/git.md"
-    remove_cluster "docs/remove-cluster.md"
-    restore "docs/restore.md"
-    run "docs/run.md"
-    saved_plans "docs/saved-plans.md"
-    secrets "docs/secrets.md"
-    ssh "docs/ssh.md"
-    team "docs/team.md"
-    troubleshooting "docs/troubleshooting.md"
-    tutorial "docs/tutorial.md"
-    update "docs/update.md"
+/// Runs the pages of a directory that have commands.
+fn check_pages(directory: &str) {
+    let only = std::env::var("NIX8S_PAGE").unwrap_or_default();
+    for entry in std::fs::read_dir(page::root().join(directory)).unwrap() {
+        let path = format!("{directory}/{}", entry.unwrap().file_name().to_string_lossy());
+        let has_commands =
+            || std::fs::read_to_string(page::root().join(&path)).unwrap().contains("```console");
+        if path.ends_with(".md") && path.contains(&only) && has_commands() {
+            Page::read(&path).hold();
+        }
+    }
 }
 
 #[test]
-fn every_page_with_commands_is_run() {
-    let docs = std::fs::read_dir(page::root().join("docs")).unwrap();
-    let paths = docs.map(|entry| format!("docs/{}", entry.unwrap().file_name().to_string_lossy()));
-    let forgotten: Vec<String> = paths
-        .filter(|path| path.ends_with(".md") && !PAGES.contains(&path.as_str()))
-        .filter(|path| std::fs::read_to_string(page::root().join(path)).unwrap().contains("```console"))
-        .collect();
-    assert_eq!(forgotten, Vec::<String>::new());
+fn the_readme_shows_real_output() {
+    check_pages(".");
+}
+
+#[test]
+fn the_guides_show_real_output() {
+    check_pages("docs/guides");
+}
+
+#[test]
+fn the_other_pages_show_real_output() {
+    for directory in ["getting-started", "concepts", "reference", "development"] {
+        check_pages(&format!("docs/{directory}"));
+    }
 }
 
 #[test]

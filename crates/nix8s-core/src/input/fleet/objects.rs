@@ -170,8 +170,8 @@ mod tests {
     #[test]
     fn the_documentation_names_the_version_of_each_chart() {
         let pages = concat!(
-            include_str!("../../../../../docs/kubernetes.md"),
-            include_str!("../../../../../docs/add-ons.md")
+            include_str!("../../../../../docs/concepts/kubernetes.md"),
+            include_str!("../../../../../docs/guides/add-ons.md")
         );
         let networks = cni::ALL.iter().map(|row| &row.chart);
         for row in networks.chain([&metallb::CHART, &linstor::CHART, &monitoring::CHART]) {

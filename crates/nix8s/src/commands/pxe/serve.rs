@@ -38,7 +38,7 @@ Examples:
   nix8s pxe serve              while `nix8s apply` installs the machines
   nix8s pxe serve -o json      each request and its answer as JSON
 
-It needs UDP 67, 69 and 4011 and TCP 8080 and 8443: docs/network-boot.md#ports-and-rights.";
+It needs UDP 67, 69 and 4011 and TCP 8080 and 8443: docs/guides/network-boot.md#ports-and-rights.";
 
 /// Serve machines that boot over the network, until Ctrl-C
 #[derive(Debug, clap::Args)]

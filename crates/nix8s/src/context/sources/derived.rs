@@ -61,7 +61,7 @@ pub fn read_flake(flake: &Flake) -> Result<Option<Source>, CliError> {
     let document: Value = serde_json::from_str(&json).unwrap_or_default();
     if let Some(refusal) = document["refusal"].as_str() {
         return Err(CliError::new(ErrorKind::Configuration, format!("could not read {}: {refusal}", flake.name)).hint(
-            "Correct the flake, or list the members of each cluster in a nix8s.yaml, as docs/own-flake.md shows.",
+            "Correct the flake, or list the members of each cluster in a nix8s.yaml, as docs/guides/own-flake.md shows.",
         ));
     }
     if document.get("clusterConfig").is_some() {
