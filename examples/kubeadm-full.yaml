@@ -148,7 +148,7 @@ clusters:
         ssh: { host: 192.168.1.21 }
         install: { disk: /dev/nvme0n1 }
         extensions: { gpu: { vendor: nvidia } }
-        nixosModules: [./nodes/gpu-01/nvidia.nix]
+        nixosModules: [./modules/nvidia.nix]
 
       worker-dc2-01:
         node: worker

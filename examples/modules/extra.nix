@@ -1,0 +1,5 @@
+# A NixOS module for every machine of the template `base` in every-key.yaml.
+{ pkgs, ... }:
+{
+  environment.systemPackages = [ pkgs.tcpdump ];
+}
