@@ -59,7 +59,7 @@ pub struct Claim {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// It is not the token of the last boot.
-    #[error("the token is not the one of this machine's last boot")]
+    #[error("the token is not from this machine's last boot")]
     Wrong,
     /// It has expired: booting took too long, or the token was kept for another use.
     #[error("the token has expired: the machine took longer than provisioning.pxe.bootTimeout")]

@@ -17,14 +17,13 @@ pub struct Global {
     /// in a parent directory]
     #[arg(long, global = true, value_name = "PATH", env = "NIX8S_CONFIG", hide_env_values = true)]
     pub config: Option<PathBuf>,
-    /// Where state is kept, one directory per cluster [default: $XDG_STATE_HOME/nix8s]
+    /// The state directory, which has one subdirectory per cluster [default: $XDG_STATE_HOME/nix8s]
     #[arg(long, global = true, value_name = "DIR", env = "NIX8S_STATE_DIR", hide_env_values = true)]
     pub state_dir: Option<PathBuf>,
-    /// Ask once for the sudo password, for machines with `ssh.sudo: password`: on the terminal, or with the program in
-    /// $SUDO_ASKPASS
+    /// Ask once for the sudo password of machines with `ssh.sudo: password`, on the terminal or through $SUDO_ASKPASS
     #[arg(long, global = true)]
     pub ask_sudo_password: bool,
-    /// Work on simulated machines; each project has its own
+    /// Use this project's simulated machines instead of real machines
     #[arg(long, global = true)]
     pub simulate: bool,
     /// Seed of a new simulation [default: 1]
@@ -33,7 +32,7 @@ pub struct Global {
     /// How many faults to simulate
     #[arg(long, global = true, value_name = "HOW", value_enum)]
     pub faults: Option<Faults>,
-    /// Let up to X simulated minutes pass in each second; without it, time jumps
+    /// Slow the simulation down to at most X simulated minutes per second
     #[arg(long, global = true, value_name = "X", value_parser = pace)]
     pub pace: Option<f64>,
     /// Output format
@@ -42,7 +41,7 @@ pub struct Global {
     /// When to use colour; NO_COLOR is honoured
     #[arg(long, global = true, value_name = "WHEN", value_enum, default_value = "auto")]
     pub color: Colour,
-    /// Show everything, without summarising
+    /// Show all details instead of summaries
     #[arg(short, long, global = true)]
     pub verbose: bool,
     /// Show only results and problems

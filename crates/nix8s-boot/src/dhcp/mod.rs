@@ -137,7 +137,7 @@ pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, n
         (DhcpMode::Full, _, MessageType::Request) if !is_managed => {
             let other = packet.ip(option::SERVER_ID).unwrap_or(Ipv4Addr::UNSPECIFIED);
             let why = format!(
-                "it has chosen the DHCP server {other}: stop that one, or set provisioning.pxe.dhcp.mode to proxy"
+                "it has chosen the DHCP server {other}: stop that server, or set provisioning.pxe.dhcp.mode to proxy"
             );
             Answer::problem(Problem::OtherServer, why)
         }

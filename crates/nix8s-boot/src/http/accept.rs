@@ -73,7 +73,9 @@ where
             ip
         });
         if tasks.len() == most {
-            server.tell(limit("the last place", format!("{most} are open, and further ones wait")).at(ip));
+            server.tell(
+                limit("the last place", format!("{most} are open, and further connections wait")).at(ip),
+            );
         }
     }
 }

@@ -94,7 +94,7 @@ pub const FIXED_SETTINGS: &[&str] = &[
 pub const FLAGS: &[Key] = &[
     key("extraArgs", EXTRA_ARGS, "Additional command-line flags of the distribution's programs."),
     key("disable", WORDS, "Components of the distribution that are not installed."),
-    key("config", Kind::AnyMap, "Settings in the distribution's own format. They override those of nix8s."),
+    key("config", Kind::AnyMap, "Settings in the distribution's own format. These settings override the settings that nix8s generates."),
     key("apiServerAddresses", Kind::List(&Kind::Text(&form::HOST)), "Additional host names and addresses in the API server's certificate."),
 ];
 

@@ -128,7 +128,7 @@ fn ports(cluster: &Cluster, facts: &Facts, knocked: &Reachability) -> Vec<Findin
                     "something already answers at {}, but this cluster does not exist yet",
                     listed(&open)
                 ),
-                "If something else uses the address, choose another. If it is this cluster, see why its machines do not report so over SSH.",
+                "If something else uses the address, choose another. If this cluster is answering, check the SSH results of its machines.",
             )
         }];
     }
@@ -165,7 +165,7 @@ fn closed(place: &str, door: PortState, advice: &str) -> Option<Finding> {
     let text = match door {
         PortState::Open => return None,
         PortState::Silent => format!("the API server does not answer at {place}"),
-        PortState::Refused => format!("nothing listens at {place}, where the API server should"),
+        PortState::Refused => format!("nothing listens at {place}, where the API server should listen"),
     };
     Some(Finding::problem(Check::Port, text, advice))
 }
@@ -184,7 +184,10 @@ fn kubeconfig(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
         }
         Ok(KubeconfigSeen::Away(names)) => {
             let text = format!("the API server of {names}, which the kubeconfig names, does not answer");
-            let help = format!("`nix8s kubeconfig {}` fetches one for another control plane.", cluster.name);
+            let help = format!(
+                "`nix8s kubeconfig {}` fetches a kubeconfig for another control plane.",
+                cluster.name
+            );
             vec![Finding::problem(Check::Kubeconfig, text, help)]
         }
         Ok(KubeconfigSeen::Works) => vec![certificate(cluster, facts, &fetch)],

@@ -28,7 +28,7 @@ const ROOM: [Room; 4] = [
         least: 1 << 30,
         // A whole system with its kernel, firmware and Kubernetes.
         enough: 5 << 30,
-        advice: "Free some: `nix-collect-garbage -d` there; or give `/nix` a larger disk.",
+        advice: "Free disk space with `nix-collect-garbage -d` on the machine, or give `/nix` a larger disk.",
     },
     Room {
         path: "/boot",
@@ -36,14 +36,14 @@ const ROOM: [Room; 4] = [
         least: 64 << 20,
         // Three of them.
         enough: 192 << 20,
-        advice: "Keep fewer systems there: `boot.loader.systemd-boot.configurationLimit`, then `nix-collect-garbage -d`.",
+        advice: "Keep fewer systems on the machine: lower `boot.loader.systemd-boot.configurationLimit`, then run `nix-collect-garbage -d`.",
     },
     Room {
         path: "/tmp",
         // Temporary files of programs.
         least: 16 << 20,
         enough: 256 << 20,
-        advice: "Remove what is left in /tmp there, or restart the machine.",
+        advice: "Delete old files in /tmp on the machine, or restart the machine.",
     },
     Room {
         path: "/var/lib",
@@ -51,7 +51,7 @@ const ROOM: [Room; 4] = [
         least: 256 << 20,
         // etcd at its largest size, and images.
         enough: 4 << 30,
-        advice: "Free some: container images and logs are below /var (`crictl rmi --prune`, `journalctl --vacuum-size=1G`).",
+        advice: "Free disk space: container images and logs are below /var (`crictl rmi --prune`, `journalctl --vacuum-size=1G`).",
     },
 ];
 

@@ -75,7 +75,7 @@ impl Program {
                 name: "git",
                 argv: &["git", "--version"],
                 least: None,
-                purpose: "nix reads a flake in a Git repository with it",
+                purpose: "lets Nix read a flake in a Git repository",
                 advice: "Install Git (Debian: git; `nix --extra-experimental-features 'nix-command flakes' profile install nixpkgs#git`).",
             },
             Self::Ssh => ProgramRow {

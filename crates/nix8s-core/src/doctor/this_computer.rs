@@ -19,7 +19,7 @@ const NIX: Room = Room {
     least: 1 << 30,
     // Several systems, and the files that are needed to build them.
     enough: 10 << 30,
-    advice: "Systems are built on this computer: `nix-collect-garbage -d`.",
+    advice: "Building systems needs disk space on this computer: run `nix-collect-garbage -d`.",
 };
 
 const ELSEWHERE: Room = Room {
@@ -27,7 +27,7 @@ const ELSEWHERE: Room = Room {
     // Nothing works without a writable state directory.
     least: 16 << 20,
     enough: 256 << 20,
-    advice: "Free some, or choose another directory (`--state-dir`, `$TMPDIR`).",
+    advice: "Free disk space, or choose another directory (`--state-dir`, `$TMPDIR`).",
 };
 
 /// Checks everything on this computer except programs.
@@ -45,7 +45,7 @@ fn state(facts: &Facts) -> Finding {
         super::StateSeen { unreadable: Some(why), .. } => Finding::problem(
             Check::State,
             format!("the state cannot be read: {why}"),
-            "Nothing is planned without it: fix it as described, or move it aside with `nix8s reset`.",
+            "nix8s cannot plan without the state. Repair the state as described, or move it aside with `nix8s reset`.",
         ),
         super::StateSeen { unwritable: Some(why), .. } => Finding::problem(
             Check::State,
@@ -81,7 +81,9 @@ fn secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
                 SecretProvider::Age => {
                     "Your age identity is read from $SOPS_AGE_KEY_FILE, or else from nix8s/age/keys.txt in your configuration directory; a person who can read the secrets can add you to `secrets.recipients`."
                 }
-                SecretProvider::Sops => "`sops decrypt` of the file should work; `.sops.yaml` says who can.",
+                SecretProvider::Sops => {
+                    "`sops decrypt` of the file should work; `.sops.yaml` lists the keys that can decrypt the file."
+                }
                 SecretProvider::Env => "`nix8s secrets check` says more.",
             };
             return vec![Finding::problem(
@@ -113,9 +115,13 @@ fn secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
             "Set their environment variables: `nix8s secrets show` lists them.",
         )
     } else if lost {
-        let advice = "The cluster exists and has them: restore the file from a backup or from version control; new ones would not match.";
+        let advice = "The cluster still uses these secrets, so new secrets would not work. Restore the file from a backup or from version control.";
         Finding::problem(Check::Secrets, text, advice)
     } else {
-        Finding::warning(Check::Secrets, text, "`nix8s secrets generate` makes them, and so does `apply`.")
+        Finding::warning(
+            Check::Secrets,
+            text,
+            "`nix8s secrets generate` or `nix8s apply` creates the missing secrets.",
+        )
     }]
 }

@@ -121,7 +121,7 @@ fn lay(into: &mut Tree, from: Tree, path: &Path<'_>, here: &Together, report: &m
         } else {
             let first = report.show(entries[at].key_span);
             let message = format!("{} is given here and {first}", quoted(&entry.key));
-            let help = Some("keep it in one of the two places".to_owned());
+            let help = Some("remove the key from one of the two files".to_owned());
             report.error(Problem { code: code::GIVEN_TWICE, span: entry.key_span, path, message, help });
         }
     }

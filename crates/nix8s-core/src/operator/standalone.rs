@@ -148,8 +148,7 @@ pub fn document(
             .is_some_and(|member| member.get("disko").is_some())
     };
     if spec.full_install && !configuration.is_leaving() && base.as_ref().is_some_and(|base| !lays_out(base)) {
-        let message =
-            "an installation partitions disks, and the system has no layout of disko that says which";
+        let message = "the system has no disko layout, which an installation needs to partition the disks";
         refusals.push(Refusal::own("spec.fullInstall", message));
     }
     if !refusals.is_empty() {

@@ -14,7 +14,7 @@ sentences! {
     // Secrets and installations.
     OneSecretIsMissing "1 secret of the cluster does not exist yet";
     SecretsAreMissing { count: usize } "{count} secrets of the cluster do not exist yet";
-    EraseIsNamed { os: String } "approved by name; it was installed before and runs {os}";
+    EraseIsNamed { os: String } "you approved the erasure; the machine was installed before and runs {os}";
     EraseIsAllowed { os: String } "the machine runs {os}, and its disks may hold data";
     IsNew { os: String } "it is new, and runs {os} from its image";
     DisksAreFree { os: String } "it runs {os} and its disks are free";
@@ -38,12 +38,12 @@ sentences! {
     // Virtual machines.
     MachinesHaveChanged "the configured machines have changed since its last run";
     MayBeGone { name: MachineName } "{name} has not answered for a while, and may be gone";
-    WasRefused "its last plan was refused, and may have changed since";
+    WasRefused "the last Terraform plan was refused, and may have changed since";
     DoesNotExistYet "it does not exist yet";
     IsSwitchedOff "it is switched off";
     IsNotOnRecord "the record of its address was lost";
-    IsNotNeeded "it has left, and was named to be erased";
-    TerraformSaysSo "this is what it would change for the configured machines";
+    IsNotNeeded "it has left the cluster, and you approved erasing it";
+    TerraformSaysSo "Terraform's plan has these changes for the configured machines";
 
     // The cluster and its members.
     OneBegins "one control plane initialises the cluster; the choice is permanent";
@@ -52,10 +52,10 @@ sentences! {
     ControlPlaneJoins { via: MachineName } "it is not in the cluster yet; {via} accepts it";
     WorkerJoins { via: MachineName } "it is not in the cluster yet; {via} accepts it";
     EtcdWentOnWithoutIt "it is no longer an etcd member and joins again";
-    EtcdDataIsGone "its etcd data is gone, and the other members have it";
+    EtcdDataIsGone "its etcd data is gone, but the other members have a copy";
     KubernetesIsGone "it has lost its Kubernetes data and joins again";
     LeftoversOfMembership "it is not a member, and has files of an earlier membership";
-    NoMembershipData "it has none yet";
+    NoMembershipData "the machine has no list of members yet";
     SecretFilesDiffer "the machine lacks the current secrets";
     SecretFileChanged "a secret file has changed";
     MembersChanged "the cluster's members changed";
@@ -67,7 +67,7 @@ sentences! {
     NotConfigured "no longer in the configuration";
     GetsAnotherRole "its role changes";
     IsErasedAfterwards "its disk is erased next";
-    LeavesEtcdFirst { why: Box<Purpose> } "{why}; first from etcd, to keep the quorum";
+    LeavesEtcdFirst { why: Box<Purpose> } "{why}; it leaves etcd first, to keep the quorum";
     LeftoversAreRemoved "data disks are not touched";
     DeclaredLost "it was declared lost";
     HasLeft "it has left";
@@ -86,7 +86,7 @@ sentences! {
     PodsMoveFirst "pods are moved first, within their disruption budgets";
     PodsMayReturn "it accepts pods again";
     HealthChecks "after every change";
-    NotCheckedYet "this system has not passed them on this machine yet";
+    NotCheckedYet "this system has not passed its health checks on this machine yet";
     IsReadyAgain "it is Ready and its system is healthy";
     SystemFailed { why: String } "its system failed: {why}";
     ComponentsFirst { version: Version } "control plane components are upgraded to {version} before the kubelet";
@@ -100,9 +100,9 @@ sentences! {
     CertificatesEnd { date: Day } "they expire on {date}";
     EtcdIsFull { size: u64 } "etcd is read-only, because its database has reached its limit with {size} MB";
     WastesDisk { size: u64, used: u64 } "its database takes {size} MB for {used} MB of data";
-    BackupIsOld { age: Age } "the newest one is {age} old";
-    NoBackup "there is none yet";
-    CheckIsOld { age: Age } "the last good check was {age} ago";
+    BackupIsOld { age: Age } "the newest backup is {age} old";
+    NoBackup "there is no backup yet";
+    CheckIsOld { age: Age } "the last successful check was {age} ago";
     NoCheck "no backup has been checked yet";
     BackupBeforeUpgrade "control planes are upgraded, and the newest backup is older than an hour";
     BackupBeforeRemoval "a control plane is removed, and the newest backup is older than an hour";
@@ -115,7 +115,7 @@ sentences! {
     BackupHasFormerAddress "the backup may have the address of a former machine";
     NodesRegisterAgain "these machines register again when they join";
     BackupMustWork "no data is replaced before the backup is known to work";
-    BackupHasOtherKeys "the backup is encrypted with the keys of its time";
+    BackupHasOtherKeys "the backup is encrypted with earlier keys";
     AuthoritiesChange "the certificate authorities change";
     KubeconfigMustFit "the kubeconfig must match the certificate authorities";
     RenewalWasInterrupted "the renewal may have been interrupted";
@@ -126,13 +126,13 @@ sentences! {
     // What is on the cluster, and on this computer.
     NodeMetadata { keys: List } "{keys}";
     NodeMetadataIsNoted "records what nix8s manages";
-    KubeconfigMissing "there is none on this computer yet";
-    KubeconfigStale "the one on this computer no longer works";
-    KubeconfigNamesSilent "the control plane in it does not answer";
+    KubeconfigMissing "this computer has no kubeconfig yet";
+    KubeconfigStale "the saved kubeconfig no longer works";
+    KubeconfigNamesSilent "the control plane in the saved kubeconfig does not answer";
     NotInstalled "it is not installed yet";
     ReleaseRuns { version: String } "release {version} runs";
     ObjectsAreForeseen "the changes are known once the cluster exists";
-    ObjectsAreNotNoted "it is not recorded yet that all of it exists";
+    ObjectsAreNotNoted "the objects are not recorded as applied yet";
     ChartHasChanged "the release differs from the configured chart and values";
     ChartHasNoRelease "an earlier nix8s installed the chart without a Helm release";
     ReleaseIsPending "Helm was interrupted";
@@ -141,7 +141,7 @@ sentences! {
     ObjectsAreHandedOver "`handOver` is set";
     ObjectsAreMissing "they do not exist";
     ObjectsDiffer "they differ from the configuration";
-    ObjectsAreNotInIt "they are no longer part of it";
+    ObjectsAreNotInIt "they were removed from the chart or manifest";
     ObjectsAreNotConfigured "it is no longer configured";
     ScriptHere { when: String } "{when}, on this computer";
     ScriptOnMachine { when: String } "{when}, on the machine";

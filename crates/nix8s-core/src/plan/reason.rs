@@ -36,20 +36,20 @@ add_upkeep_reasons! {
     [AsAsked] IsPaused { name: MachineName } "{name} is paused until `nix8s node undrain {name}`";
     [AsAsked] FormerAuthorityIsTrusted { cluster: String }
         "{cluster} still trusts its former CAs: when all users have new kubeconfigs, run `nix8s certs rotate {cluster} --finish`";
-    [AsAsked] NeedNotAnswer { name: MachineName } "{name} does not answer, and need not (`provisioning.manual.waitForSsh`)";
+    [AsAsked] NeedNotAnswer { name: MachineName } "{name} does not answer, which `provisioning.manual.waitForSsh: false` allows";
     [AsAsked] MayBeForeign { name: MachineName, os: String }
         "{name} runs {os}, which is not checked (`provisioning.manual.validateNixos`)";
     [AsAsked] NothingToErase { name: MachineName }
         "{name} needs no installation and is not erased: `nix8s node reinstall {name}` installs it again";
-    [NotNamed] HasSomethingToDo { name: MachineName } "{name} has pending changes, and --node does not name it";
-    [NotNamed] WouldBeInstalled { name: MachineName } "{name} would be installed, and --node does not name it";
-    [NotNamed] WouldBeTakenOver { name: MachineName } "{name} would be adopted, and --node does not name it";
-    [NotNamed] WouldJoin { name: MachineName } "{name} would join, and --node does not name it";
-    [NotNamed] WouldBegin { name: MachineName } "{name} initialises the cluster, and --node does not name it";
+    [NotNamed] HasSomethingToDo { name: MachineName } "{name} has pending changes, but --node does not name it";
+    [NotNamed] WouldBeInstalled { name: MachineName } "{name} would be installed, but --node does not name it";
+    [NotNamed] WouldBeTakenOver { name: MachineName } "{name} would be adopted, but --node does not name it";
+    [NotNamed] WouldJoin { name: MachineName } "{name} would join, but --node does not name it";
+    [NotNamed] WouldBegin { name: MachineName } "{name} must initialise the cluster, but --node does not name it";
     [NotNamed] JoinsWhatOtherBegins { name: MachineName, first: MachineName }
-        "{name} joins after {first} has initialised the cluster, and --node does not name {first}";
-    [NotNamed] ObjectsAreNotNamed "objects of the configuration have pending changes, and --node names machines";
-    [NotNamed] OtherPhase { phase: String, only: String } "the phase {phase} has pending steps, and --phase names {only}";
+        "{name} joins after {first} has initialised the cluster, but --node does not name {first}";
+    [NotNamed] ObjectsAreNotNamed "charts or manifests have pending changes, but --node limits this run to machines";
+    [NotNamed] OtherPhase { phase: String, only: String } "the phase {phase} has pending steps, but --phase names {only}";
     [ForeignNode] IsUnmanaged { name: MachineName }
         "the node {name} is not in the configuration, and no record on this computer says that nix8s joined it: it is left alone";
 
@@ -97,40 +97,40 @@ add_upkeep_reasons! {
 
     // Virtual machines that nix8s creates.
     [NeedsErase] TerraformDestroys { name: MachineName, address: String }
-        "Terraform would destroy {address}, which is {name} or a part of it: undo what has changed about it, or let it happen with `--erase {name}`";
+        "Terraform would destroy {address}, which belongs to {name}: undo the configuration change, or approve it with `--erase {name}`";
     [NeedsErase] TerraformDestroysMember { name: MachineName, address: String }
         "Terraform would destroy {address}, and {name} is in the cluster: remove it first, with `nix8s node delete {name}` and `nix8s apply`; then \
          `nix8s apply --erase {name}`";
     [Refused] TerraformDestroysOther { address: String, program: &'static str, directory: String }
-        "Terraform would destroy {address}, which has no name of a machine in its address: undo that change, or destroy it yourself and \
-         let Terraform forget it with `{program} -chdir={directory} state rm '{address}'`";
+        "Terraform would destroy {address}, whose address names no machine: undo that change, or destroy the resource yourself and remove \
+         it from the state with `{program} -chdir={directory} state rm '{address}'`";
     [Refused] TerraformLostState { name: MachineName }
-        "Terraform would create {name} again: its state is lost, or in another place. Restore the state; if the machine is \
-         gone for good, `--erase {name}` lets Terraform create another";
+        "Terraform would create {name} again: its state is lost or has moved. Restore the state; if the machine is gone for good, `--erase \
+         {name}` lets Terraform create a new machine";
     [Refused] TerraformLostMember { name: MachineName }
-        "Terraform would create {name}, which is a member of the cluster, and neither it nor the API server answers: if the machines still exist, \
-         repair the network or restore Terraform's state. If {name} is gone for good, `--erase {name}` lets Terraform create another";
+        "Terraform would create {name}, which is a member of the cluster, and neither it nor the API server answers: if the machines still \
+         exist, repair the network or restore Terraform's state. If {name} is gone for good, `--erase {name}` lets Terraform create a new machine";
     [Refused] TerraformSaysNoAddress { name: MachineName }
-        "Terraform has created what is configured, and returned no address for {name}: the output `machines` needs one for each machine";
+        "Terraform has finished, but returned no address for {name}: the output `machines` needs an address for each machine";
     [Quorum] TerraformChangesSeveral { names: List }
-        "Terraform would change {names} at once, which are control planes, and may restart them: change one after the other in the configuration";
+        "Terraform would change the control planes {names} at once, and may restart them: change one control plane at a time in the configuration";
     [Unavailable] TerraformChangesWorkers { names: List, max: u32 }
-        "Terraform would change {names} at once and may restart them, and at most {max} may be down: change fewer of them in the configuration at \
-         once, or raise `upgrade.maxUnavailable`";
+        "Terraform would change {names} at once and may restart them, but at most {max} may be down: change fewer machines at a time, or \
+         raise `upgrade.maxUnavailable`";
     [Earlier] TerraformComesLater { other: MachineName } "Terraform changes machines when {other} has changed";
     [NeedsApproval] TerraformNeedsApproval { names: List }
         "Terraform would change {names}, which policy does not approve: set `policy.interrupt: true`, or run `nix8s apply` on a terminal \
          without --yes";
     [Unknown] LimaDoesNotAnswer { name: MachineName }
-        "whether {name} exists is not known, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)";
+        "nix8s cannot tell whether {name} exists, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)";
     [AsAsked] LimaResizesLater { name: MachineName }
         "{name} gets its new CPUs, memory or disk when it is started again: `nix8s lima down`, then `nix8s lima up`";
     [Unknown] LimaLostMachine { name: MachineName }
-        "Lima has no virtual machine {name} any more, and nix8s had installed it: if it is gone for good, `--erase {name}` creates another";
+        "the installed virtual machine {name} is missing from Lima: if it is gone for good, `--erase {name}` creates a new virtual machine";
     [NotOurMachine] LimaHasAnother { name: MachineName }
-        "Lima has a virtual machine {name} that nix8s did not create: delete it (`limactl delete {name}`), or give this one another `name`";
+        "Lima has a virtual machine {name} that nix8s did not create: delete it (`limactl delete {name}`), or give the member another `name`";
     [Silent] LimaCallsItBroken { name: MachineName }
-        "Lima calls {name} broken: `limactl list` says why, and `limactl stop --force {name}` often helps";
+        "Lima reports {name} as broken: `limactl list` says why, and `limactl stop --force {name}` often helps";
     [Tombstone] VirtualMachineIsLeft { name: MachineName }
         "{name} has left, and its virtual machine is still there: `nix8s apply --erase {name}` destroys it, with its disks";
 
@@ -143,7 +143,7 @@ add_upkeep_reasons! {
     [NeedsErase] WasInstalled { name: MachineName, os: String }
         "{name} runs {os}, but was installed before: boot from its disk, or erase it with `--erase {name}`";
     [NeedsErase] HasOurLayout { name: MachineName }
-        "the disks of {name} have the layout of an installation by nix8s, of an unknown machine: boot from the disk, or erase it with \
+        "the disks of {name} hold a nix8s installation of an unknown machine: boot from the disk, or erase it with \
          `--erase {name}`";
     [NeedsErase] DisksAreUsed { name: MachineName, content: String } "the disks of {name} contain {content}: erase them with `--erase {name}:foreign`";
     [NeedsErase] RunsSomethingElse { name: MachineName, os: String }
@@ -163,7 +163,7 @@ add_upkeep_reasons! {
         "{name} cannot be installed, because nixos-anywhere cannot enter a password for sudo: log in as root, or allow sudo without a \
          password and set `ssh.sudo: passwordless`";
     [WrongSystem] DiskIsMissing { name: MachineName, path: String, has: DiskSizes }
-        "{name} should be installed on {path}, and has no such disk: it has {has}";
+        "{name} should be installed on {path}, but has no such disk: it has {has}";
     [WrongHardware] HasNoDisk { name: MachineName } "{name} reports no disk: check the cables and the storage mode in its firmware";
     [WrongHardware] DiskRuleMatchesNone { name: MachineName, has: List } "the rule in `install.disk` matches no disk of {name}, which has {has}";
     [WrongHardware] DiskRuleMatchesSeveral { name: MachineName, matches: List }
@@ -193,8 +193,8 @@ add_upkeep_reasons! {
     [NotOurMachine] IsAnother { name: MachineName, sign: Sign, remedy: Remedy }
         "{name} is not the machine that was installed: {sign}. If it was replaced: {remedy}";
     [NotOurMachine] RunsOtherCluster { name: MachineName }
-        "{name} has Kubernetes data, and the cluster has no node with that name: set `name` of its member to the name of its \
-         node. If it contains nothing of value, `--erase {name}` installs it again";
+        "{name} has Kubernetes data, but the cluster has no node with that name: set the member's `name` to the machine's node name. If the \
+         data is not needed, `--erase {name}` reinstalls the machine";
     [NotOurMachine] ReplacedAnswers { name: MachineName }
         "{name} is to be replaced, and the former machine still answers: switch it off, or keep it with `nix8s node undelete {name}`";
     [NotOurMachine] LostAnswers { name: MachineName }
@@ -221,11 +221,11 @@ add_upkeep_reasons! {
         "it is unknown whether {name} is a member, because the API server does not answer";
     [Unknown] ClusterIsNotStarted { name: MachineName } "{name}: the cluster has not been started yet";
     [Earlier] EtcdVersionIsUnknown { name: MachineName, other: MachineName }
-        "{name} waits: Kubernetes 1.34 has etcd 3.6, which needs 3.5.26 or later on every member first, and {other} did not report its \
-         version. It has to answer, and `skip` must not be set for it";
+        "{name} waits: {other} did not report its etcd version, and Kubernetes 1.34 (etcd 3.6) needs etcd 3.5.26 or later on every member \
+         first. Make sure that {other} answers and does not have `skip` set";
     [Quorum] FullMemberIsNeeded { name: MachineName }
-        "etcd is full and read-only, and {name} is not defragmented while its vote is needed: repair the other control planes, or accept some \
-         seconds without the API, and compact and defragment each member with etcdctl";
+        "etcd is full and read-only, and {name} is not defragmented while its vote is needed: repair the other control planes, or accept a \
+         few seconds of API downtime and compact and defragment each member with etcdctl";
     [Unknown] EtcdIsUnknown { name: MachineName } "{name} waits: no control plane could report the state of etcd";
     [Unknown] VoteIsUnknown { name: MachineName }
         "{name} is not restarted: etcd may need its vote, and no control plane could report the state of etcd";
@@ -252,11 +252,11 @@ add_upkeep_reasons! {
         "the cluster exists (Kubernetes runs on {members}), and no configured control plane has its data: add the control planes that have \
          it to the configuration again. If they are gone for good, begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [Unknown] IsHalfDestroyed { cluster: String, left: List }
-        "{cluster} was removed from all machines but {left}: `nix8s destroy {cluster}` continues. For a new cluster instead, run `nix8s \
-         reset {cluster}`, and apply";
+        "{cluster} was removed from all machines but {left}: `nix8s destroy {cluster}` continues. To create a new cluster instead, run \
+         `nix8s reset {cluster}` and then `nix8s apply`";
     [Unknown] DataIsInFile { name: MachineName, only: MachineName }
-        "{name} waits: {only} has the cluster's data in a file (SQLite), which works with one control plane only. k3s moves it to etcd when \
-         it is started once with `--cluster-init`";
+        "{name} waits: {only} has the cluster's data in a file (SQLite), which works with one control plane only. Start k3s once with \
+         `--cluster-init` to move the data to etcd";
 
     // Work that must wait for other work.
     [Earlier] CreationLacksSecrets "Terraform needs secrets that could not be generated yet";
@@ -283,17 +283,17 @@ add_upkeep_reasons! {
     [Earlier] WaitsForCertainVersion { name: MachineName, other: MachineName }
         "{name} waits until the system of {other} has passed its health checks, which decides its version";
     [Earlier] FirstServerFirst { name: MachineName, other: MachineName }
-        "{name} follows {other}, which upgrades the cluster's configuration";
+        "{name} waits for {other}, which upgrades the cluster's configuration";
     [Earlier] VersionsGoToControlPlanes { name: MachineName, other: MachineName }
-        "{name} follows {other}: control planes are upgraded first";
-    [Earlier] ChangesGoToWorkers { name: MachineName, other: MachineName } "{name} follows {other}: workers are changed first";
+        "{name} waits for {other}: control planes are upgraded first";
+    [Earlier] ChangesGoToWorkers { name: MachineName, other: MachineName } "{name} waits for {other}: workers are changed first";
     [Earlier] ChangesGoToControlPlanes { name: MachineName, other: MachineName }
-        "{name} follows {other}: control planes are changed first";
-    [Earlier] FirstServerLast { name: MachineName, other: MachineName } "{name} follows {other}: the first server is changed last";
-    [Earlier] IsForeseenLater { name: MachineName } "{name} follows later";
+        "{name} waits for {other}: control planes are changed first";
+    [Earlier] FirstServerLast { name: MachineName, other: MachineName } "{name} waits for {other}: the first server is changed last";
+    [Earlier] IsForeseenLater { name: MachineName } "{name} will be changed later";
     [Earlier] IsNotCopied { name: MachineName } "{name} waits until its new system is built and copied";
     [Earlier] StepsBetween { name: MachineName, runs: Version, next: Version, wanted: Version }
-        "{name} is back on {runs} and is upgraded to {next} before {wanted}";
+        "{name} is back on {runs}, and will be upgraded to {next} before {wanted}";
     [Earlier] OnTheWay { name: MachineName, runs: Version, end: Version, step: Version }
         "{name} runs {runs} on the way to {end}: it continues once every machine has reached {step}";
     [Earlier] IsAhead { name: MachineName, runs: Version, step: Version }
@@ -316,7 +316,7 @@ add_upkeep_reasons! {
         "{name} waits until {learner} has a vote in etcd. If it never gets one, remove it with `nix8s node delete {learner}`";
     [Earlier] LeavesWhenReplaced { name: MachineName, next: MachineName }
         "{name} is removed once its replacement {next} has joined; `nix8s node delete {name}` removes it now";
-    [Earlier] PlatformComesLast { platform: String } "{platform} is installed once the machines that can join have joined";
+    [Earlier] PlatformComesLast { platform: String } "{platform} is installed once the available machines have joined";
     [Earlier] PackagesAreNotReady { platform: String, why: String }
         "{platform} is upgraded once all of its packages are ready: {why}";
     [Earlier] ScriptComesLast { script: String, phase: String }
@@ -326,8 +326,8 @@ add_upkeep_reasons! {
     [Earlier] PhaseOfAllIsNotOver { phase: String, before: String, script: String }
         "{phase} follows the phase {before}, whose script {script} is not done";
     [Earlier] ObjectsComeAfter { set: String, before: String } "{set} is applied after {before}";
-    [Earlier] ObjectsNeedNetwork { network: String } "other objects of the configuration are applied once {network} connects pods";
-    [Earlier] ObjectsComeLast "objects of the configuration are applied once the machines that can join have joined";
+    [Earlier] ObjectsNeedNetwork { network: String } "other charts and manifests are applied once the pod network {network} works";
+    [Earlier] ObjectsComeLast "charts and manifests are applied once the available machines have joined";
     [Unavailable] OthersAreDown { name: MachineName, others: Several, max: u32 }
         "{name} waits for {others}: at most {max} may be down at once";
     [Unavailable] OthersAreDownOrPaused { name: MachineName, others: Several, max: u32, paused: MachineName }
@@ -342,7 +342,7 @@ add_upkeep_reasons! {
 
     // etcd's majority.
     [Quorum] MembersAreIll { name: MachineName, ill: List }
-        "{name} joins once every etcd member is healthy and votes; {ill} does not yet";
+        "{name} joins once every etcd member is healthy and votes; still waiting for {ill}";
     [Quorum] NoControlPlaneToRemoveIt { name: MachineName } "{name} leaves etcd once another control plane is Ready";
     [Quorum] BreaksMajority { name: MachineName, healthy: usize, voters: usize, needed: usize }
         "{name} waits: without it, {healthy} of {voters} etcd members would be healthy, and quorum needs {needed}";
@@ -352,7 +352,7 @@ add_upkeep_reasons! {
         "a {procedure} of {cluster} is unfinished. If no other nix8s is working on it, finish it with `{command}`";
     [LostData] MajorityHasNoData { left: usize, all: usize, empty: List, cluster: String }
         "etcd has lost its quorum ({left} of {all} members), because the data of {empty} is gone: `nix8s recover {cluster}` continues with \
-         that of the others";
+         the data of the other members";
     [LostData] MajorityIsLost { left: usize, all: usize, gone: List, cluster: String, flags: String, holder: MachineName }
         "etcd has lost its quorum ({left} of {all} members left), and {gone} are gone for good: `nix8s recover {cluster}{flags}` continues \
          with the data of {holder}";
@@ -386,7 +386,7 @@ add_upkeep_reasons! {
         "the API would be down while {name} changes, because the cluster has {voters} etcd member(s): set `policy.interrupt: true`, or add \
          control planes";
     [NeedsApproval] OutageOfOnlyCopy { name: MachineName }
-        "the API would be down while {name} changes, because it is the only one with the cluster's data: set `policy.interrupt: true`, or \
+        "the API would be down while {name} changes, because no other control plane has the cluster's data: set `policy.interrupt: true`, or \
          add control planes";
     [NeedsApproval] IsOnlyCopy { name: MachineName, cluster: String }
         "{name} has the only copy of the cluster's data: `nix8s destroy {cluster}` removes the whole cluster";
@@ -400,10 +400,10 @@ add_upkeep_reasons! {
     // What failed.
     [BackOff] IsTriedAgain { step: EffectKind, subject: String, message: String, attempt: u32, most: u32 }
         "{step} failed on {subject} (attempt {attempt} of {most}) and will be retried: {message}";
-    [BackOff] IsRollingBack { name: MachineName } "{name} is rolling back an unconfirmed switch; its update follows";
+    [BackOff] IsRollingBack { name: MachineName } "{name} is rolling back an unconfirmed switch, and will be updated afterwards";
     [BackOff] NodeStarts { name: MachineName } "{name} has joined, and is becoming Ready";
     [BackOff] MayRecover { name: MachineName, why: Purpose } "{name} is given time to recover: {why}";
-    [BackOff] NodeIsStillReady { name: MachineName } "Kubernetes has been removed from {name}, and its node is still Ready";
+    [BackOff] NodeIsStillReady { name: MachineName } "Kubernetes has been removed from {name}, but its node is still Ready";
     [BackOff] ObjectsAreTriedAgain { set: String, message: String, attempt: u32, most: u32 }
         "{set} failed (attempt {attempt} of {most}) and will be retried: {message}";
     [GivenUp] ObjectsFailed { set: String, message: String, retry: String }
@@ -437,7 +437,7 @@ add_upkeep_reasons! {
         "the rollout stopped: the new system failed on {on} ({fault}). Change the configuration, or run `nix8s node retry {first}`";
 
     [ChangedElsewhere] ChangedElsewhere { host: String }
-        "nix8s on {host} is changing this cluster. This run continues when that one has ended";
+        "nix8s on {host} is changing this cluster. This run continues when the other run has ended";
 
     // Configurations that are impossible for this cluster.
     [Unknown] PlatformIsNotReady { platform: String, why: String } "{platform} is not ready yet: {why}";
@@ -450,7 +450,7 @@ add_upkeep_reasons! {
     [Refused] ObjectsAreRefused { set: String, why: String } "{set}: {why}";
     [NoSystem] CannotBeEvaluated { error: String } "the configuration cannot be evaluated: {error}";
     [OtherCluster] FoundationDiffers { cluster: String, key: &'static str, wanted: String, is: String }
-        "`{key}` of {cluster} is {wanted} in the configuration, and the cluster was created with {is}, which cannot be changed: undo the \
+        "`{key}` of {cluster} is {wanted} in the configuration, but the cluster was created with {is}, which cannot be changed: undo the \
          change, or create a cluster with another name";
     [OtherCluster] EndpointIsNoVip { cluster: String, is: String }
         "the API of {cluster} is at {is}, which kubeadm cannot change: remove `ha.vip` from the configuration, or create a cluster with \
@@ -472,7 +472,8 @@ add_upkeep_reasons! {
         "{name} is not removed: all machines reach the API at its address, which kubeadm cannot change. In a cluster created with `ha.vip`, \
          every control plane can be removed";
     [Refused] PlatformGoesBack { platform: String, runs: String, wanted: String }
-        "{platform} {runs} runs, and {wanted} is configured: its migrations cannot be undone. Use a nix8s that knows {runs}, or set \
+        "{platform} {runs} cannot be downgraded to {wanted}, because its migrations cannot be undone. Use a nix8s version that supports \
+         {runs}, or set \
          `cozystack.autoBootstrap: false`";
     [VersionSkew] ClusterGoesBack { runs: Version, wanted: Version, minor: Version }
         "the cluster runs {runs}, and {wanted} is configured: Kubernetes cannot be downgraded to an earlier minor release. Set \
@@ -483,12 +484,12 @@ add_upkeep_reasons! {
         "{name} can change its Kubernetes version only with a switch, in the order of an upgrade, and {action} was requested: `nix8s node \
          rebuild {name} --action switch`";
     [VersionSkew] EtcdOfKubeadmIsOld { name: MachineName, other: MachineName, runs: String }
-        "{name} waits: Kubernetes 1.34 has etcd 3.6, in which removed members reappear if a member ran {runs} before, as {other} does. \
+        "{name} waits: Kubernetes 1.34 has etcd 3.6, where removed members can reappear after an upgrade from etcd {runs}, which {other} runs. \
          First update etcd to 3.5.26 or later on one control plane after the other (`image` in /etc/kubernetes/manifests/etcd.yaml)";
     [VersionSkew] EtcdOfK3sIsOld { name: MachineName, other: MachineName, runs: String }
-        "{name} waits: Kubernetes 1.34 has etcd 3.6, in which removed members reappear if a member ran {runs} before, as {other} does. \
+        "{name} waits: Kubernetes 1.34 has etcd 3.6, where removed members can reappear after an upgrade from etcd {runs}, which {other} runs. \
          First set `version` to a release of 1.33 with etcd 3.5.26 or later, such as v1.33.7+k3s3";
     [VersionSkew] EtcdOfK0sIsOld { name: MachineName, other: MachineName, runs: String }
-        "{name} waits: Kubernetes 1.34 has etcd 3.6, in which removed members reappear if a member ran {runs} before, as {other} does. \
+        "{name} waits: Kubernetes 1.34 has etcd 3.6, where removed members can reappear after an upgrade from etcd {runs}, which {other} runs. \
          First set `version` to a release of 1.33 with etcd 3.5.26 or later, such as v1.33.9+k0s.0";
 }

@@ -27,9 +27,9 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 
 const SETTINGS: &[Key] = &[
     key_or("system", Kind::Words(&["full", "minimal"], &[]), "full", "What `setup` installs: the machine's `full` system, or a `minimal` one without Kubernetes, which makes the image smaller."),
-    key("admin", ADMIN, "A user who may log in to the installer. root can, with the keys of the machine."),
+    key("admin", ADMIN, "An additional user who may log in to the installer. root can log in with the machine's authorized keys."),
     key("scripts", INSTALLER_SCRIPTS, "Your own scripts, run before and after `setup`, the command to install a machine from the image."),
-    key("files", Kind::Named(&form::ABSOLUTE, &Kind::Text(&form::FILE)), "Additional files for the image, by their path in it."),
+    key("files", Kind::Named(&form::ABSOLUTE, &Kind::Text(&form::FILE)), "Additional files for the image: each key is a path in the image, and each value is a local file."),
 ];
 
 const ADMIN: Kind = Kind::Table(&[&[

@@ -28,11 +28,11 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 pub const MACHINE: &[Key] = &[
     key_or("cpus", Kind::Int(1, 512), "2", "CPUs of the virtual machine."),
     key_or("memory", Kind::Text(&form::MACHINE_SIZE), "4GiB", "Memory of the virtual machine."),
-    key_or("disk", Kind::Text(&form::MACHINE_SIZE), "30GiB", "The size of its disk."),
+    key_or("disk", Kind::Text(&form::MACHINE_SIZE), "30GiB", "The disk size of the virtual machine."),
     key("vmType", Kind::Words(&["qemu", "vz"], &[]), "The hypervisor. By default Lima's choice."),
     key("image", Kind::Text(&form::WORD), "The image to boot before NixOS is installed: a URL or a file. Debian by default."),
 ];
 
 const SETTINGS: &[Key] = &[
-    key("network", Kind::Words(&["192.168.104.0/24", "192.168.105.0/24", "192.168.106.0/24", "bridged"], &[]), "The network of the virtual machines: 192.168.104.0/24 by default. The others need macOS with socket_vmnet, and this computer can connect to them directly; `bridged` is this computer's own network."),
+    key("network", Kind::Words(&["192.168.104.0/24", "192.168.105.0/24", "192.168.106.0/24", "bridged"], &[]), "The network of the virtual machines: 192.168.104.0/24 by default. The other networks need macOS with socket_vmnet, and let this computer reach the virtual machines directly. `bridged` is this computer's own network."),
 ];

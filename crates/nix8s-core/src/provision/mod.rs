@@ -103,7 +103,7 @@ pub enum SystemDisk {
 /// The keys of `ssh` that provisioners have too, as defaults for their machines.
 #[rustfmt::skip]
 pub const SSH_LOGIN: &[Key] = &[
-    key_or("port", Kind::Int(1, 65_535), "22", "The port."),
+    key_or("port", Kind::Int(1, 65_535), "22", "The SSH port."),
     key_or("user", Kind::Text(&form::USER), "root", "The user to log in as."),
     key_or("sudo", Kind::Words(&["none", "passwordless", "password"], &[]), "none", "How `user` becomes root."),
     key("keyFile", Kind::Text(&form::FILE), "The private key to log in with."),
@@ -117,7 +117,7 @@ pub const SSH_LOGIN: &[Key] = &[
 #[rustfmt::skip]
 pub const ALL: &[Key] = &[
     key("ssh", Kind::Table(&[SSH_LOGIN]), "How nix8s connects to these machines until NixOS is installed."),
-    key("hardwareConfig", Kind::Either(&[Kind::Flag, Kind::Text(&form::INSIDE)]), "The directory with NixOS modules for the hardware of each machine, as `nix8s node hardware` writes them. By default `hardware`; `false`: none."),
+    key("hardwareConfig", Kind::Either(&[Kind::Flag, Kind::Text(&form::INSIDE)]), "The directory with NixOS modules for the hardware of each machine, as `nix8s node hardware` writes them. The default is `hardware`. Set `false` to use no such modules."),
 ];
 
 /// The names of all provisioners in the configuration.

@@ -28,11 +28,11 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key("kexec", Kind::Either(&[Kind::Flag, Kind::Text(&form::FILE), KEXEC]), "The installer that is booted with kexec: a file or a URL. `false` if the machines already run an installer."),
-    key_or("copyHostKeys", Kind::Flag, "false", "Keep the SSH host keys of the system that runs before the installation, instead of new ones."),
+    key("kexec", Kind::Either(&[Kind::Flag, Kind::Text(&form::FILE), KEXEC]), "The installer that is booted with kexec: a file or a URL. Set `false` if the machines already run an installer."),
+    key_or("copyHostKeys", Kind::Flag, "false", "Keep the SSH host keys of the system that runs before the installation, instead of installing new keys."),
     key("phases", Kind::List(&Kind::Words(&["kexec", "disko", "install", "reboot"], &[])), "The phases of nixos-anywhere to run. `install` must be one of them."),
     key("extraFlags", TEXTS, "Additional arguments of nixos-anywhere, except those that nix8s sets."),
-    key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built for an installation. By default as `build` of the cluster says."),
+    key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built for an installation. The default is the cluster's `build`."),
     older("buildOnRemote", Kind::Flag, "provisioning.nixos-anywhere.build: remote"),
 ];
 

@@ -24,6 +24,6 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    key_or("flakeRef", Kind::Text(&form::FLAKE), ".", "The flake with the systems of the cluster, if they are not described next to the configuration: it uses the module of nix8s."),
+    key_or("flakeRef", Kind::Text(&form::FLAKE), ".", "The flake that defines the cluster's systems, if the systems are not in the project directory. The flake must use the nix8s module."),
     key_or("action", Kind::Words(&["switch", "boot", "test"], &[]), "switch", "Activate the system now (`switch`), at the next boot (`boot`), or only until the next boot (`test`)."),
 ];

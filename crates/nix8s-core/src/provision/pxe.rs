@@ -47,7 +47,7 @@ const SERVER: Kind = Kind::Table(&[&[
 ]]);
 
 const DHCP: Kind = Kind::Table(&[&[
-    key("mode", Kind::Words(&["full", "proxy", "off"], &["false"]), "`full`: assign addresses. `proxy`: add boot settings to the answers of your own DHCP server. `off`: no answers."),
+    key("mode", Kind::Words(&["full", "proxy", "off"], &["false"]), "`full`: assign addresses. `proxy`: add boot settings to the answers of your own DHCP server. `off`: do not answer DHCP requests."),
     key("range", Kind::Text(&form::IP_RANGE), "The addresses to assign."),
     key("subnet", Kind::Text(&form::CIDR), "The network of the addresses to assign."),
     key("gateway", Kind::Text(&form::IP), "The gateway that machines get by DHCP."),
@@ -67,16 +67,16 @@ const HTTP: Kind = Kind::Table(&[&[
 const PORT: Kind = Kind::Int(1, 65_535);
 
 const DISCOVERY: Kind = Kind::Table(&[&[
-    key_or("enable", Kind::Flag, "true", "Record these machines."),
+    key_or("enable", Kind::Flag, "true", "Record unconfigured machines that boot over the network."),
     key_or("autoApprove", Kind::Flag, "false", "Add machines to the cluster without approval, if a rule has a template for them."),
-    key_or("ttl", Kind::Text(&form::HOURS), "1h", "How long one of these machines is remembered after its last answer, while the boot server runs."),
-    key("heartbeat", HEARTBEAT, "How the boot server finds out whether these machines are still there."),
-    key("rules", Kind::List(&RULE), "Rules that choose a template by hardware. The first that matches is used."),
+    key_or("ttl", Kind::Text(&form::HOURS), "1h", "How long the running boot server remembers a discovered machine after the machine's last answer."),
+    key("heartbeat", HEARTBEAT, "How the boot server checks that discovered machines are still reachable."),
+    key("rules", Kind::List(&RULE), "Rules that choose a template by hardware. The first matching rule is used."),
     key("defaults", DISCOVERED, "Settings for machines that no rule matches."),
 ]]);
 
 const HEARTBEAT: Kind = Kind::Table(&[&[
-    key_or("interval", Kind::Text(&form::DURATION), "1m", "How often they are asked for their SSH host key."),
+    key_or("interval", Kind::Text(&form::DURATION), "1m", "How often the boot server asks each discovered machine for its SSH host key."),
     key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long after its last answer a machine is reported as gone."),
 ]]);
 
@@ -86,5 +86,5 @@ const RULE: Kind = Kind::Table(&[&[
 ]]);
 
 const DISCOVERED: Kind = Kind::Table(&[&[
-    key("role", ROLE, "The role of these machines."),
+    key("role", ROLE, "The role of machines that no rule matches."),
 ]]);

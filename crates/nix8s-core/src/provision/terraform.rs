@@ -28,7 +28,7 @@ const SETTINGS: &[Key] = &[
     key("dir", Kind::Text(&form::FILE), "A directory with your own Terraform files, instead of `provider`."),
     key("provider", Kind::Text(&form::PLAIN), "The cloud provider that nix8s writes Terraform files for: `hcloud`."),
     key("backend", Kind::AnyMap, "The backend for the state of Terraform: `type`, and its settings. By default the state is in the state directory of nix8s."),
-    key("defaults", Kind::AnyMap, "Settings of all machines. Those of one machine are under its `terraform`."),
+    key("defaults", Kind::AnyMap, "Terraform settings for all machines. Put the settings of a single machine under that machine's `terraform` key."),
     key_or("binary", Kind::Words(&["terraform", "tofu"], &[]), "terraform", "The program to run."),
 ];
 

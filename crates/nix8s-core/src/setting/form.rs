@@ -372,7 +372,7 @@ fn public_key(text: &str) -> Result<(), Option<String>> {
     }
     // A line of known_hosts begins with a host, and one of authorized_keys may begin with options.
     let has_one = KINDS.iter().any(|kind| text.contains(&format!(" {kind}")));
-    let help = "write the key alone, without what is before it in the file that it is from";
+    let help = "write only the key, without the options or host name in front of it";
     Err(has_one.then(|| help.to_owned()))
 }
 

@@ -256,7 +256,7 @@ pub(super) const MESSAGES: &[ErrorMessage] = &[
         "choose addresses in 192.168.104.0/24 and leave `provisioning.lima.network` out",
     ),
     permanent("QEMU binary", "install QEMU"),
-    permanent("must not run as the root user", "run nix8s as a user: virtual machines of Lima belong to one"),
+    permanent("must not run as the root user", "run nix8s as a user: Lima does not run as root"),
     permanent("UNIX_PATH_MAX", "give the machine a shorter `name`, or set $LIMA_HOME to a shorter path"),
     transient("already in use", "another program has this port"),
 ];

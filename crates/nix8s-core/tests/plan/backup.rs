@@ -36,11 +36,11 @@ fn a_backup_is_made_when_the_newest_is_older_than_configured() {
     assert_eq!(planned(&world), (false, false));
     world.cluster.backup =
         Backup { is_on: true, schedule: Some(Duration::from_secs(24 * 3600)), ..Backup::default() };
-    assert!(world.planned().contains("back-up: there is none yet"), "{}", world.planned());
+    assert!(world.planned().contains("back-up: there is no backup yet"), "{}", world.planned());
     world.seen.backup.made = Some(world.now - hours(23));
     assert_eq!(planned(&world), (false, false));
     world.seen.backup.made = Some(world.now - hours(25));
-    assert!(world.planned().contains("back-up: the newest one is 25h old"), "{}", world.planned());
+    assert!(world.planned().contains("back-up: the newest backup is 25h old"), "{}", world.planned());
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn the_newest_backup_is_checked_when_the_last_check_is_older_than_configured() {
     world.seen.backup.checked = Some(world.now - hours(6 * 24));
     assert!(!world.planned().contains("check-backup"), "{}", world.planned());
     world.seen.backup.checked = Some(world.now - hours(8 * 24));
-    assert!(world.planned().contains("check-backup: the last good check was"), "{}", world.planned());
+    assert!(world.planned().contains("check-backup: the last successful check was"), "{}", world.planned());
     // A backup that is being made is finished first.
     world.cluster.backup.schedule = Some(day);
     world.seen.backup.made = Some(world.now - hours(25));

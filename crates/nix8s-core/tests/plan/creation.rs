@@ -93,7 +93,7 @@ fn terraform_is_asked_first_and_then_does_what_it_planned() {
     let create = ResourceAction::Create;
     answer(&mut world, &[("vm.m[\"w1\"]", create), ("vm.m[\"w2\"]", create), ("net.all", create)], &[]);
     assert_snapshot!(about(&world), @r"
-    apply-machines: this is what it would change for the configured machines
+    apply-machines: Terraform's plan has these changes for the configured machines
     - NotThereYet: w1 does not answer yet: Terraform creates it, and it answers when it has started
     - NotThereYet: w2 does not answer yet: Terraform creates it, and it answers when it has started
     ");
@@ -113,11 +113,11 @@ fn what_terraform_would_destroy_needs_its_name() {
     answer(&mut world, &[("vm.m[\"w1\"]", ResourceAction::Replace)], &all);
     assert_snapshot!(about(&world), @r#"- NeedsErase: Terraform would destroy vm.m["w1"], and w1 is in the cluster: remove it first, with `nix8s node delete w1` and `nix8s apply`; then `nix8s apply --erase w1`"#);
     world.not_joined("w1");
-    assert_snapshot!(about(&world), @r#"- NeedsErase: Terraform would destroy vm.m["w1"], which is w1 or a part of it: undo what has changed about it, or let it happen with `--erase w1`"#);
+    assert_snapshot!(about(&world), @r#"- NeedsErase: Terraform would destroy vm.m["w1"], which belongs to w1: undo the configuration change, or approve it with `--erase w1`"#);
     world.approval.erase.insert(name("w1"), EraseScope::System);
-    assert_snapshot!(about(&world), @"apply-machines [Erases]: this is what it would change for the configured machines");
+    assert_snapshot!(about(&world), @"apply-machines [Erases]: Terraform's plan has these changes for the configured machines");
     answer_again(&mut world, &[("vm.old[0]", ResourceAction::Delete)], &all);
-    assert_snapshot!(about(&world), @"- Refused: Terraform would destroy vm.old[0], which has no name of a machine in its address: undo that change, or destroy it yourself and let Terraform forget it with `tofu -chdir=infra state rm 'vm.old[0]'`");
+    assert_snapshot!(about(&world), @"- Refused: Terraform would destroy vm.old[0], whose address names no machine: undo that change, or destroy the resource yourself and remove it from the state with `tofu -chdir=infra state rm 'vm.old[0]'`");
 }
 
 /// Terraform was asked again about the same machines, and would do this instead.
@@ -133,9 +133,9 @@ fn terraform_restarts_as_many_members_as_may_be_down() {
     let update = ResourceAction::Update;
     let all = ["w1", "w2"];
     answer(&mut world, &[("vm.m[\"w1\"]", update), ("vm.m[\"w2\"]", update)], &all);
-    assert_snapshot!(about(&world), @"- Unavailable: Terraform would change w1 and w2 at once and may restart them, and at most 1 may be down: change fewer of them in the configuration at once, or raise `upgrade.maxUnavailable`");
+    assert_snapshot!(about(&world), @"- Unavailable: Terraform would change w1 and w2 at once and may restart them, but at most 1 may be down: change fewer machines at a time, or raise `upgrade.maxUnavailable`");
     answer_again(&mut world, &[("vm.m[\"w1\"]", update)], &all);
-    assert_snapshot!(about(&world), @"apply-machines [Interrupts]: this is what it would change for the configured machines");
+    assert_snapshot!(about(&world), @"apply-machines [Interrupts]: Terraform's plan has these changes for the configured machines");
 }
 
 /// The check of finished plans would refuse both at once.
@@ -156,14 +156,14 @@ fn a_lost_state_creates_no_second_machine() {
     let mut world = created_by(ready(K3s, &["cp1", "w1", "w2"]), Provisioner::Terraform);
     exist(&mut world, &["w1", "w2"]);
     answer(&mut world, &[("vm.m[\"w1\"]", ResourceAction::Create)], &[]);
-    assert_snapshot!(about(&world), @"- Refused: Terraform would create w1 again: its state is lost, or in another place. Restore the state; if the machine is gone for good, `--erase w1` lets Terraform create another");
+    assert_snapshot!(about(&world), @"- Refused: Terraform would create w1 again: its state is lost or has moved. Restore the state; if the machine is gone for good, `--erase w1` lets Terraform create a new machine");
     // The user brings the state back.
     world.seen.created.asked = Some(world.seen.at - SignedDuration::from_mins(2));
     let printed = about(&world);
     assert!(printed.contains("plan-machines: ") && printed.contains("Refused: "), "{printed}");
     // Another disk of a machine that it knows.
     answer_again(&mut world, &[("disk.m[\"w1\"]", ResourceAction::Create)], &["w1"]);
-    assert_snapshot!(about(&world), @"apply-machines: this is what it would change for the configured machines");
+    assert_snapshot!(about(&world), @"apply-machines: Terraform's plan has these changes for the configured machines");
 }
 
 /// A machine that is still booting for the first time does not answer yet.
@@ -189,7 +189,7 @@ fn members_of_a_silent_cluster_are_not_created_again() {
     ["cp1", "w1", "w2"].into_iter().for_each(|name| world.silence(name));
     world.seen.api = Known::Unknown;
     answer(&mut world, &[("vm.m[\"w1\"]", ResourceAction::Create)], &[]);
-    assert_snapshot!(about(&world), @"- Refused: Terraform would create w1, which is a member of the cluster, and neither it nor the API server answers: if the machines still exist, repair the network or restore Terraform's state. If w1 is gone for good, `--erase w1` lets Terraform create another");
+    assert_snapshot!(about(&world), @"- Refused: Terraform would create w1, which is a member of the cluster, and neither it nor the API server answers: if the machines still exist, repair the network or restore Terraform's state. If w1 is gone for good, `--erase w1` lets Terraform create a new machine");
     world.approval.erase.insert(name("w1"), EraseScope::System);
     assert!(about(&world).contains("apply-machines"), "{}", about(&world));
 }
@@ -200,7 +200,7 @@ fn a_machine_whose_creation_failed_is_replaced_without_a_question() {
     world.silence("w1");
     world.seen.created.ordered.insert(name("w1"));
     answer(&mut world, &[("vm.m[\"w1\"]", ResourceAction::Replace)], &["w1"]);
-    assert!(about(&world).contains("let it happen with `--erase w1`"), "it is whole: {}", about(&world));
+    assert!(about(&world).contains("approve it with `--erase w1`"), "it is whole: {}", about(&world));
     world.seen.created.planned.as_mut().unwrap().changes[0].tainted = true;
     assert!(about(&world).contains("apply-machines: "), "{}", about(&world));
     assert_eq!(check(&world.cluster, &world.seen, &world.plan(), &world.approval), []);
@@ -247,13 +247,13 @@ fn a_new_virtual_machine_is_installed_without_a_question_and_another_is_not() {
 fn lima_creates_machines_and_starts_them_again() {
     let mut world = created_by(blank(K3s, &["cp1", "w1", "w2"]), Provisioner::Lima);
     assert_snapshot!(about(&world), @r"
-    - Unknown: whether w1 exists is not known, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)
-    - Unknown: whether w2 exists is not known, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)
+    - Unknown: nix8s cannot tell whether w1 exists, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)
+    - Unknown: nix8s cannot tell whether w2 exists, because `limactl list` does not answer: install Lima 2.0 or newer (`nix8s doctor` says more)
     ");
     world.seen.created.lima = Some(BTreeMap::from([(name("w2"), VmState::Runs)]));
     assert_snapshot!(about(&world), @r"
     start-machine:w1: it does not exist yet  after generate-secrets
-    - NotOurMachine: Lima has a virtual machine w2 that nix8s did not create: delete it (`limactl delete w2`), or give this one another `name`
+    - NotOurMachine: Lima has a virtual machine w2 that nix8s did not create: delete it (`limactl delete w2`), or give the member another `name`
     ");
     exist(&mut world, &["w1", "w2"]);
     world.seen.created.lima =

@@ -172,7 +172,7 @@ fn the_pod_network_comes_before_other_objects() {
     assert!(planned.contains("apply-objects:helm.cilium"), "{planned}");
     assert!(!planned.contains("apply-objects:manifests.a"), "{planned}");
     assert!(
-        planned.contains("Earlier: other objects of the configuration are applied once cilium connects pods"),
+        planned.contains("Earlier: other charts and manifests are applied once the pod network cilium works"),
         "{planned}"
     );
     assert!(world.foreseen().contains(&"apply-objects:manifests.a".to_owned()), "{:?}", world.foreseen());

@@ -242,7 +242,7 @@ fn a_failed_hook_after_an_update_stops_the_rollout_and_leaves_no_cordon() {
     world.node("w1").cordon = nix8s_core::observed::Cordon::Managed;
     fails(&mut world, "script:post:w1");
     assert_snapshot!(world.planned(), @r"
-    check-gates:w1: this system has not passed them on this machine yet
+    check-gates:w1: this system has not passed its health checks on this machine yet
     uncordon:w1: it is Ready and its system is healthy  after check-gates:w1
     - Skipped: cp1 is skipped: `skip` is set
     - Halted: the rollout stopped: the new system failed on w1 (its script post failed). Change the configuration, or run `nix8s node retry w1`
@@ -442,7 +442,7 @@ fn with_a_phase_in_the_command_only_that_phase_starts() {
     world.approval = Approval { phase: Some("post".to_owned()), ..Approval::default() };
     assert_snapshot!(world.planned(), @r"
     script:last: phase post, on this computer
-    - NotNamed: the phase kubernetes has pending steps, and --phase names post
+    - NotNamed: the phase kubernetes has pending steps, but --phase names post
     ");
     world.approval.phase = Some("kubernetes".to_owned());
     assert_eq!(ids(&world), ["join:w1"]);

@@ -101,7 +101,7 @@ fn row_8_content_of_a_data_disk_needs_its_own_approval() {
 fn nothing_is_installed_on_a_missing_disk() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     Arc::make_mut(&mut world.machine("w1").disks).main = Some("/dev/disk/by-id/other".to_owned());
-    assert_snapshot!(about_w1(&world), @"- WrongSystem: w1 should be installed on /dev/disk/by-id/other, and has no such disk: it has /dev/disk/by-id/main (1099 GB)");
+    assert_snapshot!(about_w1(&world), @"- WrongSystem: w1 should be installed on /dev/disk/by-id/other, but has no such disk: it has /dev/disk/by-id/main (1099 GB)");
     for path in ["/dev/mapper/mpatha", "/dev/disk/by-label/old", "/dev/mmcblk0"] {
         Arc::make_mut(&mut world.machine("w1").disks).main = Some(path.to_owned());
         assert!(about_w1(&world).contains("has no such disk"), "{path}");
@@ -119,7 +119,7 @@ fn nothing_is_installed_on_a_missing_disk() {
 fn row_8_an_apparent_installation_of_nix8s_needs_approval() {
     let mut world = blank(K3s, &["cp1", "w1"]);
     world.probe("w1").hardware.disks[0].content = DiskContent::Managed;
-    assert_snapshot!(about_w1(&world), @"- NeedsErase: the disks of w1 have the layout of an installation by nix8s, of an unknown machine: boot from the disk, or erase it with `--erase w1`");
+    assert_snapshot!(about_w1(&world), @"- NeedsErase: the disks of w1 hold a nix8s installation of an unknown machine: boot from the disk, or erase it with `--erase w1`");
     // An installation that was started and never finished is known.
     world.history("w1").installing = Some("begun".to_owned());
     assert_snapshot!(about_w1(&world), @"install:w1: it runs an installer; its installation was interrupted before the first boot  after generate-secrets");
@@ -127,7 +127,7 @@ fn row_8_an_apparent_installation_of_nix8s_needs_approval() {
     world.approval.erase_all_new = true;
     assert!(about_w1(&world).starts_with("- NeedsErase"), "it is not new: {}", about_w1(&world));
     world.approval.erase.insert(name("w1"), EraseScope::System);
-    assert_snapshot!(about_w1(&world), @"install:w1 [Erases]: approved by name; it was installed before and runs an installer  after generate-secrets");
+    assert_snapshot!(about_w1(&world), @"install:w1 [Erases]: you approved the erasure; the machine was installed before and runs an installer  after generate-secrets");
 }
 
 /// Kubernetes was removed from it, or its disk was restored from an old backup.
@@ -197,7 +197,7 @@ fn row_11_a_running_cluster_is_not_cleaned_as_leftovers() {
     }
     world.approval.max_affected = Some(9);
     let planned = world.planned();
-    assert!(!planned.contains("clean:") && planned.contains("set `name` of its member"), "{planned}");
+    assert!(!planned.contains("clean:") && planned.contains("set the member's `name`"), "{planned}");
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn a_manual_machine_without_checks_is_not_waited_for() {
     world.silence("w1");
     assert!(about_w1(&world).starts_with("- NotThereYet"));
     world.machine("w1").by_hand.may_be_silent = true;
-    assert_snapshot!(about_w1(&world), @"- AsAsked: w1 does not answer, and need not (`provisioning.manual.waitForSsh`)");
+    assert_snapshot!(about_w1(&world), @"- AsAsked: w1 does not answer, which `provisioning.manual.waitForSsh: false` allows");
 }
 
 #[test]

@@ -90,7 +90,7 @@ async fn refuses(
 }
 
 fn nowhere(script: &Script) -> Failure {
-    permanent(format!("the script {} runs on a machine, and there is none that it is about", script.name))
+    permanent(format!("the script {} must run on a machine, but belongs to no machine", script.name))
 }
 
 fn no_end(what: &str, command: &Command, error: &ExecError) -> Failure {

@@ -56,7 +56,7 @@ pub async fn read(world: &World, set: &str) -> Result<Option<Inventory>, KubeErr
     let read = bytes.and_then(|bytes| decoded(&bytes));
     let message = || {
         format!(
-            "{id} does not say what nix8s has applied, because another program has changed it: restore or delete the Secret"
+            "{id} no longer lists the objects that nix8s has applied, because another program has changed it: restore or delete the Secret"
         )
     };
     read.map(Some).ok_or_else(|| KubeError::Refused { message: message() })

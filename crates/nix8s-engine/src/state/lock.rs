@@ -77,7 +77,7 @@ impl Lock {
             return Ok(());
         }
         let message = format!(
-            "{} was removed or replaced while this process worked, and another one may work now",
+            "{} was removed or replaced during this run, so another nix8s process may be running now",
             path.display()
         );
         Err(io::Error::other(message))

@@ -117,7 +117,9 @@ fn newer(text: &[u8], line: u64) -> Result<(), Damage> {
     match version.filter(|version| *version > EVENT_VERSION && rest.len() > digits) {
         None => Ok(()),
         Some(version) => {
-            let why = format!("events of version {version}, and this one knows those up to {EVENT_VERSION}");
+            let why = format!(
+                "events of version {version}, but this nix8s supports only versions up to {EVENT_VERSION}"
+            );
             Err(Damage { line, why, is_newer: true })
         }
     }

@@ -393,7 +393,7 @@ fn a_planner_whose_lock_was_removed_writes_nothing_more() {
     fs::remove_file(base.path().join("c").join(layout::LOCK)).unwrap();
     let second = planner(&base, StateKind::Real);
     for written in [dir.append(&events(2, 1)), dir.write("overview.json", b"{}")] {
-        assert!(written.unwrap_err().to_string().contains("another one may work now"));
+        assert!(written.unwrap_err().to_string().contains("another nix8s process may be running now"));
     }
     second.append(&events(2, 1)).unwrap();
 }

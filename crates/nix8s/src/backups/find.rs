@@ -146,7 +146,7 @@ pub fn open_backup(
         if names.is_empty() && from == NEWEST {
             let message = format!("there is no backup of {}", cluster.name);
             return Err(CliError::new(ErrorKind::NotKnownYet, message)
-                .hint(format!("`nix8s backup now {}` makes one.", cluster.name)));
+                .hint(format!("Run `nix8s backup now {}` to make a backup.", cluster.name)));
         }
         if names.is_empty() {
             return Err(CliError::new(
@@ -223,8 +223,10 @@ fn open_copy(
 /// Backups of several clusters are in the same places, and their names do not say which one is meant.
 fn explain_several_clusters(cluster: &Cluster, newest: &[&str]) -> CliError {
     let message = format!("there are backups of several clusters named {}", cluster.name);
-    CliError::new(ErrorKind::Usage, message)
-        .hint(format!("Name one instead of `{NEWEST}`. The newest of each: {}", newest.join(", ")))
+    CliError::new(ErrorKind::Usage, message).hint(format!(
+        "Name a backup instead of `{NEWEST}`. The newest backup of each cluster: {}",
+        newest.join(", ")
+    ))
 }
 
 fn explain_unreadable(path: &Path, error: io::Error) -> CliError {

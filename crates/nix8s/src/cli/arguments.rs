@@ -8,16 +8,16 @@ use crate::global::Global;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s validate                        every problem in ./nix8s.yaml
-  nix8s plan --simulate                 what it would do to simulated machines
-  nix8s apply --simulate --faults many  do it, with everything going wrong
-  nix8s rehearse --runs 100             how it would go, a hundred times
-  nix8s status --simulate               how it went
+  nix8s validate                        check ./nix8s.yaml for problems
+  nix8s plan --simulate                 show the plan for simulated machines
+  nix8s apply --simulate --faults many  apply the plan, with injected faults
+  nix8s rehearse --runs 100             simulate the next apply 100 times
+  nix8s status --simulate               show the state of the machines
 
 Exit codes:
     0  done
     1  failed, or did not converge
-    2  there is something to do (plan --detailed-exitcode)
+    2  changes are pending (plan --detailed-exitcode)
     3  the configuration is wrong
     4  refused: lock, approval, policy, safety rule
     5  a needed program is missing or too old

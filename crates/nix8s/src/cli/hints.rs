@@ -20,8 +20,8 @@ const POWER_OFF: &str = "`nix8s shutdown` switches off a whole cluster. For one 
 const DELETE: &str = "`nix8s node delete NODE` removes a machine from its cluster; `nix8s destroy CLUSTER` \
                       removes a whole cluster, after asking for its name.";
 const ONE_MACHINE: &str = "Commands for one machine are in `nix8s node --help`.";
-const LOCK: &str = "A lock is released when the process that holds it ends: `nix8s apply` shows which one \
-                    that is.";
+const LOCK: &str =
+    "A lock is released when the process that holds it ends: `nix8s apply` names that process.";
 
 /// Words in place of a command, with their equivalents.
 pub const COMMANDS: &[(&[&str], &str)] = &[

@@ -24,25 +24,25 @@ use crate::serve::boot_server::Audience;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s apply --simulate                           show the plan, ask, do it
+  nix8s apply --simulate                           show the plan, ask, and apply
   nix8s apply prod --simulate --yes --faults many  approved by policy
   nix8s apply staging prod --simulate              one after the other
   nix8s apply --simulate --pace 1                  slow enough to watch
-  nix8s apply --simulate --erase w3:foreign        even if it contains data
+  nix8s apply --simulate --erase w3:foreign        erase w3 even if it has data
   nix8s apply --simulate --phase provisioning      only install
-  nix8s apply --plan prod.plan                     a saved plan, and no more
+  nix8s apply --plan prod.plan                     only the saved plan
   nix8s apply --serve                              with network boot
 
 Ctrl-C finishes the running steps and stops; a second Ctrl-C stops at once. In both cases `apply` resumes later.";
 
-/// Show the plan, ask for approval, and change machines until they are as configured
+/// Show the plan, ask for approval, and change the machines to match the configuration
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ApplyArgs {
     /// The clusters, in this order [default: all]
     #[arg(value_name = "CLUSTER", add = ArgValueCandidates::new(complete::list_clusters))]
     clusters: Vec<String>,
-    /// Do not ask: `policy` in the configuration and the flags below approve steps
+    /// Do not ask; run only the steps that `policy` in the configuration or other flags approve
     #[arg(short, long)]
     yes: bool,
     /// Only show the plan, as `nix8s plan` does

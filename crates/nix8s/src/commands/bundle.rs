@@ -22,7 +22,7 @@ Examples:
   nix8s bundle create /media/usb/prod    on a computer with internet access
   nix8s bundle load /media/usb/prod      in the cluster's network, before apply";
 
-/// Carry systems, charts and images into an air gap
+/// Transfer systems, charts and images to an air-gapped network
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct BundleArgs {

@@ -42,7 +42,7 @@ pub struct CertsArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
-    /// Show when certificates expire; exit with 1 if one does within 30 days
+    /// Show when certificates expire; exit with 1 if a certificate expires within 30 days
     #[command(after_help = EXAMPLES)]
     Check(Of),
     /// Renew the certificates of control planes with the next `apply`
@@ -54,7 +54,7 @@ enum Verb {
 /// Whose certificates.
 #[derive(Debug, clap::Args)]
 struct Of {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
 }

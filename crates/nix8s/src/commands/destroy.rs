@@ -46,7 +46,7 @@ pub struct DestroyArgs {
     /// The cluster
     #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: String,
-    /// The cluster's name again, if there is no terminal to type it on
+    /// Confirm with the cluster's name instead of answering the prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
 }

@@ -18,7 +18,7 @@ use crate::report::table::Cell;
 const EXAMPLES: &str = "\
 Examples:
   nix8s discover                 machines that booted and are not configured
-  nix8s discover -o json         all that is known of their hardware";
+  nix8s discover -o json         with all hardware details";
 
 /// List machines that booted over the network and are not configured
 ///
@@ -49,7 +49,7 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
         cx.out.say(if cx.global.simulate {
             "No unknown machine has reported: `nix8s simulate new-machine` switches one on."
         } else {
-            "No unknown machine has reported. While `nix8s pxe serve` runs, one that boots over the network does."
+            "No unknown machine has reported. Run `nix8s pxe serve`, and boot the machine over the network."
         });
         return Ok(Exit::Done);
     }
@@ -69,6 +69,6 @@ pub fn run(cx: &Cx<'_>, args: &DiscoverArgs) -> Result<Exit, CliError> {
     let rows: Vec<_> = found.iter().zip(&templates).map(row).collect();
     let lines = table::render(&["CARD", "ADDRESS", "SEEN", "TEMPLATE", "HARDWARE"], &rows, "", cx.out.paint);
     cx.out.data(&format!("{}\n", lines.join("\n")));
-    cx.out.say("`nix8s node approve CARD` makes one a member.");
+    cx.out.say("`nix8s node approve CARD` adds a machine to the cluster.");
     Ok(Exit::Done)
 }

@@ -18,8 +18,8 @@ const EXAMPLES: &str = "\
 Examples:
   nix8s events --simulate                        all recorded events
   nix8s events prod --simulate --node w1         events of one machine
-  nix8s events --simulate --last 20 -o json      the newest, for programs
-  nix8s events --last 0 --follow                 what happens from now on";
+  nix8s events --simulate --last 20 -o json      the newest 20, as JSON
+  nix8s events --last 0 --follow                 only new events";
 
 /// Show events, oldest first
 #[derive(Debug, clap::Args)]
@@ -31,7 +31,7 @@ pub struct EventsArgs {
     /// Only events of this machine
     #[arg(long, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     node: Option<String>,
-    /// Only the newest N
+    /// Only the newest N events
     #[arg(long, value_name = "N")]
     last: Option<usize>,
     /// Also show new events, until Ctrl-C

@@ -42,7 +42,7 @@ Exits with 0 if the command succeeded on every machine, else with 1.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExecArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Only machines with this role
@@ -54,7 +54,7 @@ pub struct ExecArgs {
     /// Time limit for each machine, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     timeout: u64,
-    /// A program and its arguments, or one argument: a line for a shell
+    /// A program with its arguments, or a shell command as one argument
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<String>,
 }

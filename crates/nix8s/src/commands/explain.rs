@@ -19,17 +19,17 @@ const EXAMPLES: &str = "\
 Examples:
   nix8s explain                    all topics
   nix8s explain N8S-0030           a code, as `validate` prints it
-  nix8s explain rule 4             a rule that no plan may break
+  nix8s explain rule 4             a safety rule
   nix8s explain not-ready          why a step is blocked
   nix8s explain joined             a stage of a machine
-  nix8s explain ha.vip             a key of the configuration
+  nix8s explain ha.vip             a configuration key
   nix8s explain exit 4             an exit code";
 
-/// Explain a code, a rule, a blocked step, a stage, an exit code or a key of the configuration; needs neither network nor configuration
+/// Explain an error code, a safety rule, a blocked step, a stage, an exit code or a configuration key, offline
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExplainArgs {
-    /// What to explain; without it, everything that can be explained is listed
+    /// The topic to explain [default: list all topics]
     #[arg(value_name = "CODE|RULE|CAUSE|STAGE|EXIT|KEY", num_args = 0.., add = ArgValueCandidates::new(complete::list_pages))]
     what: Vec<String>,
 }

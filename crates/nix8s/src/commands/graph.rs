@@ -41,7 +41,7 @@ pub struct GraphArgs {
     /// What to draw
     #[arg(long, value_name = "WHAT", value_enum, default_value = "topology")]
     of: Subject,
-    /// Format [default: from the file's name, else svg]
+    /// The format [default: from the file extension, otherwise svg]
     #[arg(long, value_name = "FORMAT", value_enum)]
     format: Option<Drawing>,
     /// Write to this file instead of stdout

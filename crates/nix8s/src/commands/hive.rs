@@ -14,10 +14,10 @@ const EXAMPLES: &str = "\
 Examples:
   nix8s hive build                      the systems of every machine
   nix8s hive deploy                     colmena deploys them to the machines
-  nix8s hive deploy -- --on prod-w1     only to one
+  nix8s hive deploy -- --on prod-w1     only to prod-w1
   nix8s hive deploy -- --reboot boot    any other argument of colmena
 
-colmena deploys the same systems as `nix8s apply`. You can switch between them at any time.";
+colmena deploys the same systems as `nix8s apply`. You can switch between colmena and `nix8s apply` at any time.";
 
 /// Build and deploy systems with colmena, instead of `nix8s apply`
 ///
@@ -41,7 +41,7 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct ProgramArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Arguments for colmena

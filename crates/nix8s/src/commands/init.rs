@@ -43,8 +43,8 @@ Examples:
 At a terminal, `init` searches the local network for machines that run the image of `nix8s iso build`. If it finds no machine, it writes \
 the example. `init` only reads the hardware of the machines; `nix8s apply` then installs them.
 
-Existing files are not overwritten. Your age identity, to which secrets are encrypted, is created once, in \
-$XDG_CONFIG_HOME/nix8s/age/keys.txt, and reused; the project contains only its public key.";
+Existing files are not overwritten. Secrets are encrypted with your age key. `init` creates the key in $XDG_CONFIG_HOME/nix8s/age/keys.txt \
+if the key does not exist yet. The project contains only the public key.";
 
 /// Create a project, with a configuration for your machines or with an example
 #[derive(Debug, clap::Args)]
@@ -67,7 +67,7 @@ pub struct InitArgs {
 #[derive(Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Machines")]
 struct MachineArgs {
-    /// Search for machines even without a terminal, and fail if there is none
+    /// Search for machines even without a terminal, and fail if no machine is found
     #[arg(long)]
     discover: bool,
     /// The name of the cluster [default: home]
@@ -85,7 +85,7 @@ struct MachineArgs {
     /// Accept the SSH host key with this fingerprint; may be repeated. A search then ignores all other machines
     #[arg(long, value_name = "FINGERPRINT", value_parser = inspect::parse_fingerprint)]
     accept_host_key: Vec<String>,
-    /// Take the proposed disks and roles without asking. The host keys must still be confirmed
+    /// Accept the proposed disks and roles without asking. The host keys must still be confirmed
     #[arg(short, long)]
     yes: bool,
 }

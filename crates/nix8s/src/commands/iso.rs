@@ -32,7 +32,7 @@ Examples:
   nix8s iso build w1 --image w1.iso --write /dev/sdb   an earlier image
 
 The generic installer needs no configuration: boot your machines from the stick, and run `nix8s init`. The image of a machine or a \
-cluster contains the systems. `nix8s apply` then installs the machine, or `setup` does at its console, which needs no network.";
+cluster contains the systems. Install the machine with `nix8s apply`, or without a network by running `setup` at the machine's console.";
 
 /// Build an installer image for a USB stick
 #[derive(Debug, clap::Args)]
@@ -53,7 +53,7 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct BuildArgs {
-    /// The machine, or a cluster: then `setup` asks which machine it is on [default: the generic installer]
+    /// A machine or a cluster. With a cluster's image, `setup` asks which machine to install [default: the generic installer]
     #[arg(value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines_and_clusters))]
     node: Option<String>,
     /// A file with public SSH keys for the generic installer; may be repeated [default: your keys in ~/.ssh and in your agent]

@@ -32,7 +32,7 @@ Examples:
   nix8s kubeconfig                   fetch it, and show how to use it
   nix8s kubeconfig prod --merge      merge it into ~/.kube/config
   nix8s kubeconfig prod --out prod.yaml
-  nix8s kubeconfig prod --check      does the saved one work?
+  nix8s kubeconfig prod --check      test the saved kubeconfig
   nix8s kubeconfig --user ann --group dev --ttl 8h --out ann.yaml";
 
 /// Fetch the admin kubeconfig, or issue a kubeconfig for a user
@@ -45,13 +45,13 @@ pub struct KubeconfigArgs {
     /// The cluster [default: the only one]
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// Merge it into $KUBECONFIG or ~/.kube/config, after a backup; the current context is kept
+    /// Merge the kubeconfig into $KUBECONFIG or ~/.kube/config, after a backup; the current context is kept
     #[arg(long, conflicts_with = "out")]
     merge: bool,
-    /// Write it to this file; `-` is stdout
+    /// Write the kubeconfig to this file; `-` is stdout
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Fetch nothing; report whether the saved one is missing, stale, or works
+    /// Only report whether the saved kubeconfig is missing, stale or working
     #[arg(long, conflicts_with_all = ["merge", "out"])]
     check: bool,
     /// Issue a short-lived certificate for this user, who has only the rights that role bindings give
@@ -129,8 +129,7 @@ fn check(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
             "stale: it does not match the cluster any more; `nix8s kubeconfig` fetches a new one".to_owned()
         }
         KubeconfigSeen::Away(names) => format!(
-            "away: it uses the API server of {names}, which does not answer; `nix8s kubeconfig` fetches one \
-             for another"
+            "away: it uses the API server of {names}, which does not answer; `nix8s kubeconfig` fetches a kubeconfig for another control plane"
         ),
         KubeconfigSeen::Works => "works".to_owned(),
     };

@@ -31,7 +31,7 @@ Examples:
   nix8s lima down          shut them down; `up` starts the same cluster again
   nix8s lima status        list them, and show which are running";
 
-/// The virtual machines of a cluster on this computer, by Lima
+/// Run a cluster in Lima virtual machines on this computer
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct LimaArgs {
@@ -46,7 +46,7 @@ enum Verb {
     Up {
         #[command(flatten)]
         of: Of,
-        /// Do not ask: `policy` in the configuration decides
+        /// Do not ask; run only the steps that `policy` in the configuration approves
         #[arg(short, long)]
         yes: bool,
     },
@@ -66,7 +66,7 @@ enum Verb {
 
 #[derive(Debug, clap::Args)]
 struct Of {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }

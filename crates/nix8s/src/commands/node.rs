@@ -63,7 +63,7 @@ Examples:
   nix8s node list --simulate
   nix8s node list prod --simulate -o json";
 
-/// List all machines, also removed ones
+/// List all machines, including removed machines
 #[derive(Debug, clap::Args)]
 #[command(after_help = LIST_EXAMPLES)]
 struct ListArgs {

@@ -20,13 +20,13 @@ use crate::report::json as document;
 const EXAMPLES: &str = "\
 Examples:
   nix8s objects                      all objects, Secrets hidden
-  nix8s objects -o json --reveal     all of it, for programs";
+  nix8s objects -o json --reveal     as JSON, with Secrets";
 
 /// Print the Kubernetes objects of the configuration
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ObjectsArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Print the data of Secrets and of encrypted files, too

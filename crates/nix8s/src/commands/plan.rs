@@ -34,7 +34,7 @@ use crate::report::plans::PlanText;
 const EXAMPLES: &str = "\
 Examples:
   nix8s plan --simulate                    every cluster
-  nix8s plan prod --simulate -v            one, with every step
+  nix8s plan prod --simulate -v            one cluster, with every step
   nix8s plan prod --simulate --offline     from the last observation
   nix8s plan prod --simulate --erase w3:foreign
                                            with approval to erase w3
@@ -43,14 +43,14 @@ Examples:
   nix8s plan --simulate --detailed-exitcode -q
                                            2 if the cluster differs
 
-Changes neither machines nor their recorded state. On this computer it writes the flake that Nix builds systems from, in \
-the state directory, and nix8s.lock next to the configuration if there is none yet.";
+`plan` changes neither the machines nor their recorded state. It writes a generated flake to the state directory, and creates nix8s.lock in \
+the project directory if that file is missing.";
 
 /// Show the changes that `apply` would make, and why
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PlanArgs {
-    /// Only this cluster; needed with --node and --erase when there are several
+    /// Only this cluster; required with --node and --erase if there are several clusters
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Exit with 2 if the cluster differs from its configuration; with `=now`, only if `apply` can change something now

@@ -49,7 +49,7 @@ pub struct RebootArgs {
     /// All machines of the cluster
     #[arg(long)]
     all: bool,
-    /// The cluster; may be left out when there is only one, or when the names are unique
+    /// The cluster; optional if there is only one cluster, or if the machine names are unique
     #[arg(long, value_name = "CLUSTER", add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Only record the request, which `nix8s run` or the next `apply` carries out

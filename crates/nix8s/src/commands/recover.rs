@@ -17,7 +17,7 @@ Examples:
   nix8s recover prod --confirm prod
   nix8s recover prod --lost cp2 --lost cp3 --simulate
 
-It shows what will happen and asks for the cluster's name. etcd continues with the member that has the newest data, and \
+The command shows the plan, and asks you to type the cluster's name. etcd continues with the member that has the newest data, and \
 the others join it again. If most control planes can be started again, do that instead: then nothing is lost. \
 If the command is interrupted, run it again: it continues where it stopped.";
 
@@ -28,13 +28,13 @@ pub struct RecoverArgs {
     /// The cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: String,
-    /// A control plane that is gone for good; may be repeated
+    /// A control plane that is permanently lost; may be repeated
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     lost: Vec<String>,
-    /// The control plane whose data is used; by default the one with the newest data
+    /// The control plane whose data is used; by default the control plane with the newest data
     #[arg(long, value_name = "NODE")]
     on: Option<String>,
-    /// The cluster's name again, if there is no terminal to type it on
+    /// Confirm with the cluster's name instead of answering the prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
 }

@@ -24,22 +24,22 @@ use crate::report::json::VERSION;
 const EXAMPLES: &str = "\
 Examples:
   nix8s rehearse                                   from the last observation
-  nix8s rehearse prod --simulate --faults many     with copies of simulated ones
+  nix8s rehearse prod --simulate --faults many     from the simulated machines
   nix8s rehearse --simulate --runs 1 --seed 37 -v  one run, with its history
   nix8s rehearse --lose cp1,cp2 --runbook drill.md a fire drill
-  nix8s rehearse --runs 1000 -o json               for programs
+  nix8s rehearse --runs 1000 -o json               as JSON
 
-Everything happens in memory: neither machines nor their recorded state change. Every question of `apply` is answered \
-with yes, and it is started again, up to ten times, if it ends too early.";
+Everything happens in memory: neither machines nor their recorded state change. The rehearsal answers yes to every question of `apply`, and \
+restarts `apply` up to ten times if `apply` stops early.";
 
 /// Run `apply` many times in simulation, with faults, or practise a disaster
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RehearseArgs {
-    /// Only this cluster; needed with --node and --erase when there are several
+    /// Only this cluster; required with --node and --erase if there are several clusters
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// Number of runs; each has another seed, and so other faults
+    /// Number of runs; each run has a different seed and different faults
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     runs: u32,
     /// Run a fire drill instead: lose these machines with their disks, and bring the cluster back; may be repeated

@@ -50,10 +50,10 @@ The page is one file without scripts, and readable on a phone.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ReportArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: Option<String>,
-    /// Only this run: its id as in `events -o json`, or `last`; or `all` [default: the newest 100, and all with `-o json`]
+    /// The runs to include: a run ID from `events -o json`, `last` or `all` [default: the newest 100 runs, or all runs with `-o json`]
     #[arg(long, value_name = "RUN", add = ArgValueCandidates::new(complete::list_runs))]
     run: Option<String>,
     /// Write to this file instead of stdout

@@ -25,8 +25,8 @@ Examples:
   nix8s reset prod --confirm prod --simulate --machines
                                      begins with blank simulated machines
 
-Machines are not touched, and the next `apply` adopts those that it finds. The state is moved to a directory next to it, \
-from where it can be put back. To remove the cluster itself: `nix8s destroy`.";
+The machines are not touched, and the next `apply` adopts the machines that it finds. The cluster's state directory is only renamed, so you \
+can move it back. To remove the cluster itself: `nix8s destroy`.";
 
 /// Forget a cluster on this computer: move its recorded state aside; the cluster keeps running
 #[derive(Debug, clap::Args)]
@@ -35,7 +35,7 @@ pub struct ResetArgs {
     /// The cluster
     #[arg(add = ArgValueCandidates::new(complete::list_recorded_clusters))]
     cluster: String,
-    /// The cluster's name again; without it, nothing is deleted
+    /// Confirm with the cluster's name; without this flag, the command only shows what it would do
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
     /// Also delete simulated machines
@@ -48,7 +48,7 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
     let ResetArgs { cluster, confirm, machines } = args;
     if *machines && !cx.global.simulate {
         return Err(CliError::new(ErrorKind::Usage, "--machines is for simulated machines")
-            .hint("To erase a real one: `nix8s node reinstall`."));
+            .hint("To erase a real machine, run `nix8s node reinstall`."));
     }
     let found = known_clusters::open_clusters(cx, Some(cluster))?.remove(0);
     let name = found.name.clone();

@@ -17,8 +17,8 @@ Examples:
   nix8s restore prod --from prod-20261220T233400Z.tar.gz.age --confirm prod
   nix8s restore prod --from newest --lost cp3    cp3 is gone for good
 
-It shows what will happen and asks for the cluster's name. One control plane is restored from the backup, the others join \
-it, and workers keep their pods. Install new machines first with `nix8s apply`. If the command is interrupted, run it again: \
+The command shows the plan, and asks you to type the cluster's name. One control plane is restored from the backup, and the other control \
+planes join it. Pods on the workers keep running. Install new machines first with `nix8s apply`. If the command is interrupted, run it again: \
 it continues where it stopped.";
 
 /// Restore a cluster from a backup, on the same machines or on new ones
@@ -34,13 +34,13 @@ pub struct RestoreArgs {
     /// The control plane to restore first; by default the first in the configuration
     #[arg(long, value_name = "NODE")]
     on: Option<String>,
-    /// A control plane that is gone for good; may be repeated
+    /// A control plane that is permanently lost; may be repeated
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     lost: Vec<String>,
-    /// Accept a backup of another cluster with this name, or from before this one was created again
+    /// Accept a backup from a different cluster with the same name, such as an earlier cluster that you have destroyed
     #[arg(long)]
     other_cluster: bool,
-    /// The cluster's name again, if there is no terminal to type it on
+    /// Confirm with the cluster's name instead of answering the prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
 }

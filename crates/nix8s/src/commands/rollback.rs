@@ -44,7 +44,7 @@ Nothing is evaluated, built or downloaded. Kubernetes objects and secrets are no
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RollbackArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// The number of the run [default: the newest run with other systems]

@@ -23,20 +23,21 @@ Examples:
   nix8s run prod                                 check and repair until stopped
   nix8s run prod --listen 127.0.0.1:9108         /metrics, /healthz, and a page
   nix8s run prod --branch main                   deploy each new commit of main
-  nix8s run prod --unit > nix8s-prod.service     a systemd unit for that
+  nix8s run prod --unit > nix8s-prod.service     print a systemd unit
   nix8s run --simulate --pace 1 --faults some    on simulated machines
 
-It asks no questions: steps that `policy` does not approve wait for an `apply` on a terminal. The configuration is read again \
-when its files change; if it has errors, they are reported, and the previous one stays in use. Ctrl-C or SIGTERM stops it after the running steps.";
+`run` asks no questions: steps that `policy` does not approve wait until you run `apply` on a terminal. `run` reloads the configuration \
+when its files change. If the new configuration has errors, `run` reports them and keeps the previous configuration. On Ctrl-C or SIGTERM, \
+`run` finishes the running steps and exits.";
 
-/// Keep a cluster as configured until stopped, within policy
+/// Reconcile a cluster continuously, with the steps that `policy` approves
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RunArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// Serve HTTP on ADDRESS:PORT: readable by everyone who can connect, and without secrets
+    /// Serve metrics and a status page on ADDRESS:PORT. There is no authentication, and no secrets are served
     #[arg(long, value_name = "ADDR")]
     listen: Option<SocketAddr>,
     /// Follow this branch of the remote `origin` in the project's Git clone
@@ -45,7 +46,7 @@ pub struct RunArgs {
     /// Accept only commits that a key in FILE has signed: OpenSSH allowed signers, or OpenPGP public keys
     #[arg(long, value_name = "FILE", requires = "branch")]
     signers: Option<PathBuf>,
-    /// Print a systemd unit that runs this command line from this directory, as this user, and end
+    /// Print a systemd unit for this command line, directory and user, and exit
     #[arg(long)]
     unit: bool,
 }

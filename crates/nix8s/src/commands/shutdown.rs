@@ -24,7 +24,7 @@ If the command is interrupted, run it again. nix8s changes nothing in the cluste
 #[derive(Debug, clap::Args)]
 #[command(after_help = SHUTDOWN_EXAMPLES)]
 pub struct ShutdownArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     #[command(flatten)]
@@ -41,7 +41,7 @@ The command waits until the nodes are Ready, and then uncordons the nodes.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = START_EXAMPLES)]
 pub struct StartArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Show the plan, and change nothing

@@ -37,7 +37,7 @@ pub struct SimulateArgs {
 enum Verb {
     #[command(flatten)]
     Happens(Happens),
-    /// Switch on a machine that is not configured: it boots over the network and reports, for `nix8s discover`
+    /// Boot an unconfigured machine over the network, so that `nix8s discover` lists it
     #[command(after_help = "Example:\n  nix8s simulate new-machine")]
     NewMachine,
 }
@@ -56,7 +56,7 @@ enum Happens {
     /// Connect a machine to the network again
     #[command(after_help = "Example:\n  nix8s simulate reconnect w1")]
     Reconnect(On),
-    /// Replace a machine with another one, which has blank disks and runs an installer
+    /// Replace a machine with a new machine that has blank disks and runs an installer
     #[command(after_help = "Example:\n  nix8s simulate replace w1")]
     Replace(On),
     /// Replace the system disk of a machine with a blank one; the machine runs an installer
@@ -118,7 +118,7 @@ impl Difference {
 
 #[derive(Debug, clap::Args)]
 struct On {
-    /// The machine's name, or its member's if that is unique
+    /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }

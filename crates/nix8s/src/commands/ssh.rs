@@ -14,9 +14,9 @@ use crate::error::Exit;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s ssh w1                            a shell on it
-  nix8s ssh w1 -- systemctl status k3s    one command; exits as ssh does
-  nix8s ssh w1 -- 'dmesg | tail'          a line for a shell";
+  nix8s ssh w1                            an interactive shell
+  nix8s ssh w1 -- systemctl status k3s    one command, with its exit code
+  nix8s ssh w1 -- 'dmesg | tail'          a shell command";
 
 /// Log in to a machine, or run a command there
 ///
@@ -25,10 +25,10 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SshArgs {
-    /// The machine's name, or its member's if that is unique
+    /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
-    /// A program and its arguments, or one argument: a line for a shell. Without it, an interactive shell
+    /// A program with its arguments, or a shell command as one argument [default: an interactive shell]
     #[arg(last = true, value_name = "CMD")]
     command: Vec<String>,
 }

@@ -23,19 +23,19 @@ Examples:
   age -d -i KEYS FILE | tar -tz           list its content
   age -d -i KEYS FILE | tar -xz           unpack it
 
-It queries the machines and changes nothing. Known secrets, and strings that look like secrets, are removed; the file is also encrypted.";
+The command queries the machines and changes nothing. Known secrets, and strings that look like secrets, are removed; the file is also encrypted.";
 
 /// Collect diagnostics of a cluster in one encrypted file, without secrets
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SupportArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// The file, which must not exist yet [default: nix8s-support-CLUSTER-TIME.tar.gz.age, here]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Who can read it, as `age1…`; may be repeated [default: those who can read the secrets]
+    /// An age public key (`age1…`) to encrypt the file for; may be repeated [default: the recipients of the cluster's secrets]
     #[arg(long, value_name = "RECIPIENT")]
     recipient: Vec<String>,
 }

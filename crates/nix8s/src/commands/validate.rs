@@ -30,8 +30,8 @@ Examples:
   sed s/1.33/1.34/ nix8s.yaml | nix8s validate --config -
 
 Exits with 3 when there is an error; warnings alone exit with 0. --full also exits with 3 if a system or a chart has an error, \
-with 5 if Nix or Helm is missing or too old, and with 1 if a download fails. It contacts no machine, and needs neither state \
-nor the key of the secrets.";
+with 5 if Nix or Helm is missing or too old, and with 1 if a download fails. `validate` contacts no machine, and needs neither the state \
+directory nor your age key.";
 
 /// Show every problem in the configuration
 #[derive(Debug, clap::Args)]

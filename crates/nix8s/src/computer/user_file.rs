@@ -77,7 +77,7 @@ fn write_temporary_file(path: &Path, bytes: &[u8]) -> io::Result<NamedTempFile> 
 /// The error for a file that nix8s does not overwrite.
 pub fn explain_existing_file(path: &Path) -> CliError {
     CliError::new(ErrorKind::Exists, format!("{} already exists and was not changed", path.display()))
-        .hint("Choose another file, or move that one away.")
+        .hint("Choose another file name, or move the existing file away.")
 }
 
 fn explain_write_error(path: &Path, error: io::Error) -> CliError {

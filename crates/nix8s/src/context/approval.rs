@@ -28,8 +28,8 @@ pub struct ApprovalArgs {
     /// change of their role
     #[arg(long = "node", value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     nodes: Vec<String>,
-    /// Machines that may be erased: NODE (system and etcd disks), NODE:foreign (whatever is on them), NODE:all (data
-    /// disks too), or all-new (every machine that was never installed); may be repeated
+    /// Approve erasing disks: NODE (system and etcd disks), NODE:foreign (even if they hold another system's data),
+    /// NODE:all (data disks too), or all-new (every machine that was never installed); may be repeated
     #[arg(long, value_name = "WHAT", add = ArgValueCandidates::new(complete::list_erase_values))]
     erase: Vec<String>,
     /// How many machines may be interrupted or removed [default: policy.maxAffected]

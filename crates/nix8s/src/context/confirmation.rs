@@ -195,7 +195,7 @@ fn read_answer() -> Option<String> {
 }
 
 /// What `--yes` does where policy decides.
-pub const BY_POLICY: &str = "`--yes` carries out what `policy` in the configuration allows.";
+pub const BY_POLICY: &str = "With `--yes`, nix8s runs the steps that `policy` in the configuration allows.";
 
 /// Asks for approval of a plan as a whole. `hint` says how to approve it if there is no user to ask.
 pub fn confirm_plan(out: &Output, asked: Approver, risk: Risk, hint: &str) -> Result<(), CliError> {

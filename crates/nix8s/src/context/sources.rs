@@ -132,7 +132,7 @@ pub fn explain_source_error(error: SourceError) -> CliError {
         }
         SourceError::Exposed { .. } => {
             let hints = [
-                "Keep keys in another directory; or make this one a Git repository, where Nix only sees \
+                "Keep keys in another directory; or make the project a Git repository, where Nix only sees \
                  tracked files: `git init`, then `git add` everything that is not secret.",
                 "If they were copied before, `nix-collect-garbage` removes the copies, but every user of \
                  this computer could read them.",

@@ -291,7 +291,8 @@ pub fn write_flake(
             "the module {module} is not in the directory of the configuration, {}",
             project.display()
         );
-        CliError::new(ErrorKind::Configuration, message).hint("Copy it there, and use its relative path.")
+        CliError::new(ErrorKind::Configuration, message)
+            .hint("Copy the file into the project directory, and use its relative path.")
     })?;
     // Hardware files are modules too, if there are any.
     let hardware = cluster.machines.values().filter_map(|machine| machine.hardware.as_deref());

@@ -94,19 +94,18 @@ fn page(KeyAtPath { path, key, about }: &KeyAtPath, tree: Option<&Tree>, default
     match key.note {
         Note::Older(now) => {
             text.push(format!(
-                "An older spelling of `{now}`. It means the same. If both are set, the current one is used \
-                 (N8S-0106)."
+                "An older spelling of `{now}`. If both keys are set, nix8s uses the current key (N8S-0106)."
             ));
             see.push(now.to_owned());
         }
-        Note::Secret => text.push("It is never shown, nor written anywhere by nix8s.".to_owned()),
+        Note::Secret => text.push("nix8s never prints this value or writes it to a file.".to_owned()),
         Note::Now => {}
     }
     text.push(format!("Value: {}.", validate::describe(&key.kind)));
     text.extend(defaults.of(path, key).map(|value| format!("{DEFAULT} {value}.")));
     let keys = keys::keys_below(&key.kind);
     if !keys.is_empty() {
-        text.push(format!("Keys below it: {}.", keys.join(", ")));
+        text.push(format!("Nested keys: {}.", keys.join(", ")));
     }
     let title = about.unwrap_or(OLDER).to_owned();
     let example = tree.and_then(|tree| excerpt(tree, path)).map(Example::Excerpt);

@@ -55,13 +55,13 @@ impl PageKind {
     /// The heading in the list.
     pub fn heading(self) -> &'static str {
         match self {
-            Self::Code => "Problems of the configuration",
+            Self::Code => "Configuration problems",
             Self::Error => "Errors that end a command",
-            Self::Rule => "Rules that no plan may break",
+            Self::Rule => "Safety rules",
             Self::Wait => "Why a step is blocked",
-            Self::Stage => "Stages of a machine's life",
+            Self::Stage => "Machine stages",
             Self::Exit => "Exit codes",
-            Self::Key => "Keys of the configuration",
+            Self::Key => "Configuration keys",
         }
     }
 }
@@ -178,15 +178,15 @@ fn errors() -> Vec<Page> {
 fn rules() -> Vec<Page> {
     let texts = section::parse(include_str!("rules.txt"));
     let held = |held: &EnforcedBy| match held {
-        EnforcedBy::Plan => "on every plan before anything runs",
-        EnforcedBy::Executor => "while the plan is carried out",
+        EnforcedBy::Plan => "on every plan before the plan runs",
+        EnforcedBy::Executor => "while the plan runs",
         EnforcedBy::Machine => "on the machine itself",
     };
     let page = |row: &nix8s_core::plan::rule::RuleRow| {
         let Section { mut text, example, .. } =
             texts.get(row.number.to_string().as_str()).cloned().unwrap_or_default();
         let places: Vec<String> = row.held.iter().map(|place| held(place).to_owned()).collect();
-        text.push(format!("It is held {}.", crate::report::words::sentence_list(&places)));
+        text.push(format!("This rule is enforced {}.", crate::report::words::sentence_list(&places)));
         Page {
             kind: PageKind::Rule,
             id: format!("rule {}", row.number),
@@ -203,17 +203,15 @@ fn waits() -> Vec<Page> {
     let texts = section::parse(include_str!("waits.txt"));
     let ends = |cause: Cause| match cause.ends() {
         nix8s_core::effect::ResolvedBy::Info => "Information only.",
-        nix8s_core::effect::ResolvedBy::Time => "Ends by itself.",
-        nix8s_core::effect::ResolvedBy::Outside => {
-            "Ends when you have fixed it, or when what is missing is back."
-        }
-        nix8s_core::effect::ResolvedBy::Approval => "Ends with your approval.",
+        nix8s_core::effect::ResolvedBy::Time => "No action is needed.",
+        nix8s_core::effect::ResolvedBy::Outside => "The step continues when the problem is fixed.",
+        nix8s_core::effect::ResolvedBy::Approval => "The step continues when you approve it.",
     };
     let page = |name: &&str| {
         let cause: Cause = serde_json::from_value((*name).into()).expect("a test walks the list");
         let Section { title, mut text, example } = texts.get(*name).cloned().unwrap_or_default();
         if cause_name(cause) != *name {
-            text.push(format!("Its name in JSON and in metrics is `{name}`."));
+            text.push(format!("In JSON and metrics, this cause is called `{name}`."));
         }
         text.push(ends(cause).to_owned());
         Page {
@@ -234,7 +232,9 @@ fn stages() -> Vec<Page> {
         let stage: Stage = serde_json::from_value((*name).into()).expect("a test walks the list");
         let Section { title, mut text, example } = texts.get(*name).cloned().unwrap_or_default();
         let limit = stage.limit().filter(|limit| !limit.is_zero());
-        text.extend(limit.map(|limit| format!("After {} it is called stuck.", show_duration(limit))));
+        text.extend(limit.map(|limit| {
+            format!("After {} in this stage, a machine is reported as stuck.", show_duration(limit))
+        }));
         Page {
             kind: PageKind::Stage,
             id: stage.to_string(),

@@ -31,7 +31,7 @@ pub fn render(page: &Page, paint: Paint) -> String {
     match &page.example {
         None => {}
         Some(Example::Documents(documents)) => {
-            let _ = writeln!(out, "\n  {}", paint.bold("What is wrong (-), and what fixes it (+):"));
+            let _ = writeln!(out, "\n  {}", paint.bold("The mistake (-) and the fix (+):"));
             for (name, lines) in documents {
                 let named =
                     if documents.len() > 1 { format!("    {}\n", paint.cyan(name)) } else { String::new() };
@@ -48,7 +48,7 @@ pub fn render(page: &Page, paint: Paint) -> String {
             out.push_str(&validation_output(page, paint));
         }
         Some(Example::Scene { shows, mends }) => {
-            for (heading, lines) in [("What shows it:", shows), ("What fixes it:", mends)] {
+            for (heading, lines) in [("Example:", shows), ("What to do:", mends)] {
                 let _ = writeln!(out, "\n  {}\n", paint.bold(heading));
                 for line in lines {
                     let _ = writeln!(out, "      {line}");
@@ -75,7 +75,7 @@ fn validation_output(page: &Page, paint: Paint) -> String {
     let problems: Vec<_> =
         load(&sources).diagnostics.into_iter().filter(|problem| problem.code == page.id).collect();
     let text = diagnostic::render(&problems, &sources, Detail::Normal, paint);
-    let mut out = format!("\n  {}\n\n", paint.bold("What `nix8s validate` says:"));
+    let mut out = format!("\n  {}\n\n", paint.bold("Output of `nix8s validate`:"));
     for line in text.trim_end().lines() {
         let _ = writeln!(out, "      {line}");
     }

@@ -147,7 +147,7 @@ fn refuse_reserved_address(fleet: &Fleet, ip: IpAddr) -> Result<(), CliError> {
         (fleet.pxe.dhcp.gateway, "the gateway"),
     ];
     let Some((_, whose)) = special.iter().find(|(address, _)| *address == Some(ip)) else { return Ok(()) };
-    Err(CliError::new(ErrorKind::Usage, format!("{ip} is the address of {whose}: choose another one")))
+    Err(CliError::new(ErrorKind::Usage, format!("{ip} is the address of {whose}: choose another address")))
 }
 
 impl Draft {

@@ -128,7 +128,7 @@ pub fn choose_interface(pxe: &Pxe) -> Result<Interface, CliError> {
         };
         CliError::new(kind, "could not choose an address to listen on")
             .because(error)
-            .hint("Set provisioning.pxe.server.interface or ip to one that this computer has.")
+            .hint("Set provisioning.pxe.server.interface or ip to an interface or address of this computer.")
     })
 }
 
@@ -195,7 +195,7 @@ pub fn build_settings(
     if pxe.http_port == pxe.tls_port {
         return Err(explain_invalid_setting(
             "http.tlsPort",
-            &format!("{} is also http.port: choose another one", pxe.tls_port),
+            &format!("{} is also http.port: choose another port", pxe.tls_port),
         ));
     }
     let settings = Settings {

@@ -72,7 +72,7 @@ fn refuse_user_file(path: &Path) -> Result<(), CliError> {
         Ok(_) => {
             let message = format!("{} already exists and was not written by nix8s", path.display());
             Err(CliError::new(ErrorKind::Exists, message)
-                .hint("It is already part of the machine's system. To generate a new one, move it away."))
+                .hint("It is already part of the machine's system. To generate the module again, move the file away."))
         }
         Err(error) => Err(explain_write_error(path, error)),
     }

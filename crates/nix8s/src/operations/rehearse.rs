@@ -227,7 +227,7 @@ mod tests {
         let text = rehearsal::render(&rehearsal, &replay, Detail::Verbose, Paint::PLAIN);
         assert!(text.contains("broken seed 6, in the world: rule r4 was broken on cp1"), "{text}");
         assert!(text.contains("The worst run\n  seed 6: bug after 0s"), "{text}");
-        assert!(!text.contains("none was broken"), "{text}");
+        assert!(!text.contains("observed no broken rule"), "{text}");
         assert!(text.contains("  seed 7: waits-outside\n    replay 7"), "{text}");
     }
 

@@ -126,7 +126,8 @@ impl<'a> Taken<'a> {
                     "the state of {name} is with `nix8s operator exec` on another computer: {holder}"
                 );
                 Err(CliError::new(ErrorKind::State, message)
-                    .hint(format!("Let it end, or run it again there. If that computer is lost, remove the annotation {EXEC}.")))
+                    .hint(format!("Wait for that command, or run it again on that computer. If that computer is lost, remove the annotation \
+                    {EXEC}.")))
             }
             None if self.copy.find_unsaved_config().is_some() => {
                 let message =

@@ -127,7 +127,7 @@ impl Worker {
             let mut trouble = format_in_one_line(&error);
             if error.kind == ErrorKind::State {
                 trouble.push_str(
-                    "; the files of the state are copies of the Secrets of type nix8s.io/state: change those",
+                    "; the state files are only copies: change the Secrets of type nix8s.io/state instead",
                 );
             }
             self.say(&trouble);

@@ -190,7 +190,7 @@ async fn describe_rotation(world: &World, history: &History, survey: &Survey, go
     if cluster.distribution == Distribution::K0s {
         return vec![
             format!(
-                "{} gets new certificate authorities. k0s cannot trust the former ones for a while:",
+                "{} gets new certificate authorities. k0s cannot trust the old and the new authorities at the same time:",
                 cluster.name
             ),
             "  all control planes restart together, and the API is unavailable for some minutes".to_owned(),

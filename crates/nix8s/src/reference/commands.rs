@@ -13,9 +13,8 @@ pub fn page() -> String {
     let mut command = Cli::command();
     command.build();
     let mut out = String::from(
-        "# Commands\n\nThis page is made from the code of nix8s. `nix8s COMMAND --help` and `nix8s man` say the same \
-         offline.\n\n## Everywhere\n\nEvery command takes \
-         these.\n\n",
+        "# Commands\n\nThis page is generated from the code. `nix8s COMMAND --help` and `nix8s man` show the same text \
+         offline.\n\n## Global options\n\nEvery command accepts these options.\n\n",
     );
     let everywhere: Vec<&Arg> = command.get_arguments().filter(|arg| arg.is_global_set()).collect();
     table(&mut out, &everywhere);
@@ -54,7 +53,7 @@ fn one(out: &mut String, command: &Command, above: &str) {
 }
 
 fn table(out: &mut String, args: &[&Arg]) {
-    out.push_str("| | |\n|---|---|\n");
+    out.push_str("| argument | description |\n|---|---|\n");
     for arg in args {
         let what = cell(&arg.get_help().map(ToString::to_string).unwrap_or_default());
         writeln!(out, "| `{}` | {what}{} |", cell(&spelling(arg)), more(arg))
@@ -96,7 +95,7 @@ fn more(arg: &Arg) -> String {
         write!(out, "; by default {}", defaults.join(", ")).expect("a string can be written to");
     }
     if let Some(variable) = arg.get_env() {
-        write!(out, "; or the variable `{}`", variable.to_string_lossy())
+        write!(out, "; environment variable `{}`", variable.to_string_lossy())
             .expect("a string can be written to");
     }
     out

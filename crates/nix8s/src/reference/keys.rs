@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use nix8s_core::input::At;
+use nix8s_core::input::Source;
+use nix8s_core::input::load;
 use nix8s_core::input::schema::keys;
 use nix8s_core::input::schema::keys::KeyAtPath;
 use nix8s_core::input::schema::validate;
@@ -12,94 +15,59 @@ use super::MADE;
 use super::cell;
 use crate::explain::Defaults;
 
-/// A part of the page: the common prefix of its keys' paths, its heading, and where its keys are allowed.
+/// A section of the page.
+#[derive(Default)]
 struct Part {
-    begins: &'static str,
     title: &'static str,
-    stands: &'static str,
+    /// The beginnings of the paths of its keys. The section without prefixes takes the remaining keys.
+    prefixes: Vec<&'static str>,
+    introduction: String,
+    /// YAML. The examples of all sections together are a valid configuration.
+    example: String,
 }
 
-/// The parts, in the order in which they are matched. A key belongs to the first that fits; the last one takes the
-/// rest.
-const PARTS: &[Part] = &[
-    Part {
-        begins: "machine.",
-        title: "Machines",
-        stands: "Under `nodes.<template>`, under a template written in a member's `node`, and as an override under \
-                 `clusters.<cluster>.members.<member>`.",
-    },
-    Part {
-        begins: "ssh.",
-        title: "`ssh`",
-        stands: "Under a machine's `ssh`, and as defaults of its machines under `provisioning.<kind>.ssh`.",
-    },
-    Part {
-        begins: "lima.",
-        title: "`lima`",
-        stands: "Under a machine's `lima`, and as defaults of its machines under `provisioning.lima`.",
-    },
-    Part {
-        begins: "distribution.",
-        title: "Distributions",
-        stands: "Under `clusters.<cluster>.k3s`, `kubeadm` and `k0s`.",
-    },
-    Part {
-        begins: "script.",
-        title: "Scripts",
-        stands: "Each item of `scripts` of a cluster or member, and each entry of `activationScripts`.",
-    },
-    Part {
-        begins: "nodes",
-        title: "Templates: `nodes`",
-        stands: "In addition to the keys of machines, below.",
-    },
-    Part { begins: "clusters", title: "Clusters: `clusters`", stands: "" },
-    Part {
-        begins: "provision",
-        title: "Provisioning: `provisioning`",
-        stands: "Keys that begin with `provisioner` can be under each of them.",
-    },
-    Part { begins: "bootstrap", title: "Phases and programs of your own: `bootstrap`", stands: "" },
-    Part { begins: "", title: "The rest", stands: "" },
-];
-
-/// The order on the page, which differs from that above.
-const ORDER: &[&str] = &[
-    "nodes",
-    "machine.",
-    "ssh.",
-    "lima.",
-    "clusters",
-    "distribution.",
-    "script.",
-    "provision",
-    "bootstrap",
-    "",
-];
+/// Reads key_sections.txt: `## TITLE`, `keys: PREFIX...`, an introduction, and example lines that start with `|`.
+fn parse_parts() -> Vec<Part> {
+    let mut parts: Vec<Part> = Vec::new();
+    for line in include_str!("key_sections.txt").lines().filter(|line| !line.is_empty()) {
+        if let Some(title) = line.strip_prefix("## ") {
+            parts.push(Part { title, ..Part::default() });
+            continue;
+        }
+        let part = parts.last_mut().expect("the file starts with a heading");
+        if let Some(prefixes) = line.strip_prefix("keys:") {
+            part.prefixes = prefixes.split_whitespace().collect();
+        } else if let Some(yaml) = line.strip_prefix('|') {
+            part.example.extend([yaml, "\n"]);
+        } else {
+            part.introduction.extend([line, "\n"]);
+        }
+    }
+    parts
+}
 
 /// A key under the path by which it is described.
 type Row = (String, KeyAtPath);
 
 pub fn page() -> String {
     let mut out = format!(
-        "# Keys of the configuration\n\n{MADE} How documents are put together is explained in \
-         [configuration](../concepts/configuration.md); [examples/every-key.yaml](../../examples/every-key.yaml) shows every key \
-         in its place.\n\n`*` is a name that you choose, `[]` each item of a list. A default is what holds \
-         where neither the document nor a template says anything. Where none is given, its sentence says what holds, or \
-         nothing is set. Keys that begin with `x-` are \
-         ignored everywhere.\n"
+        "# Configuration keys\n\n{MADE} [Configuration](../concepts/configuration.md) explains files, templates and \
+         merging, and [examples/every-key.yaml](../../examples/every-key.yaml) uses every key.\n\nIn a key, `*` is \
+         a name that you choose, and `[]` is each item of a list. A default applies if neither the member nor a \
+         template sets the key. If the default column is empty, the description gives the default, or the key is \
+         unset. nix8s ignores keys that begin with `x-`.\n\nEach section has an example. The examples are parts of \
+         one valid configuration.\n"
     );
     let defaults = Defaults::resolved();
     let (now, older): (Vec<Row>, Vec<Row>) =
         rows().into_iter().partition(|(_, known)| !matches!(known.key.note, Note::Older(_)));
-    for begins in ORDER {
-        let part = PARTS.iter().find(|part| part.begins == *begins).expect("a test holds the order");
-        write!(out, "\n## {}\n\n", part.title).expect("a string can be written to");
-        if !part.stands.is_empty() {
-            write!(out, "{}\n\n", part.stands).expect("a string can be written to");
-        }
-        out.push_str("| key | value | default | what it is |\n|---|---|---|---|\n");
-        for (name, known) in now.iter().filter(|(name, _)| part_of(name) == part.begins) {
+    let parts = parse_parts();
+    for Part { title, introduction, example, .. } in &parts {
+        let gap = if introduction.is_empty() { "" } else { "\n" };
+        write!(out, "\n## {title}\n\n{introduction}{gap}```yaml\n{example}```\n\n")
+            .expect("a string can be written to");
+        out.push_str("| key | value | default | description |\n|---|---|---|---|\n");
+        for (name, known) in now.iter().filter(|(name, _)| part_of(&parts, name) == *title) {
             row(&mut out, name, known, &defaults);
         }
     }
@@ -122,8 +90,13 @@ fn rows() -> Vec<Row> {
     rows
 }
 
-fn part_of(name: &str) -> &'static str {
-    PARTS.iter().find(|part| name.starts_with(part.begins)).expect("the last part takes everything").begins
+/// The title of the section with the longest prefix of this key.
+fn part_of(parts: &[Part], name: &str) -> &'static str {
+    let matched_length = |part: &&Part| {
+        let matching = part.prefixes.iter().filter(|prefix| name.starts_with(**prefix));
+        matching.map(|prefix| prefix.len()).max().or(part.prefixes.is_empty().then_some(0))
+    };
+    parts.iter().max_by_key(matched_length).expect("the page has sections").title
 }
 
 fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath, defaults: &Defaults) {
@@ -136,7 +109,7 @@ fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath,
     let default = defaults.of(&asked, key).map(|value| format!("`{value}`")).unwrap_or_default();
     let mut what = about.unwrap_or_default().to_owned();
     match key.note {
-        Note::Secret => what.push_str(" Never shown."),
+        Note::Secret => what.push_str(" nix8s never prints this value."),
         Note::Now | Note::Older(_) => {}
     }
     writeln!(out, "| `{}` | {} | {default} | {} |", cell(name), cell(&kind), cell(&what))
@@ -145,8 +118,8 @@ fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath,
 
 fn spellings(out: &mut String, older: &[Row]) {
     out.push_str(
-        "\n## Older spellings\n\nThey mean the same as the current keys. If both are set, the current key is used, with a warning \
-         ([N8S-0106](messages.md#n8s-0106)).\n\n| then | today |\n|---|---|\n",
+        "\n## Older spellings\n\nnix8s still accepts these older keys. If both spellings are set, nix8s uses the current key and warns \
+         ([N8S-0106](messages.md#n8s-0106)).\n\n| older key | current key |\n|---|---|\n",
     );
     for (name, known) in older {
         if let Note::Older(now) = known.key.note {
@@ -156,7 +129,21 @@ fn spellings(out: &mut String, older: &[Row]) {
 }
 
 #[test]
-fn every_part_is_on_the_page() {
-    let parts: BTreeSet<&str> = PARTS.iter().map(|part| part.begins).collect();
-    assert_eq!(parts, ORDER.iter().copied().collect());
+fn every_section_has_keys_and_an_example() {
+    let (parts, rows) = (parse_parts(), rows());
+    for part in &parts {
+        assert!(!part.example.is_empty(), "{}", part.title);
+        assert!(rows.iter().any(|(name, _)| part_of(&parts, name) == part.title), "{}", part.title);
+    }
+}
+
+#[test]
+fn the_examples_together_are_a_valid_configuration() {
+    let to_source = |part: Part| Source {
+        name: part.title.to_owned(),
+        at: At::Document,
+        bytes: part.example.into_bytes(),
+    };
+    let loaded = load(&parse_parts().into_iter().map(to_source).collect::<Vec<_>>());
+    assert!(loaded.diagnostics.is_empty() && loaded.fleet.is_some(), "{:#?}", loaded.diagnostics);
 }

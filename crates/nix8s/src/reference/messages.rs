@@ -17,8 +17,8 @@ use crate::explain::all;
 /// The page: an introduction, and a section for each kind of message.
 pub fn page() -> String {
     let mut out = format!(
-        "# Messages\n\n{MADE}\n\nThere are [problems of a configuration](#problems), [errors of commands](#errors) and \
-         [blocked steps](#blocked-steps). In examples, lines with `-` are wrong, or what you see, and those with `+` are the fix.\n"
+        "# Messages\n\n{MADE}\n\nThis page lists [configuration problems](#problems), [command errors](#errors) and \
+         [blocked steps](#blocked-steps). In the examples, `-` marks the mistake or the message, and `+` marks the fix.\n"
     );
     let sections = [
         ("Problems", PROBLEMS.to_owned(), PageKind::Code),
@@ -32,17 +32,17 @@ pub fn page() -> String {
     out
 }
 
-const PROBLEMS: &str = "`nix8s validate` prints these with the place, the key and what would be right there. Codes below \
-                        N8S-0100 are errors, the others warnings. The meaning of a code never changes.";
+const PROBLEMS: &str = "`nix8s validate` prints each problem with its file, line and key, and suggests a fix. Codes below \
+                        N8S-0100 are errors, and higher codes are warnings. The meaning of a code never changes.";
 
-const ERRORS: &str = "A command that fails prints one line, `error[N8S-0214]: ...`, and below it what came back and what to \
+const ERRORS: &str = "A command that fails prints one line, `error[N8S-0214]: ...`, followed by the details and a hint about what to \
                       try. Each code belongs to one [exit code](commands.md#exit-codes).";
 
 /// The introduction to blocked steps, with a table of their causes.
 fn waits() -> String {
     let mut out =
-        "The plan lists what cannot be done now as [blocked](../concepts/plan.md#blocked-steps).\n\n\
-                   | cause | meaning | ends |\n|---|---|---|"
+        "A plan lists the steps that cannot run yet as [blocked](../concepts/plan.md#blocked-steps).\n\n\
+                   | cause | meaning | what happens next |\n|---|---|---|"
             .to_owned();
     for page in all().iter().filter(|page| page.kind == PageKind::Wait) {
         let [.., ends] = page.text.as_slice() else { continue };

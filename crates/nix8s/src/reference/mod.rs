@@ -20,7 +20,8 @@ use snapbox::data::DataFormat;
 use crate::cli::arguments::Cli;
 
 /// The text below the heading of each page.
-const MADE: &str = "This page is made from the code of nix8s. `nix8s explain` says the same offline.";
+const MADE: &str =
+    "This page is generated from the code. `nix8s explain` shows the same information offline.";
 
 fn root() -> PathBuf {
     PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))

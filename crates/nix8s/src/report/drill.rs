@@ -138,7 +138,7 @@ impl DrillReport {
             false => format!("the last copy of {} is lost", List::of(&self.lost_volumes)),
         };
         let backup = match &self.backup {
-            None => "this computer has made none; `nix8s backup now` makes a backup".to_owned(),
+            None => "this computer has made no backup; `nix8s backup now` makes a backup".to_owned(),
             Some(backup) if backup.places.is_empty() => {
                 "the newest backup is stored only on the lost machines".to_owned()
             }

@@ -42,7 +42,7 @@ pub fn render(
         }
     }
     if asked.is_empty() {
-        let _ = writeln!(out, "  There are no machines that are looked at.");
+        let _ = writeln!(out, "  There are no machines to check.");
     }
     out
 }

@@ -197,10 +197,10 @@ impl Lines {
             Ending::Bug { violations } => {
                 let first = violations.first().map_or("", |v| v.text.as_str());
                 format!(
-                    "the plan would break a rule, so nothing of it is done: {first}. This is a bug in nix8s"
+                    "the plan would break a safety rule, so no step is run: {first}. This is a bug in nix8s"
                 )
             }
-            Ending::InPart { .. } => "what was named is as configured".to_owned(),
+            Ending::InPart { .. } => "the selected parts are as configured".to_owned(),
             Ending::Converged
             | Ending::Interrupted
             | Ending::Outdated { .. }

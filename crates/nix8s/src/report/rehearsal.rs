@@ -57,7 +57,7 @@ pub fn render(rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, detail: Det
     }
     write_run_notes(&mut out, rehearsal);
     if !rehearsal.assumed.is_empty() {
-        section(&mut out, "What was not recorded, and was assumed", paint);
+        section(&mut out, "Assumptions for facts that were not recorded", paint);
         for assumed in &rehearsal.assumed {
             let _ = writeln!(out, "  {}", clean(assumed));
         }
@@ -291,7 +291,7 @@ fn rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
         );
     }
     if rehearsal.bugs.is_empty() {
-        let _ = writeln!(out, "  none was broken, as seen from outside");
+        let _ = writeln!(out, "  the simulation observed no broken rule");
     }
 }
 

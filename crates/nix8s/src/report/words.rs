@@ -159,7 +159,7 @@ pub fn effect(effect: &Effect) -> String {
         }
         Effect::ApplyMachines { changes, .. } => terraform(changes),
         Effect::StartMachine { .. } => {
-            "start its virtual machine, which is created first if there is none".to_owned()
+            "start its virtual machine, and create it first if necessary".to_owned()
         }
         Effect::DeleteMachine { .. } => "destroy its virtual machine, with its disks".to_owned(),
         Effect::CheckBackup => "check that the newest backup can be restored".to_owned(),
@@ -279,7 +279,7 @@ fn terraform(changes: &[ResourceChange]) -> String {
     };
     let parts: Vec<String> = verbs.into_iter().filter_map(part).collect();
     match parts.as_slice() {
-        [] => "let Terraform write down where the machines are".to_owned(),
+        [] => "let Terraform record the addresses of the machines".to_owned(),
         parts => format!("let Terraform {}", parts.join(", ")),
     }
 }
@@ -346,7 +346,7 @@ fn metadata(patch: &MetadataPatch) -> String {
         }
     }
     if words.is_empty() {
-        "note which labels, taints and annotations are nix8s's".to_owned()
+        "record the labels, taints and annotations that nix8s manages".to_owned()
     } else {
         words.join("; ")
     }

@@ -364,7 +364,7 @@ impl BootServer {
             }
         }
         let mut unread =
-            |error| troubles.push(format!("The boot server uses what it has read before: {error}"));
+            |error| troubles.push(format!("The boot server keeps its previous settings: {error}"));
         let known = server::read_known_machines(
             cx,
             &self.offer.audience.mark_served_machines(&self.fleet()),
@@ -429,8 +429,8 @@ fn explain_bind_error(error: NotBound) -> CliError {
             "Another program uses this port: choose others with `port` and `tlsPort` in provisioning.pxe.http."
         }
         std::io::ErrorKind::AddrInUse => {
-            "Another server uses this port: stop it, or run this one on another computer. With \
-             `provisioning.pxe.dhcp.mode: off`, the other one does DHCP."
+            "Another server uses this port: stop that server, or run nix8s on another computer. To leave DHCP to that server, set \
+             `provisioning.pxe.dhcp.mode: off`."
         }
         _ => "Is the interface up?",
     };

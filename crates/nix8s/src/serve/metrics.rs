@@ -124,7 +124,7 @@ pub fn render(board: &Board, overview: Option<&Overview>) -> String {
 
 fn backups_and_certificates(all: &mut Registry, overview: Option<&Overview>) {
     let backup = overview.and_then(|overview| overview.backup.as_ref());
-    let last = "Time of the newest backup that is in every place (Unix time), 0 if none is known";
+    let last = "Time of the newest backup that is in every destination (Unix time), 0 if none is known";
     gauge(
         all,
         "nix8s_last_backup_timestamp_seconds",

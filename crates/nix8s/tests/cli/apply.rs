@@ -255,7 +255,7 @@ fn only_the_machines_that_are_named_are_changed() {
     for (node, left) in [("w1", "prod-cp1, prod-w2"), ("cp1", "prod-w2")] {
         let ran = project.run(&["apply", "--simulate", "--yes", "--node", node]);
         assert_eq!(ran.code, 0, "{}", ran.all());
-        assert!(ran.stdout.contains("prod has what was named"), "{}", ran.all());
+        assert!(ran.stdout.contains("prod is up to date in the selected parts"), "{}", ran.all());
         assert!(ran.stdout.contains(&format!("not-named  {left}")), "{}", ran.all());
     }
     let ran = project.run(&["apply", "--simulate", "--yes"]);
@@ -269,8 +269,8 @@ fn a_worker_alone_does_not_wait_for_a_cluster_that_is_not_initialised() {
     let project = Project::new(SMALL);
     let ran = project.run(&["apply", "--simulate", "--yes", "--node", "w1"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
-    assert!(ran.stdout.contains("prod has what was named"), "{}", ran.all());
-    assert!(ran.stdout.contains("and --node does not name prod-cp1"), "{}", ran.all());
+    assert!(ran.stdout.contains("prod is up to date in the selected parts"), "{}", ran.all());
+    assert!(ran.stdout.contains("but --node does not name prod-cp1"), "{}", ran.all());
     let events = project.run(&["events", "--simulate", "-o", "json"]);
     assert!(
         events.stdout.contains("install") && !events.stdout.contains(r#""cause":"unknown""#),
@@ -380,7 +380,7 @@ fn a_phase_limits_what_is_shown_of_one_cluster_and_of_several() {
         assert_eq!(ran.code, 4, "{}", ran.all());
         assert!(ran.stdout.contains("install:dev-w1"), "{}", ran.all());
         assert!(!ran.stdout.contains("join") && !ran.stdout.contains("init"), "{}", ran.all());
-        let hint = "hint: `--yes` carries out what `policy` in the configuration allows.";
+        let hint = "hint: With `--yes`, nix8s runs the steps that `policy` in the configuration allows.";
         assert!(ran.stderr.contains(hint), "{}", ran.all());
     }
 }

@@ -146,7 +146,7 @@ fn a_pod_network_is_installed_with_the_first_machine_and_stays() {
         project.write("nix8s.yaml", document("none").as_bytes());
         let ran = well(&project, &["plan", "--simulate"]);
         let keeps = format!(
-            "`network.cni` of prod is none in the configuration, and the cluster was created with {cni}"
+            "`network.cni` of prod is none in the configuration, but the cluster was created with {cni}"
         );
         assert!(ran.stdout.contains(&keeps) && !ran.stdout.contains("delete-objects"), "{}", ran.all());
     }

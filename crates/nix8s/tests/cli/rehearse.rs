@@ -110,5 +110,5 @@ fn a_rehearsal_of_real_machines_begins_with_what_was_recorded_and_names_what_was
     assert_eq!(project.state("prod"), before, "nothing is written");
     let ran = project.run(&["rehearse", "--runs", "1", "-v"]);
     assert!(ran.stdout.contains("from the last observation of your machines"), "{}", ran.all());
-    assert!(ran.stdout.contains("What was not recorded, and was assumed"), "{}", ran.all());
+    assert!(ran.stdout.contains("Assumptions for facts that were not recorded"), "{}", ran.all());
 }

@@ -219,5 +219,5 @@ fn a_module_outside_of_the_project_is_refused() {
     let yaml = SMALL.replace("interface: eth0 }", "interface: eth0 }\n    nixosModules: [../rack.nix]");
     let ran = run(&project(&yaml), &["plan"]);
     assert_eq!(ran.code, 3, "{}", ran.all());
-    assert!(ran.stderr.contains("../rack.nix is not in the directory of the configuration"), "{}", ran.all());
+    assert!(ran.stderr.contains("../rack.nix is not in the project directory"), "{}", ran.all());
 }

@@ -47,7 +47,7 @@ fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
         let (first, first_login) = logins.entry(host.clone()).or_insert_with(|| (&entry.key, login.clone()));
         if *first_login != login {
             let message = format!(
-                "has another login or ca for {host} than {first}, and containerd keeps only one for each server"
+                "has a different login or ca for {host} than {first}, but containerd supports only one login and ca per server"
             );
             let help = Some("give both the same username, password and ca".to_owned());
             report.error(Problem { code: code::UNFIT, span: entry.key_span, path, message, help });

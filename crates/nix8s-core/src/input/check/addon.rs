@@ -30,12 +30,16 @@ pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report)
     }
     let path = get::text(cx.tree, &["localStorage", "path"]);
     if path.is_some_and(|path| OF_THE_SYSTEM.contains(&path.trim_end_matches('/'))) {
-        let message = "the system uses this directory, and only root could enter it afterwards";
-        unfit(&["localStorage", "path"], message, "name a directory of its own");
+        let message = "is a system directory, and would become accessible only to root";
+        unfit(&["localStorage", "path"], message, "choose a dedicated directory");
     }
     let metallb = cx.tree.get("metallb").filter(|tree| is_asked_for(tree));
     if metallb.is_some_and(|tree| tree.get("peers").is_some_and(is_asked_for) && tree.get("mode").is_none()) {
-        unfit(&["metallb", "peers"], "these are for BGP, and the default is layer 2", "set mode: bgp");
+        unfit(
+            &["metallb", "peers"],
+            "peers are only for BGP, but the default mode is layer 2",
+            "set mode: bgp",
+        );
     }
     if monitoring::is_on(cx.tree) && cx.tree.get("cozystack").is_some_and(is_asked_for) {
         unfit(&["monitoring"], "Cozystack has its own monitoring", "remove it");

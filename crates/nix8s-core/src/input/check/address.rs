@@ -127,7 +127,7 @@ fn family(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
         } else {
             (distribution_setting::PODS, pods, services)
         };
-        let message = format!("{one} has one IP version, and {two} have both");
+        let message = format!("{one} is single-stack, but {two} are dual-stack");
         let help = Some("give pods and services networks of the same IP versions".to_owned());
         return other_family(cx, kept, message, help, report);
     }
@@ -163,7 +163,7 @@ fn turned_round(cx: &CheckContext<'_>, member: &Member<'_>, services: Networks, 
     let Some(written) = member.entry.tree.get("ip") else { return };
     let mut all: Vec<String> = read_addresses(&member.entry.tree).map(|ip| ip.to_string()).collect();
     let message = format!(
-        "its first address, {}, does not have the first IP version of the services ({})",
+        "its first address, {}, has a different IP version than the first Service network ({})",
         all.first().map_or("", String::as_str),
         services.first()
     );
@@ -201,7 +201,7 @@ fn both_addresses(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Re
     let members = members.iter().filter(|member| member.machine.role != Role::None && !is_configured(member));
     for member in members.filter(|_| cx.network.pod_cidr.is_dual()) {
         let (Some(ip), 1) = (member.machine.ip, read_addresses(&member.entry.tree).count()) else { continue };
-        let message = format!("{ip} is its only address, and pods have IPv4 and IPv6 addresses");
+        let message = format!("{ip} is its only address, but pods have IPv4 and IPv6 addresses");
         let other = if ip.is_ipv4() { "2001:db8::11" } else { "10.0.0.11" };
         let help = Some(format!(
             "write both, as ip: \"{ip},{other}\"; otherwise the machine has to find the other one itself"
@@ -254,7 +254,7 @@ fn overlaps(cx: &CheckContext<'_>, networks: &[Net], report: &mut Report) {
             if one.net.contains(&other.net) || other.net.contains(&one.net) {
                 let message =
                     format!("{} ({}) and {} ({}) overlap", one.name, one.net, other.name, other.net);
-                let help = Some("give each a network of its own".to_owned());
+                let help = Some("choose networks that do not overlap".to_owned());
                 let span = if other.span == cx.entry.key_span { one.span } else { other.span };
                 let path = format!("{}.{}", cx.path, if span == one.span { &one.name } else { &other.name });
                 report.error(Problem {

@@ -31,7 +31,7 @@ fn phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
         report.error(Problem { code: code::PHASES, span, path: &path.key(key), message, help });
     };
     if !has("install") {
-        let help = "add install, or leave phases out for all four";
+        let help = "add install, or remove phases to run all four phases";
         wrong(tree.span, "phases", "`install` is missing: without it, nothing is installed", help);
     } else if has("kexec") && !has("disko") {
         let message = "after kexec, no disk is mounted to install the system on";
@@ -41,7 +41,7 @@ fn phases(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     let Some(kexec) = anywhere.get("kexec").filter(|kexec| kexec.value != Value::Null) else { return };
     match (kexec.truth(), has("kexec")) {
         (Some(false), true) => {
-            wrong(kexec.span, "kexec", "is false, and phases has kexec", "remove one of the two");
+            wrong(kexec.span, "kexec", "is false, but phases contains kexec", "remove one of the two");
         }
         (Some(true) | None, false) => {
             let message = "phases does not contain kexec, so nothing is booted";
@@ -64,7 +64,7 @@ fn flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
                 if given == arguments {
                     continue;
                 }
-                let message = format!("{} needs {arguments} more after it", quoted(&text));
+                let message = format!("{} needs {arguments} more argument(s)", quoted(&text));
                 (message, "write each argument as a separate item".to_owned())
             }
             Flag::Managed(instead) => (format!("{} is set by nix8s", quoted(&text)), instead.to_owned()),

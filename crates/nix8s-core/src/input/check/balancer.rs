@@ -42,7 +42,7 @@ pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
         (None, Some(disable)) if is_off && !has_other => {
             let message =
                 "without servicelb, nothing assigns addresses to Services of type LoadBalancer".to_owned();
-            let help = "configure `metallb`, or leave servicelb on, unless something else does it";
+            let help = "configure `metallb`, or leave servicelb on, unless you run another load balancer";
             let above = cx.path.key("k3s");
             let (span, path) = (disable.span, &above.key("disable"));
             report.warning(Problem {

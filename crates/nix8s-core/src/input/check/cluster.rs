@@ -65,8 +65,9 @@ fn control_planes(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report
     }
     let is_behind_ports = members.iter().any(has_no_address_here);
     if voters > 1 && ha.vip.is_none() && !is_behind_ports {
-        let message =
-            format!("has {voters} control planes and no vip: when the first one is down, nothing can join");
+        let message = format!(
+            "has {voters} control planes and no vip: when the first control plane is down, no machine can join"
+        );
         let help = match members.iter().any(|member| member.machine.provisioner == Provisioner::Terraform) {
             true => {
                 "set ha.vip to a free address, or in a cloud to a load balancer's address with ha.mode: external"
@@ -125,10 +126,7 @@ fn pods(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
             "set kubernetes.taints: [] on the control planes, or add a worker",
         )
     } else {
-        (
-            "keeps pods away from every machine by a taint: nothing would run",
-            "leave one machine without taints",
-        )
+        ("has a taint on every machine, so no pods would run", "leave one machine without taints")
     };
     let (span, path, help) = (cx.entry.key_span, cx.path, Some(help.to_owned()));
     report.warning(Problem { code: code::NO_PODS, span, path, message: message.to_owned(), help });
@@ -137,7 +135,7 @@ fn pods(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
 fn high_availability(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     let above = cx.path.key("ha");
     if ha.mode != HaMode::None && ha.vip.is_some() && members.iter().any(has_no_address_here) {
-        let message = "does not work in this network of Lima, where this computer reaches machines through forwarded ports";
+        let message = "does not work in this Lima network, where this computer reaches machines through forwarded ports";
         let help = Some("remove it, or, on macOS, set provisioning.lima.network".to_owned());
         let (span, path) = (cx.span(&["ha", "vip"]), &above.key("vip"));
         report.warning(Problem { code: code::NO_EFFECT, span, path, message: message.to_owned(), help });

@@ -230,7 +230,10 @@ fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
         if KUBEADM.contains(&&*entry.key) {
             continue;
         }
-        let message = format!("{} is neither a kind of kubeadm nor a key of ClusterConfiguration", entry.key);
+        let message = format!(
+            "{} is neither a kubeadm configuration kind nor a key of ClusterConfiguration",
+            entry.key
+        );
         let help = super::super::resolve::suggest(&entry.key, KUBEADM.iter().copied());
         let (span, path) = (entry.key_span, &above.key(&entry.key));
         report.error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
@@ -239,7 +242,7 @@ fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
         for above in [&["kubeadm", "config"][..], &["kubeadm", "config", "ClusterConfiguration"]] {
             let at: Vec<&str> = above.iter().copied().chain(key.split('.')).collect();
             if cx.tree.at(&at).is_some() {
-                let message = format!("nix8s finds {what} only in kubeadm's default place");
+                let message = format!("nix8s finds {what} only at kubeadm's default path");
                 refuse_setting(cx, &at, code::UNFIT, message, "remove it", report);
             }
         }

@@ -21,7 +21,7 @@ pub fn check(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Repo
                 span: entry.tree.span,
                 path: &above.key(&entry.key),
                 message: format!("{} does not exist", quoted(&name)),
-                help: Some("paths are relative to the directory of the configuration".to_owned()),
+                help: Some("paths are relative to the project directory".to_owned()),
             });
         }
     };

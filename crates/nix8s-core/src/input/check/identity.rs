@@ -103,11 +103,11 @@ pub fn check(
         let path = &network.key("mac");
         if own_mac(&member.entry.tree).is_some() || member.machine.provisioner.row().needs_mac {
             let message = format!("{mac} is the MAC address of {} members", uses.all);
-            let help = Some("a network card is in one machine: set network.mac on each member".to_owned());
+            let help = Some("set a different network.mac on each member".to_owned());
             report.error(Problem { code: code::DUPLICATE_MAC, span, path, message, help });
         } else {
             let message =
-                format!("{mac} comes from a template that {} members use, so it is not used", uses.all);
+                format!("{mac} comes from a template that {} members share, so it is ignored", uses.all);
             let help = Some("set network.mac on the members".to_owned());
             report.warning(Problem { code: code::SHARED_MAC, span, path, message, help });
         }

@@ -32,7 +32,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     if pods.addr().is_ipv6() || services.addr().is_ipv6() {
         let at = if pods.addr().is_ipv6() { "podCidr" } else { "serviceCidr" };
         let message = "k0s supports IPv6 networks only in addition to IPv4";
-        unfit(&["network", at], message, "put one of IPv4 first: \"10.42.0.0/16,fd42::/108\"");
+        unfit(&["network", at], message, "put an IPv4 network first: \"10.42.0.0/16,fd42::/108\"");
     }
 }
 

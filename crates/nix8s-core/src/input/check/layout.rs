@@ -72,6 +72,6 @@ pub fn check(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
         say(&share, "with the profile thin LINSTOR takes the thin pool vg0/thinpool", "remove it");
     } else if size.truth() == Some(true) && !is_size("rootSize") {
         let help = "set install.rootSize, or the size of the partition here";
-        say(&share, "it gets what install.rootSize leaves, which is nothing", help);
+        say(&share, "install.rootSize leaves no space for this partition", help);
     }
 }

@@ -37,8 +37,11 @@ fn level(tree: &Tree, path: &Path<'_>, report: &mut Report) {
         .at(&["install", "disks"])
         .or_else(|| tree.at(&["install", "profile"]).filter(|_| profile.as_deref() != Some("custom")));
     if let Some(layout) = layout {
-        let message = "install lays out the disks, and disko does too".to_owned();
-        let help = Some("keep one of the two here; further down, one replaces the other".to_owned());
+        let message = "install and disko both define the disk layout".to_owned();
+        let help = Some(
+            "remove either install or disko here; a member may still override its template's choice"
+                .to_owned(),
+        );
         let path = &path.key("install");
         report.error(Problem { code: code::INSTALL_AND_DISKO, span: layout.span, path, message, help });
     }

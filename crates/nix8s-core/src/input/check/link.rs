@@ -123,7 +123,7 @@ impl Links<'_> {
                     say(
                         span,
                         "dhcp",
-                        "is false, and there is no address".to_owned(),
+                        "is false, but the machine has no static address".to_owned(),
                         "set the member's ip, or remove dhcp",
                     );
                 }

@@ -52,7 +52,7 @@ pub fn check_login(
     let configured = document.at(&["users", user]);
     let is = |word: &str| configured.and_then(|user| get::text(user, &["sudo"])).as_deref() == Some(word);
     if ssh.sudo == Sudo::None && !is("passwordless") && !is("password") {
-        let message = format!("{user} is not root and cannot become it, so nix8s could do nothing there");
+        let message = format!("{user} cannot become root, so nix8s could not manage the machine");
         say("user", message, "set ssh.sudo: passwordless, or password".to_owned());
     }
     // NixOS options can set a password too.

@@ -202,7 +202,7 @@ fn is_kernel_name(device: &str) -> bool {
 fn kernel_names(span: Span, disks: &[(Span, String)], path: &Path<'_>, report: &mut Report) {
     let names: Vec<&str> = disks.iter().map(|(_, name)| &**name).collect();
     let message = format!(
-        "{} may be other disks after the next boot: the kernel numbers them as they answer",
+        "{} may be other disks after the next boot, because the kernel numbers disks in the order of detection",
         names.join(", ")
     );
     let help = Some("name them by /dev/disk/by-id/…".to_owned());

@@ -27,8 +27,10 @@ pub fn check(document: &Tree, templates: &Templates, is_there: impl Fn(&str) -> 
                     code: code::NO_MODULE,
                     span: module.span,
                     path: &at.item(index),
-                    message: format!("{} is not in the directory of the configuration", quoted(&name)),
-                    help: Some("copy it there, and name it by its path from there".to_owned()),
+                    message: format!("{} is not in the project directory", quoted(&name)),
+                    help: Some(
+                        "copy the file into the project directory, and use its relative path".to_owned(),
+                    ),
                 });
             }
         }

@@ -17,7 +17,7 @@ use crate::syntax::report::Report;
 /// Checks that each public address leads to exactly one IPv4 address, and warns about unencrypted pod traffic.
 pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     if ha.public_ip.is_some() && !ha.vip.is_some_and(|vip| vip.is_ipv4()) {
-        let message = "leads to no address, because the cluster has no IPv4 vip".to_owned();
+        let message = "has no address to forward to, because the cluster has no IPv4 vip".to_owned();
         refuse_setting(
             cx,
             &["ha", "publicIp"],
@@ -45,7 +45,7 @@ pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
         let (code, message, help) = match owners.insert(public, &member.entry.key) {
             _ if !member.machine.ip.is_some_and(|ip| ip.is_ipv4()) => (
                 code::NO_IP,
-                "leads to no address, because the machine has no fixed IPv4 address".to_owned(),
+                "has no address to forward to, because the machine has no fixed IPv4 address".to_owned(),
                 "set ip to the machine's address behind the router",
             ),
             Some(_) if member.machine.ip == Some(public) => (
@@ -83,7 +83,7 @@ pub fn check_public_addresses(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<
         });
     }
     if cx.network.mesh == Mesh::None {
-        let message = "members behind NAT exchange the packets of pods without encryption".to_owned();
+        let message = "members behind NAT exchange pod traffic without encryption".to_owned();
         let help =
             Some("set network.mesh: wireguard, unless you trust the networks between the members".to_owned());
         report.warning(Problem {

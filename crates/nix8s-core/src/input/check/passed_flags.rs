@@ -106,7 +106,7 @@ fn check_flag(cx: &CheckContext<'_>, flag: &PassedFlag, path: &Path<'_>, report:
         (
             code::BAD_FLAG,
             [
-                format!("{program} would get an argument that is no flag"),
+                format!("{program} would get an argument that is not a flag"),
                 "write each flag as one string, such as --name=value".to_owned(),
             ],
         )
@@ -236,7 +236,9 @@ fn warn_about_older_format(cx: &CheckContext<'_>, report: &mut Report) {
     {
         let key = format!("kubeadm.config.{key}");
         let Some(first) = find_key(cx.tree, &key).and_then(|tree| tree.entries().first()) else { continue };
-        let message = "is a map, as kubeadm took it up to Kubernetes 1.30; nix8s converts the map".to_owned();
+        let message =
+            "is a map, which kubeadm accepted only up to Kubernetes 1.30; nix8s converts the map to a list"
+                .to_owned();
         let help = Some(format!("write a list: [{{ name: {}, value: VALUE }}]", first.key));
         let path = format!("{}.{key}", cx.path);
         report.warning(Problem {

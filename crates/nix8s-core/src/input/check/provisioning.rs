@@ -71,7 +71,7 @@ fn virtual_machines(document: &Tree, report: &mut Report) {
     {
         let known: Vec<&str> = terraform::CLOUDS.iter().map(|cloud| cloud.name).collect();
         let message = format!("nix8s writes no Terraform files for {name}, only for {}", known.join(", "));
-        let help = "write them yourself, which takes one resource, and name their directory in dir instead";
+        let help = "write your own Terraform files (one resource is enough), and set dir to their directory";
         let (span, path) = (provider.span, &path.key("provider"));
         report.error(Problem { code: code::WORD, span, path, message, help: Some(help.to_owned()) });
     }

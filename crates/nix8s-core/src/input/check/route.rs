@@ -34,7 +34,7 @@ pub fn check(member: &Member<'_>, ip: IpAddr, is_one: bool, path: &Path<'_>, rep
         let message = format!("{ip} is this machine's own address");
         let (span, path) =
             (network.get("gateway").map_or(network.span, |tree| tree.span), &above.key("gateway"));
-        let help = Some("name the router that leads out of its network".to_owned());
+        let help = Some("set the gateway to the router's address".to_owned());
         report.error(Problem { code: code::DUPLICATE_IP, span, path, message, help });
         return;
     }

@@ -288,7 +288,7 @@ fn later(
         && its > own
     {
         let message = format!("waits for {other}, whose phase comes later");
-        let help = Some("phases are barriers: move one of the two".to_owned());
+        let help = Some("phases run in order: move one of the two scripts to another phase".to_owned());
         let path = &path.key(one.after);
         report.error(Problem { code: code::SCRIPT_LATER, span: dep.span, path, message, help });
     }

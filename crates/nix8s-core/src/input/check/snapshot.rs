@@ -65,11 +65,13 @@ fn together(first: &Place<'_>, this: &Place<'_>, report: &mut Report) {
     let span = this.tree.at(&place).map_or(this.tree.span, |tree| tree.span);
     let path = format!("clusters.{}.{}", this.cluster.name, place.join("."));
     let message = format!(
-        "the snapshots of {} are in the same place: each cluster would delete the other's as old ones",
+        "the snapshots of {} are in the same folder: each cluster would delete the other cluster's snapshots",
         first.cluster.name
     );
-    let help =
-        Some(format!("set etcd.snapshot.s3.folder to one for each, for example {}", this.cluster.name));
+    let help = Some(format!(
+        "set a different etcd.snapshot.s3.folder for each cluster, for example {}",
+        this.cluster.name
+    ));
     report.error(Problem {
         code: code::SNAPSHOTS_TOGETHER,
         span,

@@ -24,7 +24,7 @@ pub fn check(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, re
     let path = &above.key("terraform");
     let Some(configured) = document.at(&["provisioning", "terraform"]) else {
         let Some(clusters) = document.entry("clusters") else { return };
-        let message = format!("it is not configured how Terraform creates the machines of {first}");
+        let message = format!("Terraform has no provider or files to create the machines of {first}");
         let help = Some("set provider or dir under provisioning.terraform".to_owned());
         return report.warning(Problem { code: code::MISSING, span: clusters.key_span, path, message, help });
     };
@@ -35,7 +35,8 @@ pub fn check(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, re
             "is the Terraform state of {}, which would destroy each other's machines",
             users.join(" and ")
         );
-        let help = Some("describe one of them in a configuration of its own, with another state".to_owned());
+        let help =
+            Some("move one of the clusters to a separate project with its own Terraform state".to_owned());
         report.error(Problem { code: code::UNFIT, span: place.span, path: &path.key(key), message, help });
     }
     if let (Some(_), Some(backend)) = (configured.get("dir"), configured.get("backend")) {
@@ -126,7 +127,7 @@ provisioning: {provisioning}
     fn terraform_needs_settings_and_keeps_its_own() {
         assert!(
             problems("", "{ manual: {} }")[0]
-                .contains("it is not configured how Terraform creates the machines of a")
+                .contains("Terraform has no provider or files to create the machines of a")
         );
         let own = problems(", terraform: { count: 3 }", "{ terraform: { provider: hcloud } }");
         assert!(own[0].starts_with("clusters.a.members.m.terraform.count: is set by nix8s"), "{own:?}");

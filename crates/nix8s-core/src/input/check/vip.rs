@@ -115,7 +115,7 @@ fn find_other_default_route<'m>(member: &'m Member<'_>) -> Option<&'m str> {
 fn taken(member: &Member<'_>, vip: IpAddr) -> Option<String> {
     let (network, name) = (member.settings.tree.get("network"), &member.entry.key);
     if network.and_then(|network| get::parsed(network, &["gateway"])) == Some(vip) {
-        return Some(format!("the gateway of {name}: its whole network would lose the way out"));
+        return Some(format!("the gateway of {name}: the whole network would lose its default route"));
     }
     let is_vip = |tree: &Tree| tree.text().is_some_and(|text| text.parse() == Ok(vip));
     if network

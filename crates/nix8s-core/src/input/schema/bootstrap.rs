@@ -11,14 +11,14 @@ const SCRIPTS: Kind = Kind::Named(&form::PLAIN, &SCRIPT_TABLE);
 
 /// The keys of `bootstrap`: phases, and the user's own reconcilers.
 pub const BOOTSTRAP: Kind = Kind::Table(&[&[
-    key("phases", Kind::Named(&form::PLAIN, &PHASE), "Phases: barriers in the life of a cluster, in the order of their numbers."),
+    key("phases", Kind::Named(&form::PLAIN, &PHASE), "Phases, by name. The phases run in the order of their `order` values, and each phase waits for the previous phase."),
     key("activationScripts", SCRIPTS, "Scripts that run after all phases, by name."),
     key("reconcilers", Kind::Named(&form::PLAIN, &RECONCILER), "Your own programs that run alongside nix8s, by name."),
 ]]);
 
 const PHASE: Kind = Kind::Table(&[&[
     key("order", Kind::Int(0, 100_000), "The position of the phase. The built-in phases keep their order."),
-    key("condition", COMMAND, "A command; the phase's scripts run only if it succeeds."),
+    key("condition", COMMAND, "A command that must succeed for the phase's scripts to run."),
     key("activationScripts", SCRIPTS, "Scripts of the phase, by name."),
 ]]);
 

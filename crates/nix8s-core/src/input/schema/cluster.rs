@@ -20,8 +20,8 @@ use crate::provision;
 /// A cluster.
 pub const CLUSTER: Kind = Kind::Table(&[
     &[
-        key_or("distribution", Kind::Words(distribution::NAMES, &[]), "k3s", "The Kubernetes distribution."),
-        key_or("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\" for any patch of it, or one exact version in the distribution's spelling. Changing it is an upgrade."),
+        key_or("distribution", Kind::Words(distribution::NAMES, &[]), "k3s", "The Kubernetes distribution. Support for k0s is experimental."),
+        key_or("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\", which allows any patch release, or an exact version such as v1.34.1+k3s1. Change the version to upgrade the cluster."),
         key("domain", Kind::Text(&form::DOMAIN), "The domain of the machines and of the API, for example `cp1.k8s.example.com`."),
         key("clusterDomain", Kind::Text(&form::DOMAIN), "The DNS domain of Services. With Cozystack, the default is cozy.local."),
         key("network", NETWORK, "Networks inside the cluster. They cannot be changed once the cluster exists."),
@@ -29,21 +29,21 @@ pub const CLUSTER: Kind = Kind::Table(&[
     distribution::KEYS,
     &[
         older("kubernetes", KUBERNETES, "version and network"),
-        key("ha", HA, "One address for the API of several control planes."),
+        key("ha", HA, "High availability: a single Kubernetes API endpoint for several control planes."),
         older("firstServer", Kind::Text(&form::TEXT), "ha.firstServer"),
-        key("secrets", SECRETS, "Where the cluster's secrets are stored. `nix8s secrets generate` makes those that are missing."),
+        key("secrets", SECRETS, "Where the cluster's secrets are stored. `nix8s secrets generate` creates missing secrets."),
         key("pki", PKI, "Your own certificate authority (CA) for a new kubeadm cluster."),
-        key("members", Kind::Named(&form::LABEL, &MEMBER), "The machines of the cluster, by a name that is unique in it."),
+        key("members", Kind::Named(&form::LABEL, &MEMBER), "The machines of the cluster, by member name."),
         key("provisioner", Kind::Words(provision::NAMES, &[]), "How the machines of this cluster are installed. By default the only entry of `provisioning`. If there are several entries, the default is lima for a cluster with Lima's addresses and disk, and otherwise nixos-anywhere."),
         key("systemsFrom", Kind::Words(&["nixosConfigurations", "clusterConfig"], &[]), "Take the systems from the project's flake.nix: `nixosConfigurations` that run Kubernetes themselves, or the systems that `mkClusterNodes` makes from a `clusterConfig`."),
         key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built: on this computer (`local`), on the machine (`remote`), or on the machine only if Nix on this computer cannot build for its architecture (`auto`, the default)."),
         key("upgrade", UPGRADE, "How changes are rolled out to the machines."),
         key("maintenance", super::upkeep::MAINTENANCE, "Maintenance windows."),
         key("notify", super::upkeep::NOTIFY, "Notifications about rollouts."),
-        key("gates", GATES, "Health checks that a machine must pass after a change, before the next one is changed."),
+        key("gates", GATES, "Health checks that a machine must pass after a change, before nix8s changes the next machine."),
         key("etcd", ETCD, "The cluster's datastore."),
-        key("backup", BACKUP, "Backups that nix8s makes by itself: as often as `schedule` says, before an upgrade, and before a control plane leaves."),
-        key("registries", Kind::Named(&form::REGISTRY, &access::REGISTRY), "Mirrors, logins and certificate authorities of container registries, by the registry's name in images. `\"*\"` names all other registries."),
+        key("backup", BACKUP, "Automatic backups. nix8s makes a backup at the interval in `schedule`, before an upgrade, and before it removes a control plane."),
+        key("registries", Kind::Named(&form::REGISTRY, &access::REGISTRY), "Mirrors, logins and certificate authorities of container registries, by registry name, such as docker.io. `\"*\"` matches all other registries."),
         key("proxy", access::PROXY, "The HTTP proxy through which Nix, containerd and Kubernetes on the machines reach the internet."),
         key("extraImages", Kind::List(&Kind::Text(&form::IMAGE)), "Images that `nix8s images` and `nix8s bundle` cannot find in the charts and manifests, such as the images that an operator starts."),
         key("oidc", access::OIDC, "Single sign-on to the API server with OpenID Connect."),
@@ -65,10 +65,10 @@ pub const CLUSTER: Kind = Kind::Table(&[
 /// A member.
 pub const MEMBER: Kind = Kind::Table(&[
     &[
-        key("node", Kind::Either(&[Kind::Text(&form::TEXT), node::INLINE]), "The template of this machine: its name, or its settings."),
+        key("node", Kind::Either(&[Kind::Text(&form::TEXT), node::INLINE]), "The machine's template: the name of an entry of `nodes`, or an inline template."),
         key("role", ROLE, "What the machine does: control-plane, worker, or none for a NixOS machine outside Kubernetes."),
-        key("ip", Kind::Either(&[Kind::Text(&form::IP_OR_AUTO), Kind::List(&Kind::Text(&form::IP))]), "The address of the machine, or one IPv4 and one IPv6 address (`\"10.0.0.11,2001:db8::11\"`). `auto`: the provisioner finds it out."),
-        key("provisioner", Kind::Words(provision::NAMES, &[]), "How this machine is installed, if not like the others of its cluster."),
+        key("ip", Kind::Either(&[Kind::Text(&form::IP_OR_AUTO), Kind::List(&Kind::Text(&form::IP))]), "The address of the machine, or one IPv4 and one IPv6 address (`\"10.0.0.11,2001:db8::11\"`). With `auto`, the provisioner discovers the address."),
+        key("provisioner", Kind::Words(provision::NAMES, &[]), "How this machine is installed. The default is the cluster's `provisioner`."),
         key("name", Kind::Text(&form::LABEL), "The machine's name: host name, Node and flake attribute. By default `<cluster>-<member>`."),
         key_or("skip", Kind::Flag, "false", "Leave the machine alone: it is neither checked nor changed."),
         key("scripts", SCRIPTS, "Scripts for this machine."),
@@ -83,9 +83,9 @@ const CIDRS: Kind = Kind::Either(&[Kind::Text(&form::CIDRS), Kind::List(&Kind::T
 pub const NETWORK: Kind = Kind::Table(&[&[
     key_or("podCidr", CIDRS, "10.42.0.0/16", "The network for the addresses of pods."),
     key_or("serviceCidr", CIDRS, "10.43.0.0/16", "The network for the addresses of services."),
-    key("cni", Kind::Words(&["flannel", "cilium", "calico", "kube-ovn", "none"], &[]), "The pod network, which nix8s installs when the first machine has joined. `none`: you install one. By default the distribution's own."),
+    key("cni", Kind::Words(&["flannel", "cilium", "calico", "kube-ovn", "none"], &[]), "The pod network (CNI plugin), which nix8s installs after the first machine has joined. Choose `none` to install a plugin yourself. By default, the distribution's built-in pod network is used."),
     key("clusterDns", Kind::Text(&form::IP), "The address of the cluster's DNS server. By default the tenth address of `serviceCidr`."),
-    key_or("mesh", Kind::Words(&["none", "wireguard"], &[]), "none", "Encryption of pod traffic between the machines, in k3s's own pod network, or in flannel or Cilium with kubeadm."),
+    key_or("mesh", Kind::Words(&["none", "wireguard"], &[]), "none", "Encrypts pod traffic between the machines. Works with the built-in pod network of k3s, and with flannel or Cilium on kubeadm."),
 ]]);
 
 const KUBERNETES: Kind = Kind::Table(&[&[
@@ -95,13 +95,13 @@ const KUBERNETES: Kind = Kind::Table(&[&[
 ]]);
 
 const HA: Kind = Kind::Table(&[&[
-    key("vip", Kind::Text(&form::IP), "A free address for the API, which moves between the control planes."),
+    key("vip", Kind::Text(&form::IP), "The virtual IP of the Kubernetes API: an unused address that moves between the control planes."),
     key("publicIp", Kind::Text(&form::IPV4), "The address that a NAT router forwards to `vip`. Members in other networks, and this computer, reach the API at this address."),
-    key("mode", Kind::Words(&["keepalived", "kube-vip", "haproxy", "external", "none"], &[]), "What provides the address: keepalived, kube-vip, HAProxy with keepalived, or your own load balancer (`external`). The default is kube-vip with kubeadm or Cozystack, and otherwise keepalived."),
-    key("interface", Kind::Text(&form::INTERFACE), "The network interface with the address of the API, if it is not the one with the machine's address."),
+    key("mode", Kind::Words(&["keepalived", "kube-vip", "haproxy", "external", "none"], &[]), "How the virtual IP is provided: keepalived, kube-vip, HAProxy with keepalived, or your own load balancer (`external`). The default is kube-vip with kubeadm or Cozystack, and otherwise keepalived."),
+    key("interface", Kind::Text(&form::INTERFACE), "The network interface for the virtual IP. The default is the interface that has the machine's `ip`."),
     key("port", Kind::Int(1, 65_535), "The port of the API at `vip`. With HAProxy, the default is 8443."),
-    key("vrrpId", Kind::Int(1, 255), "The virtual router id of keepalived. It must be different for each cluster in a network. By default computed from the cluster's name."),
-    key("firstServer", Kind::Text(&form::TEXT), "The control plane that initialises the cluster. By default the first by name. Later changes have no effect."),
+    key("vrrpId", Kind::Int(1, 255), "The virtual router id of keepalived. Each cluster in a network needs a different id. The default is computed from the cluster's name."),
+    key("firstServer", Kind::Text(&form::TEXT), "The control plane that initialises the cluster. The default is the first control plane in alphabetical order. Later changes have no effect."),
     older("enable", Kind::Flag, "ha.mode"),
     older("haproxy", HAPROXY, "ha.mode: haproxy"),
 ]]);
@@ -115,8 +115,8 @@ const HAPROXY: Kind = Kind::Table(&[&[
 
 const SECRETS: Kind = Kind::Table(&[&[
     key("file", Kind::Text(&form::FILE), "The encrypted file with the secrets. By default secrets/CLUSTER.yaml."),
-    key_or("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads them from variables (NIX8S_SECRET_CLUSTER_NAME) instead. `sops-nix` is the same as `sops`, and `agenix` as `age`."),
-    key("recipients", TEXTS, "Public keys that can decrypt the secrets. By default those in .sops.yaml, or your own."),
+    key_or("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads the secrets from environment variables (NIX8S_SECRET_CLUSTER_NAME) instead. `sops-nix` is an alias of `sops`, and `agenix` is an alias of `age`."),
+    key("recipients", TEXTS, "The public keys that the secrets are encrypted for. The default is the keys in .sops.yaml, or else your own key."),
     secret("token", Kind::Text(&form::TEXT), "The server token, in plain text for everyone who can read the configuration (N8S-0105)."),
     secret("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),
     key("sshPubKey", Kind::Text(&form::PUBLIC_KEY), "An SSH public key that may log in to the machines, in addition to the deploy key."),
@@ -143,10 +143,10 @@ const PKI: Kind = Kind::Table(&[&[
 
 /// The keys of `upgrade`: how changes are rolled out.
 pub const UPGRADE: Kind = Kind::Table(&[&[
-    key_or("strategy", Kind::Words(&["rolling", "parallel"], &[]), "rolling", "With rolling, as many workers at once as maxUnavailable allows; with parallel, all of them, whatever it says."),
+    key_or("strategy", Kind::Words(&["rolling", "parallel"], &[]), "rolling", "`rolling` updates at most `maxUnavailable` workers at once. `parallel` updates all workers at once, and ignores `maxUnavailable`."),
     key_or("maxUnavailable", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "1", "How many workers may be down at once (rule 5): a number, or a percentage such as 25%, rounded down, but at least one."),
-    key_or("controlPlanesFirst", Kind::Flag, "false", "Change control planes before workers (rule 8). New versions of Kubernetes always begin there."),
-    key_or("drainTimeout", Kind::Text(&form::MINUTES), "5m", "How long a drain may take before it is given up and tried again later."),
+    key_or("controlPlanesFirst", Kind::Flag, "false", "Change control planes before workers (rule 8). A Kubernetes upgrade always starts with the control planes."),
+    key_or("drainTimeout", Kind::Text(&form::MINUTES), "5m", "The time limit for a drain. nix8s cancels a drain that times out, and retries the drain later."),
     key_or("pause", Kind::Text(&form::PAUSE), "10s", "How long to wait between two machines of a rollout."),
     key_or("reboot", Kind::Words(&["auto", "never", "always"], &[]), "auto", "When machines reboot for a new system: if it is necessary (`auto`), `never` or `always`."),
     key_or("rollback", Kind::Flag, "true", "Return to the previous system if a machine fails its health checks."),
@@ -163,15 +163,15 @@ pub const GATES: Kind = Kind::Table(&[&[
     key_or("ready", Kind::Flag, "true", "The Node must be Ready."),
     key("units", WORDS, "systemd units that must be active."),
     key("http", Kind::List(&HTTP_CHECK), "URLs that must answer."),
-    key("script", Kind::List(&SCRIPT_CHECK), "Commands that must succeed, for each machine. They have the variables of scripts, such as NODE and KUBECONFIG."),
+    key("script", Kind::List(&SCRIPT_CHECK), "Commands that must succeed, for each machine. The commands get the same environment variables as scripts, such as NODE and KUBECONFIG."),
     key("promql", Kind::List(&PROMQL_CHECK), "Prometheus queries whose result must be within limits."),
     key_or("soak", Kind::Text(&form::PAUSE), "30s", "How long all health checks must keep passing."),
-    key_or("retries", Kind::Int(1, 100), "3", "How often a health check is tried before it has failed."),
-    key_or("timeout", Kind::Text(&form::MINUTES), "3m", "How long each try of the health checks may take."),
+    key_or("retries", Kind::Int(1, 100), "3", "The number of attempts before a health check counts as failed."),
+    key_or("timeout", Kind::Text(&form::MINUTES), "3m", "The time limit for each attempt of the health checks."),
 ]]);
 
 const HTTP_CHECK: Kind = Kind::Table(&[&[
-    key("url", Kind::Text(&form::URL), "The URL. It is requested on the machine."),
+    key("url", Kind::Text(&form::URL), "The URL, which is requested from the machine itself."),
     key_or("expect", Kind::Int(100, 599), "200", "The HTTP status that the answer must have."),
 ]]);
 
@@ -189,10 +189,10 @@ const PROMQL_CHECK: Kind = Kind::Table(&[&[
 
 /// The keys of `backup`: when and where a cluster is backed up.
 pub const BACKUP: Kind = Kind::Table(&[&[
-    key("schedule", Kind::Text(&form::SCHEDULE), "How old the newest backup may become before another one is made."),
-    key("check", Kind::Text(&form::HOURS), "How old the last good check may become before the newest backup is checked again, as `nix8s backup check` does."),
-    key_or("keep", Kind::Int(1, 10_000), "14", "How many backups are kept in each place."),
-    key("to", Kind::Either(&[Kind::Text(&form::BACKUPS), Kind::List(&Kind::Text(&form::BACKUPS))]), "Where backups are stored, in one place or several: a directory, `ssh://USER@HOST/DIRECTORY` or `s3://BUCKET/PREFIX`. By default a directory next to the cluster's state."),
+    key("schedule", Kind::Text(&form::SCHEDULE), "The interval between backups: nix8s makes a backup when the newest backup is older than this."),
+    key("check", Kind::Text(&form::HOURS), "The interval between automatic checks of the newest backup, as in `nix8s backup check`. The interval counts from the last successful check."),
+    key_or("keep", Kind::Int(1, 10_000), "14", "How many backups are kept in each destination."),
+    key("to", Kind::Either(&[Kind::Text(&form::BACKUPS), Kind::List(&Kind::Text(&form::BACKUPS))]), "One or more backup destinations: a directory, `ssh://USER@HOST/DIRECTORY` or `s3://BUCKET/PREFIX`. By default a directory next to the cluster's state."),
     key("endpoint", Kind::Text(&form::URL), "The address of the S3 service, if it is not Amazon's."),
     key_or("region", Kind::Text(&form::PLAIN), "us-east-1", "The region of the S3 service."),
     key("accessKey", Kind::Text(&form::TEXT), "The access key of the S3 service, which may be `${secret:NAME}`. By default the keys come from the `AWS_` variables or ~/.aws/credentials."),

@@ -18,7 +18,7 @@ pub const DOCUMENT: Kind = Kind::Table(&[&[
     key("policy", POLICY, "What nix8s may do without asking (`apply --yes`, `run`)."),
     key("bootstrap", bootstrap::BOOTSTRAP, "Your own phases, scripts and programs."),
     key("users", Kind::Named(&form::USER, &USER), "Users of the machines, by name."),
-    key("nixpkgs", Kind::Text(&form::RELEASE), "The release of nixpkgs that systems are built from. Without this key it is nixos-26.05, in every version of nix8s."),
+    key("nixpkgs", Kind::Text(&form::RELEASE), "The release of nixpkgs that systems are built from. The default is nixos-26.05, and does not change when you update nix8s."),
     key("acknowledgedWarnings", Kind::List(&Kind::Text(&form::WARNING)), "Warnings that nix8s no longer prints. An entry with a path only covers that key and the keys below it."),
 ]]);
 
@@ -51,7 +51,7 @@ pub const POLICY: Kind = Kind::Table(&[&[
 
 const USER: Kind = Kind::Table(&[&[
     key("authorizedKeys", Kind::List(&Kind::Text(&form::PUBLIC_KEY)), "SSH public keys that may log in as this user."),
-    key("sudo", Kind::Words(&["none", "passwordless", "password"], &["true", "false"]), "Whether this user may become root with sudo: no, without or with a password."),
-    key("hashedPasswordFile", Kind::Text(&form::ABSOLUTE), "A file on the machine with the hashed password, which you create there. It is read at each activation."),
+    key("sudo", Kind::Words(&["none", "passwordless", "password"], &["true", "false"]), "Whether this user may use sudo: not at all (`none`), without a password (`passwordless`), or with a password (`password`)."),
+    key("hashedPasswordFile", Kind::Text(&form::ABSOLUTE), "A file with the hashed password, which you create on the machine. NixOS reads the file at each activation."),
     key("groups", Kind::List(&Kind::Text(&form::USER)), "Additional groups of this user."),
 ]]);

@@ -45,7 +45,7 @@ pub fn advise_nesting(key: &str) -> String {
         "" => format!("{key}: …"),
         inner => format!("{key}: {{ {inner} }}"),
     });
-    format!("write one key in the other: {nested}")
+    format!("nest the keys: {nested}")
 }
 
 /// What to do about an unknown key.

@@ -42,14 +42,14 @@ pub const SETTINGS: &[Key] = &[
     key("extensions", EXTENSIONS, "Drivers and services in addition to Kubernetes."),
     key("boot", BOOT, "How the machine boots."),
     key("hardware", HARDWARE, "Settings for the hardware."),
-    key("skipHardwareChecks", Kind::List(&Kind::Words(HARDWARE_CHECKS, &[])), "Hardware checks that do not block the installation of this machine. If a skipped check was right, the machine is erased and does not come back."),
+    key("skipHardwareChecks", Kind::List(&Kind::Words(HARDWARE_CHECKS, &[])), "Hardware checks to skip before the installation. If you skip a check that has found a real problem, the machine is erased and may not boot or be reachable afterwards."),
     key("profiles", Kind::List(&Kind::Text(&form::PLAIN)), "NixOS profiles. nix8s has `minimal`, and your own modules can read other names from `node.profiles`. The lists of the template and the member are combined."),
     key("ssh", SSH, "How nix8s connects to the machine."),
     key("power", POWER, "Power control with a BMC or Wake-on-LAN."),
     key("kubernetes", KUBERNETES, "Labels, taints and annotations of the Node."),
-    key("k3s", K3S, "Settings of k3s on this machine, in addition to those of the cluster."),
-    key("kubeadm", KUBEADM, "Settings of the kubelet on this machine, in addition to those of the cluster."),
-    key("k0s", K0S, "Settings of k0s on this machine, in addition to those of the cluster."),
+    key("k3s", K3S, "Settings of k3s on this machine, in addition to the cluster's settings."),
+    key("kubeadm", KUBEADM, "Settings of the kubelet on this machine, in addition to the cluster's settings."),
+    key("k0s", K0S, "Settings of k0s on this machine, in addition to the cluster's settings."),
     key("nixos", Kind::AnyMap, "NixOS options, copied to the configuration of the machine."),
     key("nixosModules", Kind::List(&Kind::Text(&form::FILE)), "Your own NixOS modules."),
     key("stateVersion", Kind::Text(&form::STATE_VERSION), "`system.stateVersion`: the NixOS release that the machine was installed with. Do not change it."),
@@ -61,12 +61,12 @@ pub const SETTINGS: &[Key] = &[
 
 const K3S: Kind = Kind::Table(&[&[
     key("extraArgs", TEXTS, "Additional command-line flags of k3s."),
-    key("config", Kind::AnyMap, "Settings in the format of k3s's configuration file. They override those of the cluster."),
+    key("config", Kind::AnyMap, "Settings in the format of k3s's configuration file. These settings override the cluster's settings."),
 ]]);
 
 const KUBEADM: Kind = Kind::Table(&[&[
     key("extraArgs", TEXTS, "Additional command-line flags of the kubelet."),
-    key("config", Kind::Table(&[&[key("KubeletConfiguration", Kind::AnyMap, "Settings of the kubelet. They override those of the cluster.")]]), "Settings in kubeadm's format."),
+    key("config", Kind::Table(&[&[key("KubeletConfiguration", Kind::AnyMap, "Settings of the kubelet. These settings override the cluster's settings.")]]), "Settings in kubeadm's format."),
 ]]);
 
 const K0S: Kind = Kind::Table(&[&[
@@ -77,7 +77,7 @@ const HARDWARE_CHECKS: &[&str] = &["architecture", "firmware", "secure-boot", "m
 
 const BOOT: Kind = Kind::Table(&[&[
     key("loader", Kind::Words(&["systemd-boot", "grub"], &[]), "The boot loader."),
-    key("kernelParams", WORDS, "Kernel parameters. A change needs a reboot, for which the machine is drained."),
+    key("kernelParams", WORDS, "Kernel parameters. After a change, nix8s drains and reboots the machine."),
     key("kernelModules", WORDS, "Kernel modules to load at boot."),
 ]]);
 
@@ -98,15 +98,15 @@ const ROUTES: Kind = Kind::List(&Kind::Table(&[&[key("to", Kind::Text(&form::CID
 /// The keys of a machine's `network`.
 const NETWORK: Kind = Kind::Table(&[&[
     key("mac", Kind::Text(&form::MAC), "The MAC address. Needed to recognise the machine when it boots over the network."),
-    key("interface", Kind::Text(&form::INTERFACE), "The interface with the machine's address."),
+    key("interface", Kind::Text(&form::INTERFACE), "The network interface that has the machine's `ip`."),
     key("dhcp", Kind::Flag, "Use DHCP. By default `false` if `ip`, `prefixLength` and `gateway` are set, otherwise `true`."),
-    key("prefixLength", Kind::Int(1, 128), "The prefix length of its network. By default 24, with IPv6 64."),
+    key("prefixLength", Kind::Int(1, 128), "The prefix length of the machine's subnet. The default is 24, or 64 for IPv6."),
     key("gateway", Kind::Text(&form::IP), "The default gateway."),
     key("nameservers", Kind::List(&Kind::Text(&form::IP)), "DNS servers of the machine."),
-    key("interfaces", Kind::Named(&form::INTERFACE, &CARD), "Additional interfaces, by name. `{}` says that there are none, if `ssh.host` is the address of a router."),
-    key("vlans", Kind::Named(&form::INTERFACE, &VLAN), "VLANs, by interface."),
-    key("bonds", Kind::Named(&form::INTERFACE, &BOND), "Bonds, by interface."),
-    key("bridges", Kind::Named(&form::INTERFACE, &BRIDGE), "Bridges, by interface."),
+    key("interfaces", Kind::Named(&form::INTERFACE, &CARD), "Additional interfaces, by name. If `ssh.host` is the address of a router, set `{}` to confirm that the machine has no other interface."),
+    key("vlans", Kind::Named(&form::INTERFACE, &VLAN), "VLANs, by interface name."),
+    key("bonds", Kind::Named(&form::INTERFACE, &BOND), "Bonds, by interface name."),
+    key("bridges", Kind::Named(&form::INTERFACE, &BRIDGE), "Bridges, by interface name."),
     key("publicIp", Kind::Text(&form::IPV4), "The address that a NAT router forwards to the machine's `ip`. Members in other networks, and this computer, reach the machine at this address."),
     key("mtu", MTU, "The MTU of the interface with the machine's address."),
     key("routes", Kind::List(&LINK_ROUTE), "Additional routes over the interface with the machine's address."),
@@ -164,7 +164,7 @@ const SYSTEM_DISK: Kind = Kind::Either(&[Kind::Text(&form::DEVICE), Kind::Table(
 
 /// The keys of `install`: how a machine's disks are laid out.
 pub const INSTALL: Kind = Kind::Table(&[&[
-    key_or("enable", Kind::Flag, "true", "Let nix8s partition the disks. `false` for machines that are installed by hand."),
+    key_or("enable", Kind::Flag, "true", "Let nix8s partition the disks. Set `false` for machines that you install by hand."),
     key("disk", SYSTEM_DISK, "The system disk, the same as `disks.main`: a path, or a rule that matches exactly one disk. An installation erases the disk."),
     key("disks", DISKS, "Disks by purpose."),
     key_or("profile", Kind::Words(&["simple", "lvm", "zfs", "raid", "etcd-optimized", "thin", "custom"], &[]), "simple", "The disk layout."),
@@ -177,8 +177,8 @@ pub const INSTALL: Kind = Kind::Table(&[&[
 
 const DISKS: Kind = Kind::Table(&[&[
     key("main", SYSTEM_DISK, "The system disk: a path, or a rule that matches exactly one disk. An installation erases the disk."),
-    key("etcd", Kind::Text(&form::DEVICE), "A disk for etcd only. An installation erases it."),
-    key("data", DEVICES, "Disks for data. They are only erased with `--erase NODE:all`."),
+    key("etcd", Kind::Text(&form::DEVICE), "A dedicated disk for etcd. An installation erases the disk."),
+    key("data", DEVICES, "Data disks. nix8s erases these disks only with `--erase NODE:all`."),
 ]]);
 
 /// The keys of `install.filesystem`: the type and options of file systems.
@@ -198,7 +198,7 @@ const GPU: &[Key] = &[
 const LINSTOR: Kind = Kind::Table(&[&[
     key("disk", Kind::Text(&form::DEVICE), "A disk for LINSTOR."),
     key("disks", DEVICES, "Disks for LINSTOR."),
-    key("partitionFromRoot", Kind::Either(&[Kind::Flag, Kind::Text(&form::SIZE)]), "Use a partition of the system disk, of this size."),
+    key("partitionFromRoot", Kind::Either(&[Kind::Flag, Kind::Text(&form::SIZE)]), "Give LINSTOR a partition of this size on the system disk."),
 ]]);
 
 /// The keys of `extensions`: optional features of a machine.
@@ -214,7 +214,7 @@ const EXTENSIONS: Kind = Kind::Table(&[&[
 
 const DRBD: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Load the kernel module of DRBD."),
-    key("devices", DEVICES, "Disks that an installation leaves alone. They become the machine's LINSTOR pool, if the cluster has `linstor` and the machine has no other pool."),
+    key("devices", DEVICES, "Disks for DRBD, which an installation does not erase. The disks become the machine's LINSTOR pool, if the cluster has `linstor` and the machine has no other pool."),
 ]]);
 
 const ZFS: Kind = Kind::Table(&[&[
@@ -234,14 +234,15 @@ const STORAGE: Kind = Kind::Table(&[&[
 /// `ssh`, of machines.
 pub const SSH: Kind = Kind::Table(&[
     // `host` and `hostKey` belong to one machine, so provisioners have no defaults for them.
-    &[key("host", Kind::Text(&form::HOST), "The host name or address to connect to, if it is not the machine's `network.publicIp` or `ip`.")],
+    &[key("host", Kind::Text(&form::HOST), "The host name or address to connect to. The default is the machine's `network.publicIp`, or \
+    else its `ip`.")],
     provision::SSH_LOGIN,
     &[key("hostKey", Kind::Text(&form::PUBLIC_KEY), "The machine's SSH host key, if you know it already.")],
 ]);
 
 /// The keys of `kubernetes`: settings of a machine's node.
 const KUBERNETES: Kind = Kind::Table(&[&[
-    key("labels", Kind::Named(&form::LABEL_KEY, &Kind::Text(&form::LABEL_VALUE)), "Labels of the Node. nix8s removes its own labels when they are removed here."),
+    key("labels", Kind::Named(&form::LABEL_KEY, &Kind::Text(&form::LABEL_VALUE)), "Labels of the Node. If you remove a label here, nix8s removes the label from the Node."),
     key("taints", Kind::List(&Kind::Text(&form::TAINT)), "Taints of the Node."),
     key("annotations", Kind::Named(&form::LABEL_KEY, &Kind::Text(&form::PROSE)), "Annotations of the Node."),
 ]]);

@@ -9,13 +9,13 @@ use crate::setting::older;
 /// The keys of a cluster's `cozystack`.
 pub const COZYSTACK: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Install Cozystack."),
-    key_or("version", Kind::Text(&form::RELEASE_VERSION), "latest", "The release of Cozystack. `latest`: the newest one that this version of nix8s supports."),
+    key_or("version", Kind::Text(&form::RELEASE_VERSION), "latest", "The release of Cozystack. `latest` is the newest release that this version of nix8s supports."),
     key("host", Kind::Text(&form::DOMAIN), "The domain of Cozystack's dashboard and tenants."),
     key_or("variant", Kind::Text(&form::PLAIN), "isp-full-generic", "The variant of Cozystack."),
-    key("network", NETWORKS, "Networks of Cozystack, if they are not those of the cluster."),
+    key("network", NETWORKS, "Networks for Cozystack, if they differ from the cluster's networks."),
     key_or("maxPods", Kind::Int(10, 1000), "220", "The maximum number of pods on a machine."),
     key_or("autoBootstrap", Kind::Flag, "true", "Configure Cozystack automatically, without its setup wizard."),
-    key("values", Kind::AnyMap, "More values for the platform, such as `publishing.externalIPs`. They win over those of nix8s."),
+    key("values", Kind::AnyMap, "More values for the platform, such as `publishing.externalIPs`. These values override the values that nix8s generates."),
     older("linstor", LINSTOR, "linstor"),
     older("metallb", METALLB, "metallb"),
     older("clusterDomain", Kind::Text(&form::DOMAIN), "clusterDomain"),
@@ -32,21 +32,21 @@ const NETWORKS: Kind = Kind::Table(&[&[
 /// The keys of a cluster's `linstor`.
 pub const LINSTOR: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Configure LINSTOR, which Piraeus runs in the cluster."),
-    key_or("install", Kind::Flag, "true", "Install Piraeus. `false`: it runs already."),
+    key_or("install", Kind::Flag, "true", "Install the Piraeus operator. Set `false` if Piraeus already runs in the cluster."),
     key("storage", STORAGE_POOL, "The storage pool on each machine."),
 ]]);
 
 /// The keys of LINSTOR's storage pool, at `linstor.storage`.
 pub const STORAGE_POOL: Kind = Kind::Table(&[&[
     key_or("poolName", Kind::Text(&form::LABEL), "data", "The pool's name."),
-    key_or("type", Kind::Words(&["lvm", "lvmthin", "zfs", "zfsthin"], &[]), "lvm", "The kind of storage pool. All but `lvm` can make snapshots."),
+    key_or("type", Kind::Words(&["lvm", "lvmthin", "zfs", "zfsthin"], &[]), "lvm", "The kind of storage pool. Every kind except `lvm` supports snapshots."),
     key_or("copies", Kind::Int(1, 16), "3", "How many machines have a copy of each volume of the StorageClass `replicated`."),
 ]]);
 
 /// The keys of a cluster's `metallb`.
 pub const METALLB: Kind = Kind::Table(&[&[
     key("enable", Kind::Flag, "Use MetalLB for Services of type LoadBalancer, instead of the load balancer of k3s."),
-    key_or("install", Kind::Flag, "true", "Install MetalLB. `false`: it runs already."),
+    key_or("install", Kind::Flag, "true", "Install MetalLB. Set `false` if MetalLB already runs in the cluster."),
     key("addresses", Kind::List(&Kind::Text(&form::IP_POOL)), "Networks or ranges of addresses for Services."),
     key_or("mode", Kind::Words(&["l2", "bgp"], &[]), "l2", "How addresses are announced: `l2` (ARP and NDP) or `bgp`."),
     key("peers", Kind::List(&PEER), "BGP routers that addresses are announced to."),
@@ -75,8 +75,8 @@ pub const MONITORING: Kind = Kind::Table(&[&[
 pub const HELM: Kind = Kind::Table(&[&[
     key("repos", Kind::Named(&form::LABEL, &Kind::Text(&form::REPO)), "Chart repositories, by name."),
     key("charts", Kind::Named(&form::LABEL, &CHART), "Charts to install, by the name of the release."),
-    key("order", Kind::List(&Kind::Text(&form::LABEL)), "Charts to install first, in this order. The others follow by name."),
-    older("autoDeployOnBootstrap", Kind::Flag, "nothing: charts come when the cluster is there"),
+    key("order", Kind::List(&Kind::Text(&form::LABEL)), "Charts to install first, in this order. The rest follow in alphabetical order."),
+    older("autoDeployOnBootstrap", Kind::Flag, "nothing: charts are installed as soon as the cluster runs"),
 ]]);
 
 /// The keys of one chart, at `helm.charts.*`.
@@ -91,7 +91,7 @@ pub const CHART: Kind = Kind::Table(&[&[
     key("apiVersions", Kind::List(&Kind::Text(&form::API_VERSION)), "Optional APIs that this chart uses. The chart waits until the cluster serves these APIs."),
     key_or("crds", Kind::Words(&["upgrade", "create", "skip"], &[]), "upgrade", "What happens to the chart's `crds/` directory: `upgrade` creates and upgrades the CRDs, `create` only creates missing CRDs as Helm does, and `skip` ignores the directory."),
     key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
-    key_or("replace", Kind::Flag, "false", "Delete and create objects again if a changed field cannot be changed in place."),
+    key_or("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
     key_or("wait", Kind::Flag, "true", "Wait until the objects are ready."),
     key_or("timeout", Kind::Text(&form::DURATION), "10m", "How long to wait until the objects are ready."),
     key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),
@@ -108,8 +108,8 @@ const IGNORED_FIELDS: Kind = Kind::Table(&[&[
 /// The keys of `manifests`: the objects that a cluster gets.
 pub const MANIFESTS: Kind = Kind::Table(&[&[
     key("resources", Kind::Named(&form::LABEL, &MANIFEST), "Manifests, by a name of your choice."),
-    key("order", Kind::List(&Kind::Text(&form::LABEL)), "Manifests to apply first, in this order. The others follow by name."),
-    older("autoApplyOnBootstrap", Kind::Flag, "nothing: manifests come when the cluster is there"),
+    key("order", Kind::List(&Kind::Text(&form::LABEL)), "Manifests to apply first, in this order. The rest follow in alphabetical order."),
+    older("autoApplyOnBootstrap", Kind::Flag, "nothing: manifests are applied as soon as the cluster runs"),
 ]]);
 
 /// The keys of one manifest, at `manifests.resources.*`.
@@ -120,11 +120,11 @@ pub const MANIFEST: Kind = Kind::Table(&[&[
     key("sha256", Kind::Text(&form::SHA256), "The SHA-256 that the file at `url` must have."),
     key("content", Kind::Either(&[Kind::AnyMap, Kind::List(&Kind::AnyMap), Kind::Text(&form::PROSE)]), "The objects, written in the configuration."),
     key("kustomize", Kind::Text(&form::FILE), "A directory with a kustomization.yaml."),
-    key("namespace", Kind::Text(&form::LABEL), "The namespace for objects that name none."),
+    key("namespace", Kind::Text(&form::LABEL), "The default namespace for objects without a namespace."),
     key("serverSide", Kind::Flag, "Use server-side apply."),
     key_or("forceConflicts", Kind::Flag, "false", "Take over fields that other programs have set."),
     key_or("prune", Kind::Flag, "true", "Delete objects that are no longer in the manifest."),
-    key_or("replace", Kind::Flag, "false", "Delete and create objects again if a changed field cannot be changed in place."),
+    key_or("replace", Kind::Flag, "false", "Delete and recreate an object if an immutable field has changed."),
     key_or("wait", Kind::Flag, "false", "Wait until the objects are ready."),
     key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long to wait until the objects are ready."),
     key_or("rollback", Kind::Flag, "true", "Roll back if the objects do not become ready in time."),

@@ -28,7 +28,7 @@ pub const MOMENTS: &[&str] = &[
 
 /// A script.
 pub const SCRIPT: &[Key] = &[
-    key("name", Kind::Text(&form::PLAIN), "The name of the script, for `deps` of others."),
+    key("name", Kind::Text(&form::PLAIN), "The name of the script, which other scripts can list in `deps`."),
     key("when", Kind::Words(MOMENTS, &[]), "When the script runs."),
     key("phase", Kind::Text(&form::PLAIN), "The phase of the script, for `when: phase`."),
     key("scope", Kind::Words(&["cluster", "node"], &[]), "Run the script once for the cluster, or once for each machine."),
@@ -37,9 +37,9 @@ pub const SCRIPT: &[Key] = &[
     key("run", TEXTS, "The command and its arguments."),
     key("text", Kind::Text(&form::PROSE), "A bash script, instead of `run`."),
     key("deps", Kind::List(&Kind::Text(&form::PLAIN)), "Scripts that must be completed first."),
-    key("condition", COMMAND, "A command; the script runs only if it succeeds."),
+    key("condition", COMMAND, "A command that must succeed for the script to run."),
     key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
-    key_or("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "After a failure, `stop` or `continue` with what follows."),
+    key_or("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "Whether the following steps wait (`stop`) or run anyway (`continue`) if the script fails."),
     key("repeat", Kind::Words(&["each-apply"], &[]), "`each-apply`: run with every apply. By default a script runs once, and again when it has changed."),
     older("supportsDryRun", Kind::Flag, "nothing: a dry run runs no scripts"),
 ];

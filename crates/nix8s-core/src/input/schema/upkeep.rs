@@ -11,12 +11,14 @@ pub const ENCRYPTION: Kind = Kind::Table(&[&[
     key(
         "keyFile",
         Kind::Text(&form::FILE),
-        "The file on this computer with the disk passphrase. It is optional if `unlock` is `tpm`, `tang` or `ssh`. While disks are partitioned, the machine has it at /run/nix8s-disk.key.",
+        "The file on this computer with the disk passphrase. The file is optional if `unlock` is `tpm`, `tang` or `ssh`. During \
+         partitioning, the passphrase is in /run/nix8s-disk.key on the machine.",
     ),
     key(
         "unlock",
         Kind::Words(&["console", "tpm", "tang", "ssh"], &[]),
-        "Where the key comes from at boot. nix8s enrols this method and a recovery key, and removes the other methods. Without this key, nix8s leaves the key slots as they are.",
+        "Where the key comes from at boot. nix8s enrols this method and a recovery key, and removes the other methods. If `unlock` is not \
+         set, nix8s does not change the LUKS key slots.",
     ),
     key("tang", TANG, "The Tang server, for `unlock: tang`."),
 ]]);
@@ -58,7 +60,7 @@ pub const POWER: Kind = Kind::Table(&[&[
         "bootTimeout",
         Kind::Text(&form::MINUTES),
         "15m",
-        "How long the machine may be silent during a trial boot before nix8s power-cycles it.",
+        "How long the machine may be unreachable during a trial boot before nix8s power-cycles it.",
     ),
 ]]);
 

@@ -213,7 +213,7 @@ pub fn describe(kind: &Kind) -> String {
             format!("a map; each key is {}, and holds {}", form.what, describe(below))
         }
         Kind::Either(kinds) => kinds.iter().map(describe).collect::<Vec<_>>().join(", or "),
-        Kind::Any | Kind::AnyMap => format!("{}, handed on as it is", name(kind)),
+        Kind::Any | Kind::AnyMap => format!("{}, passed on unchanged", name(kind)),
         Kind::Flag | Kind::Number(..) | Kind::Text(_) | Kind::Words(..) | Kind::Table(_) => name(kind),
     }
 }
@@ -272,7 +272,7 @@ fn as_list(tree: &Tree, item: &Kind, path: &Path<'_>) -> String {
             let words: Vec<&str> = line.split_whitespace().collect();
             format!("write the program and its arguments as a list: {}", serde_json::json!(words))
         }
-        _ => "write it as a list of one: [ … ]".to_owned(),
+        _ => "write it as a list with one item: [ … ]".to_owned(),
     }
 }
 

@@ -88,7 +88,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
         return Some(Cause {
             span: place(index, indentation(lines[index])),
             message: "a comment begins with #, not with //".to_owned(),
-            help: "write # in its place, or remove the line".to_owned(),
+            help: "start the comment with #, or remove the line".to_owned(),
         });
     }
     let is_flow = text.trim_start().starts_with(['{', '[']);

@@ -176,7 +176,7 @@ pub fn denied_advice(reported: &str) -> &'static str {
     if reported.starts_with(SUDO_ASKS) {
         "run again with `--ask-sudo-password`, or allow sudo without a password and set `ssh.sudo: passwordless`"
     } else if reported.starts_with(SUDO_REFUSES) {
-        "it is not tried again in this run, so that no account is locked: run again with the right one"
+        "it is not tried again in this run, so that no account is locked: run again with the right password"
     } else {
         way_advice(reported).unwrap_or_else(|| Why::Denied.advice())
     }

@@ -110,7 +110,7 @@ pub enum NotAccepted {
         fingerprint: String,
     },
     /// The configuration already sets its host key.
-    #[error("its key is in `ssh.hostKey`, which is the only one that counts: change it there")]
+    #[error("its key is pinned in `ssh.hostKey`: change the key there")]
     Configured,
     /// A file could not be read or written.
     #[error("{0}")]

@@ -41,7 +41,7 @@ enum Verb {
 /// Whose backups.
 #[derive(Debug, clap::Args)]
 struct Of {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }

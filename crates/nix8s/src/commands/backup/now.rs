@@ -18,9 +18,9 @@ Examples:
   nix8s backup now
   nix8s backup now prod --from cp2    from this control plane
 
-Nothing is interrupted. The stored backup is verified, and then the oldest ones beyond `backup.keep` are removed.";
+Nothing is interrupted. nix8s verifies the stored backup, and then deletes the oldest backups beyond `backup.keep`.";
 
-/// Make a backup and store it at the configured places
+/// Make a backup and store it in the configured destinations
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct NowArgs {

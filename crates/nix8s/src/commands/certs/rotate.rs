@@ -14,11 +14,11 @@ use crate::procedures::Order;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s certs rotate prod             the old ones stay trusted
-  nix8s certs rotate prod --finish    only the new ones are trusted
+  nix8s certs rotate prod             the old CAs stay trusted
+  nix8s certs rotate prod --finish    only the new CAs are trusted
 
-Between the two, distribute new kubeconfigs, and restart pods that use the API and read its certificate authority only once. k0s gets new \
-authorities in one step, without --finish, and its API is unavailable for some minutes.";
+Before you run --finish, distribute new kubeconfigs, and restart the pods that read the API server's CA certificate only at startup. A k0s \
+cluster gets new CAs in one step, without --finish, and its API is unavailable for some minutes.";
 
 /// Replace the certificate authorities of a cluster
 #[derive(Debug, clap::Args)]
@@ -27,13 +27,13 @@ pub struct RotateArgs {
     /// The cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: String,
-    /// Stop trusting the previous authorities, once every machine uses the new ones
+    /// Stop trusting the old certificate authorities, after every machine has switched to the new authorities
     #[arg(long)]
     finish: bool,
     /// Let `apply` run again although the rotation is unfinished; nothing is undone
     #[arg(long)]
     cancel: bool,
-    /// The cluster's name again, if there is no terminal to type it on
+    /// Confirm with the cluster's name instead of answering the prompt
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
 }

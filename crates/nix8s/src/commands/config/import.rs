@@ -30,7 +30,8 @@ Examples:
   nix8s config import --from cluster-nix nix/cluster.nix --write nix8s.yaml
   nix8s config import --from hive nixConfigs/
 
-The configuration goes to stdout; what could not be converted is listed on stderr, with advice. Exits with 3 if the result has errors to fix first.";
+The configuration is printed on stdout. Settings that could not be converted are listed on stderr, with advice. Exits with 3 if the result \
+has errors to fix first.";
 
 /// Convert a configuration of another tool (clusterConfig, cluster.nix, a hive), and list what could not be converted
 #[derive(Debug, clap::Args)]
@@ -39,7 +40,7 @@ pub struct ImportArgs {
     /// Format of the configuration
     #[arg(long, value_name = "FORMAT", value_enum)]
     from: From,
-    /// A JSON file, or `-` for stdin; a Nix file or a directory, which need nix
+    /// A JSON file, `-` for stdin, a Nix file or a directory. The last two need Nix
     path: PathBuf,
     /// Write the configuration to this file, which must not exist yet, instead of stdout
     #[arg(long, value_name = "FILE")]

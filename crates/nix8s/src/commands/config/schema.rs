@@ -10,7 +10,7 @@ const EXAMPLES: &str = "\
 Example:
   nix8s config schema > nix8s.schema.json
 
-Editors that support JSON Schema use it to complete keys and mark errors. Name it in the first line of the configuration:
+Editors that support JSON Schema use the schema to complete keys and mark errors. Refer to the schema in the first line of the configuration:
   # yaml-language-server: $schema=./nix8s.schema.json";
 
 /// Print the JSON Schema of the configuration, for editors

@@ -17,8 +17,8 @@ use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
 Examples:
-  nix8s config show                  all of it, templates and defaults filled in
-  nix8s config show prod -o json     one cluster, for programs";
+  nix8s config show                  all clusters, with defaults filled in
+  nix8s config show prod -o json     one cluster, as JSON";
 
 /// Print the resolved configuration: templates and defaults filled in, secrets redacted
 #[derive(Debug, clap::Args)]

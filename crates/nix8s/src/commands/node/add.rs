@@ -31,7 +31,7 @@ Examples:
 The machine must let root log in with your SSH key, as the image of `nix8s iso build` does. This command only reads the machine's \
 hardware; `nix8s apply` then installs the machine.";
 
-/// Inspect a machine, and add it to the configuration in a file of nix8s.d
+/// Inspect a machine, and add it to the configuration as a file in nix8s.d
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct AddArgs {
@@ -44,7 +44,7 @@ pub struct AddArgs {
     /// The machine's role
     #[arg(long, value_enum, default_value = "worker")]
     role: NewRole,
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(long)]
     cluster: Option<String>,
     /// The template [default: the template that most machines with this role use]
@@ -56,7 +56,7 @@ pub struct AddArgs {
     /// Accept the SSH host key with this fingerprint
     #[arg(long, value_name = "FINGERPRINT", value_parser = inspect::parse_fingerprint)]
     accept_host_key: Option<String>,
-    /// Take the proposed disk without asking. The host key must still be confirmed
+    /// Accept the proposed disk without asking. The host key must still be confirmed
     #[arg(short, long)]
     yes: bool,
 }

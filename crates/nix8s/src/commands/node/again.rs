@@ -27,15 +27,15 @@ use crate::report::words;
 
 const REBUILD_EXAMPLES: &str = "\
 Examples:
-  nix8s node rebuild w3                  apply installs its system again
+  nix8s node rebuild w3                  apply deploys its system again
   nix8s node rebuild --all               on every machine, in a rollout
-  nix8s node rebuild w3 --action boot    it runs after the next restart
-  nix8s node rebuild w3 --action test    it runs until the next restart
+  nix8s node rebuild w3 --action boot    activate at the next reboot
+  nix8s node rebuild w3 --action test    activate until the next reboot
 
-Without --action, machines of the provisioner nixos-rebuild use `provisioning.nixos-rebuild.action`, and others a switch. \
-The same happens when `nodes/NODE/config-hash` is removed from the state directory.";
+Without --action, machines of the provisioner nixos-rebuild use `provisioning.nixos-rebuild.action`, and other machines use `switch`. \
+Deleting `nodes/NODE/config-hash` from the state directory also requests a rebuild.";
 
-/// Install a machine's system again with the next `apply`, even if its configuration has not changed
+/// Make the next `apply` deploy a machine's system again, even if the configuration has not changed
 #[derive(Debug, clap::Args)]
 #[command(after_help = REBUILD_EXAMPLES)]
 pub struct RebuildArgs {
@@ -48,10 +48,10 @@ pub struct RebuildArgs {
     /// The cluster for --all
     #[arg(long, value_name = "CLUSTER", requires = "all", add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// When the system runs: now and after restarts, from the next restart on, or until the next restart
+    /// When to activate the system: now (switch), at the next reboot (boot), or now but only until the next reboot (test)
     #[arg(long, value_name = "ACTION", value_enum)]
     action: Option<How>,
-    /// Apply these machines at once, without asking: `policy` in the configuration approves steps
+    /// Run `apply` for these machines now, without asking; only the steps that `policy` approves are run
     #[arg(long)]
     now: bool,
 }
@@ -83,20 +83,20 @@ Examples:
   nix8s node reinstall w3 --erase all    erase its data disks too
   nix8s node reinstall w3 --undo         cancel the reinstallation
 
-The next `apply` shows it in its plan and asks: the machine is removed from its cluster, erased, installed, and joins \
-again. This command approves erasing it, also for `apply --yes`; `policy.remove` has to approve its removal.";
+The next `apply` shows the plan and asks for approval. It then removes the machine from the cluster, erases and installs the machine, and \
+joins it again. With `apply --yes`, this command counts as approval for the erasure, but the removal also needs `policy.remove: true`.";
 
-/// Erase and install a machine again with the next `apply`
+/// Make the next `apply` erase and reinstall a machine
 #[derive(Debug, clap::Args)]
 #[command(after_help = REINSTALL_EXAMPLES)]
 pub struct ReinstallArgs {
-    /// The machine's name, or its member's if that is unique
+    /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
     /// What may be erased
     #[arg(long, value_name = "WHAT", value_enum, default_value = "system")]
     erase: Scope,
-    /// Cancel it, unless it has begun
+    /// Cancel the reinstallation, unless it has already started
     #[arg(long, conflicts_with = "erase")]
     undo: bool,
 }

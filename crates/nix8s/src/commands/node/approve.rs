@@ -20,29 +20,29 @@ Examples:
   nix8s node approve 52:54:00:12:34:56 --template storage --yes
   nix8s node approve 52:54:00:12:34:56 --print      changes nothing";
 
-/// Add a discovered machine to the configuration, in a file of nix8s.d; `nix8s apply` installs it
+/// Add a discovered machine to the configuration as a file in nix8s.d, for `nix8s apply` to install
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ApproveArgs {
-    /// Its network card (MAC address), as in `nix8s discover`
+    /// The machine's MAC address, as `nix8s discover` shows it
     #[arg(value_name = "CARD")]
     mac: MacAddr,
-    /// Its name in the cluster [default: n- and the end of the MAC address]
+    /// The machine's name in the cluster [default: n- followed by the end of the MAC address]
     #[arg(long, value_name = "NAME")]
     name: Option<MemberName>,
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
     /// The template [default: from the first matching rule]
     #[arg(long, value_name = "NAME")]
     template: Option<String>,
-    /// Its address [default: the one it reported from]
+    /// The machine's IP address [default: the address that the machine reported from]
     #[arg(long, value_name = "IP")]
     ip: Option<std::net::IpAddr>,
     /// Write the file without asking
     #[arg(short, long)]
     yes: bool,
-    /// Print the part of the configuration and write nothing
+    /// Print the new configuration instead of writing the file
     #[arg(long, conflicts_with = "yes")]
     print: bool,
 }

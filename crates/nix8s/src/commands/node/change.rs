@@ -22,16 +22,16 @@ use crate::operations::requests::was_removed;
 const DELETE_EXAMPLES: &str = "\
 Examples:
   nix8s node delete w3          the next apply drains and cleans it
-  nix8s node delete w3 --lost   it is gone for good and is not contacted";
+  nix8s node delete w3 --lost   w3 is lost, so do not contact it";
 
-/// Remove a machine from its cluster: the next `apply` drains it, removes it from etcd, cleans it and deletes its node
+/// Mark a machine for removal: the next `apply` drains the machine, removes it from etcd and Kubernetes, and deletes the Node
 #[derive(Debug, clap::Args)]
 #[command(after_help = DELETE_EXAMPLES)]
 pub struct DeleteArgs {
     /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
-    /// The machine is gone for good, which only you can know
+    /// Declare the machine permanently lost, so that nix8s removes the machine without contacting it
     #[arg(long)]
     lost: bool,
 }
@@ -54,14 +54,14 @@ Examples:
   nix8s node replace w3    first switch the old machine off
   nix8s apply              removes the old member, and installs the new one
 
-Boot the new machine into an installer at the configured address. If the configuration has a `mac`, change it to the new \
-one.";
+Boot the new machine into an installer at the configured address. If the configuration sets `network.mac`, change it to the new machine's \
+MAC address.";
 
-/// Replace a machine with another one: the next `apply` removes the old member and installs the new one
+/// Replace a machine: the next `apply` removes the old machine from the cluster and installs the new machine
 #[derive(Debug, clap::Args)]
 #[command(after_help = REPLACE_EXAMPLES)]
 pub struct ReplaceArgs {
-    /// The machine's name, or its member's if that is unique
+    /// The machine's name (prod-w1), or its member name (w1) if that name is unique
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
 }

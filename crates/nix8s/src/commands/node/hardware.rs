@@ -23,8 +23,8 @@ const EXAMPLES: &str = "\
 Example:
   nix8s node hardware w3      writes hardware/prod-w3.nix
 
-It contains drivers. For a machine that nix8s did not install, it also contains the file systems and the boot loader, \
-which nix8s needs to build a system for it.";
+The module lists the machine's drivers. If nix8s did not install the machine, the module also describes the file systems and the boot \
+loader, which nix8s needs to build the machine's system.";
 
 /// Write a NixOS module with the hardware of machines
 ///
@@ -32,7 +32,7 @@ which nix8s needs to build a system for it.";
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct HardwareArgs {
-    /// Machines by their names, or their members' if these are unique
+    /// Machine names (prod-w1), or member names (w1) if those names are unique
     #[arg(required = true, value_name = "NODE", add = ArgValueCandidates::new(complete::list_machines))]
     nodes: Vec<String>,
 }

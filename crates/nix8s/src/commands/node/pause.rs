@@ -25,7 +25,7 @@ Examples:
   nix8s node drain w3      evicts its pods; then switch it off
   nix8s node undrain w3    it accepts pods again
 
-Pods are evicted at once, within their disruption budgets. Until `undrain`, no plan changes the machine, on any computer. \
+Pods are evicted at once, within their disruption budgets. Until you run `undrain`, nix8s does not change the machine from any computer. \
 To remove a machine from its cluster: `nix8s node delete`.";
 
 /// Pause a machine: evict its pods, and do not change it until `undrain`
@@ -35,7 +35,7 @@ pub struct DrainArgs {
     /// A machine, or a selector: label:KEY=VALUE, template:NAME or role:ROLE
     #[arg(add = ArgValueCandidates::new(complete::list_machines))]
     node: String,
-    /// How long it may take, for example 30m [default: upgrade.drainTimeout]
+    /// Time limit for the drain, for example 30m [default: upgrade.drainTimeout]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     timeout: Option<Duration>,
 }

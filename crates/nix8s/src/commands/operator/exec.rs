@@ -21,17 +21,17 @@ Examples:
 
 The command runs on this computer, with the configuration, secrets and state of the cluster. The operator pauses meanwhile.";
 
-/// Run a command of nix8s for a cluster of the operator
+/// Run a nix8s command on a cluster that the operator manages
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ExecArgs {
     /// The KubernetesCluster
     #[arg(value_parser = parse_resource_name)]
     cluster: String,
-    /// Its namespace [default: the one in the kubeconfig]
+    /// The namespace of the KubernetesCluster [default: the kubeconfig's namespace]
     #[arg(short, long, value_name = "NAME", value_parser = parse_resource_name)]
     namespace: Option<String>,
-    /// The Git repository for a cluster without one, as the operator has it
+    /// The operator's default Git repository, for a cluster that does not set a repository
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
     /// The command, without `nix8s`

@@ -26,7 +26,7 @@ pub struct ManifestsArgs {
     /// The namespace of the operator
     #[arg(long, value_name = "NAME", default_value = "nix8s-system", value_parser = parse_resource_name)]
     namespace: String,
-    /// A namespace whose resources it manages; may be repeated. It has no access to others
+    /// A namespace for the operator to manage; may be repeated. The operator has no access to other namespaces
     #[arg(long, value_name = "NAMESPACE", default_value = "default", value_parser = parse_resource_name)]
     watch: Vec<String>,
     /// The image of the operator [default: the image that `make dist` builds]
@@ -35,7 +35,7 @@ pub struct ManifestsArgs {
     /// Number of instances: one is active, the others are on standby
     #[arg(long, value_name = "N", default_value_t = 2)]
     replicas: u8,
-    /// The Git repository for clusters without one
+    /// The Git repository for clusters that do not set a repository
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
     /// Start the operator with --unattended: see `nix8s operator run --help`

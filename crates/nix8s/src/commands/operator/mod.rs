@@ -15,7 +15,7 @@ Examples:
   nix8s operator manifests | kubectl apply -f -   install it in a cluster
   nix8s operator run --watch default              run it here, with $KUBECONFIG";
 
-/// Manage clusters from resources in another cluster: KubernetesCluster, Machine and NixosConfiguration
+/// Manage clusters through the custom resources KubernetesCluster, Machine and NixosConfiguration
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct OperatorArgs {

@@ -29,7 +29,7 @@ Examples:
 pub struct PlanArgs {
     /// Only this KubernetesCluster
     cluster: Option<String>,
-    /// Its namespace [default: the one in the kubeconfig]
+    /// The namespace of the KubernetesCluster [default: the kubeconfig's namespace]
     #[arg(short, long, value_name = "NAME")]
     namespace: Option<String>,
 }

@@ -17,19 +17,20 @@ Examples:
   nix8s operator run --watch default               with $KUBECONFIG, or in a pod
   nix8s operator run --simulate --watch default    machines are simulated
 
-Of several instances, one is active and the others are on standby. Its state is in Secrets next to the resources. Ctrl-C or SIGTERM stops it after the running steps.";
+If several instances run, one instance is active and the others are on standby. The operator stores its state in Secrets next to the \
+resources. On Ctrl-C or SIGTERM, the operator finishes the running steps and exits.";
 
-/// Manage the clusters in these namespaces until stopped, within policy
+/// Run the operator: reconcile the clusters in the watched namespaces continuously
 #[derive(Debug, Clone, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct RunArgs {
-    /// A namespace whose resources it manages; may be repeated
+    /// A namespace for the operator to manage; may be repeated
     #[arg(long, value_name = "NAMESPACE", default_value = "default", value_parser = parse_resource_name)]
     watch: Vec<String>,
     /// The namespace of the lease for leader election
     #[arg(long, value_name = "NAME", env = "POD_NAMESPACE", default_value = "nix8s-system", value_parser = parse_resource_name, hide_env_values = true)]
     namespace: String,
-    /// The name of this instance [default: a random one]
+    /// The name of this instance [default: a random name]
     #[arg(long, value_name = "NAME", env = "POD_NAME", hide_env_values = true)]
     instance: Option<String>,
     /// Serve /healthz and /readyz on ADDRESS:PORT
@@ -38,7 +39,7 @@ pub struct RunArgs {
     /// Serve /metrics on ADDRESS:PORT
     #[arg(long, value_name = "ADDR")]
     metrics: Option<SocketAddr>,
-    /// The Git repository for clusters without one
+    /// The Git repository for clusters that do not set a repository
     #[arg(long, value_name = "URL")]
     default_git_repo: Option<String>,
     /// Behave like NICO: trust the first host key of a Machine, and install, update, remove and delete without approval

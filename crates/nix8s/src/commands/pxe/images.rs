@@ -22,7 +22,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ImagesArgs {
-    /// The cluster whose keys can log in; may be left out when there is only one
+    /// The cluster whose SSH keys may log in to the installer; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// Only the installer of this machine; may be repeated

@@ -38,22 +38,22 @@ Examples:
   nix8s pxe serve              while `nix8s apply` installs the machines
   nix8s pxe serve -o json      each request and its answer as JSON
 
-It needs UDP 67, 69 and 4011 and TCP 8080 and 8443: docs/guides/network-boot.md#ports-and-rights.";
+The server needs the UDP ports 67, 69 and 4011, and the TCP ports 8080 and 8443. See docs/guides/network-boot.md#ports-and-rights.";
 
 /// Serve machines that boot over the network, until Ctrl-C
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ServeArgs {
-    /// The directory with images, and boot loaders in `ipxe` [default: boot.d in the state directory]
+    /// The directory with the installer images, and with the boot loaders in its subdirectory `ipxe` [default: boot.d in the state directory]
     #[arg(long, value_name = "DIR")]
     files: Option<PathBuf>,
-    /// Give installers only to the configured machines of this cluster [default: of all]
+    /// Give installers only to the configured machines of this cluster [default: all clusters]
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
     /// The address of the web page: ADDRESS:PORT [default: 127.0.0.1:8090]
     #[arg(long, value_name = "ADDR")]
     listen: Option<SocketAddr>,
-    /// Print a confined systemd unit that runs this command line from this directory, as this user, and end
+    /// Print a confined systemd unit for this command line, directory and user, and exit
     #[arg(long)]
     unit: bool,
 }

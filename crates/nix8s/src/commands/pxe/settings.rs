@@ -27,7 +27,7 @@ pub struct SettingsArgs {
     /// The DHCP server
     #[arg(value_enum)]
     server: DhcpServer,
-    /// The directory with boot loaders in `ipxe` [default: boot.d in the state directory]
+    /// The directory with the boot loaders in its subdirectory `ipxe` [default: boot.d in the state directory]
     #[arg(long, value_name = "DIR")]
     files: Option<PathBuf>,
 }

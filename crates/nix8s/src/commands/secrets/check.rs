@@ -32,7 +32,7 @@ Examples:
 pub struct CheckArgs {
     #[command(flatten)]
     of: Of,
-    /// Exit code 2 when a secret is missing
+    /// Exit with 2 if a secret is missing
     #[arg(long)]
     detailed_exitcode: bool,
 }

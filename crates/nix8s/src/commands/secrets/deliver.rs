@@ -34,10 +34,10 @@ Examples:
   nix8s secrets rotate --only host-key/prod-w1 && nix8s secrets deliver --yes
   nix8s secrets deliver --plan           only show what would be done
 
-k3s reads its tokens when it starts, so it is restarted on one machine after the other, control planes first; pods keep \
-running. If the command is interrupted, run it again: until a machine has the new key, the previous one stays valid.";
+k3s reads its tokens only at startup, so nix8s restarts k3s on one machine at a time, control planes first. Pods keep running. If the \
+command is interrupted, run it again. The previous key stays valid until a machine has the new key.";
 
-/// Deliver changed keys and tokens to the machines, and delete the previous ones
+/// Deliver changed keys and tokens to the machines, and delete the previous values
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DeliverArgs {
@@ -46,7 +46,7 @@ pub struct DeliverArgs {
     /// Only show what would be done, and why
     #[arg(long)]
     plan: bool,
-    /// Do it without asking
+    /// Do not ask for confirmation
     #[arg(long, conflicts_with = "plan")]
     yes: bool,
     /// Let `apply` run again although a token delivery is unfinished; nothing is undone

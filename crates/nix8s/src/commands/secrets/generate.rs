@@ -24,25 +24,25 @@ const EXAMPLES: &str = "\
 Example:
   nix8s secrets generate prod        existing secrets are not changed
 
-It also encrypts the file again when its recipients or `secrets.provider` have changed.
+The command also re-encrypts the secrets file if the recipients or `secrets.provider` have changed.
 
-If the secrets of a running cluster are lost for good, `--lost` makes new ones. Machines still have the former server \
-token in /var/lib/nix8s/secrets/token: put it back with `nix8s secrets edit`, then run `nix8s secrets deliver`. You need \
-an SSH key of your own for that.";
+If the secrets of a running cluster are permanently lost, generate new secrets with `--lost`. Then copy the old server token from \
+/var/lib/nix8s/secrets/token on a machine into `nix8s secrets edit`, and run `nix8s secrets deliver`. These steps need your own SSH access \
+to the machines.";
 
 /// A limit that no list of names reaches.
 const NAMES_MAX: u64 = 64 << 20;
 
-/// Generate missing secrets; existing ones are not changed
+/// Generate missing secrets, without changing existing secrets
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct GenerateArgs {
     #[command(flatten)]
     of: Of,
-    /// Generate only those named on stdin, in the format of `check -o json`
+    /// Generate only the secrets that are named on stdin, in the format of `check -o json`
     #[arg(long)]
     names_on_stdin: bool,
-    /// Make new ones although the cluster's machines still use secrets that were lost
+    /// Generate new secrets even though the machines still use the lost secrets
     #[arg(long, conflicts_with = "names_on_stdin")]
     lost: bool,
 }

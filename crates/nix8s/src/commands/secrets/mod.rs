@@ -38,7 +38,7 @@ Examples:
   nix8s secrets check                existing and missing secrets
   nix8s secrets show --public        public keys, for others";
 
-/// The secrets of a cluster: tokens, the deploy key, a host key for each machine
+/// Manage a cluster's secrets: tokens, the deploy key, host keys and your own secrets
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SecretsArgs {
@@ -79,7 +79,7 @@ enum Verb {
 /// Whose secrets.
 #[derive(Debug, clap::Args)]
 struct Of {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
 }

@@ -33,13 +33,13 @@ The previous value is kept until the new one is delivered, because machines may 
 pub struct RotateArgs {
     #[command(flatten)]
     of: Of,
-    /// This one: token, agent-token, deploy-key or host-key/MACHINE; may be repeated
+    /// Rotate this secret: token, agent-token, deploy-key or host-key/MACHINE; may be repeated
     #[arg(long, value_name = "NAME")]
     only: Vec<Secret>,
-    /// All of them
+    /// Rotate all generated secrets
     #[arg(long)]
     all: bool,
-    /// The machines have the new value: delete the previous one
+    /// Delete the previous value, because you have delivered the new value yourself
     #[arg(long)]
     delivered: bool,
 }

@@ -41,13 +41,13 @@ Examples:
 pub struct ShowArgs {
     #[command(flatten)]
     of: Of,
-    /// Only this one: token, agent-token, deploy-key, host-key/MACHINE, user/NAME or former-token/TIME; may be repeated
+    /// Only this secret: token, agent-token, deploy-key, host-key/MACHINE, user/NAME or former-token/TIME; may be repeated
     #[arg(long, value_name = "NAME")]
     only: Vec<Name>,
     /// Print the values
     #[arg(long, conflicts_with = "public")]
     reveal: bool,
-    /// Print the public halves of keys
+    /// Print the public keys
     #[arg(long)]
     public: bool,
 }
@@ -211,7 +211,7 @@ fn print_table(cx: &Cx<'_>, vault: &Vault, held: &VaultContent, (chosen, former,
 fn note(value: &Value, is_fixed: bool) -> &'static str {
     match (is_fixed, value.before.is_some()) {
         (true, _) => "from the configuration or the environment",
-        (false, true) => "changed; its machines may have the previous one",
+        (false, true) => "changed; the machines may still have the previous value",
         (false, false) => "",
     }
 }

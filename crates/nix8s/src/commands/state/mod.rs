@@ -38,7 +38,7 @@ Examples:
   nix8s state migrate prod --yes    import it
   nix8s state migrate prod --from ./old-state/prod --yes
 
-The directory is not changed. nix8s then knows which machines were installed and that the cluster exists; the next `plan` \
+The other tool's directory is not changed. After the import, nix8s knows which machines were installed and that the cluster exists; the next `plan` \
 asks the machines for everything else.";
 
 /// Import the state of another tool, or hand a cluster over to the operator
@@ -59,13 +59,13 @@ enum Verb {
 #[derive(Debug, clap::Args)]
 #[command(after_help = MIGRATE_EXAMPLES)]
 struct MigrateArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
     /// The state directory of the other tool [default: $XDG_STATE_HOME/cozystack-bootstrap/CLUSTER]
     #[arg(long, value_name = "DIR")]
     from: Option<PathBuf>,
-    /// Import it
+    /// Import the state
     #[arg(long)]
     yes: bool,
 }

@@ -25,22 +25,22 @@ This creates a KubernetesCluster and its Machines in the cluster of $KUBECONFIG,
 #[derive(Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PushArgs {
-    /// The cluster; may be left out when there is only one
+    /// The cluster; optional if there is only one cluster
     #[arg(add = ArgValueCandidates::new(complete::list_clusters))]
     cluster: Option<String>,
-    /// The namespace of its resources
+    /// The namespace for the cluster's resources
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = parse_resource_name)]
     namespace: String,
-    /// The repository that has this configuration; needed for a flake, and for files that it names
+    /// The Git repository with this configuration; required for a flake, or if the configuration refers to files
     #[arg(long, value_name = "URL")]
     git_repo: Option<String>,
-    /// Its branch, tag or commit [default: its default branch]
+    /// The branch, tag or commit [default: the repository's default branch]
     #[arg(long = "ref", value_name = "REF", requires = "git_repo")]
     reference: Option<String>,
-    /// The directory of the configuration in it
+    /// The project directory inside the repository
     #[arg(long, value_name = "DIR", requires = "git_repo")]
     subdir: Option<String>,
-    /// The Secret with its `token` or `ssh-privatekey`
+    /// The Secret with the repository's `token` or `ssh-privatekey`
     #[arg(long, value_name = "SECRET", requires = "git_repo")]
     credentials: Option<String>,
 }

@@ -25,11 +25,11 @@ Examples:
   nix8s status --simulate
   nix8s status prod --simulate -v
   nix8s status --simulate -o json
-  nix8s status --simulate --watch    again with every change, until Ctrl-C
-  nix8s status --simulate --probe    and whether health checks pass now
+  nix8s status --simulate --watch    update on every change, until Ctrl-C
+  nix8s status --simulate --probe    also run the health checks
 
-Shows the last observation of `apply` and later events; machines are contacted only with --probe, or if this \
-computer has never observed the cluster. With --probe, it exits with 1 if \
+`status` shows the state that `apply` last recorded, and later events. It contacts the machines only with --probe, or if this computer has \
+never checked the cluster. With --probe, `status` exits with 1 if \
 a health check fails or cannot run.";
 
 /// Show machines with their stages, failures, and reasons for waiting
@@ -42,7 +42,7 @@ pub struct StatusArgs {
     /// Update with every change until Ctrl-C; if stdout is not a terminal, print a line for each change
     #[arg(short, long)]
     watch: bool,
-    /// Run the health checks of every machine now: units, addresses, its node, etcd
+    /// Run the health checks of every machine now: systemd units, addresses, the Node and etcd
     #[arg(long, conflicts_with = "watch")]
     probe: bool,
 }

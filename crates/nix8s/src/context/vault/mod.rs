@@ -179,7 +179,7 @@ impl Vault {
 
     /// The error for a string that is encrypted neither by age nor by sops.
     fn explain_unencrypted(&self, text: &str) -> CliError {
-        let restore = "Restore the file from Git or from a copy. Only if there is none, move it away: `nix8s \
+        let restore = "Restore the file from Git or from a copy. If you have no copy, move the file away: `nix8s \
                        secrets generate` then creates new secrets.";
         let (what, hint) = if text.trim_matches(|c: char| c.is_whitespace() || c == '\0').is_empty() {
             ("is empty", restore)

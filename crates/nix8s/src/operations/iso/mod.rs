@@ -109,7 +109,7 @@ pub fn ensure_image_is_for(image: &Path, whose: &str) -> Result<(), CliError> {
     file.take(2 * iso::HEADER as u64).read_to_end(&mut begin).map_err(unread)?;
     iso::is_of(&begin, whose).map_err(|why| {
         CliError::new(ErrorKind::Approval, format!("{} is not the image of {whose}: {why}", image.display()))
-            .hint("Nothing was written. Without `--image`, nix8s builds the right one.")
+            .hint("Nothing was written. Without `--image`, nix8s builds the right image.")
     })
 }
 

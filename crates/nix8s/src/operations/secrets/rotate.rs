@@ -62,9 +62,8 @@ fn rotate_in_file(
     let chosen = select_rotatable(only, &held.all())?;
     if let Some(fixed) = chosen.iter().find(|secret| held.fixed.contains_key(*secret)) {
         let message = format!("{fixed} is set in the configuration, which nix8s does not change");
-        return Err(
-            CliError::new(ErrorKind::Secrets, message).hint("Remove it there, and nix8s generates one.")
-        );
+        return Err(CliError::new(ErrorKind::Secrets, message)
+            .hint("Remove it from the configuration, and nix8s generates a new value."));
     }
     let mut kept = held.kept.clone();
     for secret in &chosen {

@@ -52,9 +52,8 @@ pub fn write_bundle(
     let path = out.unwrap_or_else(|| PathBuf::from(format!("{directory}.tar.gz.age")));
     if path.exists() {
         let message = format!("{} already exists and was not changed", path.display());
-        return Err(
-            CliError::new(ErrorKind::Exists, message).hint("Choose another file, or move that one away.")
-        );
+        return Err(CliError::new(ErrorKind::Exists, message)
+            .hint("Choose another file name, or move the existing file away."));
     }
     let recipients = choose_recipients(cx, cluster, recipient)?;
     let scrubber = Scrubber::new(&list_known_secrets(cx, cluster));

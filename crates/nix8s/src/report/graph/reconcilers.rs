@@ -35,7 +35,7 @@ pub fn reconcilers() -> Graph {
             .any(|(from, via)| *from == edge.from && *via != edge.to && leads(&direct, *via, edge.to))
     });
     Graph {
-        title: "Reconcilers: each comes after those that write what it reads".to_owned(),
+        title: "Reconcilers, in the order of their dependencies".to_owned(),
         items: RECONCILERS.iter().map(item).collect(),
         edges,
     }

@@ -138,7 +138,7 @@ pub fn approval(approval: &Approval<'_>) -> String {
                         }
                         button #approve { "Approve" }
                     }
-                    p.soft.small { "nix8s looks at its disks before it installs anything: what is on them is erased only after another approval." }
+                    p.soft.small { "nix8s looks at its disks before it installs anything. Erasing existing data needs a separate approval." }
                 },
                 Change::Wrong(lines) => {
                     @for line in lines { p.notice.warn-edge.lines { (prose(line)) } }

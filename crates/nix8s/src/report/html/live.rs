@@ -74,7 +74,7 @@ pub fn home(home: &Home<'_>) -> String {
     };
     let body = html! {
         (render_bar(*reader))
-        p.notice.bad-edge #lost hidden { "The server does not answer: what is below may be old." }
+        p.notice.bad-edge #lost hidden { "The server does not answer, so this page may be out of date." }
         div #live {
             @if let Some(notice) = notice { p.notice.good-edge role="status" { (super::prose(notice)) } }
             @for wrong in wrong { p.notice.bad-edge { (super::prose(wrong)) } }
@@ -106,7 +106,7 @@ pub fn one(page: &Page<'_>, reader: Reader<'_>) -> String {
     };
     let body = html! {
         (render_bar(reader))
-        p.notice.bad-edge #lost hidden { "The server does not answer: what is below may be old." }
+        p.notice.bad-edge #lost hidden { "The server does not answer, so this page may be out of date." }
         div #live {
             header { (heading(page)) }
             main { (cluster(page)) }

@@ -37,7 +37,7 @@ use crate::report::words::Mood;
 use crate::report::words::mood;
 
 /// The text for a plan without steps while something is blocked.
-const BLOCKED: &str = "Nothing can be done before what is listed above has happened.";
+const BLOCKED: &str = "All remaining steps are blocked, as listed above.";
 
 /// How many entries of a list are shown before the rest is only counted.
 const LIST_MAX: usize = 200;

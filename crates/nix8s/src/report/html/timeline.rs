@@ -230,7 +230,7 @@ fn bar(span: &Span, scale: &Scale) -> Markup {
         End::Unknown if scale.is_open => {
             (colour(span.kind), format!("{}: under way, for {long}", span.words))
         }
-        End::Unknown => ("unknown", format!("{}: what became of it is not known", span.words)),
+        End::Unknown => ("unknown", format!("{}: the result is unknown", span.words)),
     };
     html! {
         span class=(format!("bar {class}{}", if has_room { "" } else { " thin" }))
