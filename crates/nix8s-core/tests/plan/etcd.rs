@@ -266,7 +266,7 @@ fn etcd_3_6_is_refused_after_a_release_that_forgets_removed_members() {
     assert!(plan.contains("cp2 did not report its etcd version") && !plan.contains("switch:"), "{plan}");
     world.probe("cp2").etcd_version = Some("3.5.21".to_owned());
     let plan = world.planned();
-    assert!(plan.contains("as cp2 does. First set `version`") && !plan.contains("switch:"), "{plan}");
+    assert!(plan.contains("which cp2 runs. First set `version`") && !plan.contains("switch:"), "{plan}");
 }
 
 #[test]

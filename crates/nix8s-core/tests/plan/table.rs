@@ -153,7 +153,7 @@ fn row_9_another_system_needs_approval() {
     // A disk with the layout of nix8s is not new, whatever runs on the machine.
     world.probe("w1").hardware.disks[0].content = DiskContent::Managed;
     assert!(
-        about_w1(&world).starts_with("- NeedsErase: the disks of w1 have the layout"),
+        about_w1(&world).starts_with("- NeedsErase: the disks of w1 hold a nix8s installation"),
         "{}",
         about_w1(&world)
     );
