@@ -22,7 +22,7 @@ nodes:
     install:
       # simple, lvm, zfs, raid, etcd-optimized, thin; or lay it out yourself under `disko`.
       profile: simple
-      # encryption: { enable: true, keyFile: ./keys/disk }
+      # encryption: { unlock: tpm }
     # ssh:
     #   user: root
     #   keyFile: ~/.ssh/id_ed25519

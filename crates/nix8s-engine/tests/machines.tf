@@ -1,4 +1,4 @@
-# What nix8s gives to the files of a user, and what it reads from them (docs/guides/provisioning.md).
+# What nix8s gives to the files of a user, and what it reads from them (docs/guides/terraform.md).
 variable "machines" { type = any }
 variable "user_data" {
   type      = map(string)

@@ -32,7 +32,7 @@ sentences! {
 
     // Encrypted disks.
     MustUnlockAtBoot { method: &'static str } "the disks must open at the next boot (unlock: {method})";
-    UnlockMethodIsNew { method: &'static str } "the key slots do not match `unlock: {method}` yet";
+    UnlockMethodIsNew { method: &'static str } "the machine now runs with `unlock: {method}`";
     WaitsForDiskKey "the initrd waits for the disk key";
 
     // Virtual machines.

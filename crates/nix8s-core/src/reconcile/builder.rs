@@ -291,6 +291,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
 /// What a step of a chain does to running workloads: some steps only accompany those that interrupt them. A system that is
 /// activated on a node without its pods (`is_out`) restarts what is left there.
 fn risk_of(effect: &Effect, chain: Risk, is_out: bool) -> Risk {
-    let interrupts = effect.interrupts() || is_out && effect.kind() == EffectKind::Switch;
+    let interrupts =
+        effect.interrupts() || matches!(effect, Effect::Switch { restarts, .. } if is_out || *restarts);
     if interrupts || chain == Risk::Erases { chain } else { Risk::None }
 }

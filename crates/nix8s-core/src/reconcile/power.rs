@@ -28,7 +28,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     // The reconciler that usually reports these machines has no part in a task.
     for view in list_installed(cx).filter(|view| cx.is_named(view.name)) {
-        if let Some(reason) = waiting::wait(view, cx) {
+        let is_helped =
+            [EffectKind::PowerOn, EffectKind::Unlock].into_iter().any(|kind| out.plans(kind, view.name));
+        if let Some(reason) = waiting::wait(view, cx).filter(|_| !is_helped) {
             out.wait(Some(view.name), reason);
         }
     }
@@ -69,7 +71,10 @@ pub(super) fn await_other_nodes(
                 || other.node_seen().is_some_and(|node| !node.ready))
     };
     let Some(other) = cx.views.values().find(is_starting) else { return false };
-    let reason = Reason::AwaitsOtherNodes { name: view.name.clone(), other: other.name.clone() };
+    let reason = match other.name == view.name {
+        true => Reason::NodeStarts { name: view.name.clone() },
+        false => Reason::AwaitsOtherNodes { name: view.name.clone(), other: other.name.clone() },
+    };
     out.wait_until(Some(view.name), reason, until.min(cx.next_observation()));
     true
 }

@@ -275,11 +275,11 @@ pub(super) const MESSAGES: &[ErrorMessage] = &[
     permanent("encountered problems during initiali", "correct your Terraform files"),
     permanent(
         "Output \"machines\" not found",
-        "your files need an output `machines`: addresses by the names of machines (docs/guides/provisioning.md)",
+        "your files need an output `machines`: addresses by the names of machines (docs/guides/terraform.md)",
     ),
     permanent(
         "undeclared input variable",
-        "your files need the variables `machines` and `user_data` (docs/guides/provisioning.md)",
+        "your files need the variables `machines` and `user_data` (docs/guides/terraform.md)",
     ),
     permanent(
         "Backend configuration changed",

@@ -238,8 +238,10 @@ fn check_out(
         .map_err(|error| CliError::new(ErrorKind::File, "could not create a directory").because(error))?;
     let began = Instant::now();
     let fetched = from.resolve_commit_or_last(&workspace.project).and_then(|(commit, outage)| {
-        let is_new = from.check_out(&commit, &workspace.project)?;
-        Ok((commit, outage, is_new))
+        match (from.check_out(&commit, &workspace.project), from.find_last_signed(&workspace.project)) {
+            (Err(error), Some(last)) => Ok((last, Some(error), false)),
+            (is_new, _) => Ok((commit, outage, is_new?)),
+        }
     });
     if !matches!(fetched, Ok((_, _, false))) {
         let namespace = &order.metadata().namespace;

@@ -72,7 +72,8 @@ impl DrillStep {
                 )
             }
             Task::Install => (
-                "Install the new machines. The run may end with `lost-data`.".to_owned(),
+                "Install the new machines. If the run ends with `lost-data`, that is expected: continue."
+                    .to_owned(),
                 format!("apply {cluster}"),
             ),
             Task::Restore(backup) => {

@@ -10,6 +10,7 @@ use nix8s_engine::converge::Report;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
+use nix8s_engine::state::snapshot;
 
 use crate::output::Detail;
 use crate::output::Format;
@@ -66,12 +67,14 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     let Run { cluster, report, took_ms, real, state, .. } = run;
     let mut out = String::new();
     let name = paint.bold(&cluster.name);
+    let hold = snapshot::read(*state).ok().and_then(|read| read.history.hold);
     let head = match &report.ending {
+        Ending::Converged if hold.is_some() => paint.yellow("is held at an earlier run"),
         Ending::Converged => paint.green("is as configured"),
-        Ending::InPart { .. } => paint.green("has what was named"),
+        Ending::InPart { .. } => paint.green("is up to date in the selected parts"),
         Ending::NeedsApproval { .. } => paint.yellow("needs your approval"),
         Ending::WaitsOutside { .. } => paint.yellow("waits"),
-        Ending::TimedOut { .. } => paint.red("did not get there in time"),
+        Ending::TimedOut { .. } => paint.red("did not converge in time"),
         Ending::Interrupted => paint.yellow("was interrupted"),
         Ending::Refused { .. } => paint.yellow("was left as it is"),
         Ending::Outdated { .. } => paint.yellow("does not match the saved plan"),
@@ -99,6 +102,13 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     if !report.rolled_back.is_empty() {
         let names: Vec<String> = report.rolled_back.iter().map(ToString::to_string).collect();
         let _ = writeln!(out, "Rolled back: {}.", sentence_list(&names));
+    }
+    if hold.is_some() && report.ending == Ending::Converged {
+        let _ = writeln!(
+            out,
+            "To roll out the configured systems, run `nix8s rollback {} --release`.",
+            cluster.name
+        );
     }
     let is_in_part = matches!(report.ending, Ending::InPart { .. });
     let is_open = |wait: &&Wait| is_in_part || wait.cause.ends() != ResolvedBy::Info;

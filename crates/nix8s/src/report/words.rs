@@ -146,7 +146,7 @@ pub fn effect(effect: &Effect) -> String {
         Effect::PowerCycle { .. } => "power-cycle through the BMC".to_owned(),
         Effect::EnrolDisks { finish: false, .. } => "enrol and test the disk keys".to_owned(),
         Effect::EnrolDisks { finish: true, .. } => {
-            "remove the other unlock methods from the disks".to_owned()
+            "make the configured unlock method the only method of the disks".to_owned()
         }
         Effect::Unlock { .. } => "unlock the disks over SSH".to_owned(),
         Effect::BeginShutdown => "record that the cluster is shut down".to_owned(),

@@ -42,8 +42,10 @@ pub struct Follower {
 struct News {
     /// A commit that may be checked out.
     accepted: Option<String>,
-    /// Why the newest commit is not in use.
+    /// Why the newest commit was refused, or could not be fetched.
     problem: Option<String>,
+    /// Why Git could not check the accepted commit out.
+    obstacle: Option<String>,
 }
 
 impl Follower {
@@ -54,9 +56,9 @@ impl Follower {
         let (name, interval) = (cluster.name.clone(), cluster.reconciler.interval);
         std::thread::spawn(move || {
             let out = Output::new(global.output, Detail::Quiet, global.color);
-            let mut invalid = None;
+            let mut validated = None;
             loop {
-                let found = find_commit(&Cx { global: &global, out: &out }, &clone, &name, &mut invalid);
+                let found = find_commit(&Cx { global: &global, out: &out }, &clone, &name, &mut validated);
                 let Some(news) = news.upgrade() else { return };
                 let mut known = news.lock().unwrap_or_else(PoisonError::into_inner);
                 let problem = found.as_ref().err().map(ToString::to_string);
@@ -67,7 +69,9 @@ impl Follower {
                         out.say("The previous commit stays in use.");
                     }
                 }
-                *known = News { accepted: found.ok().flatten(), problem };
+                let accepted = found.ok().flatten();
+                let obstacle = known.obstacle.take().filter(|_| accepted.is_some());
+                *known = News { accepted, problem, obstacle };
                 known.accepted.iter().for_each(|_| caller.reload());
                 drop(known);
                 drop(news);
@@ -81,43 +85,49 @@ impl Follower {
     pub fn check_out_accepted(&self, cx: &Cx<'_>) {
         let mut news = self.news.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(commit) = news.accepted.take() else { return };
-        match self.clone.fast_forward(&commit) {
-            Ok(()) => cx.out.say(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch)),
-            Err(error) => {
-                print_error(cx.out, &error);
-                news.problem = Some(error.to_string());
-            }
+        let error = self.clone.fast_forward(&commit).err();
+        let before = std::mem::replace(&mut news.obstacle, error.as_ref().map(ToString::to_string));
+        match error {
+            None => cx.out.say(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch)),
+            Some(error) if before != news.obstacle => print_error(cx.out, &error),
+            Some(_) => {}
         }
     }
 
     /// Records the commit for `status` and the metrics. The next observation repeats a failed write.
     pub fn write_status(&self, state: &StateDir) {
         let Ok(commit) = self.clone.read_head() else { return };
-        let problem = self.news.lock().unwrap_or_else(PoisonError::into_inner).problem.clone();
+        let news = self.news.lock().unwrap_or_else(PoisonError::into_inner);
+        let problem = news.problem.clone().or_else(|| news.obstacle.clone());
         let status = GitStatus { branch: self.clone.branch.clone(), commit, problem };
         let _ = state.write(layout::GIT, &serde_json::to_vec(&status).expect("plain data"));
     }
 }
 
-/// A new commit that may be used. `invalid` remembers a commit that failed its validation, because that takes minutes.
+/// A new commit that may be used. `validated` remembers the last commit with its error, because a validation takes minutes.
 fn find_commit(
     cx: &Cx<'_>,
     clone: &UserClone,
     cluster: &ClusterName,
-    invalid: &mut Option<(String, String)>,
+    validated: &mut Option<(String, Option<String>)>,
 ) -> Result<Option<String>, CliError> {
     let commit = clone.fetch_branch()?;
     if commit == clone.read_head()? {
         return Ok(None);
     }
     clone.ensure_acceptable(&commit)?;
-    if let Some((_, message)) = invalid.as_ref().filter(|(known, _)| *known == commit) {
-        return Err(CliError::new(ErrorKind::Configuration, message.clone()));
+    match validated.as_ref().filter(|(known, _)| *known == commit) {
+        Some((_, None)) => return Ok(Some(commit)),
+        Some((_, Some(message))) => return Err(CliError::new(ErrorKind::Configuration, message.clone())),
+        None => {}
     }
-    let Err(error) = validate_commit(cx, clone, &commit, cluster) else { return Ok(Some(commit)) };
+    let Err(error) = validate_commit(cx, clone, &commit, cluster) else {
+        *validated = Some((commit.clone(), None));
+        return Ok(Some(commit));
+    };
     let message = format!("the commit {commit:.12} cannot be used: {error}");
     // A failed download is worth another attempt.
-    *invalid = (error.kind == ErrorKind::Configuration).then(|| (commit, message.clone()));
+    *validated = (error.kind == ErrorKind::Configuration).then(|| (commit, Some(message.clone())));
     Err(CliError { message, ..error })
 }
 

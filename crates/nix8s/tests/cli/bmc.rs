@@ -1,4 +1,4 @@
-//! Power control of simulated machines. `tests/guide/rack.rs` and `tests/hosts/power.rs` have the real programs.
+//! Power control of simulated machines. `tests/guide/rack.rs` has the real programs.
 
 use nix8s_sim::world::host::Stall;
 use nix8s_sim::world::system::Poison;

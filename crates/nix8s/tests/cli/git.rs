@@ -73,3 +73,36 @@ fn the_service_does_not_start_outside_a_clone_or_on_an_unsigned_commit() {
     run_script(&project, "push; git pull -q origin main");
     assert!(run(&project, RUN).stderr.contains("is not signed by an allowed signer"));
 }
+
+#[test]
+fn openpgp_signatures_count_only_with_a_key_in_the_file() {
+    const RUN: &str = "run other --simulate --pace 1 --branch main --signers .keys/signers";
+    if Command::new("gpg").arg("--version").output().is_err() {
+        return nix8s_lab::skipped("gpg is not installed");
+    }
+    let project = clone_project();
+    run_script(
+        &project,
+        "for name in good other; do gpg --batch --passphrase '' --quick-generate-key $name@example.com ed25519; done
+        git -c user.name=a -c user.email=a@example.com commit -q --allow-empty -m signed -Sgood@example.com; gpgconf --kill all",
+    );
+    // The signature is checked before the name of the cluster.
+    for (name, expected) in [("other", "is not signed by an allowed signer"), ("good", "no cluster")] {
+        run_script(
+            &project,
+            &format!("gpg --no-autostart --export --armor {name}@example.com > .keys/signers"),
+        );
+        let printed = run(&project, RUN).stderr;
+        assert!(printed.contains(expected), "{printed}");
+    }
+}
+
+#[test]
+fn a_local_change_that_blocks_a_commit_is_kept_and_named() {
+    let project = clone_project();
+    run_script(&project, "echo '# local' >> nix8s.yaml; echo '# remote' >> .author/nix8s.yaml; push");
+    let mut service = Loop::begin_with(&project, &["--branch", "main"]);
+    service.wait_for_message("could not check out the commit");
+    run_script(&project, "grep local nix8s.yaml; git checkout -q nix8s.yaml");
+    service.wait_for_message("Checked out the commit");
+}

@@ -37,6 +37,7 @@ fn a_rollback_builds_nothing_and_holds_until_the_configuration_changes() {
         let builds = list_done(&project, "build").len();
         run_checked(&project, ROLLBACK);
         let applied = run_checked(&project, "apply --yes --simulate");
+        assert!(applied.contains("is held at an earlier run"), "{applied}");
         assert!(
             run_checked(&project, "plan --simulate").contains("held at the systems of run 1"),
             "{applied}"

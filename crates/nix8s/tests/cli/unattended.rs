@@ -25,7 +25,9 @@ fn prepare_rollout(from: &str, to: &str) -> Project {
 fn with_windows(windows: &str) -> Project {
     prepare_rollout(
         "    members:",
-        &format!("    maintenance: {{ timeZone: Europe/Berlin, windows: [{windows}] }}\n    members:"),
+        &format!(
+            "    maintenance: {{ timeZone: Europe/Berlin, windows: [{windows}] }}\n    upgrade: {{ drainTimeout: 1h }}\n    members:"
+        ),
     )
 }
 
@@ -52,6 +54,10 @@ fn a_rollout_is_prepared_before_its_window_and_continues_in_the_next_window() {
     assert!(
         cordons.len() == 3 && cordons[0] == "05 08:40" && cordons[2].as_str() >= "05 09:20",
         "{cordons:?}"
+    );
+    assert!(
+        run(&project, "events --simulate").stdout.contains("drain, within 10m"),
+        "18 minutes, less half of the time for a machine"
     );
     let uncordons = list_times(&project, "uncordon");
     assert!(!uncordons.iter().any(|at| ("05 08:58".."05 09:20").contains(&at.as_str())), "{uncordons:?}");

@@ -56,7 +56,11 @@ impl Page {
             return;
         }
         let there = Data::read_from(&self.path, Some(DataFormat::Text));
-        Assert::new().action_env(DEFAULT_ACTION_ENV).eq(done, there);
+        Assert::new().action_env(DEFAULT_ACTION_ENV).eq(done.as_str(), there);
+        // While snapbox overwrites the page, a line with `...` can swallow the text after its block.
+        if remove_output(&std::fs::read_to_string(&self.path).unwrap()) != remove_output(&done) {
+            std::fs::write(&self.path, done).unwrap();
+        }
     }
 
     /// The page with the current output of its commands.
@@ -191,4 +195,17 @@ fn steady(line: &str) -> String {
 
 fn block_as_it_is(block: &[&str]) -> Vec<String> {
     block.iter().map(|line| (*line).to_owned()).collect()
+}
+
+/// The lines of a page, without the output in its `console` blocks.
+fn remove_output(page: &str) -> Vec<&str> {
+    let mut is_console = false;
+    let is_kept = |line: &&str| {
+        let is_fence = line.starts_with("```");
+        if is_fence {
+            is_console = *line == "```console";
+        }
+        is_fence || !is_console || line.starts_with("$ ")
+    };
+    page.lines().map(str::trim).filter(is_kept).collect()
 }

@@ -81,10 +81,13 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
     if let Some(help) = machines(entry, path) {
         return help;
     }
-    if let Some(place) = advice::below_of(key, tables).or_else(|| by_value(entry, path)) {
+    let synonym = advice::key_for(&letters(key).collect::<String>());
+    // A member's `address` more likely means `ip` than `power.address`.
+    let below = advice::below_of(key, tables).filter(|_| !keys().any(|known| Some(known.name) == synonym));
+    if let Some(place) = below.or_else(|| by_value(entry, path)) {
         return format!("did you mean {place}?");
     }
-    if let Some(managed) = advice::key_for(&letters(key).collect::<String>()) {
+    if let Some(managed) = synonym {
         let here = keys().any(|known| known.name == managed).then(|| managed.to_owned());
         let place =
             here.or_else(|| advice::below_of(managed, tables)).or_else(|| advice::above_of(managed, path));

@@ -88,9 +88,9 @@ fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     match view.history.power_attempt {
         _ if *view.reach == Reach::Locked => return Reason::IsLocked { name },
         Some(EffectKind::PowerCycle) => return Reason::WasPowerCycled { name },
-        Some(_) if view.history.is_powered_off => return Reason::WasPoweredOn { name },
+        Some(_) => return Reason::WasPoweredOn { name },
         None if view.history.is_powered_off => return Reason::IsPoweredOff { name },
-        Some(_) | None => {}
+        None => {}
     }
     if let Some((at, wanted)) = view.moves() {
         // For a control plane, the message explains how it can be moved.
