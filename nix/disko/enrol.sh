@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154
 # Gives the open disks a recovery key, and a key slot that works for the configured method:
-#   enrol.sh RECOVERY_KEY_FILE PASSPHRASE_FILE [MARKER]
+#   enrol.sh RECOVERY_KEY_FILE PASSPHRASE_FILE [TOKEN_TYPE]
 #   enrol.sh --check     only tests the TPM or the Tang server
-# With a marker, the script removes the slots of the other methods, and records the marker as a LUKS token. Passphrases are never
+# With a token type, the script removes the slots of the other methods, and adds such a LUKS token as a marker. Passphrases are never
 # removed. unlock.nix sets `method`, `disks`, `url` and `thumbprint`.
 set -euo pipefail
 

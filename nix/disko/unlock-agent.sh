@@ -37,7 +37,7 @@ answer_with_tang() {
       if key=$(recover_key "$device" </dev/null); then
         printf %s "$key" | "$reply" 1 "$socket"
       elif [ $((++attempts)) = 5 ]; then
-        echo "nix8s: the Tang server does not answer. Retrying; you can also type the recovery key."
+        echo "the Tang server does not answer. Retrying; you can also type the recovery key."
       fi
     done < <(list_questions)
     sleep 2

@@ -114,6 +114,7 @@ in
             serviceConfig = {
               ExecStart = "${agent} tang";
               StandardOutput = "journal+console";
+              SyslogIdentifier = "nix8s-tang";
             };
           };
         };

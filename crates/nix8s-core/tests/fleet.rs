@@ -110,8 +110,8 @@ fn the_smallest_document_has_every_default() {
 #[test]
 fn writing_a_default_changes_nothing() {
     // Writing one of these keys switches a feature on.
-    const SWITCHES: [&str; 8] =
-        ["audit", "backup", "cozystack", "etcd", "linstor", "localStorage", "metallb", "oidc"];
+    const SWITCHES: [&str; 9] =
+        ["audit", "backup", "cozystack", "etcd", "linstor", "localStorage", "maintenance", "metallb", "oidc"];
     let meaning = |document: &serde_json::Value| {
         let mut fleet = serde_json::to_value(fleet(&document.to_string())).expect("a fleet is JSON");
         fleet["clusters"]["a"]["machines"] = "…".into();

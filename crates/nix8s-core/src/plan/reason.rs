@@ -253,7 +253,7 @@ add_upkeep_reasons! {
          it to the configuration again. If they are gone for good, begin an empty cluster (`nix8s destroy {cluster}`, then apply)";
     [Unknown] IsHalfDestroyed { cluster: String, left: List }
         "{cluster} was removed from all machines but {left}: `nix8s destroy {cluster}` continues. To create a new cluster instead, run \
-         `nix8s reset {cluster}` and then `nix8s apply`";
+         `nix8s reset {cluster}`, and apply the configuration";
     [Unknown] DataIsInFile { name: MachineName, only: MachineName }
         "{name} waits: {only} has the cluster's data in a file (SQLite), which works with one control plane only. Start k3s once with \
          `--cluster-init` to move the data to etcd";

@@ -156,7 +156,7 @@ fn a_system_that_needs_a_restart_which_is_not_allowed_waits_for_one() {
     world.probe("w1").running = Some(system);
     world.probe("w1").needs_reboot = true;
     assert_eq!(ids(&world), [] as [&str; 0]);
-    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 runs the previous kernel until it is rebooted");
+    assert_snapshot!(report_on_worker(&world), @"AsAsked: w1 runs the previous kernel until it is rebooted: `nix8s reboot w1`");
 }
 
 #[test]

@@ -198,7 +198,7 @@ impl StateDir {
         let from = damage.line;
         let message = if damage.is_newer {
             format!(
-                "{path} was written by a newer nix8s ({damage}): use that version of nix8s; the file is not damaged"
+                "{path} was written by a newer nix8s ({damage}): use that version of nix8s; the file is intact"
             )
         } else {
             format!(

@@ -164,7 +164,9 @@ fn wait_untrue(
         // A reboot will activate or undo something.
         Cause::AsAsked => host.is_some_and(|m| {
             let (installed, held) = (m.installed.as_ref(), m.held.as_ref());
-            installed.is_some_and(|i| held.is_some_and(|held| i.running != i.default || i.running != *held))
+            world.runs_previous_kernel(m)
+                || installed
+                    .is_some_and(|i| held.is_some_and(|held| i.running != i.default || i.running != *held))
         }),
         Cause::Tombstone => wait.machine.as_ref().is_some_and(|n| away.contains(n)),
     };

@@ -287,10 +287,7 @@ pub fn write_flake(
     })?;
     pin_state_versions(&mut document, history, dir)?;
     let mut named = project_flake::named(&document).map_err(|module| {
-        let message = format!(
-            "the module {module} is not in the directory of the configuration, {}",
-            project.display()
-        );
+        let message = format!("the module {module} is not in the project directory, {}", project.display());
         CliError::new(ErrorKind::Configuration, message)
             .hint("Copy the file into the project directory, and use its relative path.")
     })?;
