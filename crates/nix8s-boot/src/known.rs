@@ -115,14 +115,14 @@ impl Fleet {
     /// Adds what machines have reported: their marks, and all their cards. Firmware tries each card, and some loaders only see the one
     /// that they were started from.
     pub fn with_reports<'a>(mut self, reports: impl IntoIterator<Item = &'a AcceptedReport>) -> Self {
-        for reported in reports {
-            let known = reported.cards().find(|mac| self.machines.contains_key(mac));
+        for accepted in reports {
+            let known = accepted.cards().find(|mac| self.machines.contains_key(mac));
             if let Some(known) = known {
-                let others = reported.cards().filter(|mac| !self.machines.contains_key(mac));
+                let others = accepted.cards().filter(|mac| !self.machines.contains_key(mac));
                 self.others.extend(others.map(|mac| (mac, known)));
             }
-            if reported.report.is_installed {
-                self.marked.insert(known.unwrap_or(reported.mac), reported.at);
+            if accepted.report.is_installed {
+                self.marked.insert(known.unwrap_or(accepted.mac), accepted.at);
             }
         }
         self

@@ -82,18 +82,18 @@ impl Reports {
     }
 
     /// Whether there is room for a report. Configured machines always have it, and none is removed to make it.
-    pub fn has_room(&self, reported: &AcceptedReport) -> bool {
-        let replaced = self.all.get(&reported.mac).map_or(0, |(_, bytes)| *bytes);
-        reported.machine.is_some() || self.bytes - replaced < BYTES_MAX
+    pub fn has_room(&self, accepted: &AcceptedReport) -> bool {
+        let replaced = self.all.get(&accepted.mac).map_or(0, |(_, bytes)| *bytes);
+        accepted.machine.is_some() || self.bytes - replaced < BYTES_MAX
     }
 
     /// Takes over a change that is in the journal.
     pub fn apply(&mut self, change: &Change) {
         let before = match change {
-            Change::Reported(reported) => {
-                let bytes = serde_json::to_vec(reported).map_or(0, |text| text.len());
+            Change::Reported(accepted) => {
+                let bytes = serde_json::to_vec(accepted).map_or(0, |text| text.len());
                 self.bytes += bytes;
-                self.all.insert(reported.mac, (Arc::clone(reported), bytes))
+                self.all.insert(accepted.mac, (Arc::clone(accepted), bytes))
             }
             Change::Forgotten(mac) => self.all.remove(mac),
         };

@@ -170,9 +170,9 @@ impl State {
     }
 
     /// Notes that an installer has found the identity mark, and returns whether the machine is to boot its disk instead.
-    pub fn send_to_disk(&mut self, reported: &AcceptedReport) -> bool {
-        let mac = self.fleet.configured(reported.mac);
-        self.fleet.marked.insert(mac, reported.at);
+    pub fn send_to_disk(&mut self, accepted: &AcceptedReport) -> bool {
+        let mac = self.fleet.configured(accepted.mac);
+        self.fleet.marked.insert(mac, accepted.at);
         !self.machine(mac).is_some_and(|known| matches!(known.life, Life::Approved | Life::Installing(_)))
     }
 

@@ -111,7 +111,7 @@ mod tests {
     }
 
     /// What is done, and on which machines.
-    fn reported(goal: Goal, control_planes: [&str; 3], worker: &str) -> String {
+    fn describe_next_step(goal: Goal, control_planes: [&str; 3], worker: &str) -> String {
         let names = ["cp1", "cp2", "cp3"];
         let control_planes: Vec<_> = names.into_iter().zip(control_planes).collect();
         match rotation(goal, &seen(&control_planes), &seen(&[("w1", worker)])) {
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_new_authority_is_made_once_and_every_machine_follows() {
-        let next = |control_planes, worker| reported(Goal::New, control_planes, worker);
+        let next = |control_planes, worker| describe_next_step(Goal::New, control_planes, worker);
         assert_eq!(next(["o/o", "o/o", "o/o"], "o/o"), "changes; cp1, cp2, cp3, w1");
         // Interrupted, or started by a server that was restarted for another reason.
         assert_eq!(next(["o/o", "n/no", "o/o"], "o/o"), "cp1, cp3, w1");
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn the_old_authority_is_removed_when_it_is_no_longer_needed() {
-        let next = |control_planes, worker| reported(Goal::NewAlone, control_planes, worker);
+        let next = |control_planes, worker| describe_next_step(Goal::NewAlone, control_planes, worker);
         assert_eq!(next(["n/no", "n/no", "n/no"], "n/no"), "changes; cp1, cp2, cp3, w1");
         assert_eq!(next(["n/n", "n/no", "n/no"], "n/no"), "cp2, cp3, w1");
         assert_eq!(next(["n/n", "n/n", "n/n"], "n/no"), "w1");

@@ -31,7 +31,7 @@ pub struct Created {
     /// The addresses that machines with `ip: auto` reported when they booted over the network. They have a file of their own,
     /// which only the boot server writes.
     #[serde(skip)]
-    pub reported: BTreeMap<MachineName, IpAddr>,
+    pub reported_addresses: BTreeMap<MachineName, IpAddr>,
     /// What Lima says now; `None` if it was not asked, or has not answered.
     #[serde(skip)]
     pub lima: Option<BTreeMap<MachineName, VmState>>,
@@ -156,7 +156,8 @@ impl Created {
     fn located(&self, machine: &Machine) -> Option<Machine> {
         let vm = machine.vm.as_deref()?;
         let created = self.machines.get(&machine.name);
-        let ip = vm.ip.or_else(|| created?.ip).or_else(|| self.reported.get(&machine.name).copied());
+        let ip =
+            vm.ip.or_else(|| created?.ip).or_else(|| self.reported_addresses.get(&machine.name).copied());
         let api = created.and_then(|created| created.api);
         let port = created.and_then(|created| created.port).filter(|_| vm.host.is_none());
         let vm = Vm { api, port, ..vm.clone() };
@@ -217,7 +218,8 @@ mod tests {
         assert_eq!(place(&cluster, "c-aside"), "192.0.2.3 gate:2222");
         assert!(created.locate(&cluster).is_none(), "nothing is new");
         created.machines.remove(&"c-auto".parse::<MachineName>().unwrap());
-        created.reported = BTreeMap::from([("c-auto".parse().unwrap(), "192.0.2.77".parse().unwrap())]);
+        created.reported_addresses =
+            BTreeMap::from([("c-auto".parse().unwrap(), "192.0.2.77".parse().unwrap())]);
         let cluster = created.locate(&cluster).expect("it has reported another address");
         assert_eq!(place(&cluster, "c-auto"), "192.0.2.77 192.0.2.77:22");
     }

@@ -158,7 +158,7 @@ pub enum Reach {
     Denied {
         /// The error message of ssh.
         #[serde(rename = "said")]
-        reported: String,
+        message: String,
     },
     /// It accepted the connection and ran the probe.
     Answered,

@@ -167,8 +167,8 @@ pub fn package_id() -> ObjectId {
 /// The release of an operator, including one that the user installed.
 pub fn version(operator: &Value) -> Option<String> {
     let container = &operator["spec"]["template"]["spec"]["containers"][0];
-    let reported = container["env"].as_array()?.iter().find(|env| env["name"] == VERSION)?;
-    reported["value"].as_str().map(|version| version.trim_start_matches('v').to_owned())
+    let variable = container["env"].as_array()?.iter().find(|env| env["name"] == VERSION)?;
+    variable["value"].as_str().map(|version| version.trim_start_matches('v').to_owned())
 }
 
 /// Identifies the ConfigMap with the number of the last migration that has run.

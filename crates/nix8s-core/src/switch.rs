@@ -130,10 +130,9 @@ pub enum Activated {
     No(String),
 }
 
-/// Interprets the exit status of `switch-to-configuration`; `reported` are its last lines.
-pub fn activated(status: i32, reported: &str) -> Activated {
-    let no =
-        |why: String| Activated::No(if reported.is_empty() { why } else { format!("{why}: {reported}") });
+/// Interprets the exit status of `switch-to-configuration`; `log` is the end of its output.
+pub fn activated(status: i32, log: &str) -> Activated {
+    let no = |why: String| Activated::No(if log.is_empty() { why } else { format!("{why}: {log}") });
     match status {
         0 => Activated::Yes,
         4 => Activated::WithFailedUnits,
@@ -340,8 +339,8 @@ mod tests {
         assert!(is_lost(&up, Some(&SwitchResult { to: path("other"), ..lost.clone() })));
         assert!(!is_lost(&pending_switch(Way::Boot), None), "it never came up");
         assert!(is_lost(&pending_switch(Way::Live), None), "in the middle of its activation");
-        let reported = confirmed(None, Some(&lost), "n", &path("old"));
-        assert_eq!(reported, Confirmed::Lost("the power failed".to_owned()));
+        let outcome = confirmed(None, Some(&lost), "n", &path("old"));
+        assert_eq!(outcome, Confirmed::Lost("the power failed".to_owned()));
     }
 
     #[test]

@@ -105,7 +105,7 @@ fn well(cluster: &Cluster) -> Facts {
     }
 }
 
-fn reported(findings: &[Finding]) -> String {
+fn render_findings(findings: &[Finding]) -> String {
     let line = |f: &Finding| {
         let machine = f.machine.as_ref().map(|name| format!(" {name}")).unwrap_or_default();
         let advice = f.advice.as_ref().map(|advice| format!("\n    {advice}")).unwrap_or_default();
@@ -122,7 +122,7 @@ fn wrong(change: impl FnOnce(&mut Facts)) -> String {
     let findings: Vec<Finding> =
         examine(&cluster, &facts).into_iter().filter(|finding| finding.verdict != Verdict::Ok).collect();
     assert!(findings.iter().all(|finding| finding.advice.is_some()), "each says what to do about it");
-    reported(&findings)
+    render_findings(&findings)
 }
 
 #[test]
@@ -130,27 +130,27 @@ fn a_healthy_cluster_passes_every_check_without_advice() {
     let cluster = cluster(YAML);
     let findings = examine(&cluster, &well(&cluster));
     assert!(findings.iter().all(|finding| finding.verdict == Verdict::Ok && finding.advice.is_none()));
-    assert_snapshot!(reported(&findings));
+    assert_snapshot!(render_findings(&findings));
 }
 
 #[test]
 fn a_program_that_is_missing_old_or_broken_is_a_finding() {
-    let printed = |program, seen| wrong(|facts| drop(facts.programs.insert(program, seen)));
+    let problems_with_program = |program, seen| wrong(|facts| drop(facts.programs.insert(program, seen)));
     let number = |parts: &[u32]| ProgramSeen::There(Some(Number(parts.to_vec())));
     assert_snapshot!(
         [
-            printed(Program::Nix, ProgramSeen::Missing),
-            printed(Program::Nix, number(&[2, 9, 1])),
-            printed(Program::Nix, ProgramSeen::There(None)),
-            printed(Program::Ssh, number(&[7, 5])),
-            printed(Program::Git, ProgramSeen::Failed("it is broken".to_owned())),
-            printed(Program::NixosAnywhere, ProgramSeen::Missing),
-            printed(Program::Sops, number(&[3, 9])),
-            printed(Program::Bash, ProgramSeen::Missing),
+            problems_with_program(Program::Nix, ProgramSeen::Missing),
+            problems_with_program(Program::Nix, number(&[2, 9, 1])),
+            problems_with_program(Program::Nix, ProgramSeen::There(None)),
+            problems_with_program(Program::Ssh, number(&[7, 5])),
+            problems_with_program(Program::Git, ProgramSeen::Failed("it is broken".to_owned())),
+            problems_with_program(Program::NixosAnywhere, ProgramSeen::Missing),
+            problems_with_program(Program::Sops, number(&[3, 9])),
+            problems_with_program(Program::Bash, ProgramSeen::Missing),
         ]
         .join("\n")
     );
-    assert_eq!(printed(Program::Nix, number(&[2, 19])), "");
+    assert_eq!(problems_with_program(Program::Nix, number(&[2, 19])), "");
 }
 
 #[test]
@@ -172,17 +172,18 @@ fn only_programs_that_this_configuration_uses_are_needed() {
 
 #[test]
 fn a_machine_that_does_not_answer_is_a_finding() {
-    let printed = |reach| wrong(|facts| drop(facts.machines.insert(name("prod-w1"), probed(reach))));
+    let problems_with_reach =
+        |reach| wrong(|facts| drop(facts.machines.insert(name("prod-w1"), probed(reach))));
     let fingerprint = || "SHA256:abc".to_owned();
     assert_snapshot!(
         [
-            printed(Reach::Refused),
-            printed(Reach::TimedOut),
-            printed(Reach::WrongKey { fingerprint: fingerprint() }),
-            printed(Reach::UnknownKey { fingerprint: fingerprint() }),
-            printed(Reach::Denied { reported: "Permission denied (publickey).".to_owned() }),
-            printed(Reach::Denied { reported: "sudo: a password is required".to_owned() }),
-            printed(Reach::Unknown),
+            problems_with_reach(Reach::Refused),
+            problems_with_reach(Reach::TimedOut),
+            problems_with_reach(Reach::WrongKey { fingerprint: fingerprint() }),
+            problems_with_reach(Reach::UnknownKey { fingerprint: fingerprint() }),
+            problems_with_reach(Reach::Denied { message: "Permission denied (publickey).".to_owned() }),
+            problems_with_reach(Reach::Denied { message: "sudo: a password is required".to_owned() }),
+            problems_with_reach(Reach::Unknown),
         ]
         .join("\n")
     );
@@ -192,7 +193,7 @@ fn a_machine_that_does_not_answer_is_a_finding() {
 
 #[test]
 fn a_clock_that_is_wrong_is_a_finding() {
-    let printed = |asked: i64, answered: i64, shown: i64| {
+    let problems_with_clocks = |asked: i64, answered: i64, shown: i64| {
         wrong(|facts| {
             let machine = facts.machines.get_mut(&name("prod-w1")).unwrap();
             let moment = |seconds| Timestamp::from_second(at().as_second() + seconds).unwrap();
@@ -203,10 +204,16 @@ fn a_clock_that_is_wrong_is_a_finding() {
     // The clock was read at some moment between the two: differences that this can explain are not reported.
     for (asked, answered, shown) in [(0, 0, 0), (0, 20, 20), (0, 20, 0), (0, 0, 1), (0, 20, -1), (0, 20, 21)]
     {
-        assert_eq!(printed(asked, answered, shown), "", "{asked} {answered} {shown}");
+        assert_eq!(problems_with_clocks(asked, answered, shown), "", "{asked} {answered} {shown}");
     }
     assert_snapshot!(
-        [printed(0, 2, 7), printed(0, 2, -59), printed(0, 2, 62), printed(0, 0, -3600)].join("\n")
+        [
+            problems_with_clocks(0, 2, 7),
+            problems_with_clocks(0, 2, -59),
+            problems_with_clocks(0, 2, 62),
+            problems_with_clocks(0, 0, -3600)
+        ]
+        .join("\n")
     );
 }
 
@@ -277,7 +284,7 @@ fn a_missing_secret_is_a_finding() {
         there.retain(|secret| !secrets.contains(secret));
         facts.history.initialized = facts.history.initialized.filter(|_| begun);
         let findings = examine(&cluster, &facts);
-        reported(&findings.into_iter().filter(|f| f.check == Check::Secrets).collect::<Vec<_>>())
+        render_findings(&findings.into_iter().filter(|f| f.check == Check::Secrets).collect::<Vec<_>>())
     };
     let env = YAML.replace("    version", "    secrets: { provider: env }\n    version");
     let key = Secret::HostKey(name("prod-w1"));
@@ -394,7 +401,7 @@ fn configured_and_running_releases_are_warnings_when_their_support_ends() {
     let facts = Facts { at: "2026-12-27T00:00:00Z".parse().unwrap(), ..well(&cluster) };
     let mut findings = examine(&cluster, &facts);
     findings.retain(|finding| finding.check == Check::Support);
-    assert_snapshot!(reported(&findings), @r#"
+    assert_snapshot!(render_findings(&findings), @r#"
     support warning: security fixes for NixOS 26.05 end on 2026-12-31
         Set `nixpkgs: nixos-26.11` (in a flake, change the input), then run `nix8s apply`.
     support ok: NixOS 26.11 is supported until 2027-06-30
@@ -409,7 +416,7 @@ fn an_architecture_that_this_computer_cannot_build_for_is_named() {
         let cluster = cluster(&yaml.replace("role: worker", "role: worker, system: aarch64-linux"));
         let mut findings = examine(&cluster, &well(&cluster));
         findings.retain(|finding| finding.check == Check::Build);
-        reported(&findings)
+        render_findings(&findings)
     };
     let local = YAML.replace("    ha:", "    build: local\n    ha:");
     assert_snapshot!([find(YAML), find(&local), find(&YAML.replace("nixos-anywhere", "iso"))].join("\n"), @r"

@@ -84,8 +84,8 @@ fn every_key_that_is_known_is_in_the_example_of_every_key() {
 #[test]
 fn examples_with_disks_by_id_have_no_warnings() {
     for name in ["demo-ha.yaml", "fleet.yaml"] {
-        let printed = show(&example(name).diagnostics);
-        assert!(!printed.contains("N8S-0104"), "{printed}");
+        let diagnostics = show(&example(name).diagnostics);
+        assert!(!diagnostics.contains("N8S-0104"), "{diagnostics}");
     }
     assert_eq!(show(&example("demo-ha.yaml").diagnostics), "");
 }

@@ -379,13 +379,13 @@ fn n_23_every_program_reaches_a_machine_as_the_configuration_says() {
     let installs = nixos_anywhere::kexec(&w1, &cluster, here);
     let wrapper = &installs.files["bin/ssh"];
     let installs = format!("{} {}", installs.argv.join(" "), wrapper.text.expose());
-    for (who, line, printed) in [
+    for (who, line, expected_options) in [
         ("looks", observations, ["-- w1.example", "-p 2200", "-l admin", "-i keys/w1", "-J me@gate"]),
         ("copies", copies, ["@w1.example", "-p 2200", "//admin@", "-i keys/w1", "ProxyJump=me@gate"]),
         ("installs", installs, ["@w1.example", "--ssh-port 2200", " admin@", "keys/w1", "ProxyJump=me@gate"]),
     ] {
-        for printed in printed {
-            assert!(line.contains(printed), "who {who} does not say {printed}: {line}");
+        for option in expected_options {
+            assert!(line.contains(option), "who {who} does not say {option}: {line}");
         }
     }
 }

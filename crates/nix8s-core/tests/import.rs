@@ -152,12 +152,12 @@ fn unknown_keys_are_reported_at_any_path() {
             at["brandNewKey"] = json!("never seen");
             let after = imported(*design, &changed);
             let path = printed(&place);
-            let reported = after.notes.iter().any(|note| {
+            let has_note = after.notes.iter().any(|note| {
                 let above = path == note.path || path.starts_with(&format!("{}.", note.path));
                 note.path.contains("brandNewKey") || (above && matches!(note.why, Why::Left | Why::Secret))
             });
             let kept = after.document.to_string().contains("brandNewKey");
-            if !reported && !kept && !stays_in_its_file(&path) {
+            if !has_note && !kept && !stays_in_its_file(&path) {
                 lost.push(format!("{name}: {path}"));
             }
         }
@@ -184,7 +184,7 @@ fn values_of_the_wrong_type_are_not_lost() {
             let Ok(after) = import(*design, "earlier.json", changed.to_string().as_bytes()) else {
                 continue;
             };
-            let reported = after.notes.iter().any(|note| {
+            let has_note = after.notes.iter().any(|note| {
                 note.path == path
                     || note.message.contains("brand-new")
                     || note.path.starts_with(&format!("{path}."))
@@ -193,7 +193,7 @@ fn values_of_the_wrong_type_are_not_lost() {
                     || path.starts_with(&format!("{}[", note.path))
             });
             let kept = after.document.to_string().contains("brand-new");
-            if !reported && !kept && !stays_in_its_file(&path) {
+            if !has_note && !kept && !stays_in_its_file(&path) {
                 lost.push(format!("{name}: {path}: {value}"));
             }
         }

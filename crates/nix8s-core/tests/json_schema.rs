@@ -87,8 +87,8 @@ fn deprecated_keys_and_secrets_are_marked() {
     assert_eq!(cluster["helmPackages"]["deprecated"], true);
     assert_eq!(cluster["secrets"]["properties"]["token"]["writeOnly"], true);
     assert_eq!(cluster["secrets"]["properties"]["file"].get("writeOnly"), None);
-    let printed = |key: &str| cluster[key]["description"].as_str().unwrap_or_default().to_owned();
-    assert!(printed("helmPackages").contains("today: helm"), "{}", printed("helmPackages"));
+    let description_of = |key: &str| cluster[key]["description"].as_str().unwrap_or_default().to_owned();
+    assert!(description_of("helmPackages").contains("today: helm"), "{}", description_of("helmPackages"));
 }
 
 #[test]

@@ -45,9 +45,9 @@ fn nesting_10_000_deep_is_refused_in_every_style() {
     let blocks: String = (0..10_000).map(|level| format!("{}a:\n", " ".repeat(level))).collect();
     let closed = format!("{}{}", "[".repeat(10_000), "]".repeat(10_000));
     for text in [flow, maps, json, dashes, blocks, closed] {
-        let printed = problems(text.clone());
-        assert_eq!(printed.len(), 1, "{printed:?}");
-        assert!(printed[0].contains("N8S-0007"), "{text:.20}: {printed:?}");
+        let messages = problems(text.clone());
+        assert_eq!(messages.len(), 1, "{messages:?}");
+        assert!(messages[0].contains("N8S-0007"), "{text:.20}: {messages:?}");
     }
 }
 
@@ -57,8 +57,8 @@ fn nesting_through_aliases_is_limited() {
     for level in 1..200 {
         text.push_str(&format!("x-{level}: &a{level} [*a{}]\n", level - 1));
     }
-    let printed = problems(text);
-    assert!(printed[0].contains("N8S-0007"), "{printed:?}");
+    let messages = problems(text);
+    assert!(messages[0].contains("N8S-0007"), "{messages:?}");
 }
 
 #[test]
@@ -68,8 +68,8 @@ fn alias_bombs_are_refused() {
         let below = format!("*a{}", level - 1);
         text.push_str(&format!("x-{level}: &a{level} [{}]\n", [below.as_str(); 9].join(", ")));
     }
-    let printed = problems(text);
-    assert!(printed[0].contains("N8S-0008 aliases copy more than 1000000 values"), "{printed:?}");
+    let messages = problems(text);
+    assert!(messages[0].contains("N8S-0008 aliases copy more than 1000000 values"), "{messages:?}");
 }
 
 /// Strings are shared while a document is parsed, but not in the result.
@@ -77,8 +77,8 @@ fn alias_bombs_are_refused() {
 fn strings_copied_by_aliases_are_limited() {
     let text = "x".repeat(8192);
     let list = |name: &str| vec![name; 400].join(", ");
-    let printed = problems(format!("x-t: &t {text}\nx-l: &l [{}]\nx-m: [{}]\n", list("*t"), list("*l")));
-    assert!(printed[0].contains("N8S-0008 aliases copy more than 32 MiB of text"), "{printed:?}");
+    let messages = problems(format!("x-t: &t {text}\nx-l: &l [{}]\nx-m: [{}]\n", list("*t"), list("*l")));
+    assert!(messages[0].contains("N8S-0008 aliases copy more than 32 MiB of text"), "{messages:?}");
 }
 
 #[test]
@@ -95,14 +95,14 @@ fn utf_16_is_read_as_powershell_writes_it() {
 
 #[test]
 fn too_many_values_are_refused() {
-    let printed = problems(format!("x-a: [{}]", "0,".repeat(9_000_000)));
-    assert!(printed[0].contains("N8S-0008"), "{printed:?}");
+    let messages = problems(format!("x-a: [{}]", "0,".repeat(9_000_000)));
+    assert!(messages[0].contains("N8S-0008"), "{messages:?}");
 }
 
 #[test]
 fn an_alias_inside_its_own_anchor_is_refused() {
-    let printed = problems("x-a: &a [*a]\n");
-    assert_eq!(printed, ["x.yaml:1:10 N8S-0004 refers to a value that contains itself"]);
+    let messages = problems("x-a: &a [*a]\n");
+    assert_eq!(messages, ["x.yaml:1:10 N8S-0004 refers to a value that contains itself"]);
 }
 
 #[test]
@@ -119,16 +119,16 @@ fn nul_bytes_and_other_encodings_are_refused_with_their_place() {
 #[test]
 fn keys_that_are_not_strings_are_refused() {
     for text in ["? [a, b]\n: c\n", "{[a]: b}", "{{a: b}: c}", "x-a: &a b\n*a : c\n"] {
-        let printed = problems(text);
-        assert!(printed[0].contains("N8S-0009"), "{text}: {printed:?}");
+        let messages = problems(text);
+        assert!(messages[0].contains("N8S-0009"), "{text}: {messages:?}");
     }
 }
 
 #[test]
 fn json_with_tabs_and_escapes_is_parsed() {
     let text = "{\r\n\t\"nodes\":\t{\"w\": {\"role\": \"worker\", \"nixos\": {\"a\": \"\\u00e4\\/\\n\\\"\"}}},\n\t\"nodez\": 1\n}";
-    let printed = problems(text);
-    assert!(printed.iter().any(|line| line == "x.yaml:3:2 N8S-0020 unknown key \"nodez\""), "{printed:?}");
+    let messages = problems(text);
+    assert!(messages.iter().any(|line| line == "x.yaml:3:2 N8S-0020 unknown key \"nodez\""), "{messages:?}");
 }
 
 #[test]
@@ -139,9 +139,9 @@ fn a_byte_order_mark_is_not_part_of_the_first_key() {
 #[test]
 fn more_than_1000_problems_are_counted() {
     let members: String = (0..5000).map(|i| format!("      m{i}: {{ wrong: 1 }}\n")).collect();
-    let printed = problems(format!("clusters:\n  c:\n    version: \"1.34\"\n    members:\n{members}"));
-    assert_eq!(printed.len(), 1001);
-    assert!(printed[1000].contains("N8S-0012"), "{}", printed[1000]);
+    let messages = problems(format!("clusters:\n  c:\n    version: \"1.34\"\n    members:\n{members}"));
+    assert_eq!(messages.len(), 1001);
+    assert!(messages[1000].contains("N8S-0012"), "{}", messages[1000]);
 }
 
 #[test]

@@ -38,11 +38,11 @@ fn check(name: &str) {
     let path = directory().join(format!("{name}.txt"));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let (document, wanted) = text.split_once(MARK).expect("a case holds a document and its messages");
-    let (printed, _) = diagnosed(document);
+    let (diagnostics, _) = diagnosed(document);
     if std::env::var_os("NIX8S_UPDATE").is_some() {
-        std::fs::write(&path, format!("{document}{MARK}{printed}")).expect("the case can be written");
+        std::fs::write(&path, format!("{document}{MARK}{diagnostics}")).expect("the case can be written");
     } else {
-        assert_eq!(printed, wanted, "{}", path.display());
+        assert_eq!(diagnostics, wanted, "{}", path.display());
     }
 }
 

@@ -179,8 +179,8 @@ async fn answer<T, E: std::fmt::Display>(
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => read(&output.stdout).map_err(|error| error.to_string()),
         Ok(output) => {
-            let reported = output.stderr.lines().find_map(|line| line.strip_prefix("error: "));
-            Err(reported.map_or_else(|| last_lines(&output.stderr), str::to_owned))
+            let message = output.stderr.lines().find_map(|line| line.strip_prefix("error: "));
+            Err(message.map_or_else(|| last_lines(&output.stderr), str::to_owned))
         }
         Err(error) => Err(error.to_string()),
     }

@@ -306,14 +306,14 @@ pub struct ForwardingObserver<'a> {
     /// Receives all of them.
     pub hear: &'a mut dyn Observer,
     /// The messages of reconcilers.
-    pub reported: mpsc::Receiver<String>,
+    pub messages: mpsc::Receiver<String>,
     /// Receives the names of reconcilers that have nothing left to do.
     pub settled: Option<watch::Sender<BTreeSet<String>>>,
 }
 
 impl Observer for ForwardingObserver<'_> {
     fn hear(&mut self, progress: &Progress) {
-        while let Ok(text) = self.reported.try_recv() {
+        while let Ok(text) = self.messages.try_recv() {
             self.hear.hear(&Progress::Warning { text });
         }
         if let (Some(sender), Progress::CycleBegan { plan, .. }) = (&self.settled, progress) {

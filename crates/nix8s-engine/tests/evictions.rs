@@ -270,9 +270,9 @@ async fn drained(kubeconfig: &str) {
         Limits { covered: Risk::Interrupts, deadline: Timestamp::MAX, window: Duration::from_secs(600) };
     let (_stopper, mut stop) = stop::pair();
     let begun = Instant::now();
-    let mut reported = Ignore;
+    let mut observer = Ignore;
     let carried = tokio::select! {
-        carried = execute::execute(&world, &mut journal, &plan, limits, &mut stop, &mut reported) => carried.unwrap(),
+        carried = execute::execute(&world, &mut journal, &plan, limits, &mut stop, &mut observer) => carried.unwrap(),
         () = others.end_pods() => unreachable!("it goes on"),
         () = async {
             while api.answers.lock().unwrap().get("held").is_none_or(|held| *held < PODS) {
@@ -308,10 +308,10 @@ fn a_thousand_pods_are_asked_for_once_each_and_a_budget_now_and_then() {
     command.env("KUBECONFIG_TEXT", std::fs::read_to_string(server.kubeconfig()).unwrap());
     let output = lab.operator(&command).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let (reported, complained) = (text(&output.stdout), text(&output.stderr));
-    let answer = reported.lines().find_map(|line| line.strip_prefix("=> "));
+    let (output, complained) = (text(&output.stdout), text(&output.stderr));
+    let answer = output.lines().find_map(|line| line.strip_prefix("=> "));
     let answer: Value =
-        serde_json::from_str(answer.unwrap_or_else(|| panic!("{reported}\n{complained}"))).unwrap();
+        serde_json::from_str(answer.unwrap_or_else(|| panic!("{output}\n{complained}"))).unwrap();
     let of = |word: &str| answer["answers"][word].as_u64().unwrap_or(0);
     let asked: u64 = ["going", "gone", "held", "failed"].map(of).iter().sum();
     let all = (NODES * PODS) as u64;

@@ -57,10 +57,10 @@ impl Lab {
         if read.is_ok() && line == "ready\n" {
             return Ok(ApiServer { lab: self, running, address });
         }
-        let mut reported = String::new();
-        let _ = running.stderr.take().expect("it is piped").read_to_string(&mut reported);
+        let mut output = String::new();
+        let _ = running.stderr.take().expect("it is piped").read_to_string(&mut output);
         let _ = running.wait();
-        Err(LabError::Failed { what: "start the API server".to_owned(), reported })
+        Err(LabError::Failed { what: "start the API server".to_owned(), output })
     }
 
     /// Like [`Lab::api_server`], for a test: if there can be no API server, it reports that.

@@ -101,12 +101,12 @@ pub fn made(what: &str, mut command: Command) -> Result<(), LabError> {
     if output.status.success() {
         return Ok(());
     }
-    let mut reported = String::from_utf8_lossy(&output.stdout).into_owned();
-    reported.push_str(&String::from_utf8_lossy(&output.stderr));
-    let lines: Vec<&str> = reported.lines().collect();
+    let mut program_output = String::from_utf8_lossy(&output.stdout).into_owned();
+    program_output.push_str(&String::from_utf8_lossy(&output.stderr));
+    let lines: Vec<&str> = program_output.lines().collect();
     if output.status.code() == Some(NOT_HERE) {
         return Err(LabError::Missing(format!("could not {what}: {}", lines.last().unwrap_or(&""))));
     }
-    let reported = lines[lines.len().saturating_sub(20)..].join("\n");
-    Err(LabError::Failed { what: what.to_owned(), reported })
+    let output = lines[lines.len().saturating_sub(20)..].join("\n");
+    Err(LabError::Failed { what: what.to_owned(), output })
 }

@@ -107,13 +107,13 @@ impl Cluster<'_> {
 
     /// The last log lines of each host's Kubernetes units.
     fn logs(&self) -> String {
-        let mut reported = String::new();
+        let mut logs = String::new();
         for host in self.lab.hosts() {
             let script = "journalctl --no-pager --lines=15 --output=cat --unit=k0s --unit=k3s --unit=kubelet --unit=containerd | cut -c 1-300";
             if let Ok(ran) = host.try_run(&["sh", "-c", script]) {
-                reported.push_str(&format!("== {}\n{}", host.name(), ran.stdout));
+                logs.push_str(&format!("== {}\n{}", host.name(), ran.stdout));
             }
         }
-        reported
+        logs
     }
 }

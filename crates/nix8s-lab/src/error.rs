@@ -27,12 +27,12 @@ pub enum LabError {
         cause: io::Error,
     },
     /// A program failed.
-    #[error("could not {what}: {reported}")]
+    #[error("could not {what}: {output}")]
     Failed {
         /// What was being done, and to what.
         what: String,
         /// The output of the program.
-        reported: String,
+        output: String,
     },
     /// A host did not boot.
     #[error("{host} did not come up within {seconds} s; its console printed:\n{console}")]

@@ -64,7 +64,7 @@ pub struct Console {
     machine: Child,
     typed: ChildStdin,
     shown: ChildStdout,
-    reported: String,
+    unread_output: String,
 }
 
 impl Lab {
@@ -93,7 +93,7 @@ impl Lab {
         let mut machine = started.expect("nsenter runs");
         let typed = machine.stdin.take().expect("it is piped");
         let shown = machine.stdout.take().expect("it is piped");
-        Console { machine, typed, shown, reported: String::new() }
+        Console { machine, typed, shown, unread_output: String::new() }
     }
 }
 
@@ -106,15 +106,15 @@ impl Console {
     pub fn until(&mut self, words: &str) -> String {
         let mut bytes = [0; 4096];
         loop {
-            if let Some(at) = self.reported.find(words) {
-                return self.reported.drain(..at + words.len()).collect();
+            if let Some(at) = self.unread_output.find(words) {
+                return self.unread_output.drain(..at + words.len()).collect();
             }
             let read = self.shown.read(&mut bytes).expect("a pipe can be read");
-            assert_ne!(read, 0, "the machine ended before it showed {words:?}: {}", self.reported);
+            assert_ne!(read, 0, "the machine ended before it showed {words:?}: {}", self.unread_output);
             let shown = String::from_utf8_lossy(&bytes[..read]).replace(['\r', '\0'], "");
             // A test that fails shows it.
             print!("{shown}");
-            self.reported.push_str(&shown);
+            self.unread_output.push_str(&shown);
         }
     }
 

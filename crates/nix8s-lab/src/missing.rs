@@ -50,10 +50,10 @@ pub fn what() -> Option<String> {
     match tried {
         Ok(output) if output.status.success() => None,
         Ok(output) => {
-            let reported = String::from_utf8_lossy(&output.stderr);
+            let stderr = String::from_utf8_lossy(&output.stderr);
             Some(format!(
                 "this kernel or its keeper does not let us make overlays and networks: {}",
-                reported.trim()
+                stderr.trim()
             ))
         }
         Err(why) => Some(format!("unshare does not run: {why}")),

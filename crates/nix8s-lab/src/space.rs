@@ -54,10 +54,10 @@ impl Space {
             return Ok(Self { guard, init });
         }
         drop(guard.stdin.take());
-        let mut reported = String::new();
-        let _ = guard.stderr.take().expect("it is piped").read_to_string(&mut reported);
+        let mut output = String::new();
+        let _ = guard.stderr.take().expect("it is piped").read_to_string(&mut output);
         let _ = guard.wait();
-        Err(LabError::Failed { what: "make the lab's namespaces".to_owned(), reported })
+        Err(LabError::Failed { what: "make the lab's namespaces".to_owned(), output })
     }
 
     /// The process id, outside the namespaces, of their first process.
@@ -79,8 +79,8 @@ impl Space {
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
-        let reported = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-        Err(LabError::Failed { what: what.to_owned(), reported })
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        Err(LabError::Failed { what: what.to_owned(), output: stderr })
     }
 
     /// Runs a command until it ends.

@@ -100,13 +100,13 @@ fn program(hosts: &[&str]) -> Option<(Child, Traces)> {
     command.args(hosts).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = command.spawn().unwrap();
     let mut line = String::new();
-    let mut printed = BufReader::new(child.stdout.take().unwrap());
-    printed.read_line(&mut line).unwrap();
+    let mut output = BufReader::new(child.stdout.take().unwrap());
+    output.read_line(&mut line).unwrap();
     let line = line.strip_prefix("The lab is up, as process ").unwrap();
     let (init, rest) = line.split_once(", with its files in ").unwrap();
     let traces = Traces::of(init.parse().unwrap(), Path::new(rest.trim_end().trim_end_matches('.')));
     // The rest of its output is read until it waits.
-    let mut lines = printed.lines().map_while(Result::ok);
+    let mut lines = output.lines().map_while(Result::ok);
     assert!(lines.any(|line| line.starts_with("Ctrl-C ends the lab")));
     child.stdin.as_mut().unwrap().write_all(b"cut w1\n").unwrap();
     assert_eq!(lines.next().as_deref(), Some("w1: cut: done"));
@@ -173,9 +173,9 @@ fn a_computer_that_cannot_run_a_lab_gets_the_reason() {
         .env_remove("NIX8S_LAB")
         .output()
         .unwrap();
-    let printed = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(5), "{printed}");
-    assert!(printed.starts_with("error: a lab cannot be had here: only root can"), "{printed}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(5), "{stderr}");
+    assert!(stderr.starts_with("error: a lab cannot be had here: only root can"), "{stderr}");
     let missing = LabError::Missing("there is no ip (Debian: iproute2)".to_owned());
     assert_eq!(missing.chain(), "a lab cannot be had here: there is no ip (Debian: iproute2)");
 }

@@ -43,16 +43,16 @@ fn a_host_can_be_cut_off_and_frozen_and_comes_back() {
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
     w1.cut();
-    let (code, _, printed) = ssh(&lab, "w1", "true");
-    assert_eq!(code, 255, "{printed}");
-    assert!(printed.contains("timed out") || printed.contains("No route to host"), "{printed}");
+    let (code, _, stderr) = ssh(&lab, "w1", "true");
+    assert_eq!(code, 255, "{stderr}");
+    assert!(stderr.contains("timed out") || stderr.contains("No route to host"), "{stderr}");
     w1.reconnect();
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
     w1.freeze();
-    let (code, _, printed) = ssh(&lab, "w1", "true");
-    assert_eq!(code, 255, "{printed}");
-    assert!(printed.contains("timed out"), "{printed}");
+    let (code, _, stderr) = ssh(&lab, "w1", "true");
+    assert_eq!(code, 255, "{stderr}");
+    assert!(stderr.contains("timed out"), "{stderr}");
     w1.thaw();
     assert_eq!(ssh(&lab, "w1", "true"), done());
 }
@@ -96,16 +96,16 @@ fn a_host_shows_another_key_and_its_disk_fills() {
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
     let w1 = lab.host("w1");
     w1.lie();
-    let (code, _, printed) = ssh(&lab, "w1", "true");
-    assert_eq!(code, 255, "{printed}");
-    assert!(printed.contains("REMOTE HOST IDENTIFICATION HAS CHANGED"), "{printed}");
+    let (code, _, stderr) = ssh(&lab, "w1", "true");
+    assert_eq!(code, 255, "{stderr}");
+    assert!(stderr.contains("REMOTE HOST IDENTIFICATION HAS CHANGED"), "{stderr}");
     w1.be_honest();
     assert_eq!(ssh(&lab, "w1", "true"), done());
 
     w1.fill_disk();
-    let (code, _, printed) = ssh(&lab, "w1", "echo more > /var/more");
+    let (code, _, stderr) = ssh(&lab, "w1", "echo more > /var/more");
     assert_ne!(code, 0);
-    assert!(printed.contains("No space left on device"), "{printed}");
+    assert!(stderr.contains("No space left on device"), "{stderr}");
     w1.free_disk();
     assert_eq!(ssh(&lab, "w1", "echo more > /var/more"), done());
 }
@@ -131,9 +131,9 @@ fn programs_of_the_operator_use_its_home_and_can_be_killed() {
         .env("MORE", "more");
     let output = lab.operator(&command).output().unwrap();
     let home = lab.home().to_str().unwrap();
-    let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(printed.starts_with(&format!("{home}\n{home}\nmore\nnix (Nix) 2.")), "{printed}");
-    assert!(printed.contains("10.80.0.2/24"), "{printed}");
+    let output = String::from_utf8(output.stdout).unwrap();
+    assert!(output.starts_with(&format!("{home}\n{home}\nmore\nnix (Nix) 2.")), "{output}");
+    assert!(output.contains("10.80.0.2/24"), "{output}");
 
     // It holds a lock as long as it runs; killing it releases the lock.
     let lock = lab.home().join("lock");

@@ -66,9 +66,9 @@ fn a_system_is_built_copied_switched_to_rolled_back_and_booted() {
         r#"{ "release": "26.11", "units": { "other.service": "[Service]\nExecStart=/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n" } }"#,
     );
     assert_ne!(first, second);
-    let (code, _, printed) = deploy(&lab, &second);
-    assert_eq!(code, 0, "{printed}");
-    assert!(printed.contains("stopping the following units: hello.service"), "{printed}");
+    let (code, _, stderr) = deploy(&lab, &second);
+    assert_eq!(code, 0, "{stderr}");
+    assert!(stderr.contains("stopping the following units: hello.service"), "{stderr}");
     assert_eq!(w1.sh("systemctl is-active other; systemctl is-active hello || true"), "active\ninactive");
 
     // A manual rollback, as the NixOS manual describes it.
@@ -113,8 +113,8 @@ fn switching_fails_as_it_does_on_nixos() {
         (r#"{ "activation": "echo it fails >&2; exit 1" }"#, 2),
     ] {
         let system = built(&lab, machine);
-        let (code, _, printed) = deploy(&lab, &system);
-        assert_eq!(code, expected, "{machine}: {printed}");
+        let (code, _, stderr) = deploy(&lab, &system);
+        assert_eq!(code, expected, "{machine}: {stderr}");
         assert_eq!(running(&w1), system);
     }
     // If an activation hangs, its new files are there and its units have not started; a second activation is
@@ -123,8 +123,8 @@ fn switching_fails_as_it_does_on_nixos() {
     done(&lab, &format!("nix copy --no-check-sigs --to ssh-ng://w1 {system}"));
     w1.sh(&format!("systemd-run --quiet --unit=switch {system}/bin/switch-to-configuration test"));
     w1.sh(&format!("until [ \"$(readlink -f /run/current-system)\" = {system} ]; do sleep 0.1; done"));
-    let (code, _, printed) = operator(&lab, &format!("ssh w1 {system}/bin/switch-to-configuration switch"));
-    assert_eq!((code, printed.as_str()), (1, "Could not acquire lock"));
+    let (code, _, stderr) = operator(&lab, &format!("ssh w1 {system}/bin/switch-to-configuration switch"));
+    assert_eq!((code, stderr.as_str()), (1, "Could not acquire lock"));
 }
 
 #[test]
@@ -150,9 +150,9 @@ fn the_flake_has_the_outputs_for_nix8s_and_a_change_affects_one_machine() {
     assert_eq!(path, second.1);
 
     lab.flake(r#"{ "prod": { "versions": ["1.34.2"], "machines": { "w1": { "kernal": "6.13" } } } }"#);
-    let (code, _, printed) = operator(&lab, "nix eval './flake#nix8sSystems.prod.\"1.34.2\".w1.path'");
+    let (code, _, stderr) = operator(&lab, "nix eval './flake#nix8sSystems.prod.\"1.34.2\".w1.path'");
     assert_eq!(code, 1);
-    assert!(printed.contains("w1: no such settings: kernal"), "{printed}");
+    assert!(stderr.contains("w1: no such settings: kernal"), "{stderr}");
 }
 
 #[test]
@@ -183,8 +183,8 @@ fn a_host_is_installed_over_ssh_and_comes_back_as_nixos() {
     done(&lab, &format!("{verify} {command} > log 2>&1 & pid=$!; {watch}"));
     w1.be_honest();
 
-    let (code, stdout, printed) = operator(&lab, &format!("{verify} {command}"));
-    assert_eq!(code, 0, "{stdout}{printed}");
+    let (code, stdout, stderr) = operator(&lab, &format!("{verify} {command}"));
+    assert_eq!(code, 0, "{stdout}{stderr}");
     w1.wait_for_boot();
     assert_eq!(running(&w1), system);
     assert_eq!(w1.sh("systemctl is-active hello"), "active");
@@ -200,10 +200,10 @@ fn a_host_is_installed_over_ssh_and_comes_back_as_nixos() {
     w1.wait_for_boot();
     assert_eq!(running(&w1), system);
     assert_eq!(w1.read("/var/lib/nix8s/identity.json"), None);
-    let (code, _, printed) = operator(&lab, "ssh w1 true");
+    let (code, _, stderr) = operator(&lab, "ssh w1 true");
     assert_eq!(code, 255);
-    assert!(printed.contains("REMOTE HOST IDENTIFICATION HAS CHANGED"), "{printed}");
+    assert!(stderr.contains("REMOTE HOST IDENTIFICATION HAS CHANGED"), "{stderr}");
 
-    let (code, _, printed) = operator(&lab, "nixos-anywhere --flake x#y --vm-test root@w1");
-    assert_eq!((code, printed.as_str()), (1, "aborted: the stand-in does not know the option --vm-test"));
+    let (code, _, stderr) = operator(&lab, "nixos-anywhere --flake x#y --vm-test root@w1");
+    assert_eq!((code, stderr.as_str()), (1, "aborted: the stand-in does not know the option --vm-test"));
 }

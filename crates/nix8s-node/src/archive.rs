@@ -170,9 +170,9 @@ fn is_whole(snapshot: &mut impl Read, size: u64) -> io::Result<bool> {
     const DIGEST: u64 = 32;
     let mut hash = Sha256::new();
     io::copy(&mut snapshot.take(size.saturating_sub(DIGEST)), &mut Hashing(&mut hash, io::sink()))?;
-    let mut reported = Vec::new();
-    snapshot.read_to_end(&mut reported)?;
-    Ok(reported == hash.finalize().as_slice())
+    let mut bytes = Vec::new();
+    snapshot.read_to_end(&mut bytes)?;
+    Ok(bytes == hash.finalize().as_slice())
 }
 
 /// Hashes the bytes that are written through it.

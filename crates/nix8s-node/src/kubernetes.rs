@@ -55,9 +55,9 @@ pub fn gates(machine: &Machine, asked: &Asked) -> Result<(), NodeError> {
         });
         let settings =
             settings.map_err(|error| crate::failed("could not create a pipe for curl").because(error))?;
-        let reported = says(curl.args(["--write-out", "%{http_code}", "--config", "-"]).stdin(settings));
-        if reported != expect.to_string() {
-            failed.insert(url.clone(), format!("it returned {reported} instead of {expect}"));
+        let status = says(curl.args(["--write-out", "%{http_code}", "--config", "-"]).stdin(settings));
+        if status != expect.to_string() {
+            failed.insert(url.clone(), format!("it returned {status} instead of {expect}"));
         }
     }
     println!("{}", serde_json::to_string(&failed).expect("plain data"));
@@ -73,8 +73,8 @@ fn run_checks_of_system(directory: &Path) -> BTreeMap<String, String> {
         let cause = match Command::new(entry.path()).output() {
             Ok(output) if output.status.success() => return None,
             Ok(output) => {
-                let printed = if output.stdout.is_empty() { output.stderr } else { output.stdout };
-                String::from_utf8_lossy(&printed).lines().last().unwrap_or("the check has failed").to_owned()
+                let output = if output.stdout.is_empty() { output.stderr } else { output.stdout };
+                String::from_utf8_lossy(&output).lines().last().unwrap_or("the check has failed").to_owned()
             }
             Err(error) => format!("the check could not start: {error}"),
         };
@@ -86,9 +86,9 @@ fn run_checks_of_system(directory: &Path) -> BTreeMap<String, String> {
 fn says(command: &mut Command) -> String {
     match command.output() {
         Ok(output) => {
-            let reported = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+            let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
             let complaint = String::from_utf8_lossy(&output.stderr).trim().to_owned();
-            if reported.is_empty() { complaint } else { reported }
+            if stdout.is_empty() { complaint } else { stdout }
         }
         Err(error) => format!("an error, because curl could not start: {error}"),
     }

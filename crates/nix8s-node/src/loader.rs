@@ -76,7 +76,7 @@ fn install(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
             clear_firmware_default(machine, system);
             Ok(())
         }
-        (status, reported) => Err(failed(format!("{program} boot ended with {status}: {reported}"))),
+        (status, stderr) => Err(failed(format!("{program} boot ended with {status}: {stderr}"))),
     }
 }
 

@@ -185,7 +185,7 @@ impl Machine {
         let status = self.status(&[&how[..], properties, argv].concat())?;
         // Nothing depends on the result, and a rollback must not wait for a journal that hangs.
         let _ = self.status(&["timeout", "10", "journalctl", "--sync"]);
-        let reported = format!("--identifier={name}");
+        let identifier = format!("--identifier={name}");
         let show = [
             "timeout",
             "10",
@@ -195,12 +195,12 @@ impl Machine {
             "--boot",
             "--output=cat",
             LINES,
-            &reported,
+            &identifier,
         ];
-        let reported = self.output_of(&show).unwrap_or_default();
+        let log = self.output_of(&show).unwrap_or_default();
         // The reader may be gone.
-        let _ = io::stderr().write_all(reported.as_bytes());
-        Ok((status, last_lines(&reported)))
+        let _ = io::stderr().write_all(log.as_bytes());
+        Ok((status, last_lines(&log)))
     }
 
     /// The last lines that a unit has logged since the machine booted.

@@ -222,9 +222,9 @@ fn activate(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<Activated,
     // With the minus sign, a failure to record the result does not make the activation fail.
     let after = format!("--property=ExecStopPost=-{} on-node activated {}", program()?, unconfirmed.nonce);
     let properties = [&VARIABLES[..], &[&after]].concat();
-    let (status, reported) =
+    let (status, log) =
         machine.service(&activation(&unconfirmed.nonce), &properties, &[&activate, "test"])?;
-    Ok(switch::activated(status, &reported))
+    Ok(switch::activated(status, &log))
 }
 
 /// Reboots into a system if the switch needs that.
@@ -298,8 +298,8 @@ fn without_rollback(machine: &Machine, to: &StorePath, way: Way) -> Result<(), N
     make_default(machine, to)?;
     let activate = format!("{to}/bin/switch-to-configuration");
     let live = if way == Way::Live {
-        let (status, reported) = machine.service(BACK, &VARIABLES, &[&activate, "test"])?;
-        switch::activated(status, &reported)
+        let (status, log) = machine.service(BACK, &VARIABLES, &[&activate, "test"])?;
+        switch::activated(status, &log)
     } else {
         Activated::NeedsBoot
     };
@@ -379,7 +379,7 @@ fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
             let activate = format!("{}/bin/switch-to-configuration", unconfirmed.from);
             let outcome = machine.service(BACK, &VARIABLES, &[&activate, "test"]).map_or_else(
                 |error| Activated::No(error.to_string()),
-                |(status, reported)| switch::activated(status, &reported),
+                |(status, log)| switch::activated(status, &log),
             );
             if unconfirmed.confirming {
                 loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;

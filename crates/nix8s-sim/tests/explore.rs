@@ -164,11 +164,11 @@ fn explore(args: &Args) -> ExitCode {
     let threads = std::thread::available_parallelism().map_or(2, usize::from);
     std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads).map(|_| scope.spawn(|| hunt.work())).collect();
-        let mut reported = Instant::now();
+        let mut last_progress = Instant::now();
         while !workers.iter().all(std::thread::ScopedJoinHandle::is_finished) {
             std::thread::park_timeout(Duration::from_millis(200));
-            if reported.elapsed() >= Duration::from_secs(10) {
-                reported = Instant::now();
+            if last_progress.elapsed() >= Duration::from_secs(10) {
+                last_progress = Instant::now();
                 hunt.tell_progress();
             }
         }

@@ -235,7 +235,7 @@ pub struct CliError {
     /// The underlying error; its chain is printed once.
     pub source: Option<Box<dyn Error + Send + Sync>>,
     /// The last lines of a program's own message, printed below.
-    pub reported: Vec<String>,
+    pub output: Vec<String>,
     /// Advice: full sentences.
     pub hints: Vec<String>,
     /// Problems of the configuration, for programs; users have already seen them.
@@ -249,7 +249,7 @@ impl CliError {
             kind,
             message: message.into(),
             source: None,
-            reported: Vec::new(),
+            output: Vec::new(),
             hints: Vec::new(),
             problems: Vec::new(),
         }
@@ -261,8 +261,8 @@ impl CliError {
     }
 
     /// Adds a program's own message.
-    pub fn with_output(self, reported: Vec<String>) -> Self {
-        Self { reported, ..self }
+    pub fn with_output(self, output: Vec<String>) -> Self {
+        Self { output, ..self }
     }
 
     /// Adds advice.

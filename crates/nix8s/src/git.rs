@@ -74,8 +74,8 @@ impl Repository {
         }
         // A tag with a message is an object of its own; `^{}` is the commit that it names.
         let peeled = format!("{name}^{{}}");
-        let reported = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
-        let lines: Vec<(&str, &str)> = reported.lines().filter_map(|line| line.split_once('\t')).collect();
+        let output = self.run(directory, &["ls-remote", "--", &self.url, name, &peeled], ASK)?;
+        let lines: Vec<(&str, &str)> = output.lines().filter_map(|line| line.split_once('\t')).collect();
         let order = [
             format!("refs/tags/{name}^{{}}"),
             format!("refs/tags/{name}"),
@@ -300,7 +300,7 @@ impl Repository {
         match ended.map_err(failed)? {
             Some((true, stdout, _)) => Ok(stdout),
             Some((false, _, stderr)) => {
-                let reported =
+                let output =
                     stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
                 let error = CliError::new(
                     ErrorKind::ProgramFailed,
@@ -309,10 +309,10 @@ impl Repository {
                 // A token must not follow to another address.
                 let may_redirect = self.url.starts_with("http") && !self.url.ends_with(".git");
                 Err(match may_redirect {
-                    true => error.with_output(reported).hint(
+                    true => error.with_output(output).hint(
                         "Redirections are not followed. GitLab needs `.git` at the end of the address.",
                     ),
-                    false => error.with_output(reported),
+                    false => error.with_output(output),
                 })
             }
             None => {

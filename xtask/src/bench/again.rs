@@ -39,17 +39,17 @@ pub fn again(scratch: &Scratch, report: &mut Report) {
             .map_err(|why| format!("could not run bash: {why}"))
     });
     let cost = ran.and_then(|output| {
-        let reported = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        let stderr = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         match output.status.code() {
             Some(0) => {
-                let printed = String::from_utf8_lossy(&output.stdout);
-                middle(printed.lines().map(|cost| hosts::read("apply", cost)).collect()).map(Some)
+                let output = String::from_utf8_lossy(&output.stdout);
+                middle(output.lines().map(|cost| hosts::read("apply", cost)).collect()).map(Some)
             }
             Some(MISSING) => {
-                println!("SKIPPED {what}: {reported}");
+                println!("SKIPPED {what}: {stderr}");
                 Ok(None)
             }
-            _ => Err(reported),
+            _ => Err(stderr),
         }
     });
     if let Some(cost) = cost.transpose() {

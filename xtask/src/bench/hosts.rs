@@ -121,9 +121,9 @@ fn tried(scratch: &Scratch, hosts: usize, times: usize) -> Result<Costs, Failure
         .stdin(Stdio::null())
         .output()
         .map_err(|why| format!("could not run unshare: {why}"))?;
-    let reported = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     if !output.status.success() {
-        return Err(reported.trim().to_owned());
+        return Err(stderr.trim().to_owned());
     }
     let mut costs = Costs::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {

@@ -57,12 +57,12 @@ pub fn once<S: AsRef<str>>(command: &[S], accepted: &[i32]) -> Result<Cost, Fail
         .stdin(Stdio::null())
         .output()
         .map_err(|e| format!("could not start a measure: {e}"))?;
-    let reported = String::from_utf8_lossy(&output.stderr);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     let answer: Value = serde_json::from_slice(&output.stdout)
-        .map_err(|e| format!("{}: no measure came back: {e}\n{reported}", command.join(" ")))?;
+        .map_err(|e| format!("{}: no measure came back: {e}\n{stderr}", command.join(" ")))?;
     let status = answer["status"].as_i64().unwrap_or(-1);
     if !accepted.iter().any(|a| i64::from(*a) == status) {
-        let last: Vec<&str> = reported.lines().rev().take(5).collect();
+        let last: Vec<&str> = stderr.lines().rev().take(5).collect();
         let last: Vec<&str> = last.into_iter().rev().collect();
         return Err(format!("{}: exit status {status}: {}", shown(&command), last.join(" | ")));
     }

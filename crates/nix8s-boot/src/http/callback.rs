@@ -47,8 +47,8 @@ pub async fn discovered(
     let machine = mac.and_then(|mac| server.with(|state| Some(state.machine(mac)?.name.clone())));
     let news = |got, why| News { mac, machine, ..News::new("a report", got, why).at(from) };
     match outcome {
-        Ok(reported)
-            if reported.report.is_installed && server.with(|state| state.send_to_disk(&reported)) =>
+        Ok(accepted)
+            if accepted.report.is_installed && server.with(|state| state.send_to_disk(&accepted)) =>
         {
             server.tell(news(
                 "its own disk",
@@ -56,8 +56,8 @@ pub async fn discovered(
             ));
             StatusCode::RESET_CONTENT.into_response()
         }
-        Ok(reported) => {
-            server.tell(news("accepted", reported.report.hardware.to_string()));
+        Ok(accepted) => {
+            server.tell(news("accepted", accepted.report.hardware.to_string()));
             StatusCode::NO_CONTENT.into_response()
         }
         Err(Refusal(status, problem, why)) => {
@@ -109,19 +109,19 @@ async fn accept(
             return Err(refused(StatusCode::CONFLICT, why));
         }
     }
-    let reported = Arc::new(AcceptedReport { mac, machine, ip, at, report });
-    if !server.reports().has_room(&reported) {
+    let accepted = Arc::new(AcceptedReport { mac, machine, ip, at, report });
+    if !server.reports().has_room(&accepted) {
         let why =
             "too many unknown machines wait for approval; those that stop answering are forgotten".to_owned();
         return Err(Refusal(StatusCode::TOO_MANY_REQUESTS, Problem::Limit, why));
     }
-    server.change(Change::Reported(Arc::clone(&reported))).await.map_err(not_stored)?;
+    server.change(Change::Reported(Arc::clone(&accepted))).await.map_err(not_stored)?;
     // Another machine may have used the token meanwhile, and its change may have come first.
     if server.with(|state| state.tokens.of(mac).is_some_and(|token| token.usage == Usage::Contested)) {
         server.change(Change::Forgotten(mac)).await.map_err(not_stored)?;
         return Err(refused(StatusCode::CONFLICT, Refused::Contested));
     }
-    Ok(reported)
+    Ok(accepted)
 }
 
 fn malformed(why: String) -> Refusal {

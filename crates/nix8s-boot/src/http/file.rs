@@ -76,13 +76,13 @@ fn answer(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Respo
     let changed = changed.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos();
     // All files in the Nix store have the same time.
     let tag = format!("\"{:x}-{size:x}-{changed:x}\"", about.ino());
-    let reported = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-    if reported(header::IF_NONE_MATCH).is_some_and(|known| known.contains(&tag)) {
+    let header_value = |name: header::HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
+    if header_value(header::IF_NONE_MATCH).is_some_and(|known| known.contains(&tag)) {
         return Ok((StatusCode::NOT_MODIFIED, [(header::ETAG, tag)]).into_response());
     }
     // If the file has changed, a part of it does not match the rest that the client has.
-    let is_same = reported(header::IF_RANGE).is_none_or(|known| known == tag);
-    let wanted = part(reported(header::RANGE).filter(|_| is_same), size);
+    let is_same = header_value(header::IF_RANGE).is_none_or(|known| known == tag);
+    let wanted = part(header_value(header::RANGE).filter(|_| is_same), size);
     let (status, from, to) = match wanted {
         Part::Whole => (StatusCode::OK, 0, size),
         Part::Some(from, to) => (StatusCode::PARTIAL_CONTENT, from, to),

@@ -90,7 +90,7 @@ fn booting(last: u8, cpu: Option<Cpu>) -> Booting<'static> {
     Booting { loader: "iPXE", mac: mac(last), others: &[], cpu, is_secure: false }
 }
 
-fn reported(last: u8, other: u8, is_installed: bool) -> AcceptedReport {
+fn accepted_report(last: u8, other: u8, is_installed: bool) -> AcceptedReport {
     let nic = json!({ "name": "eth1", "mac": mac(other), "driver": "", "link": true });
     let cpu = json!({ "vendor": "", "model": "", "sockets": 1, "cores": 1, "threads": 1 });
     let hardware = json!({
@@ -153,7 +153,7 @@ fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved()
 #[test]
 fn x_02_x_03_a_machine_with_a_mark_boots_its_disk_unless_that_fails_or_erasing_it_is_approved() {
     let mut state = state(DhcpMode::Full);
-    let reports = [reported(1, 1, true), reported(9, 9, true)];
+    let reports = [accepted_report(1, 1, true), accepted_report(9, 9, true)];
     state.update(fleet(|_| {}, &[]).with_reports(&reports), images(&["installer"]));
     let mut both = |seconds| [1, 9].map(|last| boots(&mut state, last, seconds));
     assert_eq!([0, 60, 9000].map(&mut both), [[Boots::Disk; 2]; 3]);
@@ -237,9 +237,9 @@ fn firmware_that_ignores_every_offer_is_reported_with_advice() {
     packet.options.insert(option::VENDOR_CLASS, b"PXEClient:Arch:00007".to_vec());
     let from = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 68);
     let mut ask = |seconds| state.dhcp(&packet, from, Port::Dhcp, at(seconds)).1.unwrap();
-    let reported = [0, 4, 12, 28].map(&mut ask);
-    assert_eq!([&*reported[0].got, &*reported[2].got], ["snponly.efi"; 2]);
-    assert!(reported[3].why.contains("`nix8s pxe settings`"), "{:?}", reported[3]);
+    let answers = [0, 4, 12, 28].map(&mut ask);
+    assert_eq!([&*answers[0].got, &*answers[2].got], ["snponly.efi"; 2]);
+    assert!(answers[3].why.contains("`nix8s pxe settings`"), "{:?}", answers[3]);
     script_of(&mut state, &booting(1, None));
     assert_eq!(state.dhcp(&packet, from, Port::Dhcp, at(99)).1.unwrap().got, "snponly.efi");
 }
@@ -266,7 +266,7 @@ fn a_full_range_and_another_server_are_reported_and_configured_machines_keep_the
 fn a_machine_is_recognised_by_every_card_that_it_has_reported() {
     let mut state = state(DhcpMode::Full);
     assert_eq!(boots(&mut state, 9, 0), Boots::Discovery);
-    let reports = [reported(9, 2, false), reported(7, 7, false)];
+    let reports = [accepted_report(9, 2, false), accepted_report(7, 7, false)];
     state.update(fleet(|_| {}, &[]).with_reports(&reports), images(&["installer"]));
     assert_eq!(boots(&mut state, 9, 0), Boots::Disk);
     assert_eq!(boots(&mut state, 7, 0), Boots::Discovery);

@@ -123,18 +123,18 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Findin
                 "Compare the key with the machine's screen. `nix8s apply` asks about all new keys at once; without a terminal, add `--accept-host-key {name}={fingerprint}`."
             ),
         ),
-        Reach::Denied { reported } => {
-            if let Some(advice) = way_advice(reported) {
-                return problem(format!("{name} cannot be reached: {reported}: {advice}"), observation);
+        Reach::Denied { message } => {
+            if let Some(advice) = way_advice(message) {
+                return problem(format!("{name} cannot be reached: {message}: {advice}"), observation);
             }
-            let advice = if reported.contains("sudo") {
+            let advice = if message.contains("sudo") {
                 format!("Allow {user} sudo without a password there (`NOPASSWD`), or set another `ssh.user`.")
             } else {
                 format!(
                     "Add your public key to the authorized keys of {user} there, or set `ssh.keyFile`. {observation}"
                 )
             };
-            problem(format!("{name} refuses the login of {user}: {reported}"), advice)
+            problem(format!("{name} refuses the login of {user}: {message}"), advice)
         }
         Reach::Unknown if machine.ssh.host.is_none() => problem(
             format!("{name} has no known address: `ip` is auto"),

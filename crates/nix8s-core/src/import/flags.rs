@@ -46,11 +46,11 @@ pub struct Machine {
 /// Takes the flags of a machine, as a string or as a list. An item may contain several arguments: NixOS joins
 /// them with spaces.
 pub fn take(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
-    let reported = match part.text(path) {
+    let texts = match part.text(path) {
         Some(text) => vec![text],
         None => part.texts(path).into_iter().map(|(_, text)| text).collect(),
     };
-    let words: Vec<String> = reported.iter().flat_map(|text| words(text)).collect();
+    let words: Vec<String> = texts.iter().flat_map(|text| words(text)).collect();
     let (flags, others) = flags::read(words.iter().map(String::as_str));
     if !others.is_empty() {
         let message = format!("{} belongs to no flag, and is left out", others.join(" "));

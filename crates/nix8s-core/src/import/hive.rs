@@ -165,11 +165,11 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
         stages::name_disks(&mut part, &own, draft);
     }
     name(&mut part, key, &own, draft);
-    let reported = k3s_flags(&mut part);
-    address(&mut part, &own, rest, flags::node_ip(&reported), draft);
+    let flags = k3s_flags(&mut part);
+    address(&mut part, &own, rest, flags::node_ip(&flags), draft);
     settings(&mut part, &own, rest, draft);
     stages::choose_admin(&part, &own, draft);
-    role(&mut part, key, &own, reported, draft, found);
+    role(&mut part, key, &own, flags, draft, found);
     let has_layout = draft.get(&[&own[..], &["disko"]].concat()).is_some();
     let kind = match (has_layout, rest) {
         (true, Rest::File) => "iso",
@@ -351,7 +351,7 @@ fn role(
     part: &mut Part<'_>,
     key: &str,
     own: &[&str],
-    reported: Vec<Flag>,
+    k3s_arguments: Vec<Flag>,
     draft: &mut Draft,
     found: &mut Found,
 ) {
@@ -374,12 +374,12 @@ fn role(
         }
     };
     draft.put(&[own, &["role"]].concat(), role);
-    let begins = reported.iter().any(|flag| flag.name == "cluster-init");
+    let begins = k3s_arguments.iter().any(|flag| flag.name == "cluster-init");
     if part.flag(&["services", "k3s", "clusterInit"]) == Some(true) || begins {
         draft.put(&[CLUSTER, &["ha", "firstServer"]].concat(), key);
     }
     token(part);
-    let flags = flags::own(reported, own, part, draft);
+    let flags = flags::own(k3s_arguments, own, part, draft);
     found.flags.push(flags::Machine { key: key.to_owned(), role, flags });
     for item in part.items(&["services", "k3s", "disable"]) {
         let Some(value) = part.carry(&["services", "k3s", "disable"], &item) else { continue };

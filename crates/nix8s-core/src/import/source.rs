@@ -74,14 +74,14 @@ impl Source {
     }
 
     /// The error for a document that is in another format than the user named.
-    pub fn is_of(&self, is: Design, reported: Design) -> Diagnostic {
-        let (is, reported) = (is.as_str(), reported.as_str());
+    pub fn is_of(&self, is: Design, expected: Design) -> Diagnostic {
+        let (is, expected) = (is.as_str(), expected.as_str());
         Diagnostic {
             code: code::KIND,
             severity: Severity::Error,
             place: None,
             path: String::new(),
-            message: format!("this is a configuration of {is}, not of {reported}"),
+            message: format!("this is a configuration of {is}, not of {expected}"),
             help: Some(format!("use `--from {is}`")),
         }
     }

@@ -66,8 +66,8 @@ pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
         }
     }
     let mut known = BTreeMap::new();
-    for (older, reported) in machines {
-        if !(reported.provisioned || reported.joined || reported.delete) {
+    for (older, record) in machines {
+        if !(record.provisioned || record.joined || record.delete) {
             continue;
         }
         let Some(name) = today(cluster, &older) else {
@@ -76,7 +76,7 @@ pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
             notes.push(left(&format!("nodes/{older}"), message, help));
             continue;
         };
-        known.insert(name.clone(), reported);
+        known.insert(name.clone(), record);
     }
     if files.contains_key(INIT_MARK) {
         found_first(cluster, &mut known);
@@ -84,10 +84,10 @@ pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
     let first_server = initialized.then(|| first(cluster, &known)).flatten();
     let machines: BTreeMap<MachineName, Migrated> = known
         .into_iter()
-        .map(|(name, reported)| {
+        .map(|(name, record)| {
             let configured = cluster.machines.get(&name).map(|machine| machine.role);
-            let role = reported.role.or(configured).filter(|_| reported.joined);
-            (name, Migrated { joined: role, delete: reported.delete })
+            let role = record.role.or(configured).filter(|_| record.joined);
+            (name, Migrated { joined: role, delete: record.delete })
         })
         .collect();
     let is_nothing = machines.is_empty() && !initialized;
@@ -119,26 +119,26 @@ fn read<'a>(path: &'a str, text: &str) -> Read<'a> {
     let parts: Vec<&str> = path.split('/').collect();
     match parts.as_slice() {
         // The layout with one directory for each reconciler.
-        ["nodes", name, "config.json"] => Read::Machine(name, |reported, text| {
-            reported.provisioned = true;
-            reported.role = reported.role.or(role_in(text));
+        ["nodes", name, "config.json"] => Read::Machine(name, |record, text| {
+            record.provisioned = true;
+            record.role = record.role.or(role_in(text));
         }),
-        ["nodes", name, "DELETE"] => Read::Machine(name, |reported, _| reported.delete = true),
+        ["nodes", name, "DELETE"] => Read::Machine(name, |record, _| record.delete = true),
         ["k8s", "members", name] => {
-            Read::Both(name, |reported, _| (reported.provisioned, reported.joined) = (true, true))
+            Read::Both(name, |record, _| (record.provisioned, record.joined) = (true, true))
         }
         ["k8s", "initialized" | "kubeconfig"] | ["cluster", "kubeconfig"] => Read::Initialized,
         // The layout with one state file for each machine.
         ["nodes", name, "desired.json"] => {
-            Read::Machine(name, |reported, text| reported.role = reported.role.or(role_in(text)))
+            Read::Machine(name, |record, text| record.role = record.role.or(role_in(text)))
         }
         ["nodes", name, "state"] => match text.trim() {
             "pending" | "discovered" => Read::Silent,
             "joined" | "ready" | "updating" | "draining" => {
-                Read::Both(name, |reported, _| (reported.provisioned, reported.joined) = (true, true))
+                Read::Both(name, |record, _| (record.provisioned, record.joined) = (true, true))
             }
             // This includes interrupted installations, which may have changed the disk.
-            _ => Read::Machine(name, |reported, _| reported.provisioned = true),
+            _ => Read::Machine(name, |record, _| record.provisioned = true),
         },
         // The layout with one marker file for each completed step.
         [INIT_MARK | "kubeconfig"] => Read::Initialized,
@@ -159,17 +159,17 @@ fn done<'a>(mark: &'a str) -> Read<'a> {
     let stem = mark.strip_suffix(".done").unwrap_or(mark);
     let joined = |role: Says, name| Read::Both(name, role);
     if let Some(name) = stem.strip_prefix("provision-") {
-        return Read::Machine(name, |reported, _| reported.provisioned = true);
+        return Read::Machine(name, |record, _| record.provisioned = true);
     }
     if let Some(name) = stem.strip_prefix("join-cp-") {
-        let says: Says = |reported, _| {
-            (reported.provisioned, reported.joined, reported.role) = (true, true, Some(Role::ControlPlane));
+        let says: Says = |record, _| {
+            (record.provisioned, record.joined, record.role) = (true, true, Some(Role::ControlPlane));
         };
         return joined(says, name);
     }
     if let Some(name) = stem.strip_prefix("join-worker-") {
-        let says: Says = |reported, _| {
-            (reported.provisioned, reported.joined, reported.role) = (true, true, Some(Role::Worker));
+        let says: Says = |record, _| {
+            (record.provisioned, record.joined, record.role) = (true, true, Some(Role::Worker));
         };
         return joined(says, name);
     }
@@ -200,15 +200,15 @@ fn found_first(cluster: &Cluster, known: &mut BTreeMap<MachineName, ImportedMach
     };
     let installed: BTreeSet<MachineName> = known
         .iter()
-        .filter(|(name, reported)| reported.provisioned && !reported.joined && is_control_plane(name))
+        .filter(|(name, record)| record.provisioned && !record.joined && is_control_plane(name))
         .map(|(name, _)| name.clone())
         .collect();
-    let others = known.iter().any(|(name, reported)| reported.joined && is_control_plane(name));
+    let others = known.iter().any(|(name, record)| record.joined && is_control_plane(name));
     // cozystack-bootstrap chose the first one by name. If others have joined and several have not, it cannot
     // be determined.
     let first = if others && installed.len() > 1 { None } else { installed.into_iter().next() };
-    if let Some(reported) = first.and_then(|name| known.get_mut(&name)) {
-        reported.joined = true;
+    if let Some(record) = first.and_then(|name| known.get_mut(&name)) {
+        record.joined = true;
     }
 }
 
@@ -216,5 +216,5 @@ fn found_first(cluster: &Cluster, known: &mut BTreeMap<MachineName, ImportedMach
 /// it, if it is a member.
 fn first(cluster: &Cluster, known: &BTreeMap<MachineName, ImportedMachine>) -> Option<MachineName> {
     let mut control_planes = cluster.control_planes().map(|machine| &machine.name);
-    control_planes.find(|name| known.get(*name).is_some_and(|reported| reported.joined)).cloned()
+    control_planes.find(|name| known.get(*name).is_some_and(|record| record.joined)).cloned()
 }

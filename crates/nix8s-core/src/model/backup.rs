@@ -47,9 +47,9 @@ fn one_or_several<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Destination>
         One(String),
         Several(Vec<String>),
     }
-    let reported = match Places::deserialize(from)? {
+    let texts = match Places::deserialize(from)? {
         Places::One(place) => vec![place],
         Places::Several(places) => places,
     };
-    reported.iter().map(|place| place.parse().map_err(D::Error::custom)).collect()
+    texts.iter().map(|place| place.parse().map_err(D::Error::custom)).collect()
 }

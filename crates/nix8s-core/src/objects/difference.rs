@@ -183,7 +183,7 @@ mod tests {
 
     use super::*;
 
-    fn reported(before: impl Into<Value>, after: impl Into<Value>) -> Vec<String> {
+    fn describe_differences(before: impl Into<Value>, after: impl Into<Value>) -> Vec<String> {
         let (before, after) = (before.into(), after.into());
         let line = |change: FieldChange| {
             let word = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
@@ -197,9 +197,12 @@ mod tests {
         let pod = |containers: Value| json!({ "kind": "Pod", "spec": { "containers": containers } });
         let before = pod(json!([{ "name": "web", "image": "a:1" }, { "name": "log", "image": "b" }]));
         let after = pod(json!([{ "name": "log", "image": "b" }, { "name": "web", "image": "a:2" }]));
-        assert_eq!(reported(before, after), [r#"spec.containers[web].image: "a:1" > "a:2""#]);
+        assert_eq!(describe_differences(before, after), [r#"spec.containers[web].image: "a:1" > "a:2""#]);
         let list = |items: Value| json!({ "args": items });
-        assert_eq!(reported(list(json!(["a", "b"])), list(json!(["a"]))), [r#"args[1]: "b" > -"#]);
+        assert_eq!(
+            describe_differences(list(json!(["a", "b"])), list(json!(["a"]))),
+            [r#"args[1]: "b" > -"#]
+        );
     }
 
     #[test]
@@ -210,8 +213,11 @@ mod tests {
                 "status": { "replicas": version },
             })
         };
-        assert_eq!(reported(object("1", "x"), object("2", "x")), [""; 0]);
-        assert_eq!(reported(object("1", "x"), object("2", "y")), [r#"metadata.labels[a.b/c]: "x" > "y""#]);
+        assert_eq!(describe_differences(object("1", "x"), object("2", "x")), [""; 0]);
+        assert_eq!(
+            describe_differences(object("1", "x"), object("2", "y")),
+            [r#"metadata.labels[a.b/c]: "x" > "y""#]
+        );
     }
 
     #[test]
@@ -225,16 +231,21 @@ mod tests {
                 },
             })
         };
-        let lines = reported(secret(json!({ "key": "b25l" }), "1"), secret(json!({ "key": "dHdv" }), "2"));
+        let lines = describe_differences(
+            secret(json!({ "key": "b25l" }), "1"),
+            secret(json!({ "key": "dHdv" }), "2"),
+        );
         assert_eq!(lines, ["data.key: (hidden) > (hidden)", r#"metadata.labels.app: "1" > "2""#,]);
-        let lines =
-            reported(json!({ "apiVersion": "v1", "kind": "Secret" }), secret(json!({ "a": "b2s=" }), "1"));
+        let lines = describe_differences(
+            json!({ "apiVersion": "v1", "kind": "Secret" }),
+            secret(json!({ "a": "b2s=" }), "1"),
+        );
         assert!(lines.iter().all(|line| !line.contains("b2s=")), "{lines:?}");
     }
 
     #[test]
     fn long_values_are_cut() {
-        let lines = reported(json!({ "a": 1 }), json!({ "a": "x".repeat(100) }));
+        let lines = describe_differences(json!({ "a": 1 }), json!({ "a": "x".repeat(100) }));
         assert_eq!(lines[0].chars().count(), "a: 1 > ".len() + SHOWN);
     }
 }

@@ -85,9 +85,9 @@ fn out_of_reach(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
             return Some(Reason::HostKeyInDestroy { name, fingerprint: fingerprint.clone(), cluster });
         }
         Reach::Denied { .. } => {
-            return super::assessment::waiting::denied(view).map(|(reported, advice)| Reason::IsDenied {
+            return super::assessment::waiting::denied(view).map(|(message, advice)| Reason::IsDenied {
                 name,
-                reported,
+                reported: message,
                 advice,
             });
         }

@@ -56,7 +56,7 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
     // Where the steps of the last round begin.
     let mut last = 0;
     let mut now = plan.at;
-    let mut reported: BTreeSet<StepKey> = BTreeSet::new();
+    let mut seen_steps: BTreeSet<StepKey> = BTreeSet::new();
     for wait in &plan.waits {
         if let Some(Reason::FirstStart { name }) = &wait.reason {
             has_booted(cluster, &mut seen, name);
@@ -65,17 +65,17 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
     for round in 0..ROUNDS_MAX {
         for step in if round == 0 { &plan.steps } else { &steps[last..] } {
             expect(cluster, &mut seen, &step.effect, now);
-            reported.insert(step.effect.key());
+            seen_steps.insert(step.effect.key());
         }
         now += SignedDuration::from_mins(5);
         seen.at = now;
         if approval.task.is_none() && seen.history.hold.is_none() && evaluate_next(cluster, &mut seen) {
-            reported.clear();
+            seen_steps.clear();
         }
         let facts = Facts::new(cluster, &seen, now, approval, When::Foreseen);
         let mut next = super::plan_in(&PlanContext::new(facts)).steps;
         // A step that was forecast already for this version and is still wanted would not succeed by being repeated.
-        next.retain(|step| !reported.contains(&step.effect.key()));
+        next.retain(|step| !seen_steps.contains(&step.effect.key()));
         if next.is_empty() {
             break;
         }

@@ -377,13 +377,13 @@ mod tests {
             "formerTokens: [{ value: hunter2 hunter2, until: 2026-01-31T12:00:00Z }]",
         ] {
             let wrong = read(&prod(), &format!("{head}{body}\n").into()).unwrap_err();
-            let reported: Vec<String> = wrong.iter().map(ToString::to_string).collect();
-            let _ = writeln!(all, "{}", reported.join("; "));
+            let messages: Vec<String> = wrong.iter().map(ToString::to_string).collect();
+            let _ = writeln!(all, "{}", messages.join("; "));
         }
         for whole in ["", "hunter2", "version: 2\ncluster: hunter2\n"] {
             let wrong = read(&prod(), &whole.into()).unwrap_err();
-            let reported: Vec<String> = wrong.iter().map(ToString::to_string).collect();
-            let _ = writeln!(all, "{}", reported.join("; "));
+            let messages: Vec<String> = wrong.iter().map(ToString::to_string).collect();
+            let _ = writeln!(all, "{}", messages.join("; "));
         }
         assert!(!all.contains("hunter"), "{all}");
         assert_snapshot!(all);

@@ -19,7 +19,7 @@ pub fn seed(host_key: &Redacted) -> [u8; 32] {
 /// cloud-init's user data. `keys`: the public keys that may log in as root.
 pub fn user_data(keys: &[String], private: &Redacted, public: &str) -> Redacted {
     // JSON is YAML.
-    let reported = json!({
+    let config = json!({
         "disable_root": false,
         "users": [{ "name": "root", "ssh_authorized_keys": keys }],
         // Some clouds give root a password that has to be changed first, and sshd then refuses keys, too.
@@ -27,5 +27,5 @@ pub fn user_data(keys: &[String], private: &Redacted, public: &str) -> Redacted 
         "ssh_deletekeys": true,
         "ssh_keys": { "ed25519_private": private.expose(), "ed25519_public": public },
     });
-    format!("#cloud-config\n{reported}\n").into()
+    format!("#cloud-config\n{config}\n").into()
 }

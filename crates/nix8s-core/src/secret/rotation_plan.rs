@@ -59,10 +59,10 @@ pub fn follows(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<Follow> {
         );
     }
     // Machines with the same consequences are listed together.
-    let mut reported = BTreeSet::new();
+    let mut seen_actions = BTreeSet::new();
     for machine in cluster.machines.values().filter(|machine| !machine.skip) {
         let what = gets(machine);
-        if reported.insert(what.clone()) {
+        if seen_actions.insert(what.clone()) {
             follow(those(&|other| gets(other) == what), writes(&what));
         }
     }

@@ -32,7 +32,7 @@ pub struct Report {
     /// in the same line.
     odd: Vec<(Span, String)>,
     /// Codes already reported, by place: a problem of a template is not repeated for each of its members.
-    reported: BTreeSet<(Span, &'static str)>,
+    seen_codes: BTreeSet<(Span, &'static str)>,
     /// The entries of `acknowledgedWarnings`: a code, and optionally the path of a key.
     acknowledged: Vec<String>,
 }
@@ -241,7 +241,7 @@ impl Report {
 
     fn keep(&mut self, severity: Severity, problem: Problem<'_>) {
         let Problem { code, span, path, message, help } = problem;
-        if span.line > 0 && !self.reported.insert((span, code)) {
+        if span.line > 0 && !self.seen_codes.insert((span, code)) {
             return;
         }
         if self.kept.len() >= KEPT_MAX {

@@ -126,13 +126,13 @@ impl Entry {
 
     /// Its options, preceded by these keys.
     fn value(&self, keys: &[(&str, &str)]) -> String {
-        let reported = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quoted(value)));
+        let assignments = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quoted(value)));
         let options: Vec<&str> =
             self.options.iter().map(String::as_str).filter(|option| !NOT_KEPT.contains(option)).collect();
         let options = (!options.is_empty()).then(|| format!("options = {};", list(&options)));
         let is_early = self.options.iter().any(|option| option == EARLY);
         let early = is_early.then(|| "neededForBoot = true;".to_owned());
-        format!("{{ {} }}", reported.chain(options).chain(early).collect::<Vec<_>>().join(" "))
+        format!("{{ {} }}", assignments.chain(options).chain(early).collect::<Vec<_>>().join(" "))
     }
 }
 
@@ -339,8 +339,8 @@ impl<'t> Around<'t> {
         }
         let mut starts_by_uefi = false;
         let mut places = Vec::new();
-        for reported in self.all("grub") {
-            let [path, efi, devices, esp, ..] = reported.split('|').collect::<Vec<_>>()[..] else { continue };
+        for line in self.all("grub") {
+            let [path, efi, devices, esp, ..] = line.split('|').collect::<Vec<_>>()[..] else { continue };
             let mut place = format!(
                 "path = {}; devices = {};",
                 nix::quoted(path),

@@ -215,8 +215,8 @@ provisioning: { nixos-anywhere: {} }";
         write-out = "%{http_code}"
         "#);
         let answers = ["405", "400", "401", "403", "200", "404", "500", "503", "000", ""];
-        let reported: Vec<_> = answers.into_iter().map(is_accepted).collect();
+        let verdicts: Vec<_> = answers.into_iter().map(is_accepted).collect();
         let (yes, no) = (Some(true), Some(false));
-        assert_eq!(reported, [yes, yes, no, no, None, None, None, None, None, None]);
+        assert_eq!(verdicts, [yes, yes, no, no, None, None, None, None, None, None]);
     }
 }

@@ -270,8 +270,8 @@ echo '# end'"#;
 
 /// Gives the kubelet what [`kubelet_certificate`] printed, under a name as it chooses itself, and restarts it. The authorities stay
 /// in that file: the kubelet sends them with its certificate, so that an API server that only knows a former one accepts it.
-pub fn take_certificate(machine: &Machine, printed: String) -> Command {
-    Command::on(machine, ["sh", "-c", TAKE_CERTIFICATE], super::RESTART).reading(printed)
+pub fn take_certificate(machine: &Machine, certificate: String) -> Command {
+    Command::on(machine, ["sh", "-c", TAKE_CERTIFICATE], super::RESTART).reading(certificate)
 }
 
 /// The script of [`take_certificate`].

@@ -240,10 +240,10 @@ impl Command {
 }
 
 /// The last lines of a program's output, as one line of limited length.
-pub fn last_lines(reported: &str) -> String {
+pub fn last_lines(output: &str) -> String {
     const LINES: usize = 5;
     const CHARS: usize = 600;
-    let lines: Vec<&str> = reported.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let tail = lines[lines.len().saturating_sub(LINES)..].join("; ");
     let skip = tail.chars().count().saturating_sub(CHARS);
     tail.chars().skip(skip).collect()

@@ -315,17 +315,17 @@ mod tests {
 
     #[test]
     fn only_the_error_of_a_trace_is_shown() {
-        let reported = "warning: x\nerror:\n       … while evaluating 'a'\n\n       error:\n       Failed assertions:\n       - no root\n";
-        assert_eq!(error(reported), "Failed assertions: - no root");
+        let stderr = "warning: x\nerror:\n       … while evaluating 'a'\n\n       error:\n       Failed assertions:\n       - no root\n";
+        assert_eq!(error(stderr), "Failed assertions: - no root");
         assert_eq!(error("cannot run\n"), "cannot run");
     }
 
     #[test]
     fn evaluation_errors_are_shown_with_their_position() {
-        let reported = "error:\n       … while evaluating the option `x':\n\n       error: attribute 'disk' missing\n       \
+        let stderr = "error:\n       … while evaluating the option `x':\n\n       error: attribute 'disk' missing\n       \
                     at /nix/store/0a-source/lib/a.nix:14:12:\n           13|   }:\n           14|   pkgs.disk {\n";
         assert_eq!(
-            evaluation_error(reported).as_deref(),
+            evaluation_error(stderr).as_deref(),
             Some("attribute 'disk' missing (/nix/store/0a-source/lib/a.nix:14:12)")
         );
         assert_eq!(evaluation_error("error: builder for '/nix/store/a.drv' failed with exit code 1"), None);

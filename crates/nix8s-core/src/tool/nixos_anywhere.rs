@@ -121,8 +121,8 @@ pub fn installer(machine: &Machine, anywhere: &Anywhere) -> Machine {
     machine.ssh.user = "root".to_owned();
     machine.ssh.sudo = Sudo::None;
     let mut flags = anywhere.extra_flags.iter().skip_while(|flag| *flag != INSTALLER_PORT).skip(1);
-    let reported = flags.next().and_then(|port| port.parse().ok());
-    machine.ssh.port = reported.or(forwarded(&machine)).unwrap_or(22);
+    let port = flags.next().and_then(|port| port.parse().ok());
+    machine.ssh.port = port.or(forwarded(&machine)).unwrap_or(22);
     machine
 }
 

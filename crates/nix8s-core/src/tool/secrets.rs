@@ -105,8 +105,8 @@ struct Printed {
 
 /// The output of [`files`].
 pub fn print_files(files: &BTreeMap<String, File>) -> Redacted {
-    let printed = |file: &File| Printed { mode: file.mode, text: file.text.expose().to_owned() };
-    let all: BTreeMap<&String, Printed> = files.iter().map(|(path, file)| (path, printed(file))).collect();
+    let to_printed = |file: &File| Printed { mode: file.mode, text: file.text.expose().to_owned() };
+    let all: BTreeMap<&String, Printed> = files.iter().map(|(path, file)| (path, to_printed(file))).collect();
     serde_json::to_string(&all).expect("strings and numbers").into()
 }
 

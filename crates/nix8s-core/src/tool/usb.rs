@@ -147,25 +147,25 @@ mod tests {
         assert_eq!(stick.takes(2 * GB), Ok(()));
         assert_eq!(stick.describe(), "SanDisk Ultra, 16 GB");
         assert!(!stick.is_removable() && Device { tran: Some("usb".to_owned()), ..stick }.is_removable());
-        let reported = |device: Device| device.takes(2 * GB).unwrap_err().to_string();
+        let refusal_of = |device: Device| device.takes(2 * GB).unwrap_err().to_string();
         assert_eq!(
-            reported(device("disk", 16 * GB, &on("/"))),
+            refusal_of(device("disk", 16 * GB, &on("/"))),
             "this computer runs from /dev/sdb: / is on it"
         );
         assert_eq!(
-            reported(device("disk", 16 * GB, &on("[SWAP]"))),
+            refusal_of(device("disk", 16 * GB, &on("[SWAP]"))),
             "this computer runs from /dev/sdb: [SWAP] is on it"
         );
         assert_eq!(
-            reported(device("disk", 16 * GB, &on("/media/me/OLD"))),
+            refusal_of(device("disk", 16 * GB, &on("/media/me/OLD"))),
             "/dev/sdb is in use at /media/me/OLD: unmount that first (`umount /media/me/OLD`)"
         );
         assert_eq!(
-            reported(device("part", 16 * GB, &json!([]))),
+            refusal_of(device("part", 16 * GB, &json!([]))),
             "/dev/sdb is a part, not a whole disk: name the disk"
         );
         assert_eq!(
-            reported(device("disk", GB, &json!([]))),
+            refusal_of(device("disk", GB, &json!([]))),
             "/dev/sdb holds 1000 MB, and the image has 2000 MB: use a larger one"
         );
         assert!(seen("{\"blockdevices\":[]}").is_err());

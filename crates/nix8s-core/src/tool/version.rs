@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn versions_are_found_in_the_output_of_each_program() {
-        let reported = |stdout: &str, stderr: &str| {
+        let version_in = |stdout: &str, stderr: &str| {
             let output = Output { status: 0, stdout: stdout.to_owned(), stderr: stderr.to_owned() };
             read(&output).map(|number| number.to_string())
         };
@@ -74,11 +74,14 @@ mod tests {
             ("v3.19.0+g3d8990f\n", "3.19.0"),
             ("GNU bash, version 5.2.15(1)-release (x86_64-pc-linux-gnu)\n", "5.2.15"),
         ] {
-            assert_eq!(reported(text, "").as_deref(), Some(version), "{text}");
+            assert_eq!(version_in(text, "").as_deref(), Some(version), "{text}");
         }
-        assert_eq!(reported("", "OpenSSH_9.2p1 Debian-2+deb12u3, OpenSSL 3.0.15\n").as_deref(), Some("9.2"));
-        assert_eq!(reported("Usage: nixos-anywhere [options]\n", ""), None);
-        assert_eq!(reported("99999999999999999999.1\n", ""), None);
+        assert_eq!(
+            version_in("", "OpenSSH_9.2p1 Debian-2+deb12u3, OpenSSL 3.0.15\n").as_deref(),
+            Some("9.2")
+        );
+        assert_eq!(version_in("Usage: nixos-anywhere [options]\n", ""), None);
+        assert_eq!(version_in("99999999999999999999.1\n", ""), None);
     }
 
     #[test]

@@ -159,8 +159,8 @@ fn a_lost_state_creates_no_second_machine() {
     assert_snapshot!(about(&world), @"- Refused: Terraform would create w1 again: its state is lost or has moved. Restore the state; if the machine is gone for good, `--erase w1` lets Terraform create a new machine");
     // The user brings the state back.
     world.seen.created.asked = Some(world.seen.at - SignedDuration::from_mins(2));
-    let printed = about(&world);
-    assert!(printed.contains("plan-machines: ") && printed.contains("Refused: "), "{printed}");
+    let plan_text = about(&world);
+    assert!(plan_text.contains("plan-machines: ") && plan_text.contains("Refused: "), "{plan_text}");
     // Another disk of a machine that it knows.
     answer_again(&mut world, &[("disk.m[\"w1\"]", ResourceAction::Create)], &["w1"]);
     assert_snapshot!(about(&world), @"apply-machines: Terraform's plan has these changes for the configured machines");
@@ -174,10 +174,10 @@ fn a_lost_state_creates_no_second_machine_before_the_first_is_installed() {
     ["w1", "w2"].into_iter().for_each(|name| world.silence(name));
     let create = ResourceAction::Create;
     answer(&mut world, &[("vm.m[\"w1\"]", create), ("vm.m[\"w2\"]", create)], &[]);
-    let printed = about(&world);
+    let plan_text = about(&world);
     assert!(
-        printed.contains("Terraform would create w1 again") && !printed.contains("apply-machines"),
-        "{printed}"
+        plan_text.contains("Terraform would create w1 again") && !plan_text.contains("apply-machines"),
+        "{plan_text}"
     );
 }
 
@@ -275,10 +275,10 @@ fn a_machine_that_cannot_be_created_is_not_waited_for() {
         message: "Lima is too old".to_owned(),
     };
     world.history("w1").failures.insert(EffectKind::StartMachine, failed);
-    let printed = world.planned();
+    let plan_text = world.planned();
     assert!(
-        printed.contains("GivenUp: start-machine failed on w1") && !printed.contains("NotThereYet: w1"),
-        "{printed}"
+        plan_text.contains("GivenUp: start-machine failed on w1") && !plan_text.contains("NotThereYet: w1"),
+        "{plan_text}"
     );
 }
 

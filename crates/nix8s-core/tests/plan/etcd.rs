@@ -185,24 +185,24 @@ fn a_control_plane_whose_data_is_gone_leaves_etcd_and_joins_again() {
 
 /// The steps that tell control planes which server to join if they lose their data.
 fn rejoins(world: &World) -> Vec<String> {
-    let reported = |step: Step| match step.effect {
+    let describe_step = |step: Step| match step.effect {
         Effect::WriteMembership { machine, server: Some(server), .. } => Some(format!("{machine} {server}")),
         _ => None,
     };
-    world.plan().steps.into_iter().filter_map(reported).collect()
+    world.plan().steps.into_iter().filter_map(describe_step).collect()
 }
 
 /// k3s-io/k3s#13623: without data, and without a server to join, it makes another cluster with the same authorities.
 #[test]
 fn a_control_plane_that_loses_its_data_joins_the_others_and_begins_no_cluster() {
     let mut world = ready(K3s, &FOUR);
-    let reported = |at: &str| Some(format!("server: https://10.0.0.{at}:6443"));
+    let server_line = |at: &str| Some(format!("server: https://10.0.0.{at}:6443"));
     // As after an installation: the first one initialised the cluster, and the others joined through it.
     world.probe("cp1").role = Some("cluster-init: true".to_owned());
-    (world.probe("cp2").role, world.probe("cp3").role) = (reported("1"), reported("1"));
-    world.probe("w1").role = reported("1");
+    (world.probe("cp2").role, world.probe("cp3").role) = (server_line("1"), server_line("1"));
+    world.probe("w1").role = server_line("1");
     assert_eq!(rejoins(&world), ["cp1 cp2"]);
-    world.probe("cp1").role = reported("2");
+    world.probe("cp1").role = server_line("2");
     assert_eq!(rejoins(&world), [] as [&str; 0]);
     world.machine("cp2").ip = Some("fd00::2".parse().unwrap());
     assert_eq!(rejoins(&world), ["cp1 cp3"], "nothing answers at the configured address of cp2 yet");
@@ -213,7 +213,7 @@ fn a_control_plane_that_loses_its_data_joins_the_others_and_begins_no_cluster() 
     // It was adopted together with its cluster: its file does not mention a server.
     world.probe("cp3").role = Some("write-kubeconfig-mode: \"0600\"".to_owned());
     assert_eq!(rejoins(&world), ["cp3 cp1"]);
-    world.probe("cp3").role = reported("1");
+    world.probe("cp3").role = server_line("1");
     // The server that they name is being removed.
     world.history("cp1").delete = true;
     assert_eq!(rejoins(&world), ["cp2 cp3", "cp3 cp2"]);
@@ -223,7 +223,7 @@ fn a_control_plane_that_loses_its_data_joins_the_others_and_begins_no_cluster() 
     for n in FOUR {
         world.probe(n).membership = Some(digest.clone());
     }
-    (world.probe("cp2").role, world.probe("cp3").role) = (reported("10"), reported("100"));
+    (world.probe("cp2").role, world.probe("cp3").role) = (server_line("10"), server_line("100"));
     assert_eq!(rejoins(&world), ["cp3 cp2"]);
 }
 

@@ -49,13 +49,13 @@ pub async fn keep(
     stop: &mut Stop,
     hear: &mut dyn Observer,
 ) -> io::Result<LoopEnd> {
-    let (tell, reported) = mpsc::channel(user_reconcilers::MESSAGES);
+    let (tell, messages) = mpsc::channel(user_reconcilers::MESSAGES);
     let (sender, settled) = watch::channel(BTreeSet::new());
     let (queue, queued) = mpsc::channel(webhook::QUEUE);
     let notified = webhook::send_notifications(world, queued, tell.clone());
     let supervised = user_reconcilers::supervise(world, settled, wake.touches(), tell);
     let kept = async {
-        let mut hear = ForwardingObserver { hear, reported, settled: Some(sender) };
+        let mut hear = ForwardingObserver { hear, messages, settled: Some(sender) };
         // Users' reconcilers end with the loop, because it drops the sender that they listen to.
         round(world, wake, stop, &mut Notifier::new(&mut hear, queue)).await
     };

@@ -153,9 +153,9 @@ pub async fn converge(
 
 /// Runs users' one-shots once: their work is part of the desired state.
 async fn reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerStatus> {
-    let (tell, mut reported) = mpsc::channel(user_reconcilers::MESSAGES);
+    let (tell, mut messages) = mpsc::channel(user_reconcilers::MESSAGES);
     let outcome = user_reconcilers::once(world, &tell).await;
-    while let Ok(text) = reported.try_recv() {
+    while let Ok(text) = messages.try_recv() {
         hear.hear(&Progress::Warning { text });
     }
     outcome

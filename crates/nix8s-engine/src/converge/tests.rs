@@ -241,9 +241,9 @@ async fn every_step_is_recorded_before_it_is_reported() {
     let recorded = events
         .iter()
         .filter(|e| matches!(&e.what, What::Done { effect, .. } if heard.contains(&done(effect))));
-    let reported = heard.iter().filter(|line| line.starts_with("done ")).count();
-    assert!(reported > 0);
-    assert_eq!(recorded.count(), reported);
+    let done_count = heard.iter().filter(|line| line.starts_with("done ")).count();
+    assert!(done_count > 0);
+    assert_eq!(recorded.count(), done_count);
 }
 
 async fn kept(

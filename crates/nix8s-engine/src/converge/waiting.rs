@@ -84,7 +84,7 @@ mod tests {
         }
     }
 
-    fn reported(waiting: &mut Waiting, at: i64, waits: &[Wait]) -> Vec<String> {
+    fn describe_changes(waiting: &mut Waiting, at: i64, waits: &[Wait]) -> Vec<String> {
         let changes = waiting.changes(waits, Timestamp::from_second(at).unwrap());
         let line = |what: What| match what {
             What::WaitBegan { machine, cause, .. } => format!("{} begins {cause:?}", machine.unwrap()),
@@ -100,14 +100,17 @@ mod tests {
     fn a_change_of_the_cause_is_recorded_and_another_observation_is_not() {
         let mut waiting = Waiting::default();
         let silent = |text| wait("w1", Cause::Silent, text);
-        assert_eq!(reported(&mut waiting, 0, &[silent("for 1m")]), ["w1 begins Silent"]);
-        assert!(reported(&mut waiting, 30, &[silent("for 2m")]).is_empty(), "the sentence is another one");
+        assert_eq!(describe_changes(&mut waiting, 0, &[silent("for 1m")]), ["w1 begins Silent"]);
+        assert!(
+            describe_changes(&mut waiting, 30, &[silent("for 2m")]).is_empty(),
+            "the sentence is another one"
+        );
         let not_ready = wait("w1", Cause::NotReady, "");
         let both = [not_ready.clone(), wait("w2", Cause::GivenUp, "")];
         let expected = ["w1 ends Silent after 60000", "w1 begins NotReady", "w2 begins GivenUp"];
-        assert_eq!(reported(&mut waiting, 60, &both), expected);
-        assert_eq!(reported(&mut waiting, 61, &[not_ready]), ["w2 ends GivenUp after 1000"]);
-        assert_eq!(reported(&mut waiting, 62, &[]), ["w1 ends NotReady after 2000"]);
+        assert_eq!(describe_changes(&mut waiting, 60, &both), expected);
+        assert_eq!(describe_changes(&mut waiting, 61, &[not_ready]), ["w2 ends GivenUp after 1000"]);
+        assert_eq!(describe_changes(&mut waiting, 62, &[]), ["w1 ends NotReady after 2000"]);
     }
 
     #[test]
@@ -115,12 +118,12 @@ mod tests {
         let mut waiting = Waiting::default();
         let skipped = wait("w2", Cause::Skipped, "");
         assert_eq!(
-            reported(&mut waiting, 0, &[wait("w1", Cause::Unavailable, ""), skipped.clone()]),
+            describe_changes(&mut waiting, 0, &[wait("w1", Cause::Unavailable, ""), skipped.clone()]),
             ["w1 begins Unavailable"]
         );
         for cause in [Cause::Pause, Cause::Earlier, Cause::Quorum, Cause::Unavailable] {
-            assert!(reported(&mut waiting, 10, &[wait("w1", cause, ""), skipped.clone()]).is_empty());
+            assert!(describe_changes(&mut waiting, 10, &[wait("w1", cause, ""), skipped.clone()]).is_empty());
         }
-        assert_eq!(reported(&mut waiting, 20, &[skipped]), ["w1 ends Unavailable after 20000"]);
+        assert_eq!(describe_changes(&mut waiting, 20, &[skipped]), ["w1 ends Unavailable after 20000"]);
     }
 }

@@ -30,7 +30,7 @@ pub struct ObstacleReporter {
     /// The current obstacle, and its start.
     since: Option<(String, Timestamp)>,
     /// The obstacle that was last reported.
-    reported: Option<String>,
+    last_obstacle: Option<String>,
 }
 
 /// How long an obstacle must last before it is reported: pods take time to end, and nodes to become Ready.
@@ -39,7 +39,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 impl ObstacleReporter {
     /// For a step that nothing blocks yet.
     pub fn new(index: usize, says: Sender) -> Self {
-        Self { index, says, since: None, reported: None }
+        Self { index, says, since: None, last_obstacle: None }
     }
 
     /// Updates the current obstacle.
@@ -50,8 +50,8 @@ impl ObstacleReporter {
             Some(_) | None => now,
         };
         let lasts = now.duration_since(since).unsigned_abs() >= PATIENCE;
-        if lasts && self.reported.as_deref() != Some(why) {
-            self.reported = Some(why.to_owned());
+        if lasts && self.last_obstacle.as_deref() != Some(why) {
+            self.last_obstacle = Some(why.to_owned());
             // The receiver is gone when the run is being stopped.
             let _ = self.says.send(BlockedStep { index: self.index, why: why.to_owned() });
         }

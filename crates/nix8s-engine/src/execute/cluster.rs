@@ -75,11 +75,11 @@ pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
 pub async fn check_backup(world: &World) -> StepResult {
     let output = run(world, "checking the newest backup", &backup::check_newest(&world.cluster.name)).await?;
     let checked = backup::checked(&output.stdout).map_err(|error| transient(error.to_string()))?;
-    let reported = format!("{} can be restored: {} keys", checked.name, checked.keys);
+    let message = format!("{} can be restored: {} keys", checked.name, checked.keys);
     let last = with_checked(observe::last_backup(world), checked);
     let noted = last.map_or(Ok(()), |last| note(world, &last));
     noted.map_err(|error| transient(format!("it is good, but that could not be recorded: {error}")))?;
-    Ok(Some(reported))
+    Ok(Some(message))
 }
 
 fn note(world: &World, last: &LastBackup) -> std::io::Result<()> {

@@ -46,8 +46,8 @@ pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
             permanent(message),
             "compare it with what the machine's console shows; then run again with `--accept-host-key NODE=FINGERPRINT`",
         ),
-        ExecError::Denied { reported } => {
-            hint(permanent(message), nix8s_core::tool::ssh::denied_advice(reported))
+        ExecError::Denied { message: ssh_message } => {
+            hint(permanent(message), nix8s_core::tool::ssh::denied_advice(ssh_message))
         }
         ExecError::Refused
         | ExecError::TimedOut

@@ -79,7 +79,7 @@ async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let mut all = vec![gate("installed", Answer::Yes)];
     let failed = on_machine(world, machine).await;
     let says = |name: &String| match &failed {
-        Ok(failed) => failed.get(name).map_or(Answer::Yes, |reported| Answer::No(reported.clone())),
+        Ok(failed) => failed.get(name).map_or(Answer::Yes, |message| Answer::No(message.clone())),
         Err(why) => Answer::NotAsked(why.clone()),
     };
     let named = gates.units.iter().chain(gates.http.iter().map(|http| &http.url));
@@ -157,8 +157,8 @@ async fn together(world: &World, machine: &Machine) -> Answer {
 async fn built_in(world: &World, machine: &Machine) -> Answer {
     match on_machine(world, machine).await {
         Ok(failed) => {
-            if let Some((gate, reported)) = failed.into_iter().next() {
-                return Answer::No(format!("{gate}: {reported}"));
+            if let Some((gate, message)) = failed.into_iter().next() {
+                return Answer::No(format!("{gate}: {message}"));
             }
         }
         Err(why) => return Answer::NotAsked(why),
@@ -241,7 +241,7 @@ mod tests {
     use crate::port::ExecError;
     use crate::testing::*;
 
-    fn reported(asked: &BTreeMap<MachineName, Vec<HealthCheck>>) -> Vec<String> {
+    fn describe_checks(asked: &BTreeMap<MachineName, Vec<HealthCheck>>) -> Vec<String> {
         let gates = asked.iter().flat_map(|(name, gates)| gates.iter().map(move |gate| (name, gate)));
         gates.map(|(name, gate)| format!("{name} {}: {:?}", gate.gate, gate.answer)).collect()
     }
@@ -298,7 +298,7 @@ mod tests {
         fakes.exec.on("cp1: nix8s on-node gates", [fails(1, "no such program")]);
         fakes.api.set("w1", node("1"));
         let world = fakes.world(cluster);
-        assert_eq!(reported(&ask(&world, &History::default()).await), EXPECTED);
+        assert_eq!(describe_checks(&ask(&world, &History::default()).await), EXPECTED);
         assert_eq!(fakes.exec.ran("w2: ").len(), 1, "nothing is put on a machine that is not installed");
     }
 

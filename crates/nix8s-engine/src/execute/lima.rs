@@ -58,9 +58,9 @@ fn machine(ports: Ports, settings: &VmSettings) -> CreatedMachine {
 
 async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Result<(), Failure> {
     let command = secrets::first_boot(&world.cluster.name, &BTreeSet::from([name]));
-    let printed = run(world, "making its first host key", &command).await?;
+    let output = run(world, "making its first host key", &command).await?;
     let mut scripts =
-        secrets::first_boot_printed(&printed.stdout.into()).map_err(|error| transient(error.to_string()))?;
+        secrets::first_boot_printed(&output.stdout.into()).map_err(|error| transient(error.to_string()))?;
     let record = recorded(world)?;
     let is_used = |port: u16| record.machines.values().any(|machine| machine.port == Some(port));
     let ports = Ports::free(name, is_used);

@@ -113,7 +113,7 @@ pub async fn execute(
     let mut carried = ExecutionResult::default();
     let mut schedule = Schedule::new(&plan.steps, world.cluster.concurrency());
     let mut running = FuturesUnordered::new();
-    let (says, mut reported) = blocked::channel();
+    let (says, mut blocked_steps) = blocked::channel();
     let closes = world.ports.clock.now() + limits.window;
     let mut watched = RunningSteps::default();
     loop {
@@ -139,7 +139,7 @@ pub async fn execute(
             biased;
             () = stop.reaches(next_level) => level = stop.level(),
             Some(end) = running.next() => ended.push(end),
-            Some(blocked::BlockedStep { index, why }) = reported.recv() => {
+            Some(blocked::BlockedStep { index, why }) = blocked_steps.recv() => {
                 let step = schedule.step(index);
                 let at = world.ports.clock.now();
                 journal.record([What::Held { effect: step.effect.clone(), why: why.clone() }])?;

@@ -83,14 +83,14 @@ pub async fn pause(
 ) -> Result<Option<String>, NotPaused> {
     let cordoned = world.kube(REQUEST, world.ports.kube.set_paused(name, true)).await;
     cordoned.map_err(|e| NotPaused::Cordon(from_kube("cordoning", &e)))?;
-    let (says, mut reported) = blocked::channel();
+    let (says, mut blocked_steps) = blocked::channel();
     let mut hold = ObstacleReporter::new(0, says);
     let mut evicts = std::pin::pin!(evict_all(world, name, timeout, &mut hold));
     loop {
         tokio::select! {
             biased;
             done = &mut evicts => return done.map_err(NotPaused::Drain),
-            Some(blocked::BlockedStep { why, .. }) = reported.recv() => held(&why),
+            Some(blocked::BlockedStep { why, .. }) = blocked_steps.recv() => held(&why),
         }
     }
 }

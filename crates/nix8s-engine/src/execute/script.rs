@@ -69,8 +69,8 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
 
 /// The message of a successful script.
 fn says(stderr: &str) -> Option<String> {
-    let reported = last_lines(stderr);
-    (!reported.is_empty()).then(|| format!("it says: {reported}"))
+    let last_output = last_lines(stderr);
+    (!last_output.is_empty()).then(|| format!("it says: {last_output}"))
 }
 
 /// Runs a condition; returns its status if it does not hold.

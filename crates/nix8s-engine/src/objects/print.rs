@@ -45,14 +45,14 @@ pub async fn print_sets(world: &World, intact: &Outlines<'_>) -> Result<PrintedS
     if output.status != 0 {
         return Err(last_lines(&output.stderr));
     }
-    let mut printed = PrintedSets { at: now, sets: Vec::new(), skipped: BTreeSet::new() };
+    let mut rendered = PrintedSets { at: now, sets: Vec::new(), skipped: BTreeSet::new() };
     for set in objects::printed(&output.stdout).map_err(|error| error.to_string())?.sets {
         let chart = identify_chart(&set).filter(|chart| known.contains(chart));
         let rendering = chart.as_ref().and_then(find_rendering);
-        printed.skipped.extend(chart.filter(|_| rendering.is_none()));
-        printed.sets.push(rendering.cloned().unwrap_or_else(|| Arc::new(set)));
+        rendered.skipped.extend(chart.filter(|_| rendering.is_none()));
+        rendered.sets.push(rendering.cloned().unwrap_or_else(|| Arc::new(set)));
     }
-    Ok(printed)
+    Ok(rendered)
 }
 
 /// The manifests and charts that the last observation has compared, or fresh ones if the API server has not answered yet.
@@ -61,6 +61,6 @@ pub async fn read_sources(world: &World) -> Result<Vec<Arc<PrintedSet>>, String>
     if !sets.is_empty() || world.cluster.objects.is_empty() {
         return Ok(sets);
     }
-    let printed = print_sets(world, &Outlines::new()).await;
-    printed.map(|printed| printed.sets).map_err(|cause| format!("nix8s objects: {cause}"))
+    let rendered = print_sets(world, &Outlines::new()).await;
+    rendered.map(|rendered| rendered.sets).map_err(|cause| format!("nix8s objects: {cause}"))
 }

@@ -40,12 +40,13 @@ pub async fn render_wanted_objects(
         return Ok(Wanted::default());
     }
     let intact = find_intact_charts(world, inventories).await?;
-    let printed = print_sets(world, &intact).await.map_err(Unknown::Printed)?;
-    let prerequisites = printed.sets.iter().flat_map(|set| &set.chart).flat_map(|chart| &chart.prerequisites);
+    let rendered = print_sets(world, &intact).await.map_err(Unknown::Printed)?;
+    let prerequisites =
+        rendered.sets.iter().flat_map(|set| &set.chart).flat_map(|chart| &chart.prerequisites);
     let defined =
-        &collect_defined_kinds(printed.sets.iter().flat_map(|set| &set.objects).chain(prerequisites));
+        &collect_defined_kinds(rendered.sets.iter().flat_map(|set| &set.objects).chain(prerequisites));
     let (mut sets, mut handed_over, none) = (Vec::new(), BTreeMap::new(), Inventory::default());
-    for set in &printed.sets {
+    for set in &rendered.sets {
         let Some(settings) = world.cluster.objects.iter().find(|known| known.name == set.name) else {
             continue;
         };
@@ -83,7 +84,12 @@ pub async fn render_wanted_objects(
         .values()
         .flat_map(|inventory| &inventory.objects)
         .filter(|applied| applied.digests.is_some());
-    Ok(Wanted { sets, printed, owners, applied: applied.map(|applied| name(&applied.id)).collect() })
+    Ok(Wanted {
+        sets,
+        printed: rendered,
+        owners,
+        applied: applied.map(|applied| name(&applied.id)).collect(),
+    })
 }
 
 /// How strongly a set claims an object, strongest first.

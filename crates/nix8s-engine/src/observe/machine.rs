@@ -42,12 +42,12 @@ pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSe
         {
             Reach::Locked
         }
-        Err(ExecError::NotConnected { reported }) => return nothing(Reach::TimedOut, Some(reported)),
+        Err(ExecError::NotConnected { message }) => return nothing(Reach::TimedOut, Some(message)),
         Err(ExecError::Refused) => Reach::Refused,
         Err(ExecError::TimedOut | ExecError::Lost) => Reach::TimedOut,
         Err(ExecError::WrongKey { fingerprint }) => Reach::WrongKey { fingerprint },
         Err(ExecError::UnknownKey { fingerprint }) => Reach::UnknownKey { fingerprint },
-        Err(ExecError::Denied { reported }) => Reach::Denied { reported },
+        Err(ExecError::Denied { message }) => Reach::Denied { message },
     };
     nothing(reach, None)
 }

@@ -88,10 +88,10 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
         warn_about_other_release(&configured.parse().unwrap(), &[(name("w1"), system)].into())
     };
     assert_eq!(["1.35", "v1.35.2", "v1.35.2+k3s1"].map(warning), [const { None }; 3]);
-    let reported = warning("v1.35.99+k3s1").unwrap();
+    let message = warning("v1.35.99+k3s1").unwrap();
     assert!(
-        reported.starts_with("Kubernetes v1.35.99+k3s1 is configured, and nixpkgs has v1.35.2+k3s1"),
-        "{reported}"
+        message.starts_with("Kubernetes v1.35.99+k3s1 is configured, and nixpkgs has v1.35.2+k3s1"),
+        "{message}"
     );
 }
 

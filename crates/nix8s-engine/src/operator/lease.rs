@@ -63,16 +63,16 @@ impl Election {
     /// Waits until this instance leads. `tell` hears who leads meanwhile, and what went wrong.
     pub async fn win(&self, mut tell: impl FnMut(&str)) -> Leadership {
         let mut seen: Option<(Option<String>, Instant)> = None;
-        let mut announced = String::new();
+        let mut last_message = String::new();
         loop {
             let text = match self.attempt(&mut seen).await {
                 Ok(Ok(held)) => return held,
                 Ok(Err(holder)) => format!("{holder} leads; this instance waits."),
                 Err(error) => format!("The lease {} cannot be taken: {error}", self.name),
             };
-            if text != announced {
+            if text != last_message {
                 tell(&text);
-                announced = text;
+                last_message = text;
             }
             sleep(PERIOD).await;
         }

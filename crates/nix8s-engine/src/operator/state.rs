@@ -252,7 +252,7 @@ impl SavedState {
         let stale =
             || io::Error::other("another instance may have taken over: the state has to be read again");
         let written = self.lock().take().ok_or_else(stale)?;
-        let (tell, announced) = std::sync::mpsc::sync_channel(1);
+        let (tell, receiver) = std::sync::mpsc::sync_channel(1);
         let kept = Arc::clone(self);
         self.runtime.spawn(async move {
             let mut written = written;
@@ -260,7 +260,7 @@ impl SavedState {
             // The receiver is gone only if its thread is.
             let _ = tell.send(result.map(|()| written));
         });
-        let written = announced.recv().map_err(|_| stale())??;
+        let written = receiver.recv().map_err(|_| stale())??;
         *self.lock() = Some(written);
         Ok(())
     }

@@ -59,16 +59,16 @@ pub enum ExecError {
         fingerprint: String,
     },
     /// The machine refused the login.
-    #[error("the machine refuses the login: {reported}")]
+    #[error("the machine refuses the login: {message}")]
     Denied {
         /// Its message.
-        reported: String,
+        message: String,
     },
     /// The connection failed, so nothing ran.
-    #[error("the connection failed: {reported}")]
+    #[error("the connection failed: {message}")]
     NotConnected {
         /// The message of ssh.
-        reported: String,
+        message: String,
     },
     /// The connection broke while the command ran: it may have done everything, part or nothing.
     #[error("the connection was lost before the answer arrived")]
@@ -94,7 +94,7 @@ impl ExecError {
             Self::WrongKey { .. } => Why::WrongKey.advice(),
             Self::UnknownKey { .. } => Why::UnknownKey.advice(),
             Self::NotConnected { .. } | Self::Lost => Why::Closed.advice(),
-            Self::Denied { reported } => denied_advice(reported),
+            Self::Denied { message } => denied_advice(message),
             Self::Missing { .. } => "`nix8s doctor` lists what is needed",
         };
         format!("{self}: {advice}")

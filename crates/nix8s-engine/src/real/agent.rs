@@ -65,11 +65,11 @@ impl Agent {
             BufReader::new(stdout).read_line(&mut line).await.map_err(AgentError::Start)?;
         }
         let Some(pid) = line.trim().parse().ok().and_then(Pid::from_raw) else {
-            let mut reported = String::new();
+            let mut error_output = String::new();
             if let Some(mut stderr) = child.stderr.take() {
-                stderr.read_to_string(&mut reported).await.map_err(AgentError::Start)?;
+                stderr.read_to_string(&mut error_output).await.map_err(AgentError::Start)?;
             }
-            return Err(AgentError::Ended(reported.trim().to_owned()));
+            return Err(AgentError::Ended(error_output.trim().to_owned()));
         };
         let agent = Self { child, pid: Some(pid), socket, _private: private };
         for key in keys {
@@ -81,7 +81,7 @@ impl Agent {
     async fn add(&self, key: Redacted) -> Result<(), AgentError> {
         let command = ssh_agent::add(&self.socket.display().to_string(), key);
         let directory = Processes::in_directory(".".into());
-        let refused = |reported: &str| AgentError::Refused(reported.trim().to_owned());
+        let refused = |stderr: &str| AgentError::Refused(stderr.trim().to_owned());
         match tokio::time::timeout(command.timeout, directory.run(&command)).await {
             Ok(Ok(output)) if output.status == 0 => Ok(()),
             Ok(Ok(output)) => Err(refused(&output.stderr)),

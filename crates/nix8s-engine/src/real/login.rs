@@ -110,7 +110,7 @@ impl Login {
     /// # Errors
     /// When sudo needs a password and none is known that it accepts.
     pub fn sudo_password(&self, name: &MachineName, ssh: &Ssh) -> Result<Option<&str>, ExecError> {
-        let denied = |reported: &str| Err(ExecError::Denied { reported: reported.to_owned() });
+        let denied = |message: &str| Err(ExecError::Denied { message: message.to_owned() });
         match ssh.sudo {
             Sudo::None | Sudo::Passwordless => Ok(None),
             Sudo::Password if self.refused.lock().unwrap_or_else(PoisonError::into_inner).contains(name) => {

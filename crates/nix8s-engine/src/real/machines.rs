@@ -59,7 +59,7 @@ pub struct Machines {
     connections: Connections,
     pub(super) passwords: Passwords,
     own: OnceLock<Programs>,
-    reported: Vec<(&'static str, String)>,
+    env: Vec<(&'static str, String)>,
     login: Login,
 }
 
@@ -73,7 +73,7 @@ impl Machines {
             state,
             connections: Connections::default(),
             own: OnceLock::new(),
-            reported: Vec::new(),
+            env: Vec::new(),
             login: Login::default(),
         }
     }
@@ -84,8 +84,8 @@ impl Machines {
     }
 
     /// Gives nix8s these variables when it is run on this computer.
-    pub fn telling(self, reported: Vec<(&'static str, String)>) -> Self {
-        Self { reported, ..self }
+    pub fn telling(self, env: Vec<(&'static str, String)>) -> Self {
+        Self { env, ..self }
     }
 
     fn own(&self) -> io::Result<&Programs> {
@@ -118,9 +118,9 @@ impl Machines {
         loop {
             let remote = remote::remote(command, program, ssh.sudo, password);
             let outcome = self.connected(&target, command, &remote, &mut stop).await?;
-            if let Err(ExecError::Denied { reported }) = &outcome
+            if let Err(ExecError::Denied { message }) = &outcome
                 && !is_tried
-                && !reported.starts_with(SUDO_REFUSES)
+                && !message.starts_with(SUDO_REFUSES)
                 && self.socket().await.is_some()
             {
                 // Tries the other way to log in, which becomes the first one if it works.
@@ -186,9 +186,8 @@ impl Machines {
         if command.is_own() {
             let program = find_own_binary()?.display().to_string();
             // The settings of this process apply to that one too.
-            let reported = self.reported.iter().map(|(name, value)| format!("{name}={value}"));
-            let own: Vec<String> =
-                std::iter::once("env".to_owned()).chain(reported).chain([program]).collect();
+            let env = self.env.iter().map(|(name, value)| format!("{name}={value}"));
+            let own: Vec<String> = std::iter::once("env".to_owned()).chain(env).chain([program]).collect();
             command.to_mut().argv.splice(0..1, own);
         }
         Ok(command)
@@ -278,38 +277,37 @@ impl Machines {
                 let fingerprint = self.shown(target).await.unwrap_or_else(|| "a key".to_owned());
                 Err(ExecError::UnknownKey { fingerprint })
             }
-            Err(ExecError::Denied { reported }) => {
-                let password = self.passwords.refused(target.name, target.ssh, &reported);
+            Err(ExecError::Denied { message }) => {
+                let password = self.passwords.refused(target.name, target.ssh, &message);
                 let key =
                     self.login.why_not().await.map(|why| format!("the deploy key could not be used: {why}"));
-                let locked = self.find_locked_key(target.ssh, &reported).await;
-                let all: Vec<String> =
-                    [Some(reported), locked, key, password].into_iter().flatten().collect();
-                Err(ExecError::Denied { reported: all.join("; ") })
+                let locked = self.find_locked_key(target.ssh, &message).await;
+                let all: Vec<String> = [Some(message), locked, key, password].into_iter().flatten().collect();
+                Err(ExecError::Denied { message: all.join("; ") })
             }
             Err(error) => Err(error),
         })
     }
 
     /// Names `ssh.keyFile` as the cause of a refused login, if ssh could not open that key.
-    async fn find_locked_key(&self, ssh: &Ssh, reported: &str) -> Option<String> {
-        let key = ssh.key_file.as_deref().filter(|_| reported.contains("Permission denied"))?;
+    async fn find_locked_key(&self, ssh: &Ssh, message: &str) -> Option<String> {
+        let key = ssh.key_file.as_deref().filter(|_| message.contains("Permission denied"))?;
         let output = self.here.run(&passphrase::test_locked(key)).await.ok()?;
         (output.status == 0).then(|| passphrase::describe_locked(key))
     }
 
     /// Why a command did not finish, or did not start on a machine that was reached.
     fn why(&self, target: &Target<'_>, left: &Output) -> ExecError {
-        let reported = last_lines(&left.stderr);
+        let stderr = last_lines(&left.stderr);
         match target.ssh.sudo {
             _ if left.status == 255 => ExecError::Lost,
             Sudo::Password => {
                 self.login.refused(target.name);
-                ExecError::Denied { reported: format!("{SUDO_REFUSES}: {reported}") }
+                ExecError::Denied { message: format!("{SUDO_REFUSES}: {stderr}") }
             }
-            Sudo::Passwordless => ExecError::Denied { reported: format!("{SUDO_ASKS}: {reported}") },
+            Sudo::Passwordless => ExecError::Denied { message: format!("{SUDO_ASKS}: {stderr}") },
             // The login shell refused to run the command.
-            Sudo::None => ExecError::Denied { reported },
+            Sudo::None => ExecError::Denied { message: stderr },
         }
     }
 }

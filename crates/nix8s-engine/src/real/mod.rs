@@ -39,7 +39,7 @@ use crate::port::Ports;
 use crate::port::Rng;
 use crate::port::Store;
 
-/// The ports to the real world. Commands on this computer run in `directory` (nix8s itself with `reported` in its
+/// The ports to the real world. Commands on this computer run in `directory` (nix8s itself with `env` in its
 /// environment), and accepted host keys are in the state directory `state`. The API server is asked with the kubeconfig
 /// in `store`, or at `servers` if the one in the kubeconfig does not answer; `given` holds further credentials for SSH
 /// and sudo.
@@ -47,13 +47,13 @@ pub fn ports(
     directory: PathBuf,
     state: PathBuf,
     store: Arc<dyn Store>,
-    reported: Vec<(&'static str, String)>,
+    env: Vec<(&'static str, String)>,
     given: LoginCredentials,
     servers: BTreeSet<String>,
 ) -> Ports {
     let machines = Machines::new(Processes::on_record(directory, Arc::clone(&store)), state);
     Ports {
-        exec: Arc::new(machines.telling(reported).logging_in(given)),
+        exec: Arc::new(machines.telling(env).logging_in(given)),
         kube: Arc::new(Api::new(store.clone()).or_at(servers)),
         clock: Arc::new(SystemClock),
         store,

@@ -59,10 +59,10 @@ impl Passwords {
 
     /// Notes that a machine refused its password: it is not tried again soon, because repeated failures lock accounts, unless
     /// the file has another one. Returns what to tell the user.
-    pub(super) fn refused(&self, name: &MachineName, ssh: &Ssh, reported: &str) -> Option<String> {
+    pub(super) fn refused(&self, name: &MachineName, ssh: &Ssh, message: &str) -> Option<String> {
         let file = ssh.password_file.as_ref()?;
         // The ways to log in that the machine offers, such as `(publickey,password)`.
-        let offers = reported.split_once("Permission denied (")?.1;
+        let offers = message.split_once("Permission denied (")?.1;
         let password = match fs::read(self.place(file)) {
             Ok(password) => password,
             Err(error) => return Some(format!("{file} could not be read: {error}")),
@@ -141,8 +141,8 @@ mod tests {
         {
             assert_eq!(asked(other), "", "{other}");
         }
-        let reported = passwords.refused(&name, &ssh, "Permission denied (publickey,password).").unwrap();
-        assert!(reported.contains("the password in pass was refused"), "{reported}");
+        let message = passwords.refused(&name, &ssh, "Permission denied (publickey,password).").unwrap();
+        assert!(message.contains("the password in pass was refused"), "{message}");
         assert_eq!(answer(), "");
         let program = fs::File::open(directory.path().join("state/passwords/cp1")).unwrap();
         program.set_modified(std::time::SystemTime::now() - REST * 2).unwrap();
@@ -151,8 +151,8 @@ mod tests {
         assert!(!fs::read_to_string(directory.path().join("state/passwords/cp1")).unwrap().contains("old"));
         fs::write(directory.path().join("pass"), "new").unwrap();
         assert_eq!(answer(), "new");
-        let reported = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
-        assert!(reported.contains("accepts no password"), "{reported}");
+        let message = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
+        assert!(message.contains("accepts no password"), "{message}");
         assert_eq!(answer(), "new");
     }
 

@@ -292,14 +292,14 @@ impl Running {
         stop: impl Future<Output = ()> + Unpin + Send,
     ) -> Option<io::Result<Ended>> {
         let answer = if saved.is_some() { 0 } else { answer_max(command) };
-        let printed = Tail {
+        let stdout_tail = Tail {
             must_be_complete: saved.is_none() && !is_users(command),
             ..Tail::new(answer, saved.or(log))
         };
         let complained = Tail::new(TAIL_MAX, log);
         let (stdout, stderr) = (self.child.stdout.take(), self.child.stderr.take());
         let mut read = std::pin::pin!(async {
-            tokio::join!(printed.read(stdout), complained.read_lines(stderr, filter))
+            tokio::join!(stdout_tail.read(stdout), complained.read_lines(stderr, filter))
         });
         let (stdin, left) = self.pipe.take().unzip();
         let mut write = std::pin::pin!(async {
@@ -336,14 +336,14 @@ impl Running {
             Some(end_of(&files.path().join(name), max))
         };
         Some(status.map(|status| {
-            if printed.has_overflowed() {
+            if stdout_tail.has_overflowed() {
                 let stderr = format!("its output exceeds the limit of {} MiB", answer >> 20);
                 return Ended {
                     output: Output { status: 1, stdout: String::new(), stderr },
                     has_read_nothing,
                 };
             }
-            let stdout = written(STDOUT, answer).unwrap_or_else(|| printed.text());
+            let stdout = written(STDOUT, answer).unwrap_or_else(|| stdout_tail.text());
             let stderr = written(STDERR, TAIL_MAX).unwrap_or_else(|| complained.text());
             let output = Output { status: code(status), stdout, stderr };
             Ended { output, has_read_nothing }

@@ -128,10 +128,10 @@ mod tests {
     #[tokio::test]
     async fn evaluations_have_limits_for_time_and_size() {
         let command = nix::document("/x");
-        let reported = |error: EvaluateError| error.to_string();
-        let slow = evaluate(&command, &Odd(None)).await.map_err(reported);
+        let to_message = |error: EvaluateError| error.to_string();
+        let slow = evaluate(&command, &Odd(None)).await.map_err(to_message);
         assert_eq!(slow, Err("nix was not done after 30 minutes".to_owned()));
-        let large = evaluate(&command, &Odd(Some(SOURCE_MAX + 1))).await.map_err(reported);
+        let large = evaluate(&command, &Odd(Some(SOURCE_MAX + 1))).await.map_err(to_message);
         assert_eq!(large, Err("the document is larger than the limit of 64 MiB".to_owned()));
     }
 }

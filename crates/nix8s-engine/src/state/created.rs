@@ -36,8 +36,8 @@ pub fn read_in(state: &Path) -> io::Result<Created> {
 
 fn of(read: impl Fn(&str) -> io::Result<Option<Vec<u8>>>) -> io::Result<Created> {
     let created = read(layout::CREATED)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let reported = read(layout::REPORTED)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    Ok(Created { reported: reported.unwrap_or_default(), ..created.unwrap_or_default() })
+    let addresses = read(layout::REPORTED)?.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    Ok(Created { reported_addresses: addresses.unwrap_or_default(), ..created.unwrap_or_default() })
 }
 
 /// Records the address that a machine reported, in the state directory of its cluster.
@@ -45,11 +45,11 @@ fn of(read: impl Fn(&str) -> io::Result<Option<Vec<u8>>>) -> io::Result<Created>
 /// # Errors
 /// When a file cannot be read or written.
 pub fn report(state: &Path, machine: &MachineName, ip: IpAddr) -> io::Result<()> {
-    let mut reported: BTreeMap<MachineName, IpAddr> = read_in(state)?.reported;
-    if reported.insert(machine.clone(), ip) == Some(ip) {
+    let mut addresses: BTreeMap<MachineName, IpAddr> = read_in(state)?.reported_addresses;
+    if addresses.insert(machine.clone(), ip) == Some(ip) {
         return Ok(());
     }
-    let text = serde_json::to_vec_pretty(&reported).map_err(io::Error::other)?;
+    let text = serde_json::to_vec_pretty(&addresses).map_err(io::Error::other)?;
     file::replace(&[(state.join(layout::REPORTED), &text)], Durability::Fsync)
 }
 

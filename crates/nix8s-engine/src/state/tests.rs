@@ -105,13 +105,13 @@ fn a_whole_last_line_that_is_no_event_is_never_cut_off() {
         bytes.extend_from_slice(last.as_bytes());
         fs::write(log_of(&base), &bytes).unwrap();
         let dir = planner(&base, StateKind::Real);
-        let reported = dir.append(&events(3, 1)).unwrap_err().to_string();
-        assert!(reported.contains("events.jsonl"), "{reported}");
-        assert_eq!(reported.contains("newer nix8s"), is_newer, "{last}: {reported}");
+        let message = dir.append(&events(3, 1)).unwrap_err().to_string();
+        assert!(message.contains("events.jsonl"), "{message}");
+        assert_eq!(message.contains("newer nix8s"), is_newer, "{last}: {message}");
         assert_eq!(
-            reported.contains("damaged") || reported.contains("head -n"),
+            message.contains("damaged") || message.contains("head -n"),
             !is_newer,
-            "{last}: {reported}"
+            "{last}: {message}"
         );
         assert_eq!(fs::read(log_of(&base)).unwrap(), bytes, "{last}");
     }
@@ -381,8 +381,8 @@ fn events_are_not_written_to_a_log_that_was_replaced() {
     dir.append(&events(3, 1)).unwrap();
     assert_eq!(dir.events().unwrap(), events(1, 3));
     replace(&log::encode(&events(1, 1)));
-    let reported = dir.append(&events(4, 1)).unwrap_err().to_string();
-    assert!(reported.contains("changed by another program"), "{reported}");
+    let message = dir.append(&events(4, 1)).unwrap_err().to_string();
+    assert!(message.contains("changed by another program"), "{message}");
 }
 
 #[test]

@@ -37,7 +37,7 @@ fn with(reconcilers: &[(&str, UserReconciler)]) -> Cluster {
 /// Supervises for some time; nix8s's own reconcilers are done after `settles`.
 async fn during(fakes: &Fakes, cluster: Cluster, caller: &Caller, secs: u64, settles: u64) -> Vec<String> {
     let world = fakes.world(cluster);
-    let (tell, mut reported) = mpsc::channel(MESSAGES);
+    let (tell, mut messages) = mpsc::channel(MESSAGES);
     let (sender, settled) = watch::channel(BTreeSet::new());
     let loop_ = async {
         tokio::time::sleep(Duration::from_secs(settles)).await;
@@ -46,11 +46,11 @@ async fn during(fakes: &Fakes, cluster: Cluster, caller: &Caller, secs: u64, set
         drop(sender);
     };
     tokio::join!(supervise(&world, settled, caller.listen().touches(), tell), loop_);
-    let mut printed = Vec::new();
-    while let Ok(text) = reported.try_recv() {
-        printed.push(text);
+    let mut all_messages = Vec::new();
+    while let Ok(text) = messages.try_recv() {
+        all_messages.push(text);
     }
-    printed
+    all_messages
 }
 
 fn status_of(fakes: &Fakes, name: &str) -> ReconcilerStatus {
@@ -60,7 +60,7 @@ fn status_of(fakes: &Fakes, name: &str) -> ReconcilerStatus {
 #[tokio::test(start_paused = true)]
 async fn a_one_shot_is_started_on_its_interval_and_ends_with_the_loop() {
     let fakes = Fakes::new();
-    let reported = during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 150, 0).await;
+    let messages = during(&fakes, with(&[("sync", one_shot("./sync", 60))]), &Caller::new(), 150, 0).await;
     let ran = fakes.exec.ran("NIX8S_RECONCILER=sync");
     assert_eq!(ran.len(), 3, "{ran:?}");
     assert!(ran[0].contains(" RECONCILE_INTERVAL=60 ") && ran[0].contains(" CLUSTER=c "), "{}", ran[0]);
@@ -70,7 +70,7 @@ async fn a_one_shot_is_started_on_its_interval_and_ends_with_the_loop() {
         (outcome.state, outcome.starts, outcome.failures, outcome.status),
         (State::Done, 3, 0, Some(0))
     );
-    assert!(reported.is_empty(), "{reported:?}");
+    assert!(messages.is_empty(), "{messages:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -92,13 +92,13 @@ async fn a_change_of_what_it_watches_starts_it_at_once() {
 async fn a_reconciler_that_ends_is_restarted_after_growing_pauses() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_RECONCILER=watch", [fails(1, "no"), fails(2, "no"), fails(3, "no"), Reply::Hangs]);
-    let reported = during(&fakes, with(&[("watch", long("./watch"))]), &Caller::new(), 100, 0).await;
+    let messages = during(&fakes, with(&[("watch", long("./watch"))]), &Caller::new(), 100, 0).await;
     // It restarts after 1, 2 and 4 seconds; then it runs until it is stopped.
     let outcome = status_of(&fakes, "watch");
     assert_eq!((outcome.state, outcome.starts, outcome.failures), (State::Stopped, 4, 3));
     assert_eq!(outcome.began.unwrap().as_second(), 7);
     assert_eq!(outcome.message.as_deref(), Some("no"));
-    assert_eq!(reported[2], "the reconciler watch ended: exit code 3: no");
+    assert_eq!(messages[2], "the reconciler watch ended: exit code 3: no");
 }
 
 #[tokio::test(start_paused = true)]
@@ -123,12 +123,12 @@ async fn apply_starts_one_shots_once_in_their_order() {
     fakes.exec.on("NIX8S_RECONCILER=a", [fails(4, "broken")]);
     let a = UserReconciler { after: vec!["b".to_owned()], ..one_shot("./a", 60) };
     let world = fakes.world(with(&[("a", a), ("b", one_shot("./b", 60)), ("c", long("./c"))]));
-    let (tell, mut reported) = mpsc::channel(MESSAGES);
+    let (tell, mut messages) = mpsc::channel(MESSAGES);
     let outcome = once(&world, &tell).await;
     let states: Vec<_> =
         outcome.iter().map(|outcome| (outcome.name.as_str(), outcome.state, outcome.status)).collect();
     assert_eq!(states, [("b", State::Done, Some(0)), ("a", State::Failed, Some(4))]);
-    assert_eq!(reported.try_recv().unwrap(), "the reconciler a ended: exit code 4: broken");
+    assert_eq!(messages.try_recv().unwrap(), "the reconciler a ended: exit code 4: broken");
     assert!(fakes.exec.ran("./c").is_empty(), "it runs until it is stopped, which is for `run`");
 }
 

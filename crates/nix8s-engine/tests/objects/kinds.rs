@@ -13,9 +13,9 @@ use serde_json::json;
 
 use super::Cluster;
 use super::MANIFEST;
+use super::extract_round_lines;
 use super::map;
 use super::object;
-use super::reported;
 use super::requests;
 
 const POLL: Duration = Duration::from_millis(100);
@@ -37,20 +37,20 @@ fn kinds_come_before_their_objects_and_others_objects_are_not_taken_over() {
     let Some(at) = Cluster::start_or_skip(&lab) else { return };
     let kind = definition("example.com", "v1", ["Shop", "shops"]);
     let shop = object("example.com/v1", "Shop", "one", json!({ "spec": { "open": true } }));
-    let reported = at.round("", std::slice::from_ref(&shop));
-    assert!(reported[0].contains("manifests.a needs the kind Shop"), "{reported:?}");
-    let reported = at.round("", &[shop.clone(), kind.clone()]);
-    assert!(reported.len() == 1 && reported[0].contains("apply-objects"), "{reported:?}");
+    let lines = at.round("", std::slice::from_ref(&shop));
+    assert!(lines[0].contains("manifests.a needs the kind Shop"), "{lines:?}");
+    let lines = at.round("", &[shop.clone(), kind.clone()]);
+    assert!(lines.len() == 1 && lines[0].contains("apply-objects"), "{lines:?}");
     assert_eq!(at.get("/apis/example.com/v1/shops/one")["spec"]["open"], true);
     assert_eq!(at.round("", &[shop.clone(), kind.clone()]), [""; 0]);
 
     let theirs = map("theirs", "green").to_string();
     at.server.ask("POST", "/api/v1/namespaces/default/configmaps?fieldManager=helm", &theirs).unwrap();
     let all = [shop, kind, map("theirs", "blue")];
-    let reported = at.round("", &all);
-    assert!(reported[0].starts_with("Refused:") && reported[0].contains("\"helm\""), "{reported:?}");
-    let reported = at.round(", forceConflicts: true", &all);
-    assert!(reported[0].contains(r#""by":"helm""#), "{reported:?}");
+    let lines = at.round("", &all);
+    assert!(lines[0].starts_with("Refused:") && lines[0].contains("\"helm\""), "{lines:?}");
+    let lines = at.round(", forceConflicts: true", &all);
+    assert!(lines[0].contains(r#""by":"helm""#), "{lines:?}");
 }
 
 /// Deletes a definition, and waits until the API server no longer answers for its objects.
@@ -116,7 +116,7 @@ fn a_definition_that_was_deleted_is_applied_again() {
     at.round("", &all);
     let ids = serde_json::to_string(&all.each_ref().map(|object| ObjectId::of(object).unwrap())).unwrap();
     let mut round = at.command("manifests.a", MANIFEST, &all);
-    let reported = reported(&lab.operator(round.env("DELETED_AFTER_A_LOOK", ids)).output().unwrap());
-    assert!(reported.len() == 1 && reported[0].matches("create").count() == 2, "{reported:?}");
+    let lines = extract_round_lines(&lab.operator(round.env("DELETED_AFTER_A_LOOK", ids)).output().unwrap());
+    assert!(lines.len() == 1 && lines[0].matches("create").count() == 2, "{lines:?}");
     assert_eq!(at.get("/apis/example.com/v1/shops/one")["kind"], "Shop");
 }

@@ -142,12 +142,12 @@ impl<'lab> Cluster<'lab> {
 
     /// What [`Self::round`] returns, for a set that is configured by these keys of the cluster.
     fn round_of(&self, set: &str, keys: &str, objects: &[Value]) -> Vec<String> {
-        reported(&self.lab.operator(&self.command(set, keys, objects)).output().unwrap())
+        extract_round_lines(&self.lab.operator(&self.command(set, keys, objects)).output().unwrap())
     }
 
     /// The program that makes such a round, to be run in the lab.
     fn command(&self, set: &str, keys: &str, objects: &[Value]) -> Command {
-        let printed = json!({ "version": 1, "sets": [{ "name": set, "objects": objects}] });
+        let sets = json!({ "version": 1, "sets": [{ "name": set, "objects": objects}] });
         let configuration = format!(
             "clusters: {{ c: {{ version: '1.35', {keys}members: {{ cp1: {{ ip: 127.0.0.1, \
              node: {{ role: control-plane, install: {{ disk: /dev/sda }} }} }} }} }} }}\nprovisioning: {{ manual: {{}} }}\n"
@@ -156,7 +156,7 @@ impl<'lab> Cluster<'lab> {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--exact", "in_the_lab", "--ignored", "--nocapture"]);
         command.env("CONFIGURATION", configuration).env("KUBECONFIG_TEXT", kubeconfig);
-        command.env("OBJECTS", printed.to_string());
+        command.env("OBJECTS", sets.to_string());
         command
     }
 
@@ -175,7 +175,7 @@ impl<'lab> Cluster<'lab> {
 }
 
 /// The lines in which a round reported its plan and its failures.
-fn reported(output: &std::process::Output) -> Vec<String> {
+fn extract_round_lines(output: &std::process::Output) -> Vec<String> {
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{text}\n{}", String::from_utf8_lossy(&output.stderr));
     let lines = text.lines().filter_map(|line| Some(line.split_once("=> ")?.1.to_owned()));
@@ -216,11 +216,11 @@ fn objects_are_applied_corrected_and_deleted() {
     let wanted = [shop(), map("a", "blue"), map("b", "blue"), deployment("web:1", "web")];
 
     // Nothing is applied while the namespace is missing.
-    let reported = at.round(settings, &wanted[1..]);
-    assert!(reported[0].starts_with("Unknown: manifests.a: there is no namespace shop"), "{reported:?}");
-    let reported = at.round(settings, &wanted);
-    assert_eq!(reported.len(), 1, "{reported:?}");
-    assert_eq!(reported[0].matches(r#""does":"create""#).count(), 4, "{reported:?}");
+    let lines = at.round(settings, &wanted[1..]);
+    assert!(lines[0].starts_with("Unknown: manifests.a: there is no namespace shop"), "{lines:?}");
+    let lines = at.round(settings, &wanted);
+    assert_eq!(lines.len(), 1, "{lines:?}");
+    assert_eq!(lines[0].matches(r#""does":"create""#).count(), 4, "{lines:?}");
     assert_eq!(at.get(&format!("{MAPS}/a"))["data"]["colour"], "blue");
     assert_eq!(at.round(settings, &wanted), [""; 0], "nothing is left to do");
 
@@ -231,10 +231,10 @@ fn objects_are_applied_corrected_and_deleted() {
         .unwrap();
     let scale = r#"{ "spec": { "replicas": 5 } }"#;
     at.server.ask("PATCH", &format!("{DEPLOYMENTS}/web/scale?fieldManager=autoscaler"), scale).unwrap();
-    let reported = at.round(settings, &wanted);
-    assert_eq!(reported.len(), 1, "{reported:?}");
+    let lines = at.round(settings, &wanted);
+    assert_eq!(lines.len(), 1, "{lines:?}");
     let field = r#"{"path":"data.colour","from":"\"red\"","to":"\"blue\"","by":"kubectl-edit"}"#;
-    assert!(reported[0].contains(field) && !reported[0].contains("replicas"), "{reported:?}");
+    assert!(lines[0].contains(field) && !lines[0].contains("replicas"), "{lines:?}");
     assert_eq!(at.get(&format!("{MAPS}/a"))["data"]["colour"], "blue");
     assert_eq!(at.get(&format!("{DEPLOYMENTS}/web"))["spec"]["replicas"], 5);
     assert_eq!(at.get(&format!("{MAPS}/b"))["metadata"]["resourceVersion"], version, "it was not written");
@@ -242,24 +242,22 @@ fn objects_are_applied_corrected_and_deleted() {
 
     // A change of an immutable field is refused, unless replacing the object is allowed.
     let other = [shop(), map("a", "blue"), deployment("web:1", "other")];
-    let reported = at.round(settings, &other);
-    assert!(reported[0].starts_with("Refused:") && reported[0].contains("`replace: true`"), "{reported:?}");
-    let reported = at.round(&format!("{settings}, replace: true"), &other);
-    assert!(reported[0].contains(r#""does":"replace""#), "{reported:?}");
+    let lines = at.round(settings, &other);
+    assert!(lines[0].starts_with("Refused:") && lines[0].contains("`replace: true`"), "{lines:?}");
+    let lines = at.round(&format!("{settings}, replace: true"), &other);
+    assert!(lines[0].contains(r#""does":"replace""#), "{lines:?}");
 
     // Objects that are no longer configured are deleted, except the namespace.
-    let reported = at.round(settings, &other);
+    let lines = at.round(settings, &other);
     assert!(
-        reported.len() == 1
-            && reported[0].contains("delete-objects")
-            && reported[0].contains(r#""name":"b""#),
-        "{reported:?}"
+        lines.len() == 1 && lines[0].contains("delete-objects") && lines[0].contains(r#""name":"b""#),
+        "{lines:?}"
     );
     assert!(at.server.ask("GET", &format!("{MAPS}/b"), "").is_err());
-    let reported = at.round(settings, &[]);
+    let lines = at.round(settings, &[]);
     assert!(
-        reported[0].contains(r#""stay":[{"apiVersion":"v1","kind":"Namespace","name":"shop"}]"#),
-        "{reported:?}"
+        lines[0].contains(r#""stay":[{"apiVersion":"v1","kind":"Namespace","name":"shop"}]"#),
+        "{lines:?}"
     );
     assert!(at.server.ask("GET", &format!("{MAPS}/a"), "").is_err());
     at.get("/api/v1/namespaces/shop");
@@ -278,11 +276,11 @@ fn an_upgrade_that_does_not_become_ready_is_rolled_back() {
 
     // There is no controller that would make pods.
     let broken = [shop(), map("a", "red"), map("new", "red"), deployment("web:2", "web")];
-    let reported = at.round(", namespace: shop, wait: true, timeout: 2s", &broken);
-    let failure = reported.last().unwrap();
+    let lines = at.round(", namespace: shop, wait: true, timeout: 2s", &broken);
+    let failure = lines.last().unwrap();
     assert!(
         failure.contains("Deployment shop/web") && failure.contains("objects were rolled back"),
-        "{reported:?}"
+        "{lines:?}"
     );
     assert_eq!(at.get(&format!("{MAPS}/a"))["data"]["colour"], "blue");
     assert!(at.server.ask("GET", &format!("{MAPS}/new"), "").is_err(), "it was not there before");
@@ -290,8 +288,8 @@ fn an_upgrade_that_does_not_become_ready_is_rolled_back() {
     assert_eq!(at.get(&format!("{DEPLOYMENTS}/web")).pointer(image).unwrap(), "web:1");
     assert_eq!(version("/api/v1/namespaces/shop"), unchanged);
 
-    let reported = at.round(", namespace: shop", &before);
-    assert!(reported.len() == 1 && !reported[0].contains("fields"), "{reported:?}");
+    let lines = at.round(", namespace: shop", &before);
+    assert!(lines.len() == 1 && !lines[0].contains("fields"), "{lines:?}");
     assert_eq!(at.round(", namespace: shop", &before), [""; 0]);
 
     let kept = at.round(", namespace: shop, wait: true, timeout: 2s, rollback: false", &broken);

@@ -103,10 +103,8 @@ pub fn reset(machine: &Machine, snapshot: Option<&Path>) -> Result<(), NodeError
     if !has_reset {
         let _ = fs::remove_file(machine.at(ROLE));
         turn("start")?;
-        let reported = machine.end_of_log("k3s.service");
-        return Err(failed(format!(
-            "k3s did not reset the cluster; `journalctl -u k3s` ends with: {reported}"
-        )));
+        let log = machine.end_of_log("k3s.service");
+        return Err(failed(format!("k3s did not reset the cluster; `journalctl -u k3s` ends with: {log}")));
     }
     machine.write(ROLE, b"write-kubeconfig-mode: \"0600\"\n").map_err(cannot)?;
     turn("start")?;
@@ -144,8 +142,8 @@ fn ends(machine: &Machine) -> bool {
 
 /// The exit status of a unit that has started and ended. One that still waits for others, such as the network, is inactive as well, but has
 /// a job.
-fn exit_status(reported: &str) -> Option<&str> {
-    let value = |name: &str| reported.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+fn exit_status(properties: &str) -> Option<&str> {
+    let value = |name: &str| properties.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let waits = value("Job").is_some_and(|job| !matches!(job, "" | "0"));
     let has_ended = !waits && matches!(value("ActiveState"), Some("inactive" | "failed"));
     value("ExecMainStatus").filter(|_| has_ended)

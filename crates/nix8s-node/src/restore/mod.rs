@@ -266,16 +266,16 @@ fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Re
     let kubectl = |words: &[&str]| backup::kubectl(distribution, words);
     let nodes = ["get", "nodes", "--selector=node-role.kubernetes.io/control-plane", "--output=name"];
     let begun = Instant::now();
-    let reported = loop {
+    let stdout = loop {
         match machine.output_of(&words(&kubectl(&nodes))) {
-            Some(reported) => break reported,
+            Some(stdout) => break stdout,
             None if begun.elapsed() > BEGINS => {
                 return Err(failed("the API server of the cluster did not come back"));
             }
             None => std::thread::sleep(POLL),
         }
     };
-    let others: Vec<&str> = reported.lines().filter(|node| node.strip_prefix("node/") != Some(own)).collect();
+    let others: Vec<&str> = stdout.lines().filter(|node| node.strip_prefix("node/") != Some(own)).collect();
     if others.is_empty() {
         return Ok(());
     }

@@ -191,9 +191,9 @@ impl World {
         }
         let check = &self.check;
         let is_left = |host: &&Host| {
-            let reported = check.answered.get(&host.name).is_some_and(|at| *at >= check.run_since);
+            let has_answered = check.answered.get(&host.name).is_some_and(|at| *at >= check.run_since);
             let runs = host.kube.active && host.kube.datastore.is_none() && host.answers(self.now);
-            runs && reported && is_its(host) && !check.trouble.contains_key(&host.name)
+            runs && has_answered && is_its(host) && !check.trouble.contains_key(&host.name)
         };
         let worker = self.hosts.values().find(is_left).map(|host| host.name.clone());
         if let Some(worker) = worker.filter(|_| holds) {

@@ -348,19 +348,19 @@ impl Life {
     /// Does what the waits ask the user for; returns whether there was anything to do.
     fn help(&mut self, waits: &[Wait]) -> Result<bool, Problem> {
         let mut helped = false;
-        let mut reported = Vec::new();
+        let mut requests = Vec::new();
         for wait in waits {
             match (wait.cause, &wait.machine) {
                 (Cause::GivenUp, Some(machine)) => {
                     let failed =
                         self.sim.with(|w| w.hosts.get(machine).is_some_and(|m| !m.failed.is_empty()));
                     if !failed {
-                        reported.push(What::Retry { machine: machine.clone() });
+                        requests.push(What::Retry { machine: machine.clone() });
                     }
                 }
                 // The cluster's scripts are retried with any machine.
                 (Cause::GivenUp, None) => {
-                    reported.extend(
+                    requests.extend(
                         self.fleet.machines.keys().next().map(|m| What::Retry { machine: m.clone() }),
                     );
                 }
@@ -387,8 +387,8 @@ impl Life {
                 _ => {}
             }
         }
-        helped |= !reported.is_empty();
-        self.record(reported)?;
+        helped |= !requests.is_empty();
+        self.record(requests)?;
         Ok(helped)
     }
 

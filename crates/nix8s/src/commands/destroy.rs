@@ -58,8 +58,8 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
     let name = &cluster.name;
     let known = state_dir::open_to_read(cx, name)?;
     catch_up::import_latest_record(cx, &cluster, &known)?;
-    let printed = describe_destruction(&cluster, &known)?;
-    confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), printed, "destroyed")?;
+    let summary = describe_destruction(&cluster, &known)?;
+    confirmation::confirm_by_name(cx.out, name.as_str(), confirm.as_deref(), summary, "destroyed")?;
     let (state, report) = destroy_cluster(cx, &cluster)?;
     match &report.ending {
         Ending::Converged => {}

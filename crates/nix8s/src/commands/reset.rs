@@ -70,7 +70,7 @@ pub fn run(cx: &Cx<'_>, args: &ResetArgs) -> Result<Exit, CliError> {
         ));
         return Ok(Exit::Done);
     }
-    reported(cx, &name, &memory, &state, &directory);
+    print_result(cx, &name, &memory, &state, &directory);
     Ok(Exit::Done)
 }
 
@@ -79,15 +79,15 @@ fn refused(name: &ClusterName, memory: &LocalState, confirm: Option<&str>) -> Cl
         Some(other) => format!("{name} was not forgotten: --confirm has {other:?} instead of its name"),
         None => format!("{name} can only be forgotten with --confirm {name}"),
     };
-    let reported = std::iter::once("What would be forgotten:".to_owned());
+    let heading = std::iter::once("What would be forgotten:".to_owned());
     let about = memory.about.iter().map(|line| format!("  {line}"));
-    CliError::new(ErrorKind::NotApproved, why).with_output(reported.chain(about).collect()).hint(format!(
+    CliError::new(ErrorKind::NotApproved, why).with_output(heading.chain(about).collect()).hint(format!(
         "The cluster keeps running: only this computer forgets it. To remove the cluster itself: `nix8s \
              destroy {name}`."
     ))
 }
 
-fn reported(
+fn print_result(
     cx: &Cx<'_>,
     name: &ClusterName,
     memory: &LocalState,

@@ -225,17 +225,17 @@ pub fn confirm_by_name(
     out: &Output,
     name: &str,
     confirm: Option<&str>,
-    reported: Vec<String>,
+    summary: Vec<String>,
     done: &str,
 ) -> Result<(), CliError> {
     let why = match (confirm, detect_terminal_approver()) {
         (Some(given), _) if given == name => {
-            reported.iter().for_each(|line| out.say(line));
+            summary.iter().for_each(|line| out.say(line));
             return Ok(());
         }
         (Some(given), _) => format!("{name} was not {done}: --confirm has {given:?} instead of its name"),
         (None, Approver::Person) => {
-            reported.iter().for_each(|line| out.say(line));
+            summary.iter().for_each(|line| out.say(line));
             if prompt_for_line(out, &format!("{name} will be {done}. Type its name to confirm: ")) == name {
                 return Ok(());
             }
@@ -248,7 +248,7 @@ pub fn confirm_by_name(
             format!("{name} can only be {done} with --confirm {name}")
         }
     };
-    Err(CliError::new(ErrorKind::NotApproved, why).with_output(reported))
+    Err(CliError::new(ErrorKind::NotApproved, why).with_output(summary))
 }
 
 #[cfg(test)]

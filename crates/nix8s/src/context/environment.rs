@@ -154,14 +154,14 @@ fn open_real_world(
     let unreadable = |error| state_dir::explain_io_error(state, error);
     let directory = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unreadable)?;
     let flake = systems::find_flake_reference(cx, cluster)?;
-    let reported = build_child_env(cx, state.root().parent()).map_err(unreadable)?;
+    let env = build_child_env(cx, state.root().parent()).map_err(unreadable)?;
     let servers = nix8s_engine::kubeconfig::doors(cluster);
     known_hosts::update_addresses(state.root(), cluster)?;
     let ports = nix8s_engine::real::ports(
         directory,
         state.root().to_owned(),
         store,
-        reported,
+        env,
         gather_credentials(cx, cluster),
         servers,
     );
@@ -312,7 +312,7 @@ fn open_simulated_world(
     simulation.new_run(&approval);
     // The checks need to know which machines the user has declared lost.
     let history = snapshot::read(&*store).map(|read| read.history).unwrap_or_default();
-    let reported = marker::pending(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
+    let pending = marker::pending(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
         What::MarkedDelete { machine, lost: true, .. } => Some(machine),
         _ => None,
     });
@@ -321,7 +321,7 @@ fn open_simulated_world(
         .iter()
         .filter(|(_, history)| history.lost)
         .map(|(name, _)| name.clone())
-        .chain(reported);
+        .chain(pending);
     simulation.with(|world| world.check.lost.extend(lost));
     World::new(Arc::clone(cluster), simulation.ports(store), ".".to_owned(), approval)
 }

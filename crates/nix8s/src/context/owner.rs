@@ -42,8 +42,8 @@ pub fn read_owner(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
     let failed = |error| explain_io_error(state, error);
     let here =
         sources::find_project_directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
-    let reported = state.read(OWNER).map_err(failed)?;
-    Ok(match reported.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()) {
+    let recorded = state.read(OWNER).map_err(failed)?;
+    Ok(match recorded.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned()) {
         Some(directory) if Some(directory.as_str()) == here.to_str() => Owner::Here,
         Some(directory) if Path::new(&directory).exists() => Owner::Other(directory),
         Some(_) | None => Owner::Unknown,
@@ -54,9 +54,9 @@ pub fn read_owner(cx: &Cx<'_>, state: &StateDir) -> Result<Owner, CliError> {
 /// configuration files in the same directory are independent of each other.
 pub fn is_of_this_configuration(cx: &Cx<'_>, state: &StateDir) -> bool {
     let is_it = || {
-        let (reported, here) = (read_recorded_file_name(state)?, find_config_file_name(cx)?);
-        let is_there = || Ok::<_, io::Error>(sources::find_project_directory(cx)?.join(&reported).exists());
-        Ok::<_, io::Error>(reported == here || !reported.is_empty() && !is_there()?)
+        let (recorded, here) = (read_recorded_file_name(state)?, find_config_file_name(cx)?);
+        let is_there = || Ok::<_, io::Error>(sources::find_project_directory(cx)?.join(&recorded).exists());
+        Ok::<_, io::Error>(recorded == here || !recorded.is_empty() && !is_there()?)
     };
     matches!(read_owner(cx, state), Ok(Owner::Here)) && is_it().unwrap_or(false)
 }
@@ -96,9 +96,9 @@ pub fn check_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Resu
     let failed = |error| explain_io_error(state, error);
     let here =
         sources::find_project_directory(cx).and_then(|directory| directory.canonicalize()).map_err(failed)?;
-    let reported =
+    let recorded =
         state.read(OWNER).map_err(failed)?.map(|bytes| String::from_utf8_lossy(&bytes).trim_end().to_owned());
-    if reported.as_deref() == here.to_str() {
+    if recorded.as_deref() == here.to_str() {
         return if state.is_locked() { record_file_name(cx, state).map_err(failed) } else { Ok(()) };
     }
     // State without installed machines may be taken over.
@@ -108,9 +108,9 @@ pub fn check_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Resu
         .machines
         .iter()
         .filter(|(_, history)| history.provisioned.is_some() || history.joined.is_some());
-    refuse_other_project(cluster, state, reported.as_deref(), installed.map(|(name, _)| name.clone()))?;
+    refuse_other_project(cluster, state, recorded.as_deref(), installed.map(|(name, _)| name.clone()))?;
     // Other checkouts of a project may use its state; the first one stays the owner for as long as it exists.
-    let is_there = reported.is_some_and(|directory| Path::new(&directory).exists());
+    let is_there = recorded.is_some_and(|directory| Path::new(&directory).exists());
     if state.is_locked() && !is_there { take_ownership(cx, state) } else { Ok(()) }
 }
 

@@ -37,8 +37,8 @@ pub fn map_in_parallel<T: Sync, R: Send>(
         ended.flat_map(|done| done.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
     });
     done.sort_by_key(|(at, ..)| *at);
-    let tell = |(_, reported, result): (usize, Vec<String>, R)| {
-        reported.iter().for_each(|text| cx.out.say(text));
+    let tell = |(_, messages, result): (usize, Vec<String>, R)| {
+        messages.iter().for_each(|text| cx.out.say(text));
         result
     };
     done.into_iter().map(tell).collect()

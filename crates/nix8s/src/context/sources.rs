@@ -109,7 +109,7 @@ pub fn explain_source_error(error: SourceError) -> CliError {
     {
         return cause;
     }
-    let (kind, reported, hints) = match &error {
+    let (kind, output, hints) = match &error {
         SourceError::NotFound { .. } | SourceError::EmptyDirectory { .. } => {
             let hint = "Create one with `nix8s init`, or choose one with --config.";
             (ErrorKind::Configuration, Vec::new(), vec![hint.to_owned()])
@@ -144,7 +144,7 @@ pub fn explain_source_error(error: SourceError) -> CliError {
         | SourceError::TooLarge { .. }
         | SourceError::Read { .. } => (ErrorKind::Configuration, Vec::new(), Vec::new()),
     };
-    let wrong = CliError::new(kind, "could not read the configuration").because(error).with_output(reported);
+    let wrong = CliError::new(kind, "could not read the configuration").because(error).with_output(output);
     hints.into_iter().fold(wrong, CliError::hint)
 }
 

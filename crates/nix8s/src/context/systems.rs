@@ -394,9 +394,9 @@ pub fn run_nix(command: &Command, doing: &str) -> Result<String, CliError> {
             if let Some(error) = nix_failure::diagnose_failure(&output.stderr) {
                 return Err(error);
             }
-            let reported: Vec<String> = output.stderr.lines().rev().take(6).map(str::to_owned).collect();
+            let output: Vec<String> = output.stderr.lines().rev().take(6).map(str::to_owned).collect();
             let error = CliError::new(ErrorKind::ProgramFailed, doing)
-                .with_output(reported.into_iter().rev().collect());
+                .with_output(output.into_iter().rev().collect());
             Err(error.hint(
                 "Nix looks up nixpkgs and disko once on github.com; after that, nix8s.lock pins \
                             them.",

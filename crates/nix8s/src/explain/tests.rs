@@ -127,11 +127,11 @@ fn examples_of_waits_are_sentences_of_plans() {
     let causes: Vec<String> = waits().into_iter().map(|page| page.id).collect();
     let texts = [include_str!("waits.txt"), include_str!("rules.txt")];
     let examples = texts.iter().flat_map(|text| text.lines()).filter_map(|line| line.strip_prefix("|!- "));
-    let reported = examples
+    let examples_of_causes = examples
         .filter_map(|line| line.split_once("  "))
         .filter(|(cause, _)| causes.iter().any(|it| it == cause));
     let mut count = 0;
-    for (cause, sentence) in reported {
+    for (cause, sentence) in examples_of_causes {
         // Objects are reported with the words of the API server.
         let mut forms =
             Reason::SENTENCES.iter().filter(|form| cause == "refused" || !form.starts_with("{set}: {"));

@@ -31,7 +31,7 @@ impl UserClone {
                 ErrorKind::Usage,
                 "--branch needs a project in a Git clone with the remote `origin`",
             )
-            .with_output(error.reported)
+            .with_output(error.output)
             .hint("Run `git clone`, and start nix8s in the clone.")
         })?;
         url.trim().clone_into(&mut repository.url);
@@ -90,7 +90,7 @@ impl UserClone {
     pub fn fast_forward(&self, commit: &str) -> Result<(), CliError> {
         self.run(&["merge", "--quiet", "--ff-only", commit]).map(drop).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not check out the commit {commit:.12}"))
-                .with_output(error.reported)
+                .with_output(error.output)
         })
     }
 

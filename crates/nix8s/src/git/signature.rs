@@ -43,7 +43,7 @@ impl Repository {
                 ErrorKind::Configuration,
                 format!("the commit {commit:.12} is not signed by an allowed signer"),
             )
-            .with_output(error.reported)
+            .with_output(error.output)
             .hint("Push a signed commit on top of it, after you have reviewed its changes.")
         })
     }

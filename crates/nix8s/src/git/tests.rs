@@ -108,7 +108,7 @@ fn n_09_a_token_is_in_no_message() {
     let repository =
         Repository { url: "file:///nowhere".to_owned(), reference: None, credentials: Some(credentials) };
     let error = repository.resolve_commit(directory.path()).unwrap_err();
-    assert!(!format!("{error} {:?} {repository:?}", error.reported).contains("s3cret"));
+    assert!(!format!("{error} {:?} {repository:?}", error.output).contains("s3cret"));
 }
 
 #[test]

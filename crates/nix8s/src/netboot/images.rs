@@ -62,9 +62,9 @@ fn build_image(flake: &str, configuration: &str, link: &Path) -> Result<(), CliE
     match real_time::block_on(real_time::open_local_exec().run(&command))? {
         Ok(output) if output.status == 0 => Ok(()),
         Ok(output) => {
-            let reported: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
+            let output: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
             Err(CliError::new(ErrorKind::ProgramFailed, doing)
-                .with_output(reported.into_iter().rev().collect()))
+                .with_output(output.into_iter().rev().collect()))
         }
         Err(error @ ExecError::Missing { .. }) => Err(CliError::new(ErrorKind::NoProgram, doing)
             .because(error)

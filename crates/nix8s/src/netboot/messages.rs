@@ -69,14 +69,14 @@ mod tests {
 
     #[test]
     fn a_problem_of_many_unknown_senders_is_printed_once_a_minute() {
-        let (mut reported, begin) = (RecentMessages::default(), Instant::now());
+        let (mut recent, begin) = (RecentMessages::default(), Instant::now());
         let news =
             |last| News::new("a DHCP client", "no address", "").of(MacAddr::new([2, 0, 0, 0, 0, last]), None);
         let mut is_new =
-            |news: News, second: u8| reported.is_new(&news, begin + Duration::from_secs(second.into()));
-        let printed: Vec<u8> =
+            |news: News, second: u8| recent.is_new(&news, begin + Duration::from_secs(second.into()));
+        let seconds: Vec<u8> =
             (0..150).filter(|second| is_new(news(*second).is(Problem::NoAddress), *second)).collect();
-        assert_eq!(printed, [0, 60, 120]);
+        assert_eq!(seconds, [0, 60, 120]);
         assert_eq!([1, 1, 2].map(|last| is_new(news(last), 150)), [true, false, true]);
     }
 }

@@ -183,7 +183,7 @@ impl Draft {
 /// Approves every new machine to which a rule assigns a template, for `discovery.autoApprove`. Returns a message for
 /// each. Machines in `tried` are skipped; new ones are added to it.
 pub fn approve_automatically(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<MacAddr>) -> Vec<String> {
-    let mut reported = Vec::new();
+    let mut messages = Vec::new();
     for found in reports::list_discovered(cx, fleet).unwrap_or_default() {
         let mac = found.mac;
         // A machine with a mark belongs to another project.
@@ -194,7 +194,7 @@ pub fn approve_automatically(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<Ma
         }
         let wish = Wish { mac, name: None, cluster: None, template: None, ip: None };
         let written = draft_member(cx, &wish).and_then(|draft| draft.write(cx).map(|()| draft));
-        reported.push(match written {
+        messages.push(match written {
             Ok(Draft { machine, next, .. }) => {
                 [vec![format!("{mac} is approved as {}: discovery.autoApprove is set.", machine.name)], next]
                     .concat()
@@ -203,7 +203,7 @@ pub fn approve_automatically(cx: &Cx<'_>, fleet: &Fleet, tried: &mut BTreeSet<Ma
             Err(error) => format!("{mac} needs approval despite discovery.autoApprove: {error}"),
         });
     }
-    reported
+    messages
 }
 
 fn choose_role(fleet: &Fleet) -> Role {

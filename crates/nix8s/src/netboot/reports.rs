@@ -47,7 +47,7 @@ pub fn build_trust_callback(cx: &Cx<'_>, fleet: &Current) -> Result<Trust, CliEr
         let last: BTreeMap<MacAddr, Option<&AcceptedReport>> = changes
             .iter()
             .map(|change| match change {
-                Change::Reported(reported) => (reported.mac, Some(&**reported)),
+                Change::Reported(accepted) => (accepted.mac, Some(&**accepted)),
                 Change::Forgotten(mac) => (*mac, None),
             })
             .collect();
@@ -66,17 +66,17 @@ fn update_host_keys(
 ) -> io::Result<()> {
     let mut keys = Vec::new();
     for machine in cluster.machines.values() {
-        let Some(reported) = machine.mac.and_then(|mac| reports.get(&mac)) else { continue };
+        let Some(report) = machine.mac.and_then(|mac| reports.get(&mac)) else { continue };
         let mut machine = Machine::clone(machine);
-        if let Some(reported) = reported {
+        if let Some(accepted_report) = report {
             // `ip: auto`: the address that it got.
             if machine.vm.as_ref().is_some_and(|vm| vm.ip.is_none()) {
                 file::make_directory(state)?;
-                created::report(state, &machine.name, reported.ip)?;
+                created::report(state, &machine.name, accepted_report.ip)?;
             }
-            machine.ssh.host.get_or_insert_with(|| reported.ip.to_string());
+            machine.ssh.host.get_or_insert_with(|| accepted_report.ip.to_string());
         }
-        keys.push((machine, reported.map(|reported| reported.report.host_key.as_str())));
+        keys.push((machine, report.map(|accepted| accepted.report.host_key.as_str())));
     }
     if keys.is_empty() {
         return Ok(());
@@ -91,10 +91,10 @@ fn update_host_keys(
 }
 
 /// Stores the report of a simulated machine.
-pub fn write_simulated_report(cx: &Cx<'_>, reported: &AcceptedReport) -> Result<(), CliError> {
+pub fn write_simulated_report(cx: &Cx<'_>, accepted: &AcceptedReport) -> Result<(), CliError> {
     let directory = server::locate_boot_directory(cx)?;
     let journal = file::make_directory(&directory).and_then(|()| Journal::open(&directory.join(SIMULATED)));
-    let change = Change::Reported(Arc::new(reported.clone()));
+    let change = Change::Reported(Arc::new(accepted.clone()));
     journal.and_then(|mut journal| reports::record(&mut journal, &[change])).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not write to {}", directory.display())).because(error)
     })
@@ -116,7 +116,7 @@ pub fn read_reports(cx: &Cx<'_>) -> Result<Vec<AcceptedReport>, CliError> {
 pub fn build_unconfigured_filter(fleet: &Fleet) -> impl Fn(&AcceptedReport) -> bool + use<> {
     let machines = fleet.clusters.values().flat_map(|cluster| cluster.machines.values());
     let known: BTreeSet<MacAddr> = machines.filter_map(|machine| machine.mac).collect();
-    move |reported| reported.cards().all(|mac| !known.contains(&mac))
+    move |accepted| accepted.cards().all(|mac| !known.contains(&mac))
 }
 
 /// Machines that have reported and are not configured.

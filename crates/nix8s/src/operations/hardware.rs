@@ -59,9 +59,9 @@ fn run_scan(machines: &Machines, command: &Command) -> Result<String, CliError> 
         return Ok(output.stdout);
     }
     let message = format!("could not detect the hardware of {name}: exit code {}", output.status);
-    let reported = output.stderr.lines().map(str::to_owned).collect();
+    let output = output.stderr.lines().map(str::to_owned).collect();
     let hint = "It must run NixOS with nixos-generate-config, which system.disableInstallerTools removes.";
-    Err(CliError::new(ErrorKind::MachineFailed, message).with_output(reported).hint(hint))
+    Err(CliError::new(ErrorKind::MachineFailed, message).with_output(output).hint(hint))
 }
 
 /// Refuses to replace a file that nix8s did not write.

@@ -70,7 +70,7 @@ fn list_images_of_distribution(cluster: &Cluster, flake: &str) -> Result<Vec<Ima
     let doing = format!("could not list the images of {}", cluster.distribution);
     let build = nix::build_part(flake, &cluster.name, &machine.name, &cluster.version, "nix8sImages");
     let program = systems::run_nix(&build, &doing)?;
-    let printed = source::run_for_stdout(&Command::here([program.trim()], Duration::from_secs(120))).map_err(|error| {
+    let output = source::run_for_stdout(&Command::here([program.trim()], Duration::from_secs(120))).map_err(|error| {
         let hint = "This computer must be able to run programs of the control planes' architecture. With k3s, it must also reach github.com.";
         CliError::new(ErrorKind::ProgramFailed, &doing).with_output(vec![error.message]).hint(hint)
     })?;
@@ -78,7 +78,7 @@ fn list_images_of_distribution(cluster: &Cluster, flake: &str) -> Result<Vec<Ima
         name.parse::<ImageName>()
             .map_err(|error| CliError::new(ErrorKind::ProgramFailed, &doing).because(error))
     };
-    printed.split_whitespace().map(parse).collect()
+    output.split_whitespace().map(parse).collect()
 }
 
 fn explain_set_error(set: &str, error: &SetError) -> CliError {

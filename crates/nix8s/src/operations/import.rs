@@ -83,10 +83,10 @@ fn evaluate_with_nix(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
             EvaluateError::Refused { why: Refusal::NoOutput | Refusal::Function, .. } => Vec::new(),
             error => sources::suggest_evaluation_fixes(error),
         };
-        let (kind, reported) =
+        let (kind, output) =
             (sources::classify_evaluation_error(&error), sources::extract_nix_message(&error));
         let failed =
-            CliError::new(kind, "could not evaluate the configuration").because(error).with_output(reported);
+            CliError::new(kind, "could not evaluate the configuration").because(error).with_output(output);
         let failed = hints.into_iter().fold(failed, CliError::hint);
         if kind == ErrorKind::NoProgram {
             failed.hint("Or evaluate it on a computer with Nix, and import the JSON file.")

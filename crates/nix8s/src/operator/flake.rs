@@ -34,8 +34,8 @@ pub fn wrap_flake(
         Some(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         None => from.read_committed_file(place, FLAKE)?,
     };
-    let reported = systems::run_nix(&nix::inputs(&own), "could not read the inputs of the flake")?;
-    let inputs = serde_json::from_str(&reported).map_err(|error| {
+    let stdout = systems::run_nix(&nix::inputs(&own), "could not read the inputs of the flake")?;
+    let inputs = serde_json::from_str(&stdout).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "the inputs of the flake are not plain values").because(error)
     })?;
     let wanted = Wanted {

@@ -62,12 +62,12 @@ impl Health {
 /// Answers at these addresses, in a thread of its own, until the process ends. Both have the same answers, and the paths of
 /// the NIO operator too.
 pub fn serve_health(health: &Health, at: &[SocketAddr]) -> Result<Vec<SocketAddr>, CliError> {
-    let announced = |problem: Option<String>| match problem {
+    let respond = |problem: Option<String>| match problem {
         None => (StatusCode::OK, "ok\n".to_owned()),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
     };
-    let alive = move |State(health): State<Health>| async move { announced(health.find_liveness_problem()) };
-    let ready = move |State(health): State<Health>| async move { announced(health.find_readiness_problem()) };
+    let alive = move |State(health): State<Health>| async move { respond(health.find_liveness_problem()) };
+    let ready = move |State(health): State<Health>| async move { respond(health.find_readiness_problem()) };
     let router = Router::new()
         .route("/healthz", get(alive))
         .route("/health", get(alive))

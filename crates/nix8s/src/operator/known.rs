@@ -25,14 +25,14 @@ pub struct Objects<T> {
     /// Whether every object was received once.
     pub is_complete: bool,
     /// What was received since a watch began again.
-    announced: Option<BTreeSet<String>>,
+    relisted: Option<BTreeSet<String>>,
     /// The versions of objects that were written here, until the watch has reported them.
     ahead: BTreeMap<String, u64>,
 }
 
 impl<T> Default for Objects<T> {
     fn default() -> Self {
-        Self { all: BTreeMap::new(), is_complete: false, announced: None, ahead: BTreeMap::new() }
+        Self { all: BTreeMap::new(), is_complete: false, relisted: None, ahead: BTreeMap::new() }
     }
 }
 
@@ -71,11 +71,11 @@ impl<T: DeserializeOwned> Objects<T> {
     pub fn apply_change(&mut self, change: Change) -> Option<String> {
         match change {
             // Versions start lower if the API server was restored from a backup.
-            Change::Begins => (self.announced, self.ahead) = (Some(BTreeSet::new()), BTreeMap::new()),
+            Change::Begins => (self.relisted, self.ahead) = (Some(BTreeSet::new()), BTreeMap::new()),
             Change::Is(value) => {
                 let (name, version) = read_name_and_version(&value);
-                if let Some(announced) = &mut self.announced {
-                    announced.insert(name.clone());
+                if let Some(relisted) = &mut self.relisted {
+                    relisted.insert(name.clone());
                 }
                 if self.ahead.get(&name).is_some_and(|ahead| version < *ahead) {
                     return None;
@@ -92,8 +92,8 @@ impl<T: DeserializeOwned> Objects<T> {
                 self.all.remove(&name);
             }
             Change::Complete => {
-                if let Some(announced) = self.announced.take() {
-                    self.all.retain(|name, _| announced.contains(name));
+                if let Some(relisted) = self.relisted.take() {
+                    self.all.retain(|name, _| relisted.contains(name));
                 }
                 self.is_complete = true;
             }

@@ -125,7 +125,7 @@ async fn lead_and_supervise(
             _ = back => election.release(held).await,
         }
     });
-    let (tell, announced) = mpsc::unbounded_channel();
+    let (tell, changed) = mpsc::unbounded_channel();
     let base = state_dir::find_state_base(&Global { simulate: false, ..global.clone() })?.join("operator.d");
     let mut operator = Operator::new(resources, global, base, instance, tell);
     (operator.git_repo, operator.is_unattended) = (default_git_repo.clone(), *unattended);
@@ -133,7 +133,7 @@ async fn lead_and_supervise(
     supervise_namespaces(
         cx,
         &mut operator,
-        announced,
+        changed,
         collect_garbage.map(Schedule::every),
         &health,
         &mut stop,
@@ -168,7 +168,7 @@ async fn wait_for_leadership(
 async fn supervise_namespaces(
     cx: &Cx<'_>,
     operator: &mut Operator,
-    mut announced: UnboundedReceiver<String>,
+    mut changed: UnboundedReceiver<String>,
     mut garbage: Option<Schedule>,
     health: &Health,
     stop: &mut Stop,
@@ -207,7 +207,7 @@ async fn supervise_namespaces(
                 open.insert(namespace);
                 due = due.min(Instant::now() + TOGETHER);
             }
-            Some(namespace) = announced.recv() => {
+            Some(namespace) = changed.recv() => {
                 open.insert(namespace);
                 due = due.min(Instant::now() + TOGETHER);
             }

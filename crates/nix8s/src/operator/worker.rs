@@ -95,7 +95,7 @@ pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// An error with what a program has printed and what to try, for a status.
 fn format_in_one_line(error: &CliError) -> String {
-    error.reported.iter().chain(&error.hints).fold(error.to_string(), |text, line| format!("{text}; {line}"))
+    error.output.iter().chain(&error.hints).fold(error.to_string(), |text, line| format!("{text}; {line}"))
 }
 
 /// The thread of a keeper, and what it shares with that.
@@ -280,9 +280,9 @@ impl Worker {
             writer: instance.clone(),
             roots: workspace.list_saved_roots(&self.state_name(), place),
         };
-        let (tell, announced) = std::sync::mpsc::sync_channel(1);
+        let (tell, receiver) = std::sync::mpsc::sync_channel(1);
         runtime.spawn(async move { drop(tell.send(state::SavedState::open(opening).await)) });
-        let opened = announced.recv().map_err(std::io::Error::other).flatten();
+        let opened = receiver.recv().map_err(std::io::Error::other).flatten();
         let kept = opened.map(Arc::new).map_err(|error| {
             CliError::new(ErrorKind::State, "could not read the state of the cluster").because(error)
         })?;

@@ -143,7 +143,7 @@ pub struct Output {
     /// Whether data is printed without redaction.
     reveals: AtomicBool,
     /// The messages so far, if they are collected instead of printed.
-    reported: Option<Mutex<Vec<String>>>,
+    collected: Option<Mutex<Vec<String>>>,
     /// The progress bar that draws the live lines.
     bar: Mutex<WeakProgressBar>,
 }
@@ -164,7 +164,7 @@ impl Output {
             simulate: false,
             failed: Mutex::new(None),
             reveals: AtomicBool::new(false),
-            reported: None,
+            collected: None,
             bar: Mutex::default(),
         }
     }
@@ -248,8 +248,8 @@ impl Output {
     pub fn say(&self, text: &str) {
         let text = if self.simulate { simulated(text) } else { text.into() };
         let text = &*redact(&text);
-        if let Some(reported) = &self.reported {
-            reported.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
+        if let Some(collected) = &self.collected {
+            collected.lock().unwrap_or_else(PoisonError::into_inner).push(text.to_owned());
             return;
         }
         // One write, because stderr has no buffer: otherwise piped stdout can appear in the middle of the line.
@@ -277,7 +277,7 @@ impl Output {
 
     /// An output with the same settings that collects its messages instead of printing them.
     pub fn kept(&self) -> Self {
-        let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, reported: _, bar: _ } =
+        let Self { format, detail, paint, paint_err, simulate, failed: _, reveals: _, collected: _, bar: _ } =
             *self;
         Self {
             format,
@@ -287,15 +287,15 @@ impl Output {
             simulate,
             failed: Mutex::default(),
             reveals: AtomicBool::new(false),
-            reported: Some(Mutex::default()),
+            collected: Some(Mutex::default()),
             bar: Mutex::default(),
         }
     }
 
     /// The collected messages.
     pub fn into_messages(self) -> Vec<String> {
-        self.reported
-            .map(|reported| reported.into_inner().unwrap_or_else(PoisonError::into_inner))
+        self.collected
+            .map(|collected| collected.into_inner().unwrap_or_else(PoisonError::into_inner))
             .unwrap_or_default()
     }
 
@@ -396,9 +396,9 @@ mod tests {
 
     #[test]
     fn commands_for_simulated_machines_say_so() {
-        let reported = |text: &str| simulated(text).into_owned();
+        let rewrite = |text: &str| simulated(text).into_owned();
         assert_eq!(
-            reported("`nix8s node retry w1`, then `nix8s apply`."),
+            rewrite("`nix8s node retry w1`, then `nix8s apply`."),
             "`nix8s node retry w1 --simulate`, then `nix8s apply --simulate`."
         );
         for same in [
@@ -407,7 +407,7 @@ mod tests {
             "`nix8s logs w1` or `apply`",
             "an open `nix8s apply",
         ] {
-            assert_eq!(reported(same), same);
+            assert_eq!(rewrite(same), same);
         }
     }
 

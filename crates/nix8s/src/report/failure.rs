@@ -18,7 +18,7 @@ pub fn format_error_prefix(out: &Output, kind: ErrorKind) -> String {
 pub fn print_error(out: &Output, error: &CliError) {
     let paint = out.paint_err;
     out.say(&format!("{} {}", format_error_prefix(out, error.kind), clean(&error.to_string())));
-    for line in &error.reported {
+    for line in &error.output {
         out.say(&format!("  {}", clean(line)));
     }
     for hint in &error.hints {
@@ -37,7 +37,7 @@ pub fn print_error_json(out: &Output, error: &CliError) {
             code: error.kind.code(),
             kind: error.kind.exit().as_str(),
             message: error.to_string(),
-            output: &error.reported,
+            output: &error.output,
             hints: &error.hints,
             problems: &error.problems,
         },

@@ -30,8 +30,9 @@ pub struct Examined {
 
 /// The findings for several clusters. Findings about a program are printed once.
 pub fn render(all: &[Examined], detail: Detail, paint: Paint) -> String {
-    let mut reported = BTreeSet::new();
-    let shown: Vec<String> = all.iter().map(|examined| one(examined, &mut reported, detail, paint)).collect();
+    let mut shown_findings = BTreeSet::new();
+    let shown: Vec<String> =
+        all.iter().map(|examined| one(examined, &mut shown_findings, detail, paint)).collect();
     shown.join("\n")
 }
 
@@ -48,14 +49,14 @@ pub fn convert_to_json(examined: &Examined) -> ClusterFindings<'_> {
 
 fn one<'a>(
     examined: &'a Examined,
-    reported: &mut BTreeSet<&'a Finding>,
+    shown_findings: &mut BTreeSet<&'a Finding>,
     detail: Detail,
     paint: Paint,
 ) -> String {
     let Examined { cluster, findings, .. } = examined;
     let mut findings: Vec<&Finding> = findings
         .iter()
-        .filter(|finding| finding.check != Check::Program || reported.insert(finding))
+        .filter(|finding| finding.check != Check::Program || shown_findings.insert(finding))
         .collect();
     let counts = counts(&findings);
     findings.retain(|finding| detail != Detail::Quiet || finding.verdict != Verdict::Ok);

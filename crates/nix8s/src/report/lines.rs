@@ -44,7 +44,7 @@ pub struct Lines {
     detail: Detail,
     starts: Starts,
     /// The waits that were printed last: the same ones are not printed again.
-    reported: Vec<Wait>,
+    last_waits: Vec<Wait>,
     /// The warnings in the last round and in this one: a warning that persists is printed once.
     warned: [Vec<String>; 2],
     /// The last ending that was printed for a paused loop.
@@ -59,7 +59,7 @@ impl Lines {
             paint,
             detail,
             starts,
-            reported: Vec::new(),
+            last_waits: Vec::new(),
             warned: Default::default(),
             rested: None,
             phases: PhaseCounts::default(),
@@ -151,7 +151,7 @@ impl Lines {
             Progress::Waiting { waits, until } => self.waiting(waits, *until),
             Progress::Rested { ending, until } => self.rested(ending, *until),
             Progress::Warning { text } => {
-                let is_news = !self.warned.iter().flatten().any(|reported| reported == text);
+                let is_news = !self.warned.iter().flatten().any(|message| message == text);
                 self.warned[1].push(text.clone());
                 (is_news || self.detail == Detail::Verbose)
                     .then(|| format!("{} {}", paint.yellow("warning:"), clean(text)))
@@ -192,7 +192,7 @@ impl Lines {
         if !waits.is_empty() {
             return self.waiting(waits, until);
         }
-        self.reported.clear();
+        self.last_waits.clear();
         let text = match ending {
             Ending::Bug { violations } => {
                 let first = violations.first().map_or("", |v| v.text.as_str());
@@ -220,11 +220,11 @@ impl Lines {
             wait.cause.ends() != ResolvedBy::Info && !(is_booting && wait.cause == Cause::Unknown)
         };
         // The text of a platform says how far it is.
-        let is_same = |wait: &Wait, reported: &Wait| match wait.reason {
-            Some(Reason::PlatformIsNotReady { .. }) => reported.text == wait.text,
-            _ => reported.cause == wait.cause && reported.machine == wait.machine,
+        let is_same = |wait: &Wait, earlier: &Wait| match wait.reason {
+            Some(Reason::PlatformIsNotReady { .. }) => earlier.text == wait.text,
+            _ => earlier.cause == wait.cause && earlier.machine == wait.machine,
         };
-        let is_news = |wait: &&Wait| !self.reported.iter().any(|reported| is_same(wait, reported));
+        let is_news = |wait: &&Wait| !self.last_waits.iter().any(|earlier| is_same(wait, earlier));
         // Live lines show the routine waits themselves, and in a simulation whose time jumps they take no time.
         let is_shown = |wait: &&Wait| self.starts != Starts::None || !wait.is_routine();
         let news: Vec<&Wait> = waits.iter().filter(serious).filter(is_shown).filter(is_news).collect();
@@ -236,7 +236,7 @@ impl Lines {
         } else {
             self.paint.yellow("waits")
         };
-        self.reported = waits.to_vec();
+        self.last_waits = waits.to_vec();
         let text = if news.is_empty() {
             waits::in_short(waits.iter().filter(serious))
         } else {
@@ -292,8 +292,8 @@ mod tests {
         let round = |cycle| Progress::CycleBegan { cycle, plan: Arc::clone(&plan) };
         let warning = || Progress::Warning { text: "the API server does not answer".to_owned() };
         let messages = [warning(), round(1), warning(), round(2), warning(), round(3), round(4), warning()];
-        let reported = messages.map(|message| lines.line(&message).is_some());
-        assert_eq!(reported, [true, false, false, false, false, false, false, true]);
+        let is_printed = messages.map(|message| lines.line(&message).is_some());
+        assert_eq!(is_printed, [true, false, false, false, false, false, false, true]);
     }
 
     #[test]

@@ -43,8 +43,8 @@ fn count_changes(changes: &[ObjectChange]) -> String {
         (ObjectAction::Replace, "replaced"),
     ];
     let words = words.map(|(does, word)| (number(does), word)).into_iter().filter(|(some, _)| *some > 0);
-    let reported: Vec<String> = words.map(|(some, word)| format!("{} {word}", thousands(some))).collect();
-    if reported.is_empty() { String::new() } else { format!(": {}", reported.join(", ")) }
+    let counts: Vec<String> = words.map(|(some, word)| format!("{} {word}", thousands(some))).collect();
+    if counts.is_empty() { String::new() } else { format!(": {}", counts.join(", ")) }
 }
 
 /// The effect of steps, for a headline: `applies manifests.web`, `deletes 3 objects`.
@@ -121,10 +121,10 @@ pub fn lines(effect: &Effect, detail: Detail, paint: Paint) -> Vec<String> {
 }
 
 fn list_changes(changes: &[ObjectChange], most: usize, paint: Paint) -> Vec<String> {
-    let reported = changes.iter().filter(|change| change.does != ObjectAction::Keep);
-    let number = reported.clone().count();
+    let changing = changes.iter().filter(|change| change.does != ObjectAction::Keep);
+    let number = changing.clone().count();
     let mut lines = Vec::new();
-    for change in reported.take(most) {
+    for change in changing.take(most) {
         let mark = match change.does {
             ObjectAction::Create => paint.green("new"),
             ObjectAction::Change | ObjectAction::Keep => paint.yellow("changed"),

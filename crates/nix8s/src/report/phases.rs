@@ -138,10 +138,10 @@ mod tests {
             total: 6,
             elapsed: Duration::from_secs(3 * done as u64),
         });
-        let printed: Vec<String> =
+        let output: Vec<String> =
             activities.filter_map(|activity| lines.format_line(&cluster, &activity)).collect();
         assert_eq!(
-            printed,
+            output,
             [
                 "prod: evaluating 6 systems",
                 "prod: evaluated 4 of 6 systems in 12s",

@@ -190,19 +190,19 @@ fn write_forecast(out: &mut String, view: View<'_>, steps: &[&Step], detail: Det
         return;
     }
     let runs = runs(steps);
-    let (mut at, mut lines, mut reported) = (0, 0, 0);
+    let (mut at, mut lines, mut listed_steps) = (0, 0, 0);
     while at < runs.len() && lines < FORECAST_MAX {
         let (length, times) = cycle(&runs[at..]);
         let part = &runs[at..at + length * times];
         let risk = part.iter().map(|run| run.risk).max().unwrap_or(Risk::None);
         let what = if times > 1 { round(part, length, view.cluster) } else { alone(&part[0], view.cluster) };
         let _ = writeln!(out, "    {} {}", words::mark(risk, paint), clean(&what));
-        reported += part.iter().map(|run| run.steps.len()).sum::<usize>();
+        listed_steps += part.iter().map(|run| run.steps.len()).sum::<usize>();
         at += part.len();
         lines += 1;
     }
-    if reported < steps.len() {
-        let rest = count(steps.len() - reported, "more step");
+    if listed_steps < steps.len() {
+        let rest = count(steps.len() - listed_steps, "more step");
         let _ = writeln!(out, "      … and {rest} (-v shows all)");
     }
 }
@@ -427,9 +427,9 @@ mod tests {
             [&forecast[..], &[script("other", Some("w1")), script("c", None), script("d", None)]].concat();
         let plan = plan(&cluster, joins(&cluster, "cp1"), Vec::new());
         let text = shown(&cluster, &plan, &forecast, Detail::Normal);
-        let reported: Vec<&str> =
+        let script_lines: Vec<&str> =
             text.lines().filter(|line| line.contains("script ")).map(str::trim).collect();
-        insta::assert_snapshot!(reported.join("\n"), @r"
+        insta::assert_snapshot!(script_lines.join("\n"), @r"
         + run the script a
         + run the script b
         + run the script each for 2 machines: cp1, w1

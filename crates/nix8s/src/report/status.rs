@@ -165,9 +165,9 @@ fn scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<Stri
         if script.failed > 0 {
             parts.push(paint.red(format_args!("failed{}", number(script.failed))));
         }
-        let reported = script.message.as_ref().map(|text| format!(": {}", clean(text))).unwrap_or_default();
+        let suffix = script.message.as_ref().map(|text| format!(": {}", clean(text))).unwrap_or_default();
         let ago = age(now, script.last);
-        format!("{} ({}): {}, {ago} ago{reported}", paint.bold(&script.name), script.when, parts.join(", "))
+        format!("{} ({}): {}, {ago} ago{suffix}", paint.bold(&script.name), script.when, parts.join(", "))
     };
     scripts.iter().map(line).collect()
 }
@@ -190,9 +190,9 @@ fn reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<St
             }
             State::Stopped => format!("stopped{ended}"),
         };
-        let reported = outcome.message.as_ref().filter(|_| outcome.state == State::Failed);
-        let reported = reported.map(|text| format!(": {}", clean(text))).unwrap_or_default();
-        format!("{}: {state}{reported}", paint.bold(&outcome.name))
+        let message = outcome.message.as_ref().filter(|_| outcome.state == State::Failed);
+        let suffix = message.map(|text| format!(": {}", clean(text))).unwrap_or_default();
+        format!("{}: {state}{suffix}", paint.bold(&outcome.name))
     };
     all.iter().map(line).collect()
 }

@@ -33,10 +33,10 @@ pub fn lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String> {
     };
     let width = groups.iter().map(|group| cause_name(group.cause).len()).max().unwrap_or(0);
     let mut lines = Vec::new();
-    let mut reported = (None, 0);
+    let mut previous = (None, 0);
     for (at, group) in groups.iter().enumerate() {
-        let before = if reported.0 == Some(group.cause) { reported.1 } else { 0 };
-        reported = (Some(group.cause), before + 1);
+        let before = if previous.0 == Some(group.cause) { previous.1 } else { 0 };
+        previous = (Some(group.cause), before + 1);
         if before < SENTENCES_MAX || detail == Detail::Verbose {
             lines.push(format!("{}  {}", name(group.cause, width, paint), sentence(group)));
         } else if groups.get(at + 1).is_none_or(|next| next.cause != group.cause) {

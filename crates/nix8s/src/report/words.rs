@@ -325,8 +325,8 @@ fn metadata(patch: &MetadataPatch) -> String {
     let mut words = Vec::new();
     for (noun, changes) in [("label", &patch.labels), ("annotation", &patch.annotations)] {
         // nix8s's own annotation is not part of the requested changes.
-        let reported = changes.iter().filter(|(key, _)| *key != MANAGED_ANNOTATION);
-        let (set, gone): (Vec<_>, Vec<_>) = reported.partition(|(_, value)| value.is_some());
+        let user_changes = changes.iter().filter(|(key, _)| *key != MANAGED_ANNOTATION);
+        let (set, gone): (Vec<_>, Vec<_>) = user_changes.partition(|(_, value)| value.is_some());
         let named = |verb: &str, list: Vec<(&String, &Option<String>)>| {
             let keys: Vec<&str> = list.iter().map(|(key, _)| key.as_str()).collect();
             let plural = if keys.len() == 1 { "" } else { "s" };

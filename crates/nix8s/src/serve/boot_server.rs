@@ -223,7 +223,7 @@ impl BootServer {
         is_over: impl Fn() -> bool,
         mut tell: impl FnMut(&News),
     ) -> Result<(), CliError> {
-        let (mut reported, mut read, mut probed) =
+        let (mut recent, mut read, mut probed) =
             (RecentMessages::default(), stat_config_files(cx), None::<Instant>);
         let mut log = request_log::Log::open(cx)?;
         // The number of changes to reports that were handled, and the machines that were tried.
@@ -231,7 +231,7 @@ impl BootServer {
         while !is_over() {
             if let Ok(news) = self.news.recv_timeout(PAUSE) {
                 log.record_request(&news, Timestamp::now());
-                if reported.is_new(&news, Instant::now()) {
+                if recent.is_new(&news, Instant::now()) {
                     tell(&news);
                 }
             }
@@ -249,9 +249,9 @@ impl BootServer {
                 self.reload_config(cx);
                 (approved, tried) = (None, BTreeSet::new());
             }
-            let reported = Some(self.server.reports().changes);
-            if reported != approved {
-                approved = reported;
+            let changes = Some(self.server.reports().changes);
+            if changes != approved {
+                approved = changes;
                 self.approve_discovered(cx, &mut tried);
             }
             self.refresh_state(cx)?;
@@ -318,9 +318,9 @@ impl BootServer {
         let fleet = self.fleet().clone();
         if fleet.pxe.discovery.auto_approve {
             let out = cx.out.kept();
-            let reported =
+            let messages =
                 new_member::approve_automatically(&Cx { global: cx.global, out: &out }, &fleet, tried);
-            reported.iter().for_each(|reported| cx.out.say(reported));
+            messages.iter().for_each(|message| cx.out.say(message));
         }
     }
 

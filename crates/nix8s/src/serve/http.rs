@@ -34,14 +34,14 @@ pub fn router(served: Served) -> Router {
 }
 
 async fn alive(State(served): State<Served>) -> impl IntoResponse {
-    reported(served.board.get().is_dead(Timestamp::now()))
+    build_health_response(served.board.get().is_dead(Timestamp::now()))
 }
 
 async fn ready(State(served): State<Served>) -> impl IntoResponse {
-    reported(served.board.get().is_unready())
+    build_health_response(served.board.get().is_unready())
 }
 
-fn reported(problem: Option<String>) -> (StatusCode, String) {
+fn build_health_response(problem: Option<String>) -> (StatusCode, String) {
     match problem {
         None => (StatusCode::OK, "ok\n".to_owned()),
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),

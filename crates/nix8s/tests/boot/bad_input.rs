@@ -27,8 +27,8 @@ fn ten_thousand_unknown_machines_are_kept_and_do_not_displace_a_configured_one()
         kill -KILL $server
         "$NIX8S" discover | grep -c '^06:'
     "#;
-    let Some(printed) = run(&place, &[], script) else { return };
-    assert_eq!(printed, "  10000 204\nAnd 9900 more\n10000\n");
+    let Some(output) = run(&place, &[], script) else { return };
+    assert_eq!(output, "  10000 204\nAnd 9900 more\n10000\n");
 }
 
 #[test]
@@ -49,8 +49,8 @@ fn damaged_and_oversized_packets_are_counted_and_printed_once() {
         until_in served accepted
         grep -c 'gets no answer' served
     "#;
-    let Some(printed) = run(&place, &["bash"], script) else { return };
-    assert_eq!(printed, "400 431\nloader\n2\n", "{}", place.served());
+    let Some(output) = run(&place, &["bash"], script) else { return };
+    assert_eq!(output, "400 431\nloader\n2\n", "{}", place.served());
 }
 
 #[test]
@@ -67,8 +67,8 @@ fn clients_that_send_nothing_or_read_nothing_are_limited_and_then_disconnected()
         curl --silent http://10.77.0.1:8080/boot/52-54-00-00-00-01 | sed -n 2p
         until [ "$(open)" = 0 ]; do sleep 0.5; done
     "#;
-    let Some(printed) = run(&place, &["bash", "ss"], script) else { return };
-    assert_eq!(printed, "33\necho nix8s: lab-one boots its installer\n");
+    let Some(output) = run(&place, &["bash", "ss"], script) else { return };
+    assert_eq!(output, "33\necho nix8s: lab-one boots its installer\n");
 }
 
 #[test]
@@ -92,8 +92,8 @@ fn on_a_full_disk_nothing_is_confirmed_and_nothing_is_lost() {
         grep -c AAAAhost state/lab/known_hosts
     "#;
     let small = "mkdir state; mount -t tmpfs -o size=1m tmpfs state";
-    let Some(printed) = place.run(&["udhcpc"], &[small, BEGIN, script].concat()) else { return };
-    assert_eq!(printed, "0\n507 1\n204 1\n1\n");
+    let Some(output) = place.run(&["udhcpc"], &[small, BEGIN, script].concat()) else { return };
+    assert_eq!(output, "0\n507 1\n204 1\n1\n");
     assert!(place.served().contains("its lease could not be stored: No space left"), "{}", place.served());
 }
 
@@ -105,8 +105,8 @@ fn a_second_server_does_not_touch_the_files_of_the_first_which_has_dropped_its_p
         # CAP_NET_BIND_SERVICE and CAP_NET_RAW, in all threads.
         sed -n 's/^CapPrm:\s*/0x/p' /proc/$server/task/*/status | while read -r set; do echo $((set & 0x2400)); done | uniq
     "#;
-    let Some(printed) = run(&place, &[], script) else { return };
-    assert_eq!(printed, "another boot server uses\n0\n");
+    let Some(output) = run(&place, &[], script) else { return };
+    assert_eq!(output, "another boot server uses\n0\n");
 }
 
 #[test]
@@ -135,10 +135,10 @@ fn damaged_files_are_reported_and_machines_go_on_being_updated() {
         rm -r state/boot.d
         status "$url" AAAAhost
     "#;
-    let Some(printed) = run(&place, &[], script) else { return };
+    let Some(output) = run(&place, &[], script) else { return };
     let expected =
         "address of the boot server\nalready has a member one\nlab-new boots its installer\n3\n507 ";
-    assert_eq!(printed, expected, "{}", place.served());
+    assert_eq!(output, expected, "{}", place.served());
 }
 
 #[test]
@@ -152,6 +152,6 @@ fn the_server_waits_for_an_interface_that_is_down_and_ends_when_it_is_replaced()
         ip link delete lan; ip link add lan type bridge; ip address add 10.77.0.1/24 dev lan
         wait $server || grep -o 'lan was made again' served
     "#;
-    let Some(printed) = run(&place, &[], script) else { return };
-    assert_eq!(printed, "lan was made again\n");
+    let Some(output) = run(&place, &[], script) else { return };
+    assert_eq!(output, "lan was made again\n");
 }

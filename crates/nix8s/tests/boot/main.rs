@@ -36,11 +36,11 @@ fn dhcp_clients_get_their_addresses_also_after_the_server_was_killed() {
         client ip link set eth0 address 52:54:00:00:00:09
         ask
     "#;
-    let Some(printed) = place.run(&["udhcpc"], script) else { return };
-    let got: Vec<&str> = printed.lines().map(|line| line.split('/').next().unwrap()).collect();
+    let Some(output) = place.run(&["udhcpc"], script) else { return };
+    let got: Vec<&str> = output.lines().map(|line| line.split('/').next().unwrap()).collect();
     // The first client is configured; each of the others gets its own address.
-    assert_eq!(got, ["10.77.0.11", "10.77.0.100", "10.77.0.101", "10.77.0.100"], "{printed}");
-    assert!(printed.starts_with("10.77.0.11/24 10.77.0.1 10.77.0.1 3600"), "{printed}");
+    assert_eq!(got, ["10.77.0.11", "10.77.0.100", "10.77.0.101", "10.77.0.100"], "{output}");
+    assert!(output.starts_with("10.77.0.11/24 10.77.0.1 10.77.0.1 3600"), "{output}");
 }
 
 #[test]
@@ -59,8 +59,8 @@ fn dhclient_keeps_its_address() {
             grep -o 'bound to [0-9.]*' $log
         done
     "#;
-    let Some(printed) = place.run(&["dhclient"], script) else { return };
-    assert_eq!(printed, "bound to 10.77.0.11\n".repeat(2));
+    let Some(output) = place.run(&["dhclient"], script) else { return };
+    assert_eq!(output, "bound to 10.77.0.11\n".repeat(2));
 }
 
 /// N-05: a path with `..` led to a private key.
@@ -94,9 +94,9 @@ fn n_05_tftp_and_http_serve_whole_files_and_nothing_else() {
         done
         get --header "If-None-Match: $tag" --output /dev/null --write-out '%{http_code}\n' $at/image/installer/kernel
     "#;
-    let Some(printed) = place.run(&["atftp"], script) else { return };
+    let Some(output) = place.run(&["atftp"], script) else { return };
     let expected = "100  16  17\nHTTP/1.1 200 OK\nContent-Length: 1000003\n404 404 404 404 400 404 304\n";
-    assert_eq!(printed, expected);
+    assert_eq!(output, expected);
     assert!(place.served().contains("TFTP gets no ../secret: there is no such file"), "{}", place.served());
 }
 
@@ -119,8 +119,8 @@ fn x_21_n_22_a_slow_client_does_not_delay_others() {
         # N-22: whole files were in memory.
         test $(awk '/VmRSS/ { print $2 }' /proc/$server/status) -lt 100000
     "#;
-    let Some(printed) = place.run(&[], script) else { return };
-    assert_eq!(printed, "echo nix8s: lab-one boots its installer\n".repeat(3));
+    let Some(output) = place.run(&[], script) else { return };
+    assert_eq!(output, "echo nix8s: lab-one boots its installer\n".repeat(3));
 }
 
 #[test]
@@ -135,8 +135,8 @@ fn a_shim_finds_the_signed_ipxe_of_its_processor_at_the_top() {
         serve --files files
         for cpu in arm64 x86_64; do curl --silent "tftp://10.77.0.1/{$cpu-sb/snponly-shim.efi,ipxe.efi}" | tail -n 1; done
     "#;
-    let Some(printed) = place.run(&[], script) else { return };
-    assert_eq!(printed, "arm64-sb/ipxe.efi\nx86_64-sb/ipxe.efi\n");
+    let Some(output) = place.run(&[], script) else { return };
+    assert_eq!(output, "arm64-sb/ipxe.efi\nx86_64-sb/ipxe.efi\n");
 }
 
 #[test]
@@ -153,6 +153,6 @@ fn a_server_for_one_cluster_leaves_the_machines_of_another_to_their_disks() {
         until_in served Page:
         curl --silent 'http://10.77.0.1:8080/boot/52-54-00-00-00-{01,21}' | grep -o 'lab-one boots its installer\|other-cp: its own disk'
     "#;
-    let Some(printed) = place.run(&[], script) else { return };
-    assert_eq!(printed, "lab-one boots its installer\nother-cp: its own disk\n");
+    let Some(output) = place.run(&[], script) else { return };
+    assert_eq!(output, "lab-one boots its installer\nother-cp: its own disk\n");
 }

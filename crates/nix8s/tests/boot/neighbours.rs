@@ -98,7 +98,7 @@ fn a_raspberry_pi_gets_its_boot_menu_and_its_files() {
         dnsmasq
         menu
     "#;
-    let printed = place.run(&[], &[ASK, script].concat()).unwrap();
-    let [ours, file, theirs] = printed.lines().collect::<Vec<_>>()[..] else { panic!("{printed}") };
+    let output = place.run(&[], &[ASK, script].concat()).unwrap();
+    let [ours, file, theirs] = output.lines().collect::<Vec<_>>()[..] else { panic!("{output}") };
     assert_eq!((ours, file), (theirs, "armstub=RPI_EFI.fd"));
 }

@@ -80,15 +80,15 @@ impl Served {
     /// Starts a server, and waits until it prints the address of its page.
     fn wait(dir: TempDir, mut command: Command, boot: String) -> Self {
         let mut server = command.stderr(Stdio::piped()).spawn().unwrap();
-        let mut printed = BufReader::new(server.stderr.take().unwrap());
+        let mut stderr = BufReader::new(server.stderr.take().unwrap());
         let mut line = String::new();
         while !line.starts_with("Page: http://") {
             line.clear();
-            assert_ne!(printed.read_line(&mut line).unwrap(), 0, "it ended: {:?}", server.wait());
+            assert_ne!(stderr.read_line(&mut line).unwrap(), 0, "it ended: {:?}", server.wait());
         }
         let page = line["Page: http://".len()..].split('/').next().unwrap().to_owned();
         // Its later output is not read, but must not block it.
-        std::thread::spawn(move || std::io::copy(&mut printed, &mut std::io::sink()));
+        std::thread::spawn(move || std::io::copy(&mut stderr, &mut std::io::sink()));
         Self { dir, server, boot, page }
     }
 
@@ -104,8 +104,8 @@ impl Served {
     fn report(&self, mac: &str) {
         let script = ask(&self.boot, &format!("GET /boot/{mac}"), &[], "");
         fs::write(self.at("root/proc/cmdline"), script).unwrap();
-        let reported = nix8s(&self.dir).args(["on-node", "discover", "--root", "root"]).output().unwrap();
-        assert!(reported.status.success(), "{}", String::from_utf8_lossy(&reported.stderr));
+        let discovery = nix8s(&self.dir).args(["on-node", "discover", "--root", "root"]).output().unwrap();
+        assert!(discovery.status.success(), "{}", String::from_utf8_lossy(&discovery.stderr));
     }
 }
 

@@ -37,10 +37,10 @@ fn x_04_x_22_n_06_a_machine_reports_once_and_becomes_a_member_when_it_is_approve
         boot 52-54-00-00-00-0a; report
         tail -n 1 nix8s.d/w7.yaml
     "#;
-    let Some(printed) = place.run(&[], &[BEGIN, script].concat()) else { return };
+    let Some(output) = place.run(&[], &[BEGIN, script].concat()) else { return };
     let expected = "lab-one,10.77.0.11 ssh-ed25519 AAAAhost\n409 403 400 404 \"mac\": \"52:54:00:00:00:0a\"\n\
                     valid: 1 cluster, 3 machines\necho nix8s: lab-w7 boots its installer\n# by hand\n";
-    assert_eq!(printed, expected, "{}", place.served());
+    assert_eq!(output, expected, "{}", place.served());
 }
 
 #[test]
@@ -60,8 +60,8 @@ fn no_host_key_is_trusted_if_two_machines_use_one_token_even_across_restarts() {
         boot 52-54-00-00-00-01; report
         cut -d ' ' -f 3 state/lab/known_hosts
     "#;
-    let Some(printed) = place.run(&[], &[BEGIN, script].concat()) else { return };
-    assert_eq!(printed, "204 1\ntwo machines have used its token\n0\n409 AAAAhost\n");
+    let Some(output) = place.run(&[], &[BEGIN, script].concat()) else { return };
+    assert_eq!(output, "204 1\ntwo machines have used its token\n0\n409 AAAAhost\n");
 }
 
 #[test]
@@ -77,8 +77,8 @@ fn an_installer_tells_nothing_to_a_server_with_another_certificate() {
         report 2>&1 | grep -o 'not that of the server that this machine booted from'
         test ! -e state/lab/known_hosts
     "#;
-    let Some(printed) = place.run(&["openssl"], &[BEGIN, script].concat()) else { return };
-    assert_eq!(printed, "1\nnot that of the server that this machine booted from\n");
+    let Some(output) = place.run(&["openssl"], &[BEGIN, script].concat()) else { return };
+    assert_eq!(output, "1\nnot that of the server that this machine booted from\n");
 }
 
 /// It is asked for the host key that it has reported, so that another machine at its address does not count.
@@ -109,6 +109,6 @@ fn a_discovered_machine_is_forgotten_when_it_has_been_away() {
         until_in state/boot.d/reports.jsonl forgotten
         known
     "#;
-    let Some(printed) = place.run(&["ssh-keygen", "ssh-keyscan", "sshd"], script) else { return };
-    assert_eq!(printed, "1\n1\n0\n", "{}", place.served());
+    let Some(output) = place.run(&["ssh-keygen", "ssh-keyscan", "sshd"], script) else { return };
+    assert_eq!(output, "1\n1\n0\n", "{}", place.served());
 }

@@ -119,7 +119,7 @@ fn in_trouble(trouble: &Trouble) -> Project {
 }
 
 /// The line that reports the problem.
-fn reported(project: &Project, trouble: &Trouble, by: &str) -> Option<String> {
+fn find_problem_line(project: &Project, trouble: &Trouble, by: &str) -> Option<String> {
     let ran = typed(project, by);
     let all = format!("{}{}", ran.stdout, ran.stderr);
     let lines: Vec<&str> = all.lines().collect();
@@ -159,7 +159,7 @@ fn recommended_commands_solve_the_problem() {
     let mut tried = BTreeSet::new();
     for trouble in TROUBLES {
         let project = in_trouble(trouble);
-        let text = reported(&project, trouble, trouble.reported_by).unwrap_or_else(|| {
+        let text = find_problem_line(&project, trouble, trouble.reported_by).unwrap_or_else(|| {
             panic!(
                 "{:?} is not reported by {}: {}",
                 trouble.sentence,
@@ -185,7 +185,7 @@ fn recommended_commands_solve_the_problem() {
             }
             // Flags of a plan have to be approved each time.
             let by = if trouble.reported_by.starts_with("plan") { "plan -v" } else { trouble.reported_by };
-            let again = reported(&project, trouble, by);
+            let again = find_problem_line(&project, trouble, by);
             assert!(again.is_none_or(|again| again != text), "{way:?} leads in a circle: {text}");
         }
     }

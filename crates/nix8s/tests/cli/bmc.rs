@@ -66,9 +66,9 @@ fn a_machine_that_hangs_in_its_trial_boot_is_power_cycled_once_also_by_a_killed_
     });
     let before = count_boots(&project);
     let whole = crate::recover::copy_project(&project);
-    let printed = run(&whole, "apply --simulate --yes").all();
-    assert!(printed.contains("hung during the trial boot"), "{printed}");
-    assert_eq!((count_boots(&whole), list_done(&whole, "uncordon").len()), (before + 2, 1), "{printed}");
+    let output = run(&whole, "apply --simulate --yes").all();
+    assert!(output.contains("hung during the trial boot"), "{output}");
+    assert_eq!((count_boots(&whole), list_done(&whole, "uncordon").len()), (before + 2, 1), "{output}");
     kill_at_each_moment(&project, "apply --simulate --yes", 53, |copy| {
         // `apply` gives up on a silent machine before `bootTimeout` has passed.
         (0..3).for_each(|_| drop(run(copy, "apply --simulate --yes")));
@@ -107,7 +107,7 @@ fn unusable_settings_are_refused() {
             &Project::new(&SMALL.replace("  metal:\n", &format!("  metal:\n    power: {{ {power} }}\n"))),
             "validate",
         );
-        let printed = ran.all().split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(ran.code != 0 && printed.contains(expected) && !printed.contains("hunter2"), "{printed}");
+        let output = ran.all().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(ran.code != 0 && output.contains(expected) && !output.contains("hunter2"), "{output}");
     }
 }

@@ -4,7 +4,7 @@ use crate::project::Project;
 use crate::project::SMALL;
 
 /// The completions that fish gets for the last word of a line: names without their help.
-fn reported(project: &Project, line: &[&str]) -> Vec<String> {
+fn list_completions(project: &Project, line: &[&str]) -> Vec<String> {
     let mut command = project.command(&[&["--", "nix8s"], line].concat());
     let output = command.env("COMPLETE", "fish").output().unwrap();
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
@@ -15,11 +15,14 @@ fn reported(project: &Project, line: &[&str]) -> Vec<String> {
 #[test]
 fn machines_of_the_configuration_are_completed() {
     let project = Project::new(SMALL);
-    assert_eq!(reported(&project, &["node", "show", "prod-"]), ["prod-cp1", "prod-w1", "prod-w2"]);
-    assert_eq!(reported(&project, &["apply", "--node", "prod-c"]), ["prod-cp1"]);
-    assert_eq!(reported(&project, &["apply", "--erase", "prod-w1:"]), ["prod-w1:all", "prod-w1:foreign"]);
-    assert_eq!(reported(&project, &["explain", "rule-16"]), ["rule-16"]);
-    assert_eq!(reported(&project, &["comp"]), ["completions"]);
+    assert_eq!(list_completions(&project, &["node", "show", "prod-"]), ["prod-cp1", "prod-w1", "prod-w2"]);
+    assert_eq!(list_completions(&project, &["apply", "--node", "prod-c"]), ["prod-cp1"]);
+    assert_eq!(
+        list_completions(&project, &["apply", "--erase", "prod-w1:"]),
+        ["prod-w1:all", "prod-w1:foreign"]
+    );
+    assert_eq!(list_completions(&project, &["explain", "rule-16"]), ["rule-16"]);
+    assert_eq!(list_completions(&project, &["comp"]), ["completions"]);
 }
 
 #[test]
@@ -27,11 +30,11 @@ fn machines_of_the_named_configuration_and_those_that_are_only_remembered_are_co
     let project = Project::new(SMALL);
     assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
     project.write("nix8s.yaml", b"this is: [not a configuration");
-    assert_eq!(reported(&project, &["node", "show", "prod-"]), Vec::<String>::new());
-    let remembered = reported(&project, &["--simulate", "node", "show", "prod-"]);
+    assert_eq!(list_completions(&project, &["node", "show", "prod-"]), Vec::<String>::new());
+    let remembered = list_completions(&project, &["--simulate", "node", "show", "prod-"]);
     assert_eq!(remembered, ["prod-cp1", "prod-w1", "prod-w2"]);
     project.write("other.yaml", SMALL.replace("w1:", "w7:").as_bytes());
-    let named = reported(&project, &["--config", "other.yaml", "node", "show", "prod-w"]);
+    let named = list_completions(&project, &["--config", "other.yaml", "node", "show", "prod-w"]);
     assert_eq!(named, ["prod-w2", "prod-w7"]);
 }
 
@@ -42,8 +45,9 @@ fn clusters_are_completed_from_what_the_command_reads() {
     assert_eq!(project.run(&["apply", "--simulate", "--yes"]).code, 0);
     project.write("nix8s.yaml", SMALL.replace("prod:", "test:").as_bytes());
     for (command, offered) in [("apply", ["test", ""]), ("status", ["", "prod"])] {
-        let reported = ["t", "p"].map(|begun| reported(&project, &["--simulate", command, begun]).concat());
-        assert_eq!(reported, offered, "{command}");
+        let completions =
+            ["t", "p"].map(|begun| list_completions(&project, &["--simulate", command, begun]).concat());
+        assert_eq!(completions, offered, "{command}");
     }
 }
 
@@ -54,7 +58,7 @@ fn only_runs_are_completed_as_runs() {
     for args in [&["apply", "--simulate", "--yes"][..], &["node", "delete", "prod-w2", "--simulate"]] {
         assert_eq!(project.run(args).code, 0);
     }
-    let runs = reported(&project, &["--simulate", "report", "--run", ""]);
+    let runs = list_completions(&project, &["--simulate", "report", "--run", ""]);
     assert!(runs.len() == 2 && runs.contains(&"last".to_owned()), "{runs:?}");
 }
 
@@ -79,9 +83,9 @@ fn there_is_a_man_page_for_every_command() {
         let text = std::fs::read_to_string(project.path().join("man1").join(page)).unwrap();
         assert!(text.contains(".SH EXTRA") || text.contains("Example"), "{page}: {text}");
     }
-    let printed = project.run(&["man"]).stdout;
-    assert!(printed.contains(".TH nix8s 1"), "{printed}");
-    assert_eq!(printed, project.run(&["man"]).stdout, "the same binary prints the same page");
+    let manual = project.run(&["man"]).stdout;
+    assert!(manual.contains(".TH nix8s 1"), "{manual}");
+    assert_eq!(manual, project.run(&["man"]).stdout, "the same binary prints the same page");
     let ran = project.run(&["man", "/proc/no/such"]);
     assert!(ran.code == 1 && ran.stderr.contains("/proc/no/such"), "{}", ran.all());
 }

@@ -254,7 +254,7 @@ fn a_real_nix_gives_the_recorded_document() {
     let ran = evaluate(&["validate"]);
     assert_eq!((ran.code, ran.stdout.contains("2 machines")), (0, true), "{}", ran.all());
     assert!(!project.path().join("flake.lock").exists(), "reading writes nothing");
-    let printed = Command::new(&nix)
+    let output = Command::new(&nix)
         .args([
             "--extra-experimental-features",
             "nix-command flakes",
@@ -266,7 +266,7 @@ fn a_real_nix_gives_the_recorded_document() {
         .env("HOME", project.path().join("home"))
         .output()
         .unwrap();
-    assert_eq!(String::from_utf8(printed.stdout).unwrap().trim(), DOCUMENT);
+    assert_eq!(String::from_utf8(output.stdout).unwrap().trim(), DOCUMENT);
     for (outputs, code, hint) in [
         ("{ nix9s = { }; }", 3, "The flake needs an output `nix8s`"),
         ("{ nix8s.f = x: x; }", 3, "without functions or modules"),

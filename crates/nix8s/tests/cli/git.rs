@@ -92,8 +92,8 @@ fn openpgp_signatures_count_only_with_a_key_in_the_file() {
             &project,
             &format!("gpg --no-autostart --export --armor {name}@example.com > .keys/signers"),
         );
-        let printed = run(&project, RUN).stderr;
-        assert!(printed.contains(expected), "{printed}");
+        let stderr = run(&project, RUN).stderr;
+        assert!(stderr.contains(expected), "{stderr}");
     }
 }
 

@@ -213,8 +213,8 @@ fn doctor_asks_nix_for_the_needs_and_changes_no_file() {
     project.programs(&[("ssh", ssh), ("nix", nix)]);
     let path = format!("{}:{}", project.path().join("bin").display(), std::env::var("PATH").unwrap());
     let mut doctor = project.command(&["doctor"]);
-    let printed = Ran::from(doctor.env("PATH", path).env("HOME", project.path()).output().unwrap()).all();
-    assert!(printed.contains("the hardware of prod-w1 fits its system"), "{printed}");
-    assert!(printed.contains("prod-w2 has Secure Boot enabled"), "{printed}");
+    let output = Ran::from(doctor.env("PATH", path).env("HOME", project.path()).output().unwrap()).all();
+    assert!(output.contains("the hardware of prod-w1 fits its system"), "{output}");
+    assert!(output.contains("prod-w2 has Secure Boot enabled"), "{output}");
     assert!(!project.path().join("nix8s.lock").exists() && !project.path().join("state/prod/flake").exists());
 }

@@ -16,12 +16,12 @@ fn refused(bytes: &[u8], says: &str) {
     let took = began.elapsed();
     assert_eq!(ran.code, 3, "{}", ran.all());
     assert!(took < PATIENCE, "took {took:?}");
-    let printed = format!("{}{}", ran.stdout, ran.stderr);
-    assert!(printed.contains(says), "{printed}");
-    assert!(printed.len() < 100_000, "an answer that is too long to read: {} bytes", printed.len());
+    let output = format!("{}{}", ran.stdout, ran.stderr);
+    assert!(output.contains(says), "{output}");
+    assert!(output.len() < 100_000, "an answer that is too long to read: {} bytes", output.len());
     assert!(
-        !printed.contains('\u{1b}') && !printed.contains('\0'),
-        "control characters reach the terminal: {printed:?}"
+        !output.contains('\u{1b}') && !output.contains('\0'),
+        "control characters reach the terminal: {output:?}"
     );
 }
 

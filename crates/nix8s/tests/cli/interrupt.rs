@@ -46,9 +46,9 @@ impl Slow {
         let pid = Pid::from_child(&self.child);
         rustix::process::kill_process(pid, Signal::INT).unwrap();
         // Empty lines and warnings may come first.
-        let mut printed = String::new();
-        while !printed.contains("stopping") && self.stderr.read_line(&mut printed).unwrap() != 0 {}
-        printed
+        let mut stderr = String::new();
+        while !stderr.contains("stopping") && self.stderr.read_line(&mut stderr).unwrap() != 0 {}
+        stderr
     }
 
     fn end(mut self) -> (Option<i32>, String) {
@@ -80,8 +80,8 @@ fn ctrl_c_twice_stops_at_once_and_the_next_apply_resumes() {
     // At this pace the installations take a minute.
     let mut slow = Slow::begin(&project, "0.06");
     assert!(slow.interrupt().contains("stopping after the running steps"));
-    let printed = slow.interrupt();
-    assert!(printed.contains("stopping at once"), "{printed}");
+    let stderr = slow.interrupt();
+    assert!(stderr.contains("stopping at once"), "{stderr}");
     let (code, rest) = slow.end();
     assert_eq!(code, Some(130), "{rest}");
     let ran = project.run(&["apply", "--simulate", "--yes"]);

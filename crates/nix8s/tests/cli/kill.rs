@@ -89,9 +89,9 @@ fn apply(
     command.current_dir(dir).env_clear().env("NIX8S_STATE_DIR", dir.join("state")).stdin(Stdio::null());
     command.envs(kill_at.map(|at| ("NIX8S_SIM_KILL_AT", at.to_string())));
     let output = command.output().unwrap();
-    let printed =
+    let transcript =
         format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    (output.status.code(), output.status.signal(), printed)
+    (output.status.code(), output.status.signal(), transcript)
 }
 
 /// Retries the failed steps on a machine.
@@ -115,26 +115,26 @@ fn converge(dir: &Path, seed: u64, numbers: &mut Numbers, approvals: &mut Approv
             (_, Some(9), _) => killed += 1,
             (Some(0), None, _) => return killed,
             // A run fails if a simulated disk is full, or if a machine is gone for a long time.
-            (Some(1), None, printed) => {
+            (Some(1), None, output) => {
                 // A machine that was gone for longer than the window of its switch rolls back, and the user confirms
                 // that the system was not the cause.
                 if let Some(machine) =
-                    printed.split("node retry ").nth(1).and_then(|rest| rest.split('`').next())
+                    output.split("node retry ").nth(1).and_then(|rest| rest.split('`').next())
                 {
                     retry(dir, machine);
                 }
-                last = printed;
+                last = output;
             }
             // If nix8s is killed between the last write to a disk and the restart, the machine is still in its
             // installer, and it is unknown whether it has ever run, so nix8s asks. Here it has not, and the answer is
             // yes.
-            (Some(4), None, printed) if printed.contains("needs-erase") => {
-                let words = printed.split('`').filter_map(|word| word.strip_prefix("--erase "));
+            (Some(4), None, output) if output.contains("needs-erase") => {
+                let words = output.split('`').filter_map(|word| word.strip_prefix("--erase "));
                 erase = words.map(str::to_owned).collect();
                 erase.iter().for_each(|name: &String| *approvals.entry(name.clone()).or_default() += 1);
-                assert!(!erase.is_empty(), "seed {seed}: {printed}");
+                assert!(!erase.is_empty(), "seed {seed}: {output}");
             }
-            (code, signal, printed) => panic!("seed {seed}: exit {code:?}, signal {signal:?}: {printed}"),
+            (code, signal, output) => panic!("seed {seed}: exit {code:?}, signal {signal:?}: {output}"),
         }
     }
     panic!("seed {seed} does not converge in {RUNS_MAX} runs: {last}");

@@ -112,7 +112,7 @@ fn assert_marker_stays_secret(credential: &str, value: &str) {
     // The first plan shows the change of every credential.
     desk.project.write("nix8s.yaml", yaml.replace("CREDENTIAL", "MARKER-former").as_bytes());
     desk.set_secret("marker", value);
-    let mut printed = desk.well(&["apply", "--simulate", "--yes"]).all();
+    let mut output = desk.well(&["apply", "--simulate", "--yes"]).all();
     desk.project.write("nix8s.yaml", yaml.replace("CREDENTIAL", credential).as_bytes());
     assert_eq!(
         desk.well(&["objects", "--reveal"]).stdout.matches("MARKER").count(),
@@ -126,7 +126,7 @@ fn assert_marker_stays_secret(credential: &str, value: &str) {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    printed.extend(
+    output.extend(
         BufReader::new(service.stdout.take().unwrap())
             .lines()
             .map(Result::unwrap)
@@ -138,9 +138,9 @@ fn assert_marker_stays_secret(credential: &str, value: &str) {
     {
         let ran = Ran::from(desk.command(&[format]).args(command.split(' ')).output().unwrap());
         assert!(!ran.stderr.contains("Usage:"), "{command}: {}", ran.all());
-        printed += &ran.all();
+        output += &ran.all();
     }
-    desk.project.write("printed", printed.as_bytes());
+    desk.project.write("printed", output.as_bytes());
     assert!(
         desk.project.path().join("state/prod/flake/document.json").exists()
             && desk.home.path().join("arguments").exists()

@@ -309,7 +309,7 @@ fn files_of_sops_are_decrypted_and_not_printed() {
         assert!(encrypt.current_dir(project.path().join("shop")).status().unwrap().success());
     }
     let path = format!("{}:{}", sops.parent().unwrap().display(), std::env::var("PATH").unwrap());
-    let printed = |args: &[&str]| {
+    let run_with_key = |args: &[&str]| {
         let mut command = project.command(args);
         Ran::from(
             command
@@ -320,7 +320,7 @@ fn files_of_sops_are_decrypted_and_not_printed() {
         )
         .all()
     };
-    let (hidden, revealed) = (printed(&["objects"]), printed(&["objects", "--reveal"]));
+    let (hidden, revealed) = (run_with_key(&["objects"]), run_with_key(&["objects", "--reveal"]));
     assert!(hidden.contains("kind: ConfigMap") && !hidden.contains("hunter2"), "{hidden}");
     assert_eq!(revealed.matches("url: hunter2").count(), 3, "{revealed}");
 }
@@ -340,10 +340,10 @@ fn control_planes_join_before_cozystack_and_are_announced_to_its_firewall() {
     let yaml = SMALL.replace("role: worker", "role: control-plane");
     let project =
         Project::new(&yaml.replace("    members:", "    cozystack: { enable: true }\n    members:"));
-    let printed = well(&project, &["apply", "--simulate", "--yes"]).stdout;
+    let stdout = well(&project, &["apply", "--simulate", "--yes"]).stdout;
     assert!(
-        printed.rfind("join as control plane").unwrap() < printed.rfind("apply cozystack").unwrap(),
-        "{printed}"
+        stdout.rfind("join as control plane").unwrap() < stdout.rfind("apply cozystack").unwrap(),
+        "{stdout}"
     );
     let world = project.path().join("state/prod.sim").join(nix8s_engine::state::layout::WORLD);
     assert!(std::fs::read_to_string(world).unwrap().contains("CiliumNode"));

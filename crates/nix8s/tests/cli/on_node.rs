@@ -97,9 +97,10 @@ fn a_managed_disk_is_recognised_by_its_partitions() {
     let mut command = project.command(&["on-node", "--root", &root, "probe"]);
     let ran = command.env("PATH", format!("{root}/bin:/usr/bin:/bin")).output().unwrap();
     let disks = Ran::from(ran).json()["hardware"]["disks"].clone();
-    let reported = |disk: &serde_json::Value| (disk["paths"][0].to_string(), disk["content"].to_string());
-    let reported: Vec<_> = disks.as_array().unwrap().iter().map(reported).collect();
-    assert_eq!(reported, [("\"/dev/sda\"".to_owned(), "\"ours\"".to_owned())]);
+    let describe_disk =
+        |disk: &serde_json::Value| (disk["paths"][0].to_string(), disk["content"].to_string());
+    let summaries: Vec<_> = disks.as_array().unwrap().iter().map(describe_disk).collect();
+    assert_eq!(summaries, [("\"/dev/sda\"".to_owned(), "\"ours\"".to_owned())]);
 }
 
 #[test]
@@ -199,13 +200,13 @@ fn the_health_of_etcd_members_is_checked_with_any_kind_of_address() {
         let mut command = project.command(&["on-node", "--root", &root, "probe"]);
         let ran = command.env("PATH", format!("{root}/bin:/usr/sbin:/usr/bin:/sbin:/bin")).output().unwrap();
         let members = Ran::from(ran).json()["etcd"].clone();
-        let reported = |member: &serde_json::Value| {
+        let describe_member = |member: &serde_json::Value| {
             format!("{} {} {}", member["name"], member["healthy"], member["learner"])
         };
-        let reported: Vec<_> = members.as_array().into_iter().flatten().map(reported).collect();
+        let summaries: Vec<_> = members.as_array().into_iter().flatten().map(describe_member).collect();
         let expected =
             [r#""cp1" true null"#, r#""cp2" true null"#, r#""cp3" false null"#, r#""cp4" false true"#];
-        assert_eq!(reported, expected, "{authority} {listens}");
+        assert_eq!(summaries, expected, "{authority} {listens}");
     }
 }
 
@@ -228,12 +229,12 @@ fn etcdctl_is_given_the_address_where_etcd_listens() {
         project.write("bin/listens", own.as_bytes());
         let ran = etcdctl();
         let keys = format!("{root}/etc/kubernetes/pki/etcd").replace("//", "/");
-        let reported = ran.stdout.replace("//", "/").replace(&keys, "KEYS");
+        let stdout = ran.stdout.replace("//", "/").replace(&keys, "KEYS");
         let expected = format!(
             "--endpoints=https:/{own}\n--cacert=KEYS/ca.crt\n--cert=KEYS/healthcheck-client.crt\n\
              --key=KEYS/healthcheck-client.key\nmember\nremove\nb2\n"
         );
-        assert_eq!((ran.code, reported), (0, expected));
+        assert_eq!((ran.code, stdout), (0, expected));
     }
 }
 
@@ -274,7 +275,7 @@ fn k3s_restarts_again_when_a_removal_is_withdrawn() {
 #[test]
 fn a_default_in_the_firmware_is_removed_if_it_selects_another_system() {
     let variable = "sys/firmware/efi/efivars/LoaderEntryDefault-4a67b082-0a4c-41cf-b6c7-440b29bb8c4f";
-    let reported = |remembered: Option<&str>| {
+    let boot_entry_after = |remembered: Option<&str>| {
         let project = Project::new("");
         let quiet = [("nix-env", "exit 0"), ("systemctl", "exit 3"), ("systemd-run", "exit 0")];
         project.programs(&quiet);
@@ -297,10 +298,10 @@ fn a_default_in_the_firmware_is_removed_if_it_selects_another_system() {
         assert_eq!(ran.code, 0, "{}", ran.all());
         std::fs::read_to_string(project.path().join("bin/bootctl.told")).unwrap()
     };
-    assert_eq!(reported(Some("nixos-generation-6.conf")), "set-default \nset-oneshot \n");
+    assert_eq!(boot_entry_after(Some("nixos-generation-6.conf")), "set-default \nset-oneshot \n");
     // Some releases of NixOS store their default there.
-    assert_eq!(reported(Some("nixos-generation-8.conf")), "set-oneshot \n");
-    assert_eq!(reported(None), "set-oneshot \n");
+    assert_eq!(boot_entry_after(Some("nixos-generation-8.conf")), "set-oneshot \n");
+    assert_eq!(boot_entry_after(None), "set-oneshot \n");
 }
 
 /// The tests in the lab check how systemd runs it.
@@ -321,17 +322,17 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
         let ran = Ran::from(ran.output().unwrap());
         let begun = std::fs::read_to_string(project.path().join("bin/systemd-run.begun")).unwrap();
         let programs = "/run/current-system/sw/bin:/nix/var/nix/profiles/system/sw/bin";
-        let reported = begun.replace(&format!("{path}:{programs}"), "PATH").replace(&root, "");
+        let arguments = begun.replace(&format!("{path}:{programs}"), "PATH").replace(&root, "");
         let completes = format!(
             "--property=ExecStopPost=\"{}\" on-node kubeadm-authorities complete\n",
             env!("CARGO_BIN_EXE_nix8s")
         );
-        assert!(reported.contains(&completes), "{reported}");
-        let reported = reported.replace(&completes, "");
-        let reported = reported
+        assert!(arguments.contains(&completes), "{arguments}");
+        let arguments = arguments.replace(&completes, "");
+        let arguments = arguments
             .lines()
             .map(|word| if word.contains("Identifier=nix8s-runs-kubeadm-") { "NAME" } else { word });
-        (ran, reported.skip(6).collect::<Vec<_>>().join("\n"))
+        (ran, arguments.skip(6).collect::<Vec<_>>().join("\n"))
     };
     let (ran, begun) =
         on_node(&["kubeadm", "--of", "/nix/store/a-system", "upgrade", "apply", "--yes", "v1.35.0"]);
@@ -340,8 +341,8 @@ fn kubeadm_is_begun_in_a_unit_with_what_it_needs_and_without_secrets() {
     assert_eq!(begun, expected);
     assert_eq!(ran.code, 1);
     assert!(ran.stderr.contains("[ERROR Swap]: swap is on\n"), "{}", ran.stderr);
-    let reported = "kubeadm upgrade apply ended with 1; `journalctl -u nix8s-runs-kubeadm` on the machine";
-    assert!(ran.stderr.contains(reported), "{}", ran.stderr);
+    let message = "kubeadm upgrade apply ended with 1; `journalctl -u nix8s-runs-kubeadm` on the machine";
+    assert!(ran.stderr.contains(message), "{}", ran.stderr);
 
     // The settings for joining also apply to upgrades.
     let bears = |errors| format!(r#"{{"nodeRegistration":{{"ignorePreflightErrors":{errors}}}}}"#);

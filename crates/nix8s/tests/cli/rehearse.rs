@@ -46,8 +46,8 @@ fn a_run_can_be_repeated_with_its_seed() {
     let mut same = again["rehearsals"][0]["worst"].clone();
     same["replay"] = worst["replay"].clone();
     assert_eq!(same, *worst);
-    let reported = project.run(&words);
-    assert!(reported.stdout.contains("done    prod-cp1"), "-v tells the story: {}", reported.all());
+    let replay = project.run(&words);
+    assert!(replay.stdout.contains("done    prod-cp1"), "-v tells the story: {}", replay.all());
 }
 
 #[test]
@@ -92,21 +92,25 @@ fn a_rehearsal_of_real_machines_begins_with_what_was_recorded_and_names_what_was
     let rehearse = |faults: &str| project.run(&["rehearse", "--runs", "2", "--faults", faults, "-o", "json"]);
     let ran = rehearse("none");
     assert_eq!(ran.code, 0, "{}", ran.all());
-    let reported = &ran.json()["rehearsals"][0];
-    assert_eq!((&reported["from"], &reported["converged"]), (&"recorded".into(), &2.into()), "{reported:#}");
-    let assumed = reported["assumed"].to_string();
+    let rehearsal = &ran.json()["rehearsals"][0];
+    assert_eq!(
+        (&rehearsal["from"], &rehearsal["converged"]),
+        (&"recorded".into(), &2.into()),
+        "{rehearsal:#}"
+    );
+    let assumed = rehearsal["assumed"].to_string();
     assert!(assumed.contains("every secret exists") && assumed.contains("labels"), "{assumed}");
-    let busy = reported["worst"]["steps"].to_string();
-    assert!(!busy.contains("install") && !busy.contains("join"), "everything exists already: {reported:#}");
+    let busy = rehearsal["worst"]["steps"].to_string();
+    assert!(!busy.contains("install") && !busy.contains("join"), "everything exists already: {rehearsal:#}");
     // A change is rolled out in spite of faults; an additional machine is blank.
     let more = "      w3: { node: metal, role: worker, ip: 10.0.0.23 }\nprovisioning:";
     let yaml = SMALL.replace("'1.34'", "'1.35'").replace("provisioning:", more);
     project.write("nix8s.yaml", yaml.as_bytes());
     let ran = rehearse("some");
     assert_eq!(ran.code, 0, "{}", ran.all());
-    let reported = &ran.json()["rehearsals"][0];
-    assert!(reported["assumed"].to_string().contains("prod-w3: never installed"), "{reported:#}");
-    assert!(reported["interrupted"]["workers_taken"] == 1, "{reported:#}");
+    let rehearsal = &ran.json()["rehearsals"][0];
+    assert!(rehearsal["assumed"].to_string().contains("prod-w3: never installed"), "{rehearsal:#}");
+    assert!(rehearsal["interrupted"]["workers_taken"] == 1, "{rehearsal:#}");
     assert_eq!(project.state("prod"), before, "nothing is written");
     let ran = project.run(&["rehearse", "--runs", "1", "-v"]);
     assert!(ran.stdout.contains("from the last observation of your machines"), "{}", ran.all());

@@ -20,7 +20,7 @@ fn a_report_has_every_machine_and_run_and_no_secret() {
     let ran = project.run(&["report", "--simulate"]);
     assert_eq!(ran.code, 0, "{}", ran.all());
     let page = &ran.stdout;
-    for reported in [
+    for expected in [
         "prod-cp1",
         "prod-w1",
         "prod-w2",
@@ -31,7 +31,7 @@ fn a_report_has_every_machine_and_run_and_no_secret() {
         "back-off",
         "switch",
     ] {
-        assert!(page.contains(reported), "{reported}");
+        assert!(page.contains(expected), "{expected}");
     }
     let kubeconfig = std::fs::read_to_string(project.path().join("state/prod.sim/k8s/kubeconfig")).unwrap();
     let secrets = kubeconfig.lines().filter(|line| line.contains("-data:") || line.contains("token:"));
@@ -87,14 +87,14 @@ fn a_report_is_made_without_the_configuration_too() {
 #[test]
 fn graphs_are_drawn_in_every_format_and_the_same_every_time() {
     let project = Project::new(SMALL);
-    for (of, reported) in
+    for (of, expected) in
         [("topology", "prod-w1"), ("reconcilers", "membership-data"), ("plan", "install: 3 machines")]
     {
         for format in ["svg", "dot", "mermaid"] {
             let args = ["graph", "--of", of, "--format", format, "--simulate"];
             let ran = project.run(&args);
             assert_eq!((ran.code, ran.stderr.as_str()), (0, ""), "{args:?}");
-            assert!(ran.stdout.contains(reported), "{args:?}: {}", ran.stdout);
+            assert!(ran.stdout.contains(expected), "{args:?}: {}", ran.stdout);
             assert_eq!(ran.stdout, project.run(&args).stdout, "{args:?}");
         }
     }

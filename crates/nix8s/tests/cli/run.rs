@@ -37,8 +37,9 @@ impl Loop {
             project.command(&args).args(more).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let stdout = BufReader::new(child.stdout.take().unwrap());
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
-        let printed = read_until(&mut stderr, "Listening");
-        let at = printed.split("http://").nth(1).and_then(|rest| rest.split(": ").next()).unwrap().to_owned();
+        let error_output = read_until(&mut stderr, "Listening");
+        let at =
+            error_output.split("http://").nth(1).and_then(|rest| rest.split(": ").next()).unwrap().to_owned();
         Self { child, stdout, stderr, at }
     }
 
@@ -88,9 +89,9 @@ impl Loop {
     pub fn end(mut self) -> (Option<i32>, String) {
         rustix::process::kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         self.stdout.read_to_string(&mut String::new()).unwrap();
-        let mut printed = String::new();
-        self.stderr.read_to_string(&mut printed).unwrap();
-        (self.child.wait().unwrap().code(), printed)
+        let mut stderr = String::new();
+        self.stderr.read_to_string(&mut stderr).unwrap();
+        (self.child.wait().unwrap().code(), stderr)
     }
 }
 
@@ -103,12 +104,12 @@ impl Drop for Loop {
 }
 
 fn read_until(stderr: &mut BufReader<ChildStderr>, what: &str) -> String {
-    let mut printed = String::new();
-    while !printed.contains(what) {
-        printed.clear();
-        assert_ne!(stderr.read_line(&mut printed).unwrap(), 0, "it never printed {what:?}");
+    let mut error_output = String::new();
+    while !error_output.contains(what) {
+        error_output.clear();
+        assert_ne!(stderr.read_line(&mut error_output).unwrap(), 0, "it never printed {what:?}");
     }
-    printed
+    error_output
 }
 
 #[test]
@@ -164,8 +165,8 @@ fn a_loop_keeps_a_cluster_as_configured_and_applies_changes() {
     // A marker is noticed immediately, and steps that policy forbids wait.
     assert_eq!(project.run(&["node", "delete", "w2", "--simulate"]).code, 0);
     while kept.line()["ending"]["needs-permit"]["waits"][0]["machine"] != "prod-w2" {}
-    let (code, printed) = kept.end();
-    assert_eq!(code, Some(0), "{printed}");
+    let (code, stderr) = kept.end();
+    assert_eq!(code, Some(0), "{stderr}");
     assert!(project.state("prod.sim").keys().any(|path| path.ends_with("heartbeat.json")));
 }
 

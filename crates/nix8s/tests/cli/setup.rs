@@ -42,23 +42,23 @@ fn setup(machines: &[(&str, &str)], typed: &str) -> String {
 #[test]
 fn an_image_of_a_cluster_asks_which_machine_it_is_on() {
     let two = [("prod-w1", ""), ("prod-w2", "aa:bb:cc:00:00:01")];
-    let printed = setup(&two, "prod-w2");
+    let output = setup(&two, "prod-w2");
     assert!(
-        printed.contains("prod-w1\nprod-w2") && printed.contains("images of their own: prod-z1"),
-        "{printed}"
+        output.contains("prod-w1\nprod-w2") && output.contains("images of their own: prod-z1"),
+        "{output}"
     );
     assert!(
-        printed.contains("the network card of prod-w2 is aa:bb:cc:00:00:01, and this machine has none"),
-        "{printed}"
+        output.contains("the network card of prod-w2 is aa:bb:cc:00:00:01, and this machine has none"),
+        "{output}"
     );
-    let printed = setup(&two, "prod-w1");
+    let output = setup(&two, "prod-w1");
     assert!(
-        printed.contains("prod-w1 is installed on /dev/disk/by-id/none-of-prod-w1, which is not here"),
-        "{printed}"
+        output.contains("prod-w1 is installed on /dev/disk/by-id/none-of-prod-w1, which is not here"),
+        "{output}"
     );
     for wrong in ["../machines/prod-w1", "", "prod"] {
-        let printed = setup(&two, wrong);
-        assert!(printed.contains("is none of them") && printed.contains("Nothing was erased"), "{printed}");
+        let output = setup(&two, wrong);
+        assert!(output.contains("is none of them") && output.contains("Nothing was erased"), "{output}");
     }
 }
 
@@ -67,8 +67,8 @@ fn a_machine_of_a_cluster_is_recognised_by_its_network_card() {
     let cards = fs::read_dir("/sys/class/net").unwrap().flatten();
     let mut cards = cards.filter_map(|card| fs::read_to_string(card.path().join("address")).ok());
     let own = cards.next().expect("there is a loopback device");
-    let printed = setup(&[("prod-w1", "aa:bb:cc:00:00:01"), ("prod-w2", own.trim())], "");
-    assert!(printed.contains("prod-w2 is installed on") && !printed.contains("Which of them"), "{printed}");
+    let output = setup(&[("prod-w1", "aa:bb:cc:00:00:01"), ("prod-w2", own.trim())], "");
+    assert!(output.contains("prod-w2 is installed on") && !output.contains("Which of them"), "{output}");
 }
 
 /// Runs the hardware checks with these variables, on a machine with Secure Boot whose disk needs `3w_sas`. Returns
@@ -102,8 +102,8 @@ fn nothing_is_erased_for_a_system_that_does_not_fit() {
         ("INITRD=ahci", "disk-driver", "add 3w_sas to nixos.boot.initrd.availableKernelModules"),
         ("IS_SIGNED=", "secure-boot", "disable Secure Boot"),
     ] {
-        let printed = check_hardware(variables);
-        assert!(printed.contains(message), "{printed}");
+        let output = check_hardware(variables);
+        assert!(output.contains(message), "{output}");
         assert_eq!(check_hardware(&format!("{variables} SKIPPED='memory {check}'")), "fits\n");
     }
 }

@@ -64,11 +64,11 @@ impl Server {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut printed = BufReader::new(sshd.stderr.take().unwrap()).lines();
-        let listens = printed.by_ref().map_while(Result::ok).any(|line| line.contains("Server listening"));
+        let mut stderr = BufReader::new(sshd.stderr.take().unwrap()).lines();
+        let listens = stderr.by_ref().map_while(Result::ok).any(|line| line.contains("Server listening"));
         assert!(listens, "the SSH server does not start");
         // The rest of its output is not needed, but must be read.
-        std::thread::spawn(move || printed.for_each(drop));
+        std::thread::spawn(move || stderr.for_each(drop));
         Some(Self { sshd, port, host_key })
     }
 

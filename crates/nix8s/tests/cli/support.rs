@@ -155,9 +155,9 @@ fn n_09_no_secret_is_in_a_bundle_and_no_token_of_an_address() {
         .flat_map(|text| text.lines())
         .filter(|line| line.len() >= 12 && !line.starts_with("-----"));
     let forbidden: Vec<&str> = lines.chain(["PLANTED", BOOTSTRAP]).collect();
-    let printed = [("stdout", &ran.stdout), ("stderr", &ran.stderr)];
-    let reported = files.iter().map(|(path, text)| (path.as_str(), text)).chain(printed);
-    for (path, text) in reported {
+    let streams = [("stdout", &ran.stdout), ("stderr", &ran.stderr)];
+    let texts = files.iter().map(|(path, text)| (path.as_str(), text)).chain(streams);
+    for (path, text) in texts {
         for secret in &forbidden {
             let at = text
                 .find(secret)

@@ -203,15 +203,15 @@ fn a_package_that_nixpkgs_refuses_blocks_the_plan_with_advice() {
             r#"/bin/cat "$here/refusal" >&2; exit 1"#,
         ),
     )]);
-    let printed = run(&project, &["plan"]).all().split_whitespace().collect::<Vec<_>>().join(" ");
+    let output = run(&project, &["plan"]).all().split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
         "no-system",
         "nixpkgs refuses k3s-1.34.9+k3s1 as insecure",
         "permittedInsecurePackages` of the machines",
     ] {
-        assert!(printed.contains(part), "{printed}");
+        assert!(output.contains(part), "{output}");
     }
-    assert!(!printed.contains("NIXPKGS_ALLOW_INSECURE"), "{printed}");
+    assert!(!output.contains("NIXPKGS_ALLOW_INSECURE"), "{output}");
 }
 
 #[test]

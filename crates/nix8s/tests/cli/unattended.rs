@@ -105,8 +105,8 @@ fn unusable_windows_are_refused() {
             ),
             "validate",
         );
-        let printed = ran.all().split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(ran.code != 0 && printed.contains(expected), "{printed}");
+        let output = ran.all().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(ran.code != 0 && output.contains(expected), "{output}");
     }
 }
 

@@ -20,8 +20,8 @@ fn configure(encryption: &str) -> Project {
 #[test]
 fn machines_are_unlocked_after_an_installation_a_reboot_and_a_power_failure() {
     let project = configure("unlock: ssh");
-    let printed = run_checked(&project, "apply --simulate --yes");
-    assert!(!printed.contains("passphrase"), "{printed}");
+    let output = run_checked(&project, "apply --simulate --yes");
+    assert!(!output.contains("passphrase"), "{output}");
     assert_eq!(list_done(&project, "unlock").len(), 3);
     run_checked(&project, "reboot w1 --simulate --yes");
     run_checked(&project, "simulate power-on w2");

@@ -84,23 +84,23 @@ fn a_similar_command_is_suggested_for_a_mistyped_one() {
 #[test]
 fn equivalents_are_suggested_for_commands_of_other_tools() {
     let project = Project::new(SMALL);
-    let printed = |word: &str| project.run(&[word]).stderr;
-    assert!(printed("upgrade").contains("change its `version`") && !printed("upgrade").contains("'update'"));
+    let stderr = |word: &str| project.run(&[word]).stderr;
+    assert!(stderr("upgrade").contains("change its `version`") && !stderr("upgrade").contains("'update'"));
     assert!(
-        printed("deploy").contains("hint: `nix8s apply` makes all pending changes"),
+        stderr("deploy").contains("hint: `nix8s apply` makes all pending changes"),
         "{}",
-        printed("deploy")
+        stderr("deploy")
     );
     let second_word = Project::new("").run(&["etcd", "status"]).stderr;
     assert!(second_word.contains("`nix8s backup now`"), "{second_word}");
-    assert!(printed("down").contains("`nix8s destroy CLUSTER`"), "{}", printed("down"));
+    assert!(stderr("down").contains("`nix8s destroy CLUSTER`"), "{}", stderr("down"));
     assert!(
-        printed("list").contains("`nix8s status`") && !printed("list").contains("'validate'"),
+        stderr("list").contains("`nix8s status`") && !stderr("list").contains("'validate'"),
         "{}",
-        printed("list")
+        stderr("list")
     );
     for word in ["restore", "reboot", "rescue", "rest"] {
-        assert!(!printed(word).contains("'reset'") || word == "rest", "{}", printed(word));
+        assert!(!stderr(word).contains("'reset'") || word == "rest", "{}", stderr(word));
     }
     let remove = project.run(&["node", "remove", "w1"]).stderr;
     assert!(remove.contains("`nix8s node delete NODE`") && !remove.contains("undrain"), "{remove}");
@@ -145,7 +145,7 @@ fn long_flags_with_one_dash_get_the_same_hint_as_with_two() {
         let (one, two) = (project.run(&one), project.run(&two));
         let name = flag.split(' ').next().unwrap_or_default();
         assert!(one.stderr.contains(&format!("unexpected argument '{name}' found")), "{}", one.all());
-        let hint = |printed: &str| printed.lines().find(|line| line.starts_with("hint:")).map(str::to_owned);
+        let hint = |stderr: &str| stderr.lines().find(|line| line.starts_with("hint:")).map(str::to_owned);
         assert!(hint(&one.stderr).is_some(), "{}", one.all());
         assert_eq!(hint(&one.stderr), hint(&two.stderr), "{flag}");
         assert!(!two.stderr.contains("--erase"), "{}", two.all());
@@ -219,10 +219,10 @@ fn operator_exec_refuses_what_it_would_not_honour() {
 fn commands_for_the_operator_say_which_kubeconfig_they_need() {
     for words in [&["operator", "exec", "prod", "--", "status"][..], &["operator", "plan"]] {
         let project = Project::new(SMALL);
-        let printed =
+        let output =
             Ran::from(project.command(words).env("KUBECONFIG", "missing.yaml").output().unwrap()).all();
-        assert!(printed.contains("Set $KUBECONFIG") && printed.contains("missing.yaml"), "{printed}");
-        assert!(!printed.contains("in-cluster"), "{printed}");
+        assert!(output.contains("Set $KUBECONFIG") && output.contains("missing.yaml"), "{output}");
+        assert!(!output.contains("in-cluster"), "{output}");
     }
 }
 

@@ -70,8 +70,8 @@ fn a_server_without_etcd_passes_its_health_checks() {
     nix8s(&lab, &["apply", "--yes"]);
     let changed = |release: &str| {
         system(&lab, "prod", release);
-        let printed = nix8s(&lab, &["apply", "--yes"]);
-        assert!(printed.contains("done    prod-cp1: run health checks"), "{printed}");
+        let output = nix8s(&lab, &["apply", "--yes"]);
+        assert!(output.contains("done    prod-cp1: run health checks"), "{output}");
         assert_eq!(cp1.sh("cat /run/current-system/nixos-version"), release);
     };
     changed("26.11");

@@ -94,8 +94,8 @@ fn authorities_are_replaced(distribution: Distribution) {
     let former = trusted(&lab, "cp1");
     nix8s(&lab, &["backup", "now"], 0);
     assert_eq!(former.len(), 1, "{former:?}");
-    let printed = nix8s(&lab, &["certs", "rotate", "prod"], 4);
-    assert!(printed.contains("The former ones stay trusted"), "{printed}");
+    let output = nix8s(&lab, &["certs", "rotate", "prod"], 4);
+    assert!(output.contains("The former ones stay trusted"), "{output}");
 
     deliver_with_interruptions(&lab, distribution);
 
@@ -111,8 +111,8 @@ fn authorities_are_replaced(distribution: Distribution) {
     broken_off.kill().unwrap();
     broken_off.wait().unwrap();
     move_to_another_computer(&lab);
-    let printed = nix8s(&lab, &FINISH, 4);
-    assert!(printed.contains("still needed") && printed.contains("prod-w1"), "{printed}");
+    let output = nix8s(&lab, &FINISH, 4);
+    assert!(output.contains("still needed") && output.contains("prod-w1"), "{output}");
     lab.host("w1").reconnect();
     assert!(nix8s(&lab, &["plan"], 0).contains("a CA rotation of prod is unfinished"));
     println!("{}", nix8s(&lab, &ROTATE, 0));
@@ -159,7 +159,7 @@ fn a_cluster_of_kubeadm_that_was_switched_off_for_a_year_comes_back() {
         );
         host.reboot();
     }
-    let printed = nix8s(&lab, &["apply", "--yes"], 0);
-    assert_eq!(printed.matches("the certificate of its kubelet had expired").count(), 2, "{printed}");
+    let output = nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(output.matches("the certificate of its kubelet had expired").count(), 2, "{output}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::Kubeadm.version(FIRST));
 }

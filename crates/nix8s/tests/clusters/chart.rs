@@ -182,11 +182,11 @@ pub fn is_broken_and_rolled_back(lab: &Lab) {
     lab.kubernetes().wait_until("/api/v1/namespaces/shop/pods", has_failed);
     running.gets_killed();
     configure(lab, "colour: black, migration: two", "1s");
-    let printed = nix8s(lab, &["apply", "--yes"], 1);
+    let output = nix8s(lab, &["apply", "--yes"], 1);
     assert!(
-        printed.contains("its container web exits with code 3")
-            && printed.contains("The release was rolled back"),
-        "{printed}"
+        output.contains("its container web exits with code 3")
+            && output.contains("The release was rolled back"),
+        "{output}"
     );
     assert!(get(lab, "deployment/shop", ".spec.template.spec.containers[0].command").contains("echo red"));
     nix8s(lab, &["node", "retry", "prod-cp1"], 0);

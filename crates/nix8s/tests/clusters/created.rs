@@ -83,8 +83,8 @@ pub fn install(lab: &Lab, program: &str) {
         // Dropping the sender says that it is over, also when this panics.
         let (_running, is_over) = mpsc::channel();
         scope.spawn(move || cloud(&host, "prod-cp1", &place, &is_over));
-        let printed = nix8s(lab, &["apply", "--yes"], 0);
-        assert!(printed.contains("Terraform"), "{printed}");
+        let output = nix8s(lab, &["apply", "--yes"], 0);
+        assert!(output.contains("Terraform"), "{output}");
     });
 }
 

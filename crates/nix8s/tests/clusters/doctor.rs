@@ -24,16 +24,19 @@ fn a_running_cluster_is_reachable_and_its_health_checks_pass() {
         r#"[{ run: 'kubectl get node "$NODE"' }, { run: [systemctl, is-active, k3s.service], where: node }]"#;
     edit(&lab, |text| text.replace("soak: 2s", &format!("soak: 2s, script: {checks}")));
     created::install(&lab, "tofu");
-    let printed = json(&lab, &["doctor", "-o", "json"]);
-    let findings = printed["clusters"][0]["findings"].as_array().unwrap();
+    let diagnosis = json(&lab, &["doctor", "-o", "json"]);
+    let findings = diagnosis["clusters"][0]["findings"].as_array().unwrap();
     let about = |check: &str| {
         let found = findings.iter().find(|finding| finding["check"] == check && finding["machine"].is_null());
         found.map(|finding| format!("{}: {}", finding["verdict"], finding["text"])).unwrap_or_default()
     };
     let address = lab.host("cp1").address().to_owned();
-    assert!(about("port").contains(&format!("the API server can be reached at {address}:6443")), "{printed}");
-    assert!(about("kubeconfig").contains("its certificate expires on 20"), "{printed}");
-    assert!(about("certs").contains("the first certificate expires on 20"), "{printed}");
+    assert!(
+        about("port").contains(&format!("the API server can be reached at {address}:6443")),
+        "{diagnosis}"
+    );
+    assert!(about("kubeconfig").contains("its certificate expires on 20"), "{diagnosis}");
+    assert!(about("certs").contains("the first certificate expires on 20"), "{diagnosis}");
     let certificates = nix8s(&lab, &["certs", "check"], 0);
     assert!(certificates.contains("The certificate authority of prod expires on 20"), "{certificates}");
     let gates = nix8s(&lab, &["status", "--probe", "-v"], 0);
@@ -62,7 +65,7 @@ fn rule_11_another_computer_is_waited_for(lab: &Lab) {
     let tier = || kubectl(lab, &["get", "node", "prod-cp1", "--output=jsonpath={.metadata.labels.tier}"]);
     edit(lab, |text| text.replace("labels: { ", "labels: { tier: none, "));
     let path = lab.home().join("apply.log");
-    let printed = || std::fs::read_to_string(&path).unwrap();
+    let read_log = || std::fs::read_to_string(&path).unwrap();
     for (before, after, ends) in [("none", "front", true), ("front", "back", false)] {
         renewed(r#""2026-01-31T12:00:00.000000Z""#);
         edit(lab, |text| text.replace(&format!("tier: {before}"), &format!("tier: {after}")));
@@ -72,8 +75,8 @@ fn rule_11_another_computer_is_waited_for(lab: &Lab) {
         if ends {
             renewed("null");
         }
-        assert!(running.wait().unwrap().success(), "{}", printed());
-        assert_eq!(tier(), after, "{}", printed());
+        assert!(running.wait().unwrap().success(), "{}", read_log());
+        assert_eq!(tier(), after, "{}", read_log());
     }
     // So do commands that change machines without a plan. There is no colmena here, which this one finds out afterwards.
     renewed(r#""2026-01-31T12:00:00.000000Z""#);
@@ -81,7 +84,7 @@ fn rule_11_another_computer_is_waited_for(lab: &Lab) {
     let mut running = begun_until(lab, &["hive", "deploy"], &path, waits);
     renewed("null");
     running.wait().unwrap();
-    assert!(printed().contains("colmena is not installed"), "{}", printed());
+    assert!(read_log().contains("colmena is not installed"), "{}", read_log());
 }
 
 /// Begins a command whose output goes to a file, and returns when it contains these words.
@@ -89,9 +92,9 @@ fn begun_until(lab: &Lab, args: &[&str], log: &Path, words: &str) -> Child {
     let file = File::create(log).unwrap();
     let mut command = command(lab, args);
     let mut running = command.stdout(file.try_clone().unwrap()).stderr(file).spawn().unwrap();
-    let printed = || std::fs::read_to_string(log).unwrap();
-    while !printed().contains(words) {
-        assert!(running.try_wait().unwrap().is_none(), "{}", printed());
+    let read_log = || std::fs::read_to_string(log).unwrap();
+    while !read_log().contains(words) {
+        assert!(running.try_wait().unwrap().is_none(), "{}", read_log());
         std::thread::sleep(Duration::from_millis(100));
     }
     running

@@ -24,8 +24,8 @@ const NODES: [&str; 3] = ["prod-cp1", "prod-cp2", "prod-cp3"];
 /// Checks that `apply` fails with these words, and that the API still answers.
 #[track_caller]
 fn says(lab: &Lab, words: &[&str]) {
-    let printed = nix8s(lab, &["apply", "--yes", "--timeout", "45s"], 1);
-    assert!(words.iter().all(|word| printed.contains(word)), "{words:?} in\n{printed}");
+    let output = nix8s(lab, &["apply", "--yes", "--timeout", "45s"], 1);
+    assert!(words.iter().all(|word| output.contains(word)), "{words:?} in\n{output}");
     kubectl(lab, &["get", "nodes"]);
 }
 
@@ -37,13 +37,13 @@ const UNTIL_READY: &str = r#"
 /// Checks that `apply` repairs what is left to repair, and that nothing was lost.
 #[track_caller]
 fn comes_back(lab: &Lab, distribution: Distribution) -> String {
-    let printed = nix8s(lab, &["apply", "--yes"], 0);
+    let output = nix8s(lab, &["apply", "--yes"], 0);
     // A server of k3s that could not renew its leases starts again by itself, a moment later.
     lab.hosts().for_each(|host| drop(host.sh(UNTIL_READY)));
     nix8s(lab, &["apply", "--yes"], 0);
     is_well(lab, &NODES, &distribution.version(FIRST));
     kubectl(lab, &["get", "configmap", "from-before"]);
-    printed
+    output
 }
 
 fn a_version_does_not_exist(lab: &Lab, distribution: Distribution) {
@@ -127,13 +127,13 @@ fn the_database_is_full(lab: &Lab, distribution: Distribution) {
         lab.host("cp1").run(&["sh", "-c", &alarms]).stdout.contains("NOSPACE")
     });
     assert!(is_full);
-    let printed = comes_back(lab, distribution);
-    println!("{printed}");
+    let output = comes_back(lab, distribution);
+    println!("{output}");
     // k3s clears the alarm itself when it starts again, which may come first.
     assert!(
-        printed.lines().any(|line| line.contains(" done ") && line.contains(": defragment"))
+        output.lines().any(|line| line.contains(" done ") && line.contains(": defragment"))
             || distribution == Distribution::K3s,
-        "{printed}"
+        "{output}"
     );
     kubectl(lab, &["create", "configmap", "written-again"]);
 }
@@ -152,8 +152,8 @@ fn the_data_of_etcd_is_gone(lab: &Lab, distribution: Distribution, wipe: &str) {
         }
     }
     lab.host("cp1").sh(wipe);
-    let printed = comes_back(lab, distribution);
-    println!("{printed}");
+    let output = comes_back(lab, distribution);
+    println!("{output}");
 }
 
 fn three_control_planes_survive_faults(distribution: Distribution, wipe: &str) {
@@ -193,8 +193,8 @@ fn lost_secrets_of_a_running_cluster_are_replaced() {
     std::fs::remove_file(lab.home().join("flake/secrets/prod.yaml")).unwrap();
     let plan = nix8s(&lab, &["plan"], 0);
     assert!(plan.contains("restore the file from Git"), "{plan}");
-    let printed = nix8s(&lab, &["secrets", "generate"], 4);
-    assert!(printed.contains("--lost"), "{printed}");
+    let output = nix8s(&lab, &["secrets", "generate"], 4);
+    assert!(output.contains("--lost"), "{output}");
     nix8s(&lab, &["secrets", "generate", "--lost"], 0);
     let token = lab.host("cp1").sh("cat /var/lib/nix8s/secrets/token");
     edit_secrets(&lab, &format!("sed -i '/^token:/{{n;s/value:.*/value: \"{token}\"/}}' \"$1\""));

@@ -69,8 +69,8 @@ fn the_newest_survivor_continues(lab: &Lab) {
     newest.sh(&format!("timeout 120 sh -c 'until {write}; do sleep 1; done'"));
     HOSTS[2..].iter().for_each(|name| lab.host(name).power_off());
     let recover = ["recover", "prod", "--lost=cp3", "--lost=cp4", "--lost=cp5", "--confirm=prod"];
-    let printed = nix8s(lab, &recover, 0);
-    assert!(printed.contains("continues with the data of prod-cp2 alone"), "{printed}");
+    let output = nix8s(lab, &recover, 0);
+    assert!(output.contains("continues with the data of prod-cp2 alone"), "{output}");
     behind.sh(&format!("{KUBECTL} get configmap written-last"));
     behind.sh("ls /var/lib/nix8s/replaced-etcd/*/snapshots/own-*");
 }

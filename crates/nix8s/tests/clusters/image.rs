@@ -26,9 +26,9 @@ fn ran(lab: &Lab, script: &str) -> String {
 /// Builds the image of the whole cluster.
 fn built(lab: &Lab) -> String {
     fs::write(lab.home().join("project/disk.key"), "a key").unwrap();
-    let printed = ran(lab, "nix8s secrets generate && nix8s iso build prod && ls -d prod.iso/iso/*");
-    let image = format!("project/{}", printed.trim().lines().last().unwrap());
-    assert!(image.ends_with(".iso"), "{printed}");
+    let output = ran(lab, "nix8s secrets generate && nix8s iso build prod && ls -d prod.iso/iso/*");
+    let image = format!("project/{}", output.trim().lines().last().unwrap());
+    assert!(image.ends_with(".iso"), "{output}");
     image
 }
 

@@ -53,8 +53,8 @@ fn machines_of_k0s_that_were_switched_off_for_a_year_come_back() {
         assert_eq!(host.run(&["sh", "-c", take, "sh", &made.stdout]).code, 0);
     }
     lab.hosts().for_each(|host| host.reboot());
-    let printed = nix8s(&lab, &["apply", "--yes"], 0);
-    assert_eq!(printed.matches("the certificate of its kubelet had expired").count(), 2, "{printed}");
+    let output = nix8s(&lab, &["apply", "--yes"], 0);
+    assert_eq!(output.matches("the certificate of its kubelet had expired").count(), 2, "{output}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K0s.on_nodes(FIRST));
 }
 

@@ -74,11 +74,11 @@ fn command(lab: &Lab, args: &[&str]) -> Command {
 
 /// Runs nix8s to its end, which must be a success.
 #[track_caller]
-fn well(lab: &Lab, args: &[&str], reported: &str) -> String {
+fn well(lab: &Lab, args: &[&str], log: &str) -> String {
     let output = command(lab, args).output().unwrap();
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let all = format!("{}{}", text(&output.stdout), text(&output.stderr));
-    assert_eq!(output.status.code(), Some(0), "{reported}\n{args:?}: {all}");
+    assert_eq!(output.status.code(), Some(0), "{log}\n{args:?}: {all}");
     all
 }
 
@@ -148,7 +148,7 @@ struct Story<'lab> {
     takes: std::collections::BTreeMap<Run, (Duration, u32)>,
     /// The systems of workers and control planes, by kernel and release.
     wanted: [(String, String); 5],
-    reported: String,
+    transcript: String,
 }
 
 const HOSTS: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
@@ -156,8 +156,8 @@ const HOSTS: [&str; 5] = ["cp1", "cp2", "cp3", "w1", "w2"];
 impl Story<'_> {
     fn say(&mut self, what: &str) {
         eprintln!("{what}");
-        self.reported.push_str(what);
-        self.reported.push('\n');
+        self.transcript.push_str(what);
+        self.transcript.push('\n');
     }
 
     /// Changes the desired state, runs nix8s, kills it, and runs it again.
@@ -165,7 +165,7 @@ impl Story<'_> {
         self.runs += 1;
         let (number, chance) = (self.runs, random(self.seed ^ self.runs as u64));
         let node = |verb: &str, host: &str| {
-            well(self.lab, &["node", verb, host], &self.reported);
+            well(self.lab, &["node", verb, host], &self.transcript);
         };
         let worker = if chance.is_multiple_of(2) { 3 } else { 4 };
         let mut away = None;
@@ -215,7 +215,7 @@ impl Story<'_> {
         }
 
         if run == Run::ServerStays {
-            well(self.lab, &["node", "undelete", "cp3"], &self.reported);
+            well(self.lab, &["node", "undelete", "cp3"], &self.transcript);
         }
         for host in self.lab.hosts() {
             if host.run(&["sh", "-c", PASS_TIME]).code == 0 {
@@ -224,10 +224,10 @@ impl Story<'_> {
         }
         let again = Instant::now();
         let log = fs::read_to_string(self.lab.home().join("killed.log")).unwrap();
-        let reported = format!("{}\n--- killed:\n{log}", self.reported);
-        let printed = well(self.lab, &["apply", "--yes"], &reported);
+        let log = format!("{}\n--- killed:\n{log}", self.transcript);
+        let output = well(self.lab, &["apply", "--yes"], &log);
         let took = again.elapsed();
-        self.is_whole(away, &format!("{reported}\n--- then:\n{printed}"));
+        self.is_whole(away, &format!("{log}\n--- then:\n{output}"));
         self.say(&format!(
             "   well after {} ms, looked at for {} ms",
             took.as_millis(),
@@ -251,7 +251,7 @@ impl Story<'_> {
 
     /// Checks that the cluster is in the desired state, and that nothing is unfinished.
     #[track_caller]
-    fn is_whole(&self, away: Option<&str>, reported: &str) {
+    fn is_whole(&self, away: Option<&str>, log: &str) {
         let there: Vec<String> =
             HOSTS.iter().filter(|host| Some(**host) != away).map(|host| format!("\"prod-{host}\"")).collect();
         self.kubernetes.wait_until(
@@ -265,17 +265,17 @@ impl Story<'_> {
         for (host, (kernel, release)) in self.lab.hosts().zip(&self.wanted) {
             // The unit that handles a switch after a boot may be the last one to start on a slow machine.
             host.run(&["systemctl", "is-system-running", "--wait"]);
-            assert_eq!(host.sh(LEFT_THERE), "", "{}: {reported}", host.name());
+            assert_eq!(host.sh(LEFT_THERE), "", "{}: {log}", host.name());
             if Some(host.name()) != away {
                 let runs = host.sh("cat /run/current-system/kernel /run/current-system/nixos-version");
-                assert_eq!(runs, format!("{kernel}\n{release}"), "{}: {reported}", host.name());
+                assert_eq!(runs, format!("{kernel}\n{release}"), "{}: {log}", host.name());
             }
         }
         let mut left = Command::new("sh");
         let left = self.lab.operator(left.args(["-c", LEFT_HERE, "left", "5"])).output().unwrap();
-        assert_eq!(String::from_utf8_lossy(&left.stdout), "", "{reported}");
-        let plan = well(self.lab, &["plan"], reported);
-        assert!(plan.contains("nothing to do"), "{reported}\n{plan}");
+        assert_eq!(String::from_utf8_lossy(&left.stdout), "", "{log}");
+        let plan = well(self.lab, &["plan"], log);
+        assert!(plan.contains("nothing to do"), "{log}\n{plan}");
     }
 }
 
@@ -298,7 +298,7 @@ fn a_run_that_gets_killed_leaves_no_cordon_timer_lock_process_or_file() {
         in_a_row,
         takes,
         wanted,
-        reported: String::new(),
+        transcript: String::new(),
     };
     story.say(&format!("NIX8S_KILLS={kills} NIX8S_KILLS_IN_A_ROW={in_a_row} NIX8S_KILLS_SEED={seed}"));
     story.write();
@@ -321,5 +321,5 @@ fn a_run_that_gets_killed_leaves_no_cordon_timer_lock_process_or_file() {
         story.go(run);
     }
 
-    println!("{}{kills} kills in {} s", story.reported, begun.elapsed().as_secs());
+    println!("{}{kills} kills in {} s", story.transcript, begun.elapsed().as_secs());
 }

@@ -24,10 +24,10 @@ pub fn certificates_are_renewed_one_after_the_other(lab: &Lab) {
         assert!(ran.code == 0 && ends_soon(&host), "{}{}", ran.stdout, ran.stderr);
     }
     let watch = Watch::begin(lab);
-    let printed = nix8s(lab, &["apply", "--yes"], 0);
+    let output = nix8s(lab, &["apply", "--yes"], 0);
     watch.was_answered();
     for host in control_planes() {
-        assert!(!ends_soon(&host), "{}: {printed}", host.name());
+        assert!(!ends_soon(&host), "{}: {output}", host.name());
     }
     let events = nix8s(lab, &["events"], 0);
     let renewals: Vec<&str> =

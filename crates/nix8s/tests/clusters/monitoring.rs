@@ -60,9 +60,9 @@ pub fn prometheus_reads_machines_and_nix8s(lab: &Lab) {
     nix8s(lab, &["apply", "--yes"], 0);
 
     let get = |object: &str, path: &str| -> Value {
-        let printed =
+        let output =
             sh(lab, &format!("kubectl get --namespace=monitoring {object} --output='jsonpath={{{path}}}'"));
-        serde_json::from_str(&printed).unwrap()
+        serde_json::from_str(&output).unwrap()
     };
     let mut jobs = get("configmap/jobs", ".data.jobs");
     jobs[0]["kubernetes_sd_configs"][0]["kubeconfig_file"] = sh(lab, "echo $KUBECONFIG").into();

@@ -11,9 +11,9 @@ use crate::place;
 #[track_caller]
 fn nix8s(lab: &Lab, args: &[&str], code: i32) -> String {
     let ran = place::nix8s(lab, &[&["--config", "project/nix8s.yaml"], args].concat());
-    let printed = ran.stdout + &ran.stderr;
-    assert_eq!(ran.code, code, "{args:?}: {printed}");
-    printed
+    let output = ran.stdout + &ran.stderr;
+    assert_eq!(ran.code, code, "{args:?}: {output}");
+    output
 }
 
 /// Adds NixOS options for every machine.

@@ -106,12 +106,12 @@ fn a_reinstalled_worker_is_removed_erased_and_joins_again() {
         "one machine does not know the new key yet"
     );
     lab.host("prod-cp1").reconnect();
-    let reported = nix8s(&lab, &["secrets", "deliver", "--yes"]);
+    let output = nix8s(&lab, &["secrets", "deliver", "--yes"]);
     assert!(
-        reported.contains("Delivered to prod-cp1 and prod-w1.")
-            && reported.contains("deploy-key")
-            && reported.contains("Deleted the previous value of"),
-        "{reported}"
+        output.contains("Delivered to prod-cp1 and prod-w1.")
+            && output.contains("deploy-key")
+            && output.contains("Deleted the previous value of"),
+        "{output}"
     );
     let (new, shown) = (key(&public("deploy-key")), key(&public("host-key/prod-w1")));
     assert!(new != deploy && shown != host);
@@ -146,8 +146,8 @@ fn tokens_are_changed(lab: &Lab) {
 
     cp1.cut();
     let ran = command(lab, &["secrets", "deliver", "--yes"]).output().unwrap();
-    let printed = String::from_utf8_lossy(&ran.stderr).into_owned();
-    assert!(ran.status.code() == Some(1) && printed.contains("Nothing was changed"), "{printed}");
+    let stderr = String::from_utf8_lossy(&ran.stderr).into_owned();
+    assert!(ran.status.code() == Some(1) && stderr.contains("Nothing was changed"), "{stderr}");
     cp1.reconnect();
     assert_eq!((token(&cp1, "token"), began(&cp1)), (before.0.clone(), started.clone()));
 
@@ -163,8 +163,8 @@ fn tokens_are_changed(lab: &Lab) {
     assert_eq!(token(&w1, "agent-token"), before.1, "it was not there");
 
     done(lab, "rm -rf /tmp/nix8s-0");
-    let reported = nix8s(lab, &["secrets", "deliver", "--yes"]);
-    assert!(reported.contains("Deleted the previous value of token and agent-token."), "{reported}");
+    let output = nix8s(lab, &["secrets", "deliver", "--yes"]);
+    assert!(output.contains("Deleted the previous value of token and agent-token."), "{output}");
     assert_eq!(token(&w1, "agent-token"), token(&cp1, "agent-token"));
     assert_ne!(token(&w1, "agent-token"), before.1);
     assert_eq!(began(&cp1), restarted, "it has read them already");

@@ -276,8 +276,8 @@ pub fn pods_reach_each_other(lab: &Lab, nodes: usize) {
     assert_eq!(expected.len(), nodes, "{pods}");
     let ask = format!("for address in {addresses}; do wget -q -T 10 -O - http://$address/hostname; done");
     for pod in &expected {
-        let printed = exec(lab, pod, &ask);
-        let mut answers: Vec<&str> = printed.split_whitespace().collect();
+        let output = exec(lab, pod, &ask);
+        let mut answers: Vec<&str> = output.split_whitespace().collect();
         answers.sort_unstable();
         assert_eq!(answers, expected, "asked from {pod}");
     }

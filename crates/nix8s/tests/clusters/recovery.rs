@@ -99,23 +99,23 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     let other = lab.home().join(".local/state/nix8s/prod.backups/prod-20991231T000000Z-00000000.tar.gz.age");
     std::fs::write(&other, &bytes).unwrap();
     assert!(nix8s(lab, &["backup", "check"], 0).contains(&name));
-    let printed = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 64);
-    assert!(printed.contains("several clusters") && printed.contains(&name), "{printed}");
+    let output = nix8s(lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 64);
+    assert!(output.contains("several clusters") && output.contains(&name), "{output}");
     std::fs::remove_file(&other).unwrap();
 
     // An unusable backup is refused before anything is touched.
     let cut = lab.home().join("cut.tar.gz.age");
     std::fs::write(&cut, &bytes[..bytes.len() / 2]).unwrap();
-    let printed = nix8s(lab, &["restore", "prod", "--from", cut.to_str().unwrap(), "--confirm", "prod"], 1);
-    assert!(printed.contains("damaged or incomplete"), "{printed}");
+    let output = nix8s(lab, &["restore", "prod", "--from", cut.to_str().unwrap(), "--confirm", "prod"], 1);
+    assert!(output.contains("damaged or incomplete"), "{output}");
     for (key, value, reason) in [
         ("cluster", "other", "it is a backup of other, not of prod"),
         ("uid", "00000000-0000-0000-0000-000000000000", "a backup of another cluster with this name"),
         ("kubernetes", "v1.99.0", "it comes from Kubernetes v1.99.0"),
     ] {
         let other = described(lab, &bytes, key, value);
-        let printed = nix8s(lab, &["restore", "prod", "--from", &other, "--confirm", "prod"], 4);
-        assert!(printed.contains(reason), "{printed}");
+        let output = nix8s(lab, &["restore", "prod", "--from", &other, "--confirm", "prod"], 4);
+        assert!(output.contains(reason), "{output}");
         std::fs::remove_file(other).unwrap();
     }
 
@@ -133,12 +133,12 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     for host in lab.hosts().filter(|host| host.name().contains("cp")) {
         host.run(&["sh", "-c", WIPE]);
     }
-    let printed = restore_with_interruptions(lab);
+    let output = restore_with_interruptions(lab);
     is_well(lab, nodes, &version);
     runs(lab);
     assert!(revision(lab) > seen + 1_000_000, "no client knows a revision of the restored cluster");
     let deployments = kubectl(lab, &["get", "deployments", "--output=name"]);
-    assert_eq!(deployments.trim(), "deployment.apps/web", "{printed}");
+    assert_eq!(deployments.trim(), "deployment.apps/web", "{output}");
 }
 
 /// Kills a restore three times, and finishes it on a computer without state. Returns the output of the last run.
@@ -150,10 +150,10 @@ fn restore_with_interruptions(lab: &Lab) -> String {
     kill_procedure_at(lab, &restore, "record that the cluster has restarted");
     move_to_another_computer(lab);
     let finish = read_finishing_command(lab);
-    let printed = nix8s(lab, &finish.iter().map(String::as_str).collect::<Vec<_>>(), 0);
-    println!("{printed}");
-    assert!(printed.contains("The backup is already restored on prod-cp1"), "{printed}");
-    printed
+    let output = nix8s(lab, &finish.iter().map(String::as_str).collect::<Vec<_>>(), 0);
+    println!("{output}");
+    assert!(output.contains("The backup is already restored on prod-cp1"), "{output}");
+    output
 }
 
 /// Two of three control planes are permanently lost: the third one continues with all data.
@@ -161,8 +161,8 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     kubectl(lab, &["create", "configmap", "written-last"]);
     lab.host("cp1").power_off();
     lab.host("cp2").power_off();
-    let printed = nix8s(lab, &["recover", "prod", "--confirm", "prod"], 1);
-    assert!(printed.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{printed}");
+    let transcript = nix8s(lab, &["recover", "prod", "--confirm", "prod"], 1);
+    assert!(transcript.contains("nix8s recover prod --lost prod-cp1 --lost prod-cp2"), "{transcript}");
     let recover = ["recover", "prod", "--lost", "cp1", "--lost", "cp2", "--confirm", "prod"];
     for words in [
         "record that a recovery has begun",
@@ -175,13 +175,13 @@ pub fn comes_back_from_one_member(lab: &Lab, nodes: &[&str], distribution: Distr
     let finish = read_finishing_command(lab);
     let finish: Vec<&str> = finish.iter().map(String::as_str).collect();
     let output = crate::real::command(lab, &finish).output().unwrap();
-    let printed = text(&output);
-    println!("{printed}");
+    let transcript = text(&output);
+    println!("{transcript}");
     let cp3 = lab.host("cp3");
     let seen = cp3.sh("export PATH=$PATH:/run/current-system/sw/bin; for k in /etc/kubernetes/admin.conf /etc/rancher/k3s/k3s.yaml /var/lib/k0s/pki/admin.conf; do [ ! -e $k ] || break; done
         kubectl --kubeconfig $k get configmap written-last --output=name");
-    assert_eq!(seen, "configmap/written-last", "{printed}");
-    assert_eq!(output.status.code(), Some(0), "{printed}");
+    assert_eq!(seen, "configmap/written-last", "{transcript}");
+    assert_eq!(output.status.code(), Some(0), "{transcript}");
     // The others return with their old data, one at a time, and join.
     for name in ["cp1", "cp2"] {
         lab.host(name).power_on();
@@ -265,12 +265,12 @@ fn returns_from_an_upgrade(distribution: Distribution, hosts: &[&str]) {
     assert!(refused.contains("restore a backup from before the upgrade"), "{refused}");
     let plan = nix8s(&lab, &["restore", "prod", "--from", "newest"], 4);
     assert!(plan.contains("all machines: return to Kubernetes 1.34"), "{plan}");
-    let printed = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
-    println!("{printed}");
+    let output = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
+    println!("{output}");
     is_well(&lab, &nodes, &before);
     runs(&lab);
     let deployments = kubectl(&lab, &["get", "deployments", "--output=name"]);
-    assert_eq!(deployments.trim(), "deployment.apps/web", "{printed}");
+    assert_eq!(deployments.trim(), "deployment.apps/web", "{output}");
 }
 
 #[test]
@@ -310,8 +310,8 @@ fn a_cluster_returns_on_a_new_machine() {
     nix8s(&lab, &["node", "replace", "cp1"], 0);
     let applied = text(&crate::real::command(&lab, &["apply", "--yes"]).output().unwrap());
     assert!(applied.contains("nix8s restore prod"), "{applied}");
-    let printed = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
-    println!("{printed}");
+    let output = nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0);
+    println!("{output}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
     runs(&lab);
 }

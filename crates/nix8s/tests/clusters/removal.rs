@@ -31,8 +31,8 @@ fn begin(lab: &Lab) {
 
 /// The recorded events, without their times.
 fn events(lab: &Lab) -> Vec<String> {
-    let printed = nix8s(lab, &["events"], 0);
-    printed.lines().map(str::to_owned).collect()
+    let output = nix8s(lab, &["events"], 0);
+    output.lines().map(str::to_owned).collect()
 }
 
 /// The position of the first event with this text.
@@ -90,11 +90,8 @@ fn a_worker_is_drained_removed_and_may_join_again() {
     nix8s(&lab, &["node", "delete", "w2"], 0);
     let plan = nix8s(&lab, &["plan"], 0);
     assert!(plan.contains("drain:prod-w2") && plan.contains("delete-node:prod-w2"), "{plan}");
-    let printed = nix8s(&lab, &["apply", "--yes"], 4);
-    assert!(
-        printed.contains("prod-w2 would be removed") && printed.contains("nothing was done"),
-        "{printed}"
-    );
+    let output = nix8s(&lab, &["apply", "--yes"], 4);
+    assert!(output.contains("prod-w2 would be removed") && output.contains("nothing was done"), "{output}");
     edit(&lab, |text| text + POLICY);
 
     // A budget blocks the drain, and meanwhile the user withdraws the removal.
@@ -108,8 +105,8 @@ fn a_worker_is_drained_removed_and_may_join_again() {
 
     nix8s(&lab, &["node", "delete", "w2"], 0);
     kubernetes.ask("PATCH", &format!("{BUDGETS}/web"), r#"{ "spec": { "minAvailable": 2 } }"#).unwrap();
-    let printed = nix8s(&lab, &["apply", "--yes"], 0);
-    assert!(printed.contains("prod-w2: delete the Node object"), "{printed}");
+    let output = nix8s(&lab, &["apply", "--yes"], 0);
+    assert!(output.contains("prod-w2: delete the Node object"), "{output}");
     kubernetes.wait_until("/api/v1/nodes", r#"[.items[].metadata.name] == ["prod-cp1", "prod-w1"]"#);
     kubernetes.wait_until("/apis/apps/v1/namespaces/default/deployments/web", ".status.readyReplicas == 3");
     is_clean(&w2);
@@ -166,9 +163,9 @@ fn rule_9_control_planes_leave_etcd_one_at_a_time() {
     edit(&lab, |text| {
         text.lines().filter(|line| !line.contains("cp3:")).map(|line| format!("{line}\n")).collect()
     });
-    let printed = nix8s(&lab, &["apply", "--yes"], 4);
-    assert!(printed.contains("needs-approval  prod-cp2, prod-cp3: would be removed"), "{printed}");
-    assert_eq!(voters(&lab).len(), 3, "{printed}");
+    let output = nix8s(&lab, &["apply", "--yes"], 4);
+    assert!(output.contains("needs-approval  prod-cp2, prod-cp3: would be removed"), "{output}");
+    assert_eq!(voters(&lab).len(), 3, "{output}");
     edit(&lab, |text| text + POLICY);
     nix8s(&lab, &["apply", "--yes"], 0);
     assert_eq!(voters(&lab), ["prod-cp1"]);
@@ -209,11 +206,8 @@ fn rule_1_a_lost_control_plane_is_not_waited_for() {
     kubernetes.wait_until("/api/v1/nodes", &format!(r#"{WELL} == ["prod-cp1", "prod-cp2"]"#));
     // Silence alone never causes a removal.
     nix8s(&lab, &["node", "delete", "cp3"], 0);
-    let printed = nix8s(&lab, &["plan"], 0);
-    assert!(
-        printed.contains("does not answer") && printed.contains("node delete --lost prod-cp3"),
-        "{printed}"
-    );
+    let output = nix8s(&lab, &["plan"], 0);
+    assert!(output.contains("does not answer") && output.contains("node delete --lost prod-cp3"), "{output}");
     nix8s(&lab, &["node", "delete", "--lost", "cp3"], 0);
     nix8s(&lab, &["apply", "--yes"], 0);
     assert_eq!(voters(&lab), ["prod-cp1", "prod-cp2"]);
@@ -264,8 +258,8 @@ fn a_machine_is_paused_and_a_cluster_is_taken_down() {
     nix8s(&lab, &["apply", "--yes"], 0);
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K3s.version(FIRST));
 
-    let printed = nix8s(&lab, &["destroy", "prod"], 4);
-    assert!(printed.contains("prod-cp1") && printed.contains("prod-w1"), "{printed}");
+    let output = nix8s(&lab, &["destroy", "prod"], 4);
+    assert!(output.contains("prod-cp1") && output.contains("prod-w1"), "{output}");
     nix8s(&lab, &["destroy", "prod", "--confirm", "prod"], 0);
     lab.hosts().for_each(|host| is_clean(&host));
 }

@@ -60,15 +60,15 @@ fn is_away_no_longer_than_announced(distribution: Distribution) {
     kubectl(&lab, &["taint", "node", "prod-w1", "example.com/gpu=yes:NoSchedule"]);
     edit(&lab, |configuration| configuration.replace(&before, &after) + "policy: { interrupt: true }\n");
     let plan = nix8s(&lab, &["plan"], 0);
-    let announced = plan.lines().find(|line| line.contains("the API does not answer")).expect(&plan);
-    let words: Vec<&str> = announced.split(' ').collect();
-    let minutes = words.windows(2).find(|pair| pair[1].starts_with("minutes")).expect(announced)[0];
+    let api_line = plan.lines().find(|line| line.contains("the API does not answer")).expect(&plan);
+    let words: Vec<&str> = api_line.split(' ').collect();
+    let minutes = words.windows(2).find(|pair| pair[1].starts_with("minutes")).expect(api_line)[0];
     let watch = Watch::begin(&lab);
     nix8s(&lab, &["apply", "--yes"], 0);
     let away = watch.longest_outage();
     println!("the API was away for {} s, and {minutes} minutes were announced", away.as_secs());
     let limit = Duration::from_secs(60 * minutes.parse::<u64>().unwrap());
-    assert!(away < limit, "{away:?}, and {announced}");
+    assert!(away < limit, "{away:?}, and {api_line}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &after);
 }
 

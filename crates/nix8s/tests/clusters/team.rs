@@ -99,7 +99,7 @@ fn secret_files_are_rolled_out_and_commands_work_without_state() {
         "manifests",
         "{ resources: { app: { content: { apiVersion: v1, kind: ConfigMap, metadata: { name: app }, data: { a: '${secret:app}' } } } } }",
     );
-    let mut printed = nix8s(&lab, &["apply", "--yes"], 0);
+    let mut output = nix8s(&lab, &["apply", "--yes"], 0);
     for host in lab.hosts() {
         assert_eq!(
             host.sh("stat -c '%U %a' /var/lib/nix8s-secrets/app; cat /root/printed").trim(),
@@ -116,7 +116,7 @@ fn secret_files_are_rolled_out_and_commands_work_without_state() {
     assert!(plan.contains("because the changed secret file fails on"), "{plan}");
     assert!(read_copies().contains(&"MARKER-1'".to_owned()), "one machine keeps the working secret");
     set_secret("MARKER-2");
-    printed += &nix8s(&lab, &["apply", "--yes", "--verbose"], 0);
+    output += &nix8s(&lab, &["apply", "--yes", "--verbose"], 0);
     assert_eq!(read_copies(), ["MARKER-2"; 2]);
     assert_eq!(kubectl(&lab, &["get", "configmap", "app", "--output=jsonpath={.data.a}"]), "MARKER-2");
 
@@ -133,15 +133,15 @@ fn secret_files_are_rolled_out_and_commands_work_without_state() {
         "node drain w1",
         "node undrain w1",
     ];
-    printed.extend(
+    output.extend(
         commands.iter().enumerate().map(|(index, command)| run_as(&lab, &format!("new/{index}"), command)),
     );
 
     lab.host("w1").sh("echo edited >/var/lib/nix8s-secrets/app");
     assert!(nix8s(&lab, &["plan"], 0).contains("write secret files"));
     set(&lab, "secrets", "");
-    printed += &run_as(&lab, "new/last", "apply --yes");
+    output += &run_as(&lab, "new/last", "apply --yes");
     assert!(lab.hosts().all(|host| host.sh("ls -A /var/lib/nix8s-secrets").trim().is_empty()));
-    write(&lab, "printed", &printed);
+    write(&lab, "printed", &output);
     assert_eq!(sh(&lab, "grep -r MARKER . ~/new ~/.local/state || true"), "");
 }

@@ -60,14 +60,14 @@ fn no_secret_of_a_run_is_in_arguments_environments_outputs_or_files_of_others() 
     };
 
     let (output, started) = traced(&lab, &["apply", "--yes", "-v"]);
-    let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{printed}");
+    let transcript = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{transcript}");
     kubernetes.wait_until("/api/v1/nodes", ".items | length == 2");
     assert!(
         started.contains("nixos-anywhere") && started.contains("ssh-agent")
             || started.contains("SSH_AUTH_SOCK")
     );
-    seen("what it prints", &printed);
+    seen("what it prints", &transcript);
     seen("what a program was started with", &started);
 
     // On the operator's computer, every file but the encrypted one is searched; on machines, those that other users can

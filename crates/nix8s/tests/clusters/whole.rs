@@ -113,8 +113,8 @@ fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
 
     // A system that disables the network.
     lab.cluster(&[("w1", r#""activation": "ip link set eth0 down""#)]);
-    let printed = nix8s(&lab, &["apply", "--yes"], 6);
-    assert!(printed.contains("Rolled back: prod-w1."), "{printed}");
+    let output = nix8s(&lab, &["apply", "--yes"], 6);
+    assert!(output.contains("Rolled back: prod-w1."), "{output}");
     kubernetes.wait_until("/api/v1/nodes", &well);
     lab.cluster(&[("w1", UP)]);
     nix8s(&lab, &["apply", "--yes"], 0);
@@ -124,14 +124,14 @@ fn a_small_cluster_survives_a_kill_a_broken_system_and_an_impostor() {
     w1.lie();
     // An open connection was made to the right machine.
     let _ = lab.operator(Command::new("pkill").args(["-x", "ssh"])).status();
-    let printed = nix8s(&lab, &["apply", "--yes"], 1);
+    let output = nix8s(&lab, &["apply", "--yes"], 1);
     assert!(
-        printed.contains("the SSH host key of prod-w1 has changed") && printed.contains("--accept-host-key"),
-        "{printed}"
+        output.contains("the SSH host key of prod-w1 has changed") && output.contains("--accept-host-key"),
+        "{output}"
     );
     w1.be_honest();
-    let printed = nix8s(&lab, &["apply", "--yes"], 0);
-    assert!(printed.contains("nothing was done"), "{printed}");
+    let output = nix8s(&lab, &["apply", "--yes"], 0);
+    assert!(output.contains("nothing was done"), "{output}");
     let config = fs::read_to_string(lab.home().join("flake/nix8s.yaml")).unwrap();
     assert!(config.contains("w1:"), "the user's file is unchanged: {config}");
 }
@@ -166,15 +166,15 @@ fn a_loop_repairs_what_was_broken() {
     kubernetes.wait_until("/api/v1/nodes", &format!(r#"{WELL} == ["prod-cp1", "prod-w1"]"#));
 
     let mut curl = Command::new("curl");
-    let reported = lab.operator(curl.args(["--silent", "http://127.0.0.1:9108/metrics"])).output().unwrap();
-    let reported = text(&reported);
+    let response = lab.operator(curl.args(["--silent", "http://127.0.0.1:9108/metrics"])).output().unwrap();
+    let metrics = text(&response);
     for metric in [
         r#"nix8s_steps_total{kind="restart",result="done",cluster="prod"} 1"#,
         r#"nix8s_converged{cluster="prod"} 1"#,
         r#"nix8s_machines{role="worker",stage="ready",cluster="prod"} 1"#,
         r#"nix8s_waits_for_a_person{cluster="prod"} 0"#,
     ] {
-        assert!(reported.lines().any(|line| same_metric(line, metric)), "{metric}: {reported}");
+        assert!(metrics.lines().any(|line| same_metric(line, metric)), "{metric}: {metrics}");
     }
     assert!(lab.operator(Command::new("pkill").args(["-TERM", "-x", "nix8s"])).status().unwrap().success());
     assert_eq!(keeper.wait().unwrap().code(), Some(0));

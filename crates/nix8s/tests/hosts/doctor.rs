@@ -90,9 +90,9 @@ fn a_bundle_has_the_ends_of_journals_and_no_secret_in_them() {
     configure(&lab);
     let identity = Identity::generate();
     std::fs::write(lab.home().join("keys.txt"), identity.to_string().expose_secret()).unwrap();
-    let printed = "joining with K10abcdef0123456789::server:hunter2 as https://me:hunter2@cp1";
+    let secret_line = "joining with K10abcdef0123456789::server:hunter2 as https://me:hunter2@cp1";
     lab.host("cp1").sh(&format!(
-        "systemd-run --quiet --wait --unit nix8s-said sh -c 'echo a harmless line; echo {printed}'
+        "systemd-run --quiet --wait --unit nix8s-said sh -c 'echo a harmless line; echo {secret_line}'
          systemd-run --quiet --wait --unit other-said sh -c 'echo a line of somebody else'"
     ));
     let recipient = identity.to_public().to_string();

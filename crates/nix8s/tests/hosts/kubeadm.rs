@@ -79,8 +79,8 @@ fn kubeadm_completes_even_if_the_connection_breaks() {
     cp1.sh("touch /run/go-on");
     wait_for(&cp1, &has_ended);
     assert!(cp1.read("/run/init.done").is_some(), "it died with the connection");
-    let printed = cp1.sh(&format!("journalctl --unit {UNIT} --output cat"));
-    assert!(printed.contains("[init] begins") && printed.contains("[init] waits"), "{printed}");
+    let output = cp1.sh(&format!("journalctl --unit {UNIT} --output cat"));
+    assert!(output.contains("[init] begins") && output.contains("[init] waits"), "{output}");
 
     // The output has the error of this run, and not those of earlier ones.
     let ran = on_node(&lab, "kubeadm upgrade node");

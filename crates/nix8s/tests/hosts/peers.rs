@@ -91,13 +91,13 @@ fn assert_updated(lab: &Lab, release: &str) {
 fn measure_update(lab: &Lab, shared_bytes: u64) {
     configure(lab, "26.11", shared_bytes);
     let before = count_sent_bytes(lab);
-    let printed = apply(lab, &[]);
+    let output = apply(lab, &[]);
     let sent = count_sent_bytes(lab) - before;
     assert_updated(lab, "26.11");
-    assert_eq!(printed.matches("MiB came from").count(), lab.hosts().count() - 1, "{printed}");
+    assert_eq!(output.matches("MiB came from").count(), lab.hosts().count() - 1, "{output}");
     let ratio = sent as f64 / shared_bytes as f64;
     println!("this computer sent {sent} bytes for {shared_bytes} shared bytes: {ratio:.2} times as many");
-    assert!(ratio <= 2.0, "{printed}");
+    assert!(ratio <= 2.0, "{output}");
 }
 
 #[test]
@@ -110,8 +110,8 @@ fn shared_files_are_sent_once_and_a_forged_file_is_refused() {
     nix8s(&lab, &[&APPLY[..], &["--node", "w1"]].concat());
     let forge = "mount -o remount,rw /nix/store || true; printf forged | dd of=/run/current-system/shared conv=notrunc";
     lab.host("w1").sh(forge);
-    let printed = apply(&lab, &[]);
-    assert_eq!(printed.matches("hash mismatch").count(), 2, "{printed}");
+    let output = apply(&lab, &[]);
+    assert_eq!(output.matches("hash mismatch").count(), 2, "{output}");
     for name in ["w2", "w3"] {
         assert_eq!(lab.host(name).sh("grep -c forged /run/current-system/shared || true"), "0");
     }
@@ -136,8 +136,8 @@ fn a_kill_leaves_no_listener_and_machines_that_cannot_connect_get_a_direct_copy(
     for host in [&w1, &w2] {
         host.sh(&wait_until("-z"));
     }
-    let printed = apply(&lab, &[]);
-    assert!(printed.contains("because the transfer from w1 failed"), "{printed}");
+    let output = apply(&lab, &[]);
+    assert!(output.contains("because the transfer from w1 failed"), "{output}");
     assert_updated(&lab, "26.11");
 }
 

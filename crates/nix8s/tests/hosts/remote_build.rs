@@ -60,10 +60,10 @@ fn a_machine_builds_its_updates_and_keeps_them_until_the_switch() {
 
     // The policy allows the build, but not the switch.
     configure(&lab, "26.11", "build: remote", "interrupt: false");
-    let printed = run(&lab, "", &["apply", "--yes"], 4);
+    let output = run(&lab, "", &["apply", "--yes"], 4);
     assert!(
-        printed.contains("done    prod-w1: build the system for Kubernetes 1.36 on the machine"),
-        "{printed}"
+        output.contains("done    prod-w1: build the system for Kubernetes 1.36 on the machine"),
+        "{output}"
     );
     let system = done(&lab, r#"nix eval --raw './flake#nix8sSystems.prod."1.36".prod-w1.path'"#);
     done(&lab, &format!("test ! -e {system}"));
@@ -71,8 +71,8 @@ fn a_machine_builds_its_updates_and_keeps_them_until_the_switch() {
     assert_eq!(host.sh("cat /run/current-system/nixos-version"), "26.05");
 
     configure(&lab, "26.11", "build: remote", "");
-    let printed = run(&lab, "", &["apply", "--yes"], 0);
-    assert!(!printed.contains("build the system"), "{printed}");
+    let output = run(&lab, "", &["apply", "--yes"], 0);
+    assert!(!output.contains("build the system"), "{output}");
     assert_eq!(host.sh("readlink -f /run/current-system"), system);
 
     // `auto` asks Nix.
@@ -90,6 +90,6 @@ fn a_machine_builds_its_updates_and_keeps_them_until_the_switch() {
     assert_eq!(host.sh("cat /run/current-system/nixos-version"), "27.05");
 
     configure(&lab, "27.11", "build: local", "");
-    let printed = run(&lab, MAC, &["apply", "--yes"], 1);
-    assert!(printed.contains("set `build: remote`"), "{printed}");
+    let output = run(&lab, MAC, &["apply", "--yes"], 1);
+    assert!(output.contains("set `build: remote`"), "{output}");
 }

@@ -131,9 +131,9 @@ impl<'lab> Case<'lab> {
 
 #[track_caller]
 fn exits(output: &Output, code: i32) -> String {
-    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(code), "{printed}");
-    printed
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(code), "{stderr}");
+    stderr
 }
 
 /// Starts the timer's unit by hand.
@@ -157,8 +157,8 @@ fn rule_12_a_switch_that_is_confirmed_stays() {
     assert_eq!(case.default().1, case.old, "what is booted changes with the confirmation");
     // A wrong nonce, and a second switch at the same time.
     exits(&case.confirm("n2"), 4);
-    let printed = exits(&case.switch("n3", LONG), 4);
-    assert!(printed.contains("is still waiting for confirmation"), "{printed}");
+    let stderr = exits(&case.switch("n3", LONG), 4);
+    assert!(stderr.contains("is still waiting for confirmation"), "{stderr}");
     exits(&case.confirm("n1"), 0);
     case.is_kept();
     // A confirmation is repeated.
@@ -177,8 +177,8 @@ fn rule_12_a_switch_that_is_confirmed_stays() {
     // which must not end the wait for the activation.
     let reexec = r#""activation": "systemctl daemon-reexec; sleep 1; touch /run/activated""#;
     let case = Case::new(&lab, "w2", &format!(r#"{{ "exit": "4", {reexec} }}"#));
-    let printed = exits(&case.switch("n1", LONG), 0);
-    assert!(printed.contains("some units failed"), "{printed}");
+    let stderr = exits(&case.switch("n1", LONG), 0);
+    assert!(stderr.contains("some units failed"), "{stderr}");
     assert!(case.host.read("/run/activated").is_some());
     exits(&case.confirm("n1"), 0);
     case.is_kept();
@@ -268,10 +268,10 @@ fn rule_12_a_system_that_cuts_nix8s_off_is_undone() {
 fn rule_12_an_activation_that_fails_or_hangs_is_undone() {
     let Some(lab) = Lab::start_or_skip(&["w1", "w2", "w3"]) else { return };
     let case = Case::new(&lab, "w1", r#"{ "activation": "echo it fails >&2; exit 1" }"#);
-    let printed = exits(&case.switch("n1", LONG), 6);
+    let stderr = exits(&case.switch("n1", LONG), 6);
     // The reason ends with the script's own message; the messages of the rollback are before it.
-    assert!(on_node::went_back(&printed).starts_with("its activation script failed"), "{printed}");
-    assert!(on_node::went_back(&printed).contains("it fails"), "{printed}");
+    assert!(on_node::went_back(&stderr).starts_with("its activation script failed"), "{stderr}");
+    assert!(on_node::went_back(&stderr).contains("it fails"), "{stderr}");
     case.is_back();
 
     let case = Case::new(&lab, "w2", r#"{ "exit": "1" }"#);
@@ -279,8 +279,8 @@ fn rule_12_an_activation_that_fails_or_hangs_is_undone() {
     case.is_back();
 
     let case = Case::new(&lab, "w3", r#"{ "exit": "hang" }"#);
-    let printed = exits(&case.switch("n1", 3), 6);
-    assert!(printed.contains("it was not confirmed"), "{printed}");
+    let stderr = exits(&case.switch("n1", 3), 6);
+    assert!(stderr.contains("it was not confirmed"), "{stderr}");
     case.is_back();
 }
 
@@ -363,8 +363,8 @@ fn rule_12_nothing_is_begun_on_a_machine_that_is_about_to_boot() {
     assert!(case.ended("n1").is_some());
     let probe = case.probe();
     assert_eq!(probe["armed"], true, "{probe}");
-    let printed = exits(&case.switch("n2", LONG), 4);
-    assert!(printed.contains("about to reboot"), "{printed}");
+    let stderr = exits(&case.switch("n2", LONG), 4);
+    assert!(stderr.contains("about to reboot"), "{stderr}");
     case.host.crash();
     case.is_back();
     exits(&case.switch("n2", LONG), 0);
@@ -405,8 +405,8 @@ fn rule_12_a_switch_on_a_full_disk_is_refused_or_rolled_back() {
     let Some(lab) = Lab::start_or_skip(&["w1", "w2", "w3", "w4"]) else { return };
     let case = Case::new(&lab, "w1", r#"{ "release": "26.11" }"#);
     case.host.fill_disk();
-    let printed = exits(&case.switch("n1", LONG), 1);
-    assert!(printed.contains("could not"), "{printed}");
+    let stderr = exits(&case.switch("n1", LONG), 1);
+    assert!(stderr.contains("could not"), "{stderr}");
     assert_eq!(case.running(), case.old);
     case.host.free_disk();
     case.is_back();

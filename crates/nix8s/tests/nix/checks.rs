@@ -62,13 +62,13 @@ fn checks_before_a_switch_are_shell_and_need_no_programs() {
         let ran = ran.expect("it can be started");
         Some((ran.status.success(), String::from_utf8_lossy(&ran.stderr).into_owned()))
     };
-    let Some((is_well, printed)) = passes("6.18.9") else { return skipped("there is no bash in /bin") };
-    assert!(is_well && printed.is_empty(), "{printed}");
+    let Some((is_well, output)) = passes("6.18.9") else { return skipped("there is no bash in /bin") };
+    assert!(is_well && output.is_empty(), "{output}");
     for linux in ["6.19.0", "6.19-rc1", "6.20.1-hardened", "7.0.0"] {
-        let (is_well, printed) = passes(linux).expect("it was there");
+        let (is_well, output) = passes(linux).expect("it was there");
         assert!(
-            !is_well && printed.starts_with(&format!("This is Linux {linux}, and the machine's")),
-            "{linux}: {printed}"
+            !is_well && output.starts_with(&format!("This is Linux {linux}, and the machine's")),
+            "{linux}: {output}"
         );
     }
     assert!(passes("5.19.0").is_some_and(|(is_well, _)| is_well));

@@ -53,17 +53,15 @@ impl Project {
             .env("NIX_CONFIG", "experimental-features = nix-command flakes\nsubstituters =\nflake-registry =")
             .output()
             .unwrap();
-        let printed = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "{script}: {printed}");
-        printed
+        let stdout = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{script}: {stdout}");
+        stdout
     }
 
     #[track_caller]
     fn expect(&self, script: &str, parts: &[&str]) {
-        let printed = self.run(script);
-        parts
-            .iter()
-            .for_each(|part| assert!(printed.contains(part), "no {part:?} after {script}: {printed}"));
+        let output = self.run(script);
+        parts.iter().for_each(|part| assert!(output.contains(part), "no {part:?} after {script}: {output}"));
     }
 }
 

@@ -65,9 +65,9 @@ fn outputs_of_flakes_are_valid_configurations() {
         stdin.write_all(document.to_string().as_bytes()).expect("it reads");
         drop(stdin);
         let output = nix8s.wait_with_output().expect("it ends");
-        let printed =
+        let transcript =
             String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{flake}: {printed}");
+        assert!(output.status.success(), "{flake}: {transcript}");
     }
 }
 
@@ -222,6 +222,6 @@ fn the_flake_of_the_template_is_read_without_changes() {
         .env("PATH", format!("{}:{path}", project.join("bin").display()))
         .output()
         .expect("it can be started");
-    let printed = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{printed}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
 }

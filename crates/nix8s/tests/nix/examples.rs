@@ -108,17 +108,17 @@ fn documents(project: &Path) -> BTreeMap<String, Value> {
 #[test]
 fn every_example_makes_systems_with_the_facts_that_are_kept() {
     let project = tempfile::tempdir().expect("a directory");
-    let printed = json!({ "documents": documents(project.path()), "project": project.path() });
-    let Some(printed) = evaluate(&printed, EXPRESSION) else { return };
+    let inputs = json!({ "documents": documents(project.path()), "project": project.path() });
+    let Some(result) = evaluate(&inputs, EXPRESSION) else { return };
     // The facts are for one nixpkgs: other releases have other units and flags.
     let header = format!(
         "Of nixpkgs {}; CONTRIBUTING.md says how this is written.",
-        printed["release"].as_str().expect("a string")
+        result["release"].as_str().expect("a string")
     );
     let overwrite = std::env::var("SNAPSHOTS").is_ok_and(|value| value == "overwrite");
     let mut machines = 0;
     let mut differs = Vec::new();
-    for (example, of) in printed["examples"].as_object().expect("a map") {
+    for (example, of) in result["examples"].as_object().expect("a map") {
         for (machine, path) in of["systems"].as_object().expect("a map") {
             let is_system = path.as_str().is_some_and(|path| path.ends_with(".drv"));
             assert!(is_system, "{example}: {machine}: {path}");

@@ -85,10 +85,10 @@ fn kubeadm_upgrades_etcd_only_from_a_safe_version() {
     for (one, other) in [("3.5.26", "3.5.27"), ("3.6.5", "3.5.31"), ("3.6.0-rc.1", "3.7.0")] {
         assert_eq!(goes_on(one, other, 0), (true, String::new()), "{one}, {other}");
     }
-    let (is_safe, printed) = goes_on("3.5.27", "3.5.21", 0);
+    let (is_safe, output) = goes_on("3.5.27", "3.5.21", 0);
     assert!(
-        !is_safe && printed.contains("https://10.0.0.12:2379 has 3.5.21. On one control plane"),
-        "{printed}"
+        !is_safe && output.contains("https://10.0.0.12:2379 has 3.5.21. On one control plane"),
+        "{output}"
     );
     assert!(!goes_on("3.4.23", "3.6.5", 0).0);
     // The state of a member that does not answer is unknown.
@@ -98,9 +98,9 @@ fn kubeadm_upgrades_etcd_only_from_a_safe_version() {
 fn validate(program: &Path, file: &Path) -> Result<(), String> {
     let mut command = Command::new(program);
     let output = command.args(["config", "validate", "--config"]).arg(file).output().expect("it was there");
-    let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     // Unknown fields only cause a warning.
-    if output.status.success() && !printed.contains("unknown field") { Ok(()) } else { Err(printed) }
+    if output.status.success() && !stderr.contains("unknown field") { Ok(()) } else { Err(stderr) }
 }
 
 #[test]

@@ -58,11 +58,11 @@ fn evaluated(mut nix: Command) -> Value {
 
 /// The command that evaluates an expression with `nixpkgs`, `lib`, `disko` and `nix8sLib` (`nix8s.lib`) in scope, and the
 /// test's data in `given`; and a directory that must exist while it runs. `None` if there is no Nix.
-fn command(printed: &Value, expression: &str) -> Option<(Command, TempDir)> {
+fn command(arguments: &Value, expression: &str) -> Option<(Command, TempDir)> {
     let (Some(mut nix), Some([nixpkgs, disko, flake_parts])) = (nix(), inputs()) else { return None };
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("given.json");
-    std::fs::write(&file, serde_json::to_vec(printed).expect("it was JSON")).expect("it can be written");
+    std::fs::write(&file, serde_json::to_vec(arguments).expect("it was JSON")).expect("it can be written");
     let whole = format!(
         "let
            nixpkgs = builtins.getFlake \"path:{nixpkgs}\";
@@ -79,8 +79,8 @@ fn command(printed: &Value, expression: &str) -> Option<(Command, TempDir)> {
     Some((nix, directory))
 }
 
-fn evaluate(printed: &Value, expression: &str) -> Option<Value> {
-    command(printed, expression).map(|(nix, _directory)| evaluated(nix))
+fn evaluate(inputs: &Value, expression: &str) -> Option<Value> {
+    command(inputs, expression).map(|(nix, _directory)| evaluated(nix))
 }
 
 #[test]
@@ -118,9 +118,9 @@ fn the_tests_of_the_flake_pass() {
     let directory = tempfile::tempdir().expect("a directory");
     copy_sources(directory.path());
     nix.arg(format!("path:{}#tests", directory.path().display()));
-    let printed = evaluated(nix);
-    assert_eq!(printed["failures"], serde_json::json!({}));
-    assert!(printed["count"].as_u64() > Some(200), "{printed}");
+    let result = evaluated(nix);
+    assert_eq!(result["failures"], serde_json::json!({}));
+    assert!(result["count"].as_u64() > Some(200), "{result}");
 }
 
 /// Copies the files of the repository: Nix copies the whole directory of a flake, and `target` has gigabytes.

@@ -95,12 +95,14 @@ impl YamlProject {
             .current_dir(self.path(""))
             .env("PATH", self.path("bin"));
         let output = command.output().expect("nix8s can be started");
-        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let transcript = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(
-            output.status.success() && !printed.contains("be evaluated") && !printed.contains("no-system"),
-            "{printed}"
+            output.status.success()
+                && !transcript.contains("be evaluated")
+                && !transcript.contains("no-system"),
+            "{transcript}"
         );
-        let count = printed
+        let count = transcript
             .lines()
             .find_map(|line| line.strip_prefix("prod: evaluating ")?.split(' ').next()?.parse().ok());
         count.unwrap_or(0)

@@ -174,8 +174,8 @@ fn of_sources(words: &[&str]) -> Vec<Sentence> {
     all.iter().flat_map(of).collect()
 }
 
-fn without_case<'a>(sentences: &'a [Sentence], printed: &[String]) -> Vec<&'a Sentence> {
-    sentences.iter().filter(|sentence| !printed.iter().any(|text| sentence.is_in(text))).collect()
+fn without_case<'a>(sentences: &'a [Sentence], messages: &[String]) -> Vec<&'a Sentence> {
+    sentences.iter().filter(|sentence| !messages.iter().any(|text| sentence.is_in(text))).collect()
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn every_assertion_fires() {
     let Some(fired) = evaluate(&json!({}), expression) else { return };
     let wanted = of_sources(&["message =", "refuse"]);
     assert!(wanted.len() > 40, "{}", wanted.len());
-    let mut printed = Vec::new();
+    let mut all_messages = Vec::new();
     for (case, messages) in fired.as_object().expect("a map") {
         let messages = messages
             .as_array()
@@ -219,9 +219,9 @@ fn every_assertion_fires() {
             without_case(&wanted, &messages).len() < wanted.len(),
             "{case}: no assertion of nix8s: {messages:?}"
         );
-        printed.extend(messages);
+        all_messages.extend(messages);
     }
-    let without = without_case(&wanted, &printed);
+    let without = without_case(&wanted, &all_messages);
     assert!(without.is_empty(), "nothing makes these fire; add to nix/tests/refusals.nix: {without:#?}");
 }
 
@@ -310,7 +310,7 @@ fn every_throw_names_a_path_and_a_reason() {
     // C-02: the path as the operator wrote it.
     cases.push((json!({ "dir": directory.path() }), "cluster.nix: it is a function"));
     cases.push((json!({ "own": "gone" }), "the flake has no nixosConfigurations.gone; it has: there"));
-    let mut printed = Vec::new();
+    let mut messages = Vec::new();
     for (document, begins) in cases {
         let expression = r#"
           let
@@ -336,8 +336,8 @@ fn every_throw_names_a_path_and_a_reason() {
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(!output.status.success(), "{document} evaluates");
         assert!(stderr.contains(begins), "{document}: {stderr}");
-        printed.push(stderr);
+        messages.push(stderr);
     }
-    let without = without_case(&wanted, &printed);
+    let without = without_case(&wanted, &messages);
     assert!(without.is_empty(), "nothing makes these be thrown; add to `thrown`: {without:#?}");
 }

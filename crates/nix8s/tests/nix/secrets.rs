@@ -44,8 +44,8 @@ fn leaks(machines: &[&str]) -> Option<Vec<String>> {
     for file in FILES {
         std::fs::write(directory.path().join(file), SECRET).expect("it can be written");
     }
-    let printed = json!({ "secret": SECRET, "files": directory.path(), "machines": machines });
-    let (mut nix, _said) = command(&printed, EXPRESSION)?;
+    let inputs = json!({ "secret": SECRET, "files": directory.path(), "machines": machines });
+    let (mut nix, _said) = command(&inputs, EXPRESSION)?;
     let root = tempfile::tempdir().expect("a directory");
     nix.args(["--store", &format!("local?root={}", root.path().display())]);
     let all = evaluated(nix);

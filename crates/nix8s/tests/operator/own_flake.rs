@@ -71,9 +71,9 @@ fn the_command_line_adopts_a_running_cluster_of_a_plain_flake_and_rolls_back_a_b
             env!("CARGO_BIN_EXE_nix8s")
         );
         let output = lab.operator(Command::new("bash").args(["-euc", &script])).output().unwrap();
-        let printed = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success(), "{script}: {printed}");
-        printed
+        let stdout = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success(), "{script}: {stdout}");
+        stdout
     };
     run(
         r#"git init --quiet; mv cluster.nix hosts.nix; sed -i "s/cluster.nix/hosts.nix/; s|@\(.*\)@|$(realpath ~)/\1|" flake.nix
@@ -91,17 +91,17 @@ fn the_command_line_adopts_a_running_cluster_of_a_plain_flake_and_rolls_back_a_b
     run(
         "mkdir nix8s.d; echo 'clusters: { default: { gates: { soak: 2s, timeout: 1m, retries: 1 } } }' >nix8s.d/gates.yaml",
     );
-    let printed = run("sed -i s/first/second/ nodes/common.nix; nix8s secrets generate; nix8s apply --yes");
+    let output = run("sed -i s/first/second/ nodes/common.nix; nix8s secrets generate; nix8s apply --yes");
     assert!(
-        printed.rfind("w1: switch") < printed.rfind("cp1: switch") && !printed.contains("erasing"),
-        "{printed}"
+        output.rfind("w1: switch") < output.rfind("cp1: switch") && !output.contains("erasing"),
+        "{output}"
     );
     assert_eq!(run(list_uids), before);
 
-    let printed = run(
+    let output = run(
         r#"sed -i s/second/third/ nodes/common.nix; sed -i '/role =/a extraFlags = "--no-such-flag";' nodes/worker.nix; ! nix8s apply --yes"#,
     );
-    assert!(lab.hosts().all(|host| host.sh("cat /etc/release") == "second"), "{printed}");
+    assert!(lab.hosts().all(|host| host.sh("cat /etc/release") == "second"), "{output}");
     run(
         "ssh cp1 KUBECONFIG=/etc/rancher/k3s/k3s.yaml kubectl wait --for=condition=Ready --timeout=2m node/w1",
     );

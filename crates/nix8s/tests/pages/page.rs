@@ -144,14 +144,14 @@ impl Page {
         let mut out = Vec::new();
         for line in block.iter().filter(|line| is_command(line)) {
             out.push((*line).to_owned());
-            let (printed, code) = self.run(&line[2..]);
+            let (output, code) = self.run(&line[2..]);
             if is_shown {
-                out.extend(printed.lines().map(str::to_owned));
+                out.extend(output.lines().map(str::to_owned));
             }
             match code {
                 0 => {}
                 code if is_shown => out.push(format!("[exit code {code}]")),
-                code => panic!("{}: {line}\n{printed}\nexit code {code}", self.path.display()),
+                code => panic!("{}: {line}\n{output}\nexit code {code}", self.path.display()),
             }
         }
         out
@@ -173,13 +173,12 @@ impl Page {
             .output()
             .unwrap();
         let code = output.status.code().unwrap_or_else(|| panic!("ended by a signal: {typed}"));
-        let printed = String::from_utf8(output.stdout).unwrap();
+        let output = String::from_utf8(output.stdout).unwrap();
         // The path of the directory may contain a link, as on macOS.
         let home = self.home.path();
         let homes: BTreeSet<PathBuf> = [home.to_owned(), home.canonicalize().unwrap()].into();
-        let printed =
-            homes.iter().rev().fold(printed, |text, home| text.replace(home.to_str().unwrap(), "~"));
-        (printed.lines().map(|line| format!("{}\n", steady(line))).collect(), code)
+        let output = homes.iter().rev().fold(output, |text, home| text.replace(home.to_str().unwrap(), "~"));
+        (output.lines().map(|line| format!("{}\n", steady(line))).collect(), code)
     }
 }
 

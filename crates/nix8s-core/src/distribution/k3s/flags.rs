@@ -45,10 +45,10 @@ impl std::fmt::Display for Flag {
 pub fn read<'a>(arguments: impl IntoIterator<Item = &'a str>) -> (Vec<Flag>, Vec<&'a str>) {
     let (mut flags, mut others) = (Vec::<Flag>::new(), Vec::new());
     for argument in arguments {
-        if let Some(reported) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')) {
-            let (name, value) = match reported.split_once('=') {
+        if let Some(flag) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')) {
+            let (name, value) = match flag.split_once('=') {
                 Some((name, value)) => (name, Some(value.to_owned())),
-                None => (reported, None),
+                None => (flag, None),
             };
             flags.push(Flag { name: long(name).to_owned(), value });
         } else if let Some(last) = flags.last_mut().filter(|last| last.value.is_none()) {

@@ -44,7 +44,7 @@ pub fn check(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
 fn configured_otherwise(cx: &CheckContext<'_>, cni: &str) -> Option<String> {
     match cx.distribution {
         Distribution::K3s => {
-            let (backend, _) = FLANNEL.reported(cx.tree, cx.distribution)?;
+            let (backend, _) = FLANNEL.find_in_distribution(cx.tree, cx.distribution)?;
             let is_off = backend == "none";
             (is_off == (cni == "flannel"))
                 .then(|| format!("k3s is configured with flannel-backend: {backend}"))

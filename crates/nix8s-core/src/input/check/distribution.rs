@@ -142,8 +142,9 @@ fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
     if let Some((message, help)) = unfit {
         return refuse_setting(cx, &at, code::UNFIT, message.to_owned(), help, report);
     }
-    let backend =
-        FLANNEL.reported(cx.tree, cx.distribution).filter(|(backend, _)| backend != "wireguard-native");
+    let backend = FLANNEL
+        .find_in_distribution(cx.tree, cx.distribution)
+        .filter(|(backend, _)| backend != "wireguard-native");
     let message = match backend {
         Some((backend, _)) => {
             format!("has no effect, because k3s is configured with flannel-backend: {backend}")

@@ -38,7 +38,7 @@ pub fn check(cx: &CheckContext<'_>, document: &Tree, members: &[Member<'_>], rep
     let Some(exposed) = cloud_server.or_else(with_public_ip) else { return };
 
     let help = if cx.distribution == Distribution::K3s && cx.network.connects_pods {
-        if FLANNEL.reported(cx.tree, cx.distribution).is_some() {
+        if FLANNEL.find_in_distribution(cx.tree, cx.distribution).is_some() {
             "remove flannel-backend, and set network.mesh: wireguard"
         } else {
             "set network.mesh: wireguard"
@@ -63,7 +63,7 @@ pub fn check(cx: &CheckContext<'_>, document: &Tree, members: &[Member<'_>], rep
 
 /// The tunnel of the cluster's pod network; `None` if it asks for a key, or if nix8s opens no port for it.
 fn find_tunnel(cx: &CheckContext<'_>) -> Option<Tunnel> {
-    let is_vxlan = match FLANNEL.reported(cx.tree, cx.distribution) {
+    let is_vxlan = match FLANNEL.find_in_distribution(cx.tree, cx.distribution) {
         Some((backend, _)) => backend == "vxlan",
         None => cx.network.mesh == Mesh::None,
     };

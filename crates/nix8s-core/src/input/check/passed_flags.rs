@@ -46,7 +46,7 @@ pub fn check_flags(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut R
         check_kubeadm_keys(cx.tree, cx.path, report);
     }
 
-    let (above, mut announced) = (cx.path.key("members"), BTreeSet::new());
+    let (above, mut seen_flags) = (cx.path.key("members"), BTreeSet::new());
     for member in members.iter().filter(|member| member.machine.role != Role::None) {
         let (settings, path) = (&*member.settings.tree, above.key(&member.entry.key));
         let owner = member.owner(&path, &[distribution.row().name]);
@@ -75,7 +75,7 @@ pub fn check_flags(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut R
             let Some((flag, path)) = all.rfind(|(flag, _)| flag.name == name) else { continue };
             // An unspecified address only selects the IP version.
             let is_unspecified = matches!(flag.value.as_deref(), Some("0.0.0.0" | "::"));
-            if !is_unspecified && !announced.insert((name, flag.value.clone())) {
+            if !is_unspecified && !seen_flags.insert((name, flag.value.clone())) {
                 report_shared_address(distribution, flag, &path, report);
             }
         }

@@ -181,8 +181,9 @@ fn is_switched_on(cluster: &Tree, flag: &str) -> bool {
 
 /// The local address of the API with k3s, unless its port or load balancer is configured differently.
 fn local(cluster: &Tree, distribution: Distribution) -> Option<SocketAddr> {
-    let has_usual_port =
-        DistributionSetting::of_k3s("lb-server-port", &[]).reported(cluster, distribution).is_none();
+    let has_usual_port = DistributionSetting::of_k3s("lb-server-port", &[])
+        .find_in_distribution(cluster, distribution)
+        .is_none();
     let has_balancer = has_usual_port && !is_switched_on(cluster, "disable-apiserver-lb");
     (distribution == Distribution::K3s && has_balancer).then_some(K3S_API)
 }

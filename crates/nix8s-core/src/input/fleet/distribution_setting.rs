@@ -41,12 +41,12 @@ impl DistributionSetting {
 
     /// The effective value.
     pub fn value(&self, cluster: &Tree, distribution: Distribution) -> Option<String> {
-        let reported = self.reported(cluster, distribution).map(|(text, _)| text);
-        reported.or_else(|| cluster.at(self.own).and_then(join_texts))
+        let configured = self.find_in_distribution(cluster, distribution).map(|(text, _)| text);
+        configured.or_else(|| cluster.at(self.own).and_then(join_texts))
     }
 
     /// The value in the distribution's own settings, and its path.
-    pub fn reported(
+    pub fn find_in_distribution(
         &self,
         cluster: &Tree,
         distribution: Distribution,
@@ -72,7 +72,7 @@ impl DistributionSetting {
 
     /// The path of the effective value, or of the key in the document if it is not set.
     pub fn place(&self, cluster: &Tree, distribution: Distribution) -> Vec<&'static str> {
-        self.reported(cluster, distribution).map_or_else(|| self.own.to_vec(), |(_, path)| path)
+        self.find_in_distribution(cluster, distribution).map_or_else(|| self.own.to_vec(), |(_, path)| path)
     }
 }
 
@@ -86,7 +86,7 @@ pub fn join_texts(tree: &Tree) -> Option<String> {
 
 /// The cluster domain.
 pub fn read_domain(tree: &Tree, distribution: Distribution) -> String {
-    let reported = DOMAIN.value(tree, distribution);
+    let configured = DOMAIN.value(tree, distribution);
     let has_cozystack = tree.get("cozystack").is_some_and(is_asked_for);
-    reported.unwrap_or_else(|| if has_cozystack { "cozy.local" } else { "cluster.local" }.to_owned())
+    configured.unwrap_or_else(|| if has_cozystack { "cozy.local" } else { "cluster.local" }.to_owned())
 }

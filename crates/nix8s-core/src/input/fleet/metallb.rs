@@ -81,10 +81,10 @@ fn objects(metallb: &Tree, namespace: &str) -> Vec<Json> {
         })
     };
     let addresses = get::texts(metallb, &["addresses"]);
-    let announced = json!({ "ipAddressPools": [pool] });
+    let advertisement = json!({ "ipAddressPools": [pool] });
     let mut all = vec![object("v1beta1", "IPAddressPool", &pool, json!({ "addresses": addresses }))];
     if !is_bgp(metallb) {
-        all.push(object("v1beta1", "L2Advertisement", &pool, announced));
+        all.push(object("v1beta1", "L2Advertisement", &pool, advertisement));
         return all;
     }
     let peers = metallb.get("peers").map(Tree::items).unwrap_or_default();
@@ -95,6 +95,6 @@ fn objects(metallb: &Tree, namespace: &str) -> Vec<Json> {
             json!({ "peerAddress": get::text(peer, &["address"]), "peerASN": theirs, "myASN": managed });
         all.push(object("v1beta2", "BGPPeer", &format!("{pool}-{}", number + 1), spec));
     }
-    all.push(object("v1beta1", "BGPAdvertisement", &pool, announced));
+    all.push(object("v1beta1", "BGPAdvertisement", &pool, advertisement));
     all
 }

@@ -25,9 +25,11 @@ pub fn read(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
         let written = tree.at(kept.own).and_then(join_texts).and_then(|text| text.parse().ok());
         let written =
             written.unwrap_or_else(|| NETWORK.default_of(key).parse().expect("the defaults are networks"));
-        let reported =
-            kept.reported(tree, distribution).and_then(|(text, _)| text.parse().ok()).unwrap_or(written);
-        (reported, reported != written)
+        let configured = kept
+            .find_in_distribution(tree, distribution)
+            .and_then(|(text, _)| text.parse().ok())
+            .unwrap_or(written);
+        (configured, configured != written)
     };
     let (pod_cidr, has_pods) = kept(PODS, "podCidr");
     let (service_cidr, has_services) = kept(SERVICES, "serviceCidr");
@@ -38,7 +40,9 @@ pub fn read(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
         cluster_dns: get::parsed(tree, &["network", "clusterDns"])
             .unwrap_or_else(|| tenth(service_cidr.first())),
         mesh: mesh.unwrap_or(Mesh::None),
-        is_configured_otherwise: has_pods || has_services || DOMAIN.reported(tree, distribution).is_some(),
+        is_configured_otherwise: has_pods
+            || has_services
+            || DOMAIN.find_in_distribution(tree, distribution).is_some(),
         connects_pods: brought(tree, distribution).is_some(),
         cni: connects(tree, distribution),
         cni_set: match cni::row(tree, distribution) {
@@ -65,7 +69,9 @@ fn brought(tree: &Tree, distribution: Distribution) -> Option<String> {
     }
     match (distribution, get::text(tree, &["network", "cni"]).as_deref()) {
         (Distribution::K3s, None | Some("flannel")) => {
-            let is_off = FLANNEL.reported(tree, distribution).is_some_and(|(backend, _)| backend == "none");
+            let is_off = FLANNEL
+                .find_in_distribution(tree, distribution)
+                .is_some_and(|(backend, _)| backend == "none");
             (!is_off).then(|| "flannel".to_owned())
         }
         (Distribution::K0s, None) => {

@@ -22,7 +22,8 @@ const K0S_WORKER_KEYS: [&str; 4] =
 pub fn read_watched_settings(cluster: &Tree, distribution: Distribution) -> WatchedSettings {
     let fixed: BTreeMap<String, String> = match distribution {
         Distribution::K3s => {
-            let flag = DistributionSetting::of_k3s("cluster-dns", &[]).reported(cluster, distribution);
+            let flag =
+                DistributionSetting::of_k3s("cluster-dns", &[]).find_in_distribution(cluster, distribution);
             let address = flag.map_or_else(
                 || network::read(cluster, distribution).cluster_dns.to_string(),
                 |(text, _)| text,

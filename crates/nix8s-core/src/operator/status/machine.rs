@@ -67,7 +67,7 @@ pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Tim
             );
             finding(Truth::False, "UnknownHostKey", &message)
         }
-        Reach::Denied { reported } => finding(Truth::False, "LoginDenied", reported),
+        Reach::Denied { message } => finding(Truth::False, "LoginDenied", message),
         Reach::Refused | Reach::Locked | Reach::TimedOut | Reach::Unknown => {
             let is_recent = observation.answered.is_some_and(|at| now.duration_since(at) < GRACE);
             if is_recent && before.discoverable {

@@ -96,9 +96,9 @@ impl<'a> Machines<'a> {
     /// The lowest version among control planes: what their nodes report, or what the machines run if that is
     /// lower, because a node that is not Ready still reports its last version.
     pub fn lowest_control_plane(&self) -> Option<&'a Version> {
-        let reported = self.control_plane_nodes.iter().map(|(_, node)| &node.version);
+        let node_versions = self.control_plane_nodes.iter().map(|(_, node)| &node.version);
         let run = self.control_planes().filter_map(|view| view.running()?.version.as_ref());
-        reported.chain(run).min()
+        node_versions.chain(run).min()
     }
 
     /// A control plane that may soon run an older system than now, so that nothing may be newer than that

@@ -76,14 +76,14 @@ fn other_key(view: &MachineView<'_>) -> Option<Reason> {
 
 /// The error of ssh if a machine refuses the login, and what to do about it.
 pub fn denied(view: &MachineView<'_>) -> Option<(String, String)> {
-    let Reach::Denied { reported } = view.reach else { return None };
-    Some((reported.clone(), crate::tool::ssh::denied_advice(reported).to_owned()))
+    let Reach::Denied { message } = view.reach else { return None };
+    Some((message.clone(), crate::tool::ssh::denied_advice(message).to_owned()))
 }
 
 fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
-    if let Some((reported, advice)) = denied(view) {
-        return Reason::IsDenied { name, reported, advice };
+    if let Some((message, advice)) = denied(view) {
+        return Reason::IsDenied { name, reported: message, advice };
     }
     match view.history.power_attempt {
         _ if *view.reach == Reach::Locked => return Reason::IsLocked { name },
@@ -134,8 +134,8 @@ fn is_given_up(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
 
 fn not_there_yet(view: &MachineView<'_>) -> Reason {
     let name = view.name.clone();
-    if let Some((reported, advice)) = denied(view) {
-        return Reason::NewIsDenied { name, reported, advice };
+    if let Some((message, advice)) = denied(view) {
+        return Reason::NewIsDenied { name, reported: message, advice };
     }
     if view.history.power_attempt.is_some() {
         return Reason::WasPoweredOn { name };

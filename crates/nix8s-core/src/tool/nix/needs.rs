@@ -35,5 +35,5 @@ pub fn parse_needs(stdout: &str) -> Result<BTreeMap<MachineName, Needs>, NotUnde
         needs: Option<Needs>,
     }
     let all: BTreeMap<MachineName, Reported> = json("nix eval", stdout)?;
-    Ok(all.into_iter().filter_map(|(name, reported)| Some((name, reported.needs?))).collect())
+    Ok(all.into_iter().filter_map(|(name, evaluated)| Some((name, evaluated.needs?))).collect())
 }

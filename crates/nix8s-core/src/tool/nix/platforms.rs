@@ -77,11 +77,11 @@ mod tests {
     use super::*;
 
     fn settings(system: &str, extra: &[&str], jobs: u32, builders: &str) -> BuildSettings {
-        let printed = json!({
+        let settings = json!({
             "system": { "value": system }, "extra-platforms": { "value": extra },
             "max-jobs": { "value": jobs }, "builders": { "value": builders },
         });
-        BuildSettings::parse(&printed.to_string()).unwrap()
+        BuildSettings::parse(&settings.to_string()).unwrap()
     }
 
     fn platforms(settings: BuildSettings, file: &str) -> String {

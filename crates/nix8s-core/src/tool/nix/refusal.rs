@@ -25,8 +25,8 @@ pub fn refusal(output: &Output) -> Refusal {
         ("-source/flake.nix': No such file or directory", Refusal::NotTracked),
         ("cannot convert a function", Refusal::Function),
     ];
-    let reported = SAYS.iter().find(|(says, _)| output.stderr.contains(says));
-    reported.map_or(Refusal::Other, |(_, refusal)| *refusal)
+    let known = SAYS.iter().find(|(says, _)| output.stderr.contains(says));
+    known.map_or(Refusal::Other, |(_, refusal)| *refusal)
 }
 
 /// The error in the output of Nix, on one line: the text after its last `error:`. The rest is the trace.

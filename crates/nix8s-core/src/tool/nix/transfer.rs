@@ -152,10 +152,10 @@ mod tests {
     #[test]
     fn only_paths_of_the_closure_that_the_sender_has_are_sent_and_references_come_first() {
         let info = |references: &[&str]| serde_json::json!({ "narHash": "sha256-x", "narSize": 1, "references": references, "ca": null });
-        let printed = serde_json::json!({
+        let path_info = serde_json::json!({
             "a": info(&["a", "c", "there"]), "c": info(&["d"]), "d": info(&[]), "there": info(&[]), "own": info(&["a"]),
         });
-        let closure = parse_closure(&printed.to_string()).unwrap();
+        let closure = parse_closure(&path_info.to_string()).unwrap();
         let selected = select_paths(&closure, ["own\n", "a\nc\nd\nown\nsecret-of-the-sender\n"]);
         assert_eq!(selected.iter().map(|(path, _)| path.as_str()).collect::<Vec<_>>(), ["d", "c", "a"]);
     }

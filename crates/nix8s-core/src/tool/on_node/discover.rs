@@ -331,8 +331,8 @@ mod tests {
         for without in ["proc/cpuinfo", "proc/meminfo"] {
             let mut tree = tree(&[]);
             tree.remove(without);
-            let reported = discovered(&tree, "x86_64").unwrap_err().to_string();
-            assert!(reported.contains(without.trim_start_matches("proc/")), "{reported}");
+            let message = discovered(&tree, "x86_64").unwrap_err().to_string();
+            assert!(message.contains(without.trim_start_matches("proc/")), "{message}");
         }
     }
 
@@ -409,8 +409,8 @@ mod tests {
             files.extend(disk(name, size, removable));
         }
         let disks = discovered(&files, "x86_64").unwrap().disks;
-        let reported: Vec<_> = disks.iter().map(|d| (d.device.as_str(), d.size, d.rotational)).collect();
-        assert_eq!(reported, [("/dev/sda", 1 << 20, true), ("/dev/nvme0n1", 2_000_398_934_016, false)]);
+        let summaries: Vec<_> = disks.iter().map(|d| (d.device.as_str(), d.size, d.rotational)).collect();
+        assert_eq!(summaries, [("/dev/sda", 1 << 20, true), ("/dev/nvme0n1", 2_000_398_934_016, false)]);
         assert_eq!(disks[0].by_id, ["/dev/disk/by-id/wwn-0x5000c500a1b2c3d4"]);
         assert_eq!(
             disks[1].by_id,
@@ -469,7 +469,7 @@ mod tests {
         files.extend(device("0000:03:00.0", "030000", "1a03", "2000"));
         files.extend(device("0000:04:00.0", "030000", "1002", "515e"));
         let gpus = discovered(&files, "x86_64").unwrap().gpus;
-        let reported: Vec<_> = gpus.iter().map(|gpu| (gpu.vendor.as_str(), gpu.device.as_str())).collect();
-        assert_eq!(reported, [("nvidia", "20b5"), ("amd", "74a1")]);
+        let summaries: Vec<_> = gpus.iter().map(|gpu| (gpu.vendor.as_str(), gpu.device.as_str())).collect();
+        assert_eq!(summaries, [("nvidia", "20b5"), ("amd", "74a1")]);
     }
 }

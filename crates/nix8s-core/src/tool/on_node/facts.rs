@@ -319,11 +319,11 @@ mod tests {
     #[test]
     fn disks_have_all_their_names_and_what_is_on_them() {
         let disks = probe(DISKS).hardware.disks;
-        let reported: Vec<_> =
+        let summaries: Vec<_> =
             disks.iter().map(|d| (d.paths.join(" "), d.serial.as_str(), d.content.clone())).collect();
         let sda = "/dev/sda /dev/disk/by-id/ata-DISK_S1 /dev/disk/by-path/pci-0".to_owned();
         assert_eq!(
-            reported,
+            summaries,
             [
                 (sda, "S1", DiskContent::Managed),
                 ("/dev/sdb".to_owned(), "0x6", DiskContent::Empty),
@@ -366,17 +366,17 @@ mod tests {
         assert_eq!(*system.parts, Parts::default());
         assert_eq!(bare.copied.len(), 2);
         let parts = r#"{"kernel":"a","initrd":"b","kubernetes":"c","disks":"d","network":"e","rest":"f"}"#;
-        let reported = probe(&format!("{running}= system\n {{\"parts\":{parts},\"version\":\"1.34.1\"}}\n"));
-        assert_eq!(reported.running.unwrap().parts.kernel, "a");
+        let facts = probe(&format!("{running}= system\n {{\"parts\":{parts},\"version\":\"1.34.1\"}}\n"));
+        assert_eq!(facts.running.unwrap().parts.kernel, "a");
         assert_eq!(probe("= running\n /nix/store/../etc\n").running, None);
     }
 
     #[test]
     fn the_generation_and_a_pending_kernel_change_are_read() {
-        let reported = probe("= generation\n system-42-link\n= restart\n");
-        assert_eq!((reported.generation, reported.needs_reboot), (Some(42), true));
-        let reported = probe("= generation\n /nix/store/abc-nixos-system-w1\n");
-        assert_eq!((reported.generation, reported.needs_reboot), (None, false));
+        let facts = probe("= generation\n system-42-link\n= restart\n");
+        assert_eq!((facts.generation, facts.needs_reboot), (Some(42), true));
+        let facts = probe("= generation\n /nix/store/abc-nixos-system-w1\n");
+        assert_eq!((facts.generation, facts.needs_reboot), (None, false));
     }
 
     #[test]
@@ -397,12 +397,12 @@ mod tests {
     fn the_first_expiry_of_a_certificate_is_read() {
         let lines = |pem: &str| pem.lines().map(|line| format!(" {line}\n")).collect::<String>();
         let (one, other) = (lines(certificate::ENDS_2027), lines(certificate::ENDS_2028));
-        let reported = |text: &str| probe(text).certificates_end.map(|end| end.strftime("%Y").to_string());
-        assert_eq!(reported(&format!("= certificate-apiserver\n{other}")).as_deref(), Some("2028"));
+        let expiry_year = |text: &str| probe(text).certificates_end.map(|end| end.strftime("%Y").to_string());
+        assert_eq!(expiry_year(&format!("= certificate-apiserver\n{other}")).as_deref(), Some("2028"));
         // A process that was started before a renewal still uses the old certificate.
         let both = format!("= certificate-renewed\n{one}= certificate-apiserver\n{other}");
-        assert_eq!(reported(&both).as_deref(), Some("2027"));
-        assert_eq!(reported("= certificate-apiserver\n ?\n"), None);
+        assert_eq!(expiry_year(&both).as_deref(), Some("2027"));
+        assert_eq!(expiry_year("= certificate-apiserver\n ?\n"), None);
         // During a rotation, the authority that signs is the first.
         let authority = probe(&format!("= authority\n{other}{one}")).authority_end;
         assert_eq!(authority, certificate::ends(certificate::ENDS_2028));
@@ -437,14 +437,14 @@ mod tests {
  {"ID":"12345678901234567890","name":"cp1-0a1b2c3d","peerURLs":["https://10.0.0.11:2380"],"clientURLs":["https://10.0.0.11:2379"]},
  {"ID":"255","name":"cp2-deadbeef","clientURLs":["https://10.0.0.12:2379"]},{"ID":"1","peerURLs":["x"],"isLearner":true}]}"#;
         let health = "= health\n https://10.0.0.11:2379\n";
-        let reported = |section: &str| {
+        let list_members = |section: &str| {
             let members = probe(&format!("= {section}\n{list}\n{health}")).etcd.unwrap();
-            let reported = |m: EtcdMember| format!("{} {} {} {}", m.id, m.name, m.healthy, m.learner);
-            members.into_iter().map(reported).collect::<Vec<_>>()
+            let describe_member = |m: EtcdMember| format!("{} {} {} {}", m.id, m.name, m.healthy, m.learner);
+            members.into_iter().map(describe_member).collect::<Vec<_>>()
         };
         let expected = ["ab54a98ceb1f0ad2 cp1 true false", "ff cp2 false false", "1  false true"];
-        assert_eq!(reported("etcd-k3s"), expected);
-        assert_eq!(reported("etcd")[1], "ff cp2-deadbeef false false");
+        assert_eq!(list_members("etcd-k3s"), expected);
+        assert_eq!(list_members("etcd")[1], "ff cp2-deadbeef false false");
         let of_k0s = r#" {"members":[{"ID":"1","name":"cp1","peerURLs":["https://10.0.0.11:2380"],"clientURLs":["https://127.0.0.1:2379"]},
  {"ID":"2","name":"cp2","peerURLs":["https://10.0.0.12:2380"],"clientURLs":["https://127.0.0.1:2379"]}]}"#;
         let seen = probe(&format!("= etcd\n{of_k0s}\n= health\n https://10.0.0.12:2380\n"));

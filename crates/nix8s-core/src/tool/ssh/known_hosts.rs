@@ -60,9 +60,9 @@ pub fn if_it_changed(name: &MachineName, host: &str, fingerprint: &str) -> Strin
 
 /// The fingerprint in the output of a program, as `SHA256:…`.
 pub fn shown(output: &Output) -> Option<String> {
-    let reported = [&output.stdout, &output.stderr];
+    let streams = [&output.stdout, &output.stderr];
     let word =
-        reported.into_iter().flat_map(|text| text.split_whitespace()).find(|w| w.starts_with("SHA256:"))?;
+        streams.into_iter().flat_map(|text| text.split_whitespace()).find(|w| w.starts_with("SHA256:"))?;
     Some(word.trim_end_matches('.').to_owned())
 }
 

@@ -9,7 +9,7 @@ pub struct Unreached {
     /// Why the connection failed.
     pub why: Why,
     /// The line of ssh's output that says so.
-    pub reported: String,
+    pub message: String,
 }
 
 /// The cause of a failed connection.
@@ -97,24 +97,24 @@ pub fn unreached(output: &Output) -> Unreached {
     let programs = text.matches(BY_PROGRAM).count();
     if programs == 0 {
         return first_known(&text.lines())
-            .unwrap_or_else(|| Unreached { why: Why::Other, reported: last_lines(text) });
+            .unwrap_or_else(|| Unreached { why: Why::Other, message: last_lines(text) });
     }
     if let Some(silence) = text.lines().find(|line| line.contains(BY_PROGRAM) && line.ends_with("timed out"))
     {
-        return Unreached { why: Why::TimedOut, reported: silence.to_owned() };
+        return Unreached { why: Why::TimedOut, message: silence.to_owned() };
     }
     // Without the text with which ssh reports that this program has ended.
     let ends = ["kex_exchange_identification: ", "banner exchange: "];
     let is_end = |line: &str| line.contains(BY_PROGRAM) || ends.iter().any(|end| line.starts_with(end));
     let mut others = text.lines().filter(|line| !is_end(line)).peekable();
     if others.peek().is_none() {
-        return Unreached { why: Why::ClosedUnseen, reported: last_lines(text) };
+        return Unreached { why: Why::ClosedUnseen, message: last_lines(text) };
     }
     let Some(found) = first_known(&others) else {
-        return Unreached { why: Why::Closed, reported: last_lines(text) };
+        return Unreached { why: Why::Closed, message: last_lines(text) };
     };
     // If there are several, there is a second jump host behind the first.
-    if programs == 1 && found.reported.contains(NOT_FORWARDED) {
+    if programs == 1 && found.message.contains(NOT_FORWARDED) {
         return found;
     }
     let why = match found.why {
@@ -123,7 +123,7 @@ pub fn unreached(output: &Output) -> Unreached {
         // Nothing is known about the machine itself.
         Why::Refused | Why::TimedOut | Why::NoAddress | Why::Other => Why::Other,
     };
-    Unreached { why, reported: format!("{JUMP_HOST}{}", found.reported) }
+    Unreached { why, message: format!("{JUMP_HOST}{}", found.message) }
 }
 
 /// The first known message in these lines.
@@ -131,13 +131,13 @@ fn first_known<'a>(lines: &(impl Iterator<Item = &'a str> + Clone)) -> Option<Un
     let mut known = SAYS.iter();
     known.find_map(|(says, why)| {
         let plain = |line: &str| line.trim_matches(|c: char| c == '@' || c.is_whitespace()).to_owned();
-        let reported = plain(lines.clone().find(|line| line.contains(says))?);
+        let message = plain(lines.clone().find(|line| line.contains(says))?);
         // If the configured key could not be used, that explains the refused login.
         let key = || lines.clone().find(|line| KEYS.iter().any(|(says, _)| line.contains(says)));
         let key = if *why == Why::Denied { key() } else { None };
         Some(Unreached {
             why: *why,
-            reported: key.map_or_else(|| reported.clone(), |key| format!("{}; {reported}", plain(key))),
+            message: key.map_or_else(|| message.clone(), |key| format!("{}; {message}", plain(key))),
         })
     })
 }
@@ -172,27 +172,27 @@ pub const SUDO_ASKS: &str = "sudo wants a password";
 pub const SUDO_REFUSES: &str = "sudo did not accept the password";
 
 /// The hint for a machine that refuses the login with this message.
-pub fn denied_advice(reported: &str) -> &'static str {
-    if reported.starts_with(SUDO_ASKS) {
+pub fn denied_advice(message: &str) -> &'static str {
+    if message.starts_with(SUDO_ASKS) {
         "run again with `--ask-sudo-password`, or allow sudo without a password and set `ssh.sudo: passwordless`"
-    } else if reported.starts_with(SUDO_REFUSES) {
+    } else if message.starts_with(SUDO_REFUSES) {
         "it is not tried again in this run, so that no account is locked: run again with the right password"
     } else {
-        way_advice(reported).unwrap_or_else(|| Why::Denied.advice())
+        way_advice(message).unwrap_or_else(|| Why::Denied.advice())
     }
 }
 
 /// The hint if something else than the machine refused the login, or for another reason than a missing key.
-pub fn way_advice(reported: &str) -> Option<&'static str> {
-    if let Some((_, advice)) = KEYS.iter().find(|(says, _)| reported.contains(says)) {
+pub fn way_advice(message: &str) -> Option<&'static str> {
+    if let Some((_, advice)) = KEYS.iter().find(|(says, _)| message.contains(says)) {
         Some(advice)
-    } else if reported.contains(FORBIDDEN) {
+    } else if message.contains(FORBIDDEN) {
         Some(
             "its jump host has to forward connections there (`AllowTcpForwarding` and `PermitOpen` of sshd_config(5))",
         )
-    } else if reported.starts_with(JUMP_HOST) {
+    } else if message.starts_with(JUMP_HOST) {
         Some("check that your own `ssh` can log in to the jump host: nix8s connects in the same way")
-    } else if reported.starts_with("Unable to negotiate") {
+    } else if message.starts_with("Unable to negotiate") {
         Some("your OpenSSH and its SSH server have no algorithm in common: update the older one")
     } else {
         None
@@ -206,7 +206,7 @@ mod tests {
     fn why(stderr: &str) -> (Why, String) {
         let output = Output { status: 255, stdout: String::new(), stderr: stderr.replace('\n', "\r\n") };
         let unreached = unreached(&output);
-        (unreached.why, unreached.reported)
+        (unreached.why, unreached.message)
     }
 
     #[test]
@@ -318,9 +318,9 @@ mod tests {
             ),
         ];
         for (stderr, more, expected, says) in cases {
-            let (why, reported) = why(&format!("{stderr}{more}{END}"));
+            let (why, message) = why(&format!("{stderr}{more}{END}"));
             assert_eq!(why, expected, "{stderr}");
-            assert!(reported.contains(says), "{reported}");
+            assert!(message.contains(says), "{message}");
         }
     }
 
@@ -361,10 +361,10 @@ mod tests {
             ("@  WARNING: UNPROTECTED PRIVATE KEY FILE!  @\nLoad key \"./id\": bad permissions", "chmod 600"),
             ("Warning: Identity file ./id not accessible: No such file or directory.", "`ssh.keyFile`"),
         ] {
-            let (why, reported) = why(&format!("{stderr}\n{DENIED}\n"));
+            let (why, message) = why(&format!("{stderr}\n{DENIED}\n"));
             assert_eq!(why, Why::Denied, "{stderr}");
-            assert!(reported.contains("./id") && reported.ends_with(DENIED), "{reported}");
-            assert!(denied_advice(&reported).contains(advice), "{reported}: {}", denied_advice(&reported));
+            assert!(message.contains("./id") && message.ends_with(DENIED), "{message}");
+            assert!(denied_advice(&message).contains(advice), "{message}: {}", denied_advice(&message));
         }
     }
 }

@@ -71,9 +71,9 @@ async fn command(world: &World, machine: &Machine, check: &ScriptGate) -> Answer
         Ok(output) if output.status == 0 => Answer::Yes,
         Ok(output) if NOT_STARTED.contains(&output.status) => Answer::NotAsked(last_lines(&output.stderr)),
         Ok(output) => {
-            let reported = last_lines(&output.stderr);
-            let reported = if reported.is_empty() { last_lines(&output.stdout) } else { reported };
-            Answer::No(format!("exit code {}: {reported}", output.status))
+            let last_output = last_lines(&output.stderr);
+            let last_output = if last_output.is_empty() { last_lines(&output.stdout) } else { last_output };
+            Answer::No(format!("exit code {}: {last_output}", output.status))
         }
         Err(error) => Answer::NotAsked(error.to_string()),
     }

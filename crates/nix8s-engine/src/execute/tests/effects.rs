@@ -31,11 +31,11 @@ async fn carried_out(fakes: &Fakes, distribution: Distribution, it: Effect) -> (
     let world = fakes.world(cluster(distribution, &["w1"]));
     let (says, mut heard) = blocked::channel();
     let done = effect(&world, &it, &mut ObstacleReporter::new(0, says)).await;
-    let mut reported = Vec::new();
+    let mut obstacles = Vec::new();
     while let Ok(held) = heard.try_recv() {
-        reported.push(held.why);
+        obstacles.push(held.why);
     }
-    (done, reported)
+    (done, obstacles)
 }
 
 pub(super) fn failure(done: StepResult) -> Failure {
@@ -156,9 +156,9 @@ async fn a_drain_that_takes_too_long_names_pod_and_budget_and_uncordons() {
     let fakes = Fakes::new();
     cordoned(&fakes, vec![pod("web")]);
     fakes.api.held.lock().unwrap().insert("web".to_owned(), u32::MAX);
-    let (done, reported) = carried_out(&fakes, Distribution::K3s, drain()).await;
+    let (done, obstacles) = carried_out(&fakes, Distribution::K3s, drain()).await;
     // Reported while the drain is retried, and only once.
-    assert_eq!(reported, ["pod default/web is blocked by budget web-budget"]);
+    assert_eq!(obstacles, ["pod default/web is blocked by budget web-budget"]);
     let failure = failure(done);
     assert_eq!(failure.class, FailureClass::Transient);
     assert!(failure.message.contains("pod default/web is blocked by budget web-budget"), "{failure:?}");
@@ -237,8 +237,8 @@ async fn a_switch_that_never_reached_its_machine_is_not_waited_for() {
 async fn d_07_a_rollback_marks_the_system_as_failed() {
     let fakes = Fakes::new();
     // The reason for the failure, without the messages of the rollback.
-    let reported = "starting the following units: k3s.service\nerror[N8S-0217]: k3s.service failed\n";
-    fakes.exec.on("confirm-switch", [fails(on_node::ROLLED_BACK, reported)]);
+    let stderr = "starting the following units: k3s.service\nerror[N8S-0217]: k3s.service failed\n";
+    fakes.exec.on("confirm-switch", [fails(on_node::ROLLED_BACK, stderr)]);
     let failure = failure(run(&fakes, Distribution::K3s, switch()).await);
     assert_eq!(failure.bad_system, Some(system("b")));
     assert_eq!(failure.message, "the machine rolled back to the previous system: k3s.service failed");

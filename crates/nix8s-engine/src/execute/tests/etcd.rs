@@ -31,9 +31,9 @@ async fn a_control_plane_passes_its_health_checks_when_it_votes_whatever_its_nod
         fakes.exec.on("probe", [asked("cp1", etcd.map(|own| vec![own]))]);
         fakes.api.set("cp1", node("u1"));
         let result = run(&fakes, Distribution::K3s, check()).await;
-        let reported = result.map_err(|failure| (failure.bad_system, failure.message));
+        let outcome = result.map_err(|failure| (failure.bad_system, failure.message));
         let no = "its health checks fail after 3 tries: its etcd does not vote".to_owned();
-        assert_eq!(reported, if votes { Ok(None) } else { Err((Some(system("b")), no)) });
+        assert_eq!(outcome, if votes { Ok(None) } else { Err((Some(system("b")), no)) });
     }
 }
 

@@ -62,10 +62,10 @@ const HOST_KEY: &str = "ssh-ed25519 AAAA\n";
 /// An installer shows the machine's host key at its own port, for which no host key is known yet.
 #[tokio::test(start_paused = true)]
 async fn an_installer_is_identified_by_the_host_key_that_the_machine_reports() {
-    let installed = async |reported: &str| {
+    let installed = async |confirmation: &str| {
         let fakes = Fakes::new();
         builds(&fakes);
-        fakes.exec.on("confirm", [says(reported)]);
+        fakes.exec.on("confirm", [says(confirmation)]);
         let mut cluster = cluster(Distribution::K3s, &["w1"]);
         let machine = cluster.machines.get_mut(&name("w1")).unwrap();
         Arc::get_mut(machine).unwrap().ssh.port = 2222;

@@ -60,7 +60,7 @@ fn answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, KubeError>
         403 if cause(NAMESPACE_ENDS).is_some() => Ok(Evicted::Gone),
         // Any other 429 means that the API server is overloaded.
         429 => match cause(BUDGET) {
-            Some(reported) => Ok(Evicted::Held { budget: budget(&reported) }),
+            Some(message) => Ok(Evicted::Held { budget: budget(&message) }),
             None => Err(refused(pod, &status)),
         },
         _ => Err(refused(pod, &status)),
@@ -73,7 +73,7 @@ fn refused(pod: &Pod, status: &Status) -> KubeError {
 
 /// The budget's name in a message such as `The disruption budget web needs 2 healthy pods and has 2 currently`; if
 /// there is none, the whole message.
-fn budget(reported: &str) -> String {
-    let name = reported.strip_prefix("The disruption budget ").and_then(|rest| rest.split(' ').next());
-    name.unwrap_or(reported).to_owned()
+fn budget(message: &str) -> String {
+    let name = message.strip_prefix("The disruption budget ").and_then(|rest| rest.split(' ').next());
+    name.unwrap_or(message).to_owned()
 }

@@ -191,7 +191,7 @@ pub fn seen(node: &Node) -> Result<NodeSeen, KubeError> {
         lacks_network: conditions.iter().any(|condition| {
             condition.type_ == "Ready"
                 && condition.status == "False"
-                && condition.message.as_deref().is_some_and(|reported| reported.contains(NO_NETWORK))
+                && condition.message.as_deref().is_some_and(|message| message.contains(NO_NETWORK))
         }),
         cordon: cordoned(node),
         version: kubelet.filter(|text| !text.is_empty()).map(version).ok_or_else(|| {

@@ -323,7 +323,7 @@ fn kubeconfig(server: &str) -> String {
 async fn a_kubeconfig_with_external_or_insecure_settings_is_refused() {
     let good = kubeconfig("https://10.0.0.1:6443");
     assert!(client::from_kubeconfig(good.as_bytes(), None).await.is_ok());
-    for (from, to, reported) in [
+    for (from, to, expected) in [
         ("https://", "http://", "it has a server without https, which nix8s does not use"),
         ("token: abc", "exec: { command: aws }", "it has exec, which nix8s does not use"),
         ("token: abc", "tokenFile: /run/token", "it has tokenFile, which nix8s does not use"),
@@ -339,7 +339,7 @@ async fn a_kubeconfig_with_external_or_insecure_settings_is_refused() {
     ] {
         let wrong = good.replacen(from, to, 1);
         let why = client::from_kubeconfig(wrong.as_bytes(), None).await.err().map(|why| why.to_string());
-        assert_eq!(why.as_deref(), Some(reported), "{wrong}");
+        assert_eq!(why.as_deref(), Some(expected), "{wrong}");
     }
 }
 

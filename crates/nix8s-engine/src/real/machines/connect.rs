@@ -230,14 +230,14 @@ impl Machines {
                 }
                 Err(error) => return Some(Err(error)),
             };
-            let Unreached { why, reported } = ssh::unreached(&output);
+            let Unreached { why, message } = ssh::unreached(&output);
             if matches!(why, Why::Refused | Why::TimedOut | Why::NoAddress) {
                 // ssh would have used a shared connection: there is none to close.
                 link.line.lock().unwrap_or_else(PoisonError::into_inner).clear();
             }
             match why {
                 Why::Closed | Why::ClosedUnseen if tries < TRIES => {}
-                _ => return Some(Err(unreached(why, reported, &output))),
+                _ => return Some(Err(unreached(why, message, &output))),
             }
             if why == Why::ClosedUnseen {
                 // ssh shows the whole error only if the connection is not shared.
@@ -284,7 +284,7 @@ impl Machines {
 }
 
 /// The reason for a failed connection.
-fn unreached(why: Why, reported: String, output: &Output) -> ExecError {
+fn unreached(why: Why, message: String, output: &Output) -> ExecError {
     let fingerprint = || ssh::known_hosts::shown(output).unwrap_or_else(|| "another".to_owned());
     match why {
         Why::Refused => ExecError::Refused,
@@ -292,7 +292,7 @@ fn unreached(why: Why, reported: String, output: &Output) -> ExecError {
         Why::NoAddress => ExecError::NoAddress,
         Why::WrongKey => ExecError::WrongKey { fingerprint: fingerprint() },
         Why::UnknownKey => ExecError::UnknownKey { fingerprint: String::new() },
-        Why::Denied => ExecError::Denied { reported },
-        Why::Closed | Why::ClosedUnseen | Why::Other => ExecError::NotConnected { reported },
+        Why::Denied => ExecError::Denied { message },
+        Why::Closed | Why::ClosedUnseen | Why::Other => ExecError::NotConnected { message },
     }
 }

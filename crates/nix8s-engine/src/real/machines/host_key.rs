@@ -41,8 +41,8 @@ impl Machines {
         // It does not log in, so it always fails.
         let _ = self.reach(target, errand, &mut { never }).await;
         let lines = std::fs::read_to_string(file).ok()?;
-        let reported = self.here.run(&known_hosts::fingerprints(&at)).await.ok()?;
-        Some((known_hosts::shown(&reported)?, lines))
+        let output = self.here.run(&known_hosts::fingerprints(&at)).await.ok()?;
+        Some((known_hosts::shown(&output)?, lines))
     }
 
     /// Records the host key of a machine, if it is the one that the user named.

@@ -32,7 +32,7 @@ fn take_place(server: &Server) -> TcpStream {
 /// Waits until a server has refused a connection.
 async fn has_turned_away(server: &Server) {
     let is_full = |line: &String| line.contains("past MaxStartups") || line.contains("past Maxstartups");
-    while !server.reported.lock().unwrap().iter().any(is_full) {
+    while !server.log.lock().unwrap().iter().any(is_full) {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
@@ -217,7 +217,7 @@ async fn obstacles_at_a_jump_host_have_their_own_errors() {
     let machines = machine.machines();
     let hello = |ssh: &Ssh| on(ssh, &["echo", "hello"]);
     let denied = |outcome| match outcome {
-        Err(ExecError::Denied { reported }) => reported,
+        Err(ExecError::Denied { message }) => message,
         outcome => panic!("{outcome:?}"),
     };
     let ssh = behind(&closed, &machine);

@@ -105,7 +105,7 @@ async fn every_obstacle_has_its_own_error() {
     std::fs::write(server.at("id.pub"), "").unwrap();
     let denied = machines.run(&on(&ssh, &["true"])).await.unwrap_err();
     assert!(
-        matches!(&denied, ExecError::Denied { reported } if reported.contains("Permission denied")),
+        matches!(&denied, ExecError::Denied { message } if message.contains("Permission denied")),
         "{denied:?}"
     );
     let _ = server.sshd.0.kill();
@@ -203,14 +203,11 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     let hello = on(&ssh, &["cat"]).reading("hello");
 
     let denied = machines(None).run(&hello).await.unwrap_err();
-    assert_eq!(denied, ExecError::Denied { reported: SUDO_ASKS.to_owned() });
+    assert_eq!(denied, ExecError::Denied { message: SUDO_ASKS.to_owned() });
     assert_eq!(calls(), "", "there is no password, so sudo does not run");
     let without = on(&Ssh { sudo: Sudo::Passwordless, ..ssh.clone() }, &["true"]);
     let denied = machines(None).run(&without).await.unwrap_err();
-    assert!(
-        matches!(&denied, ExecError::Denied { reported } if reported.starts_with(SUDO_ASKS)),
-        "{denied:?}"
-    );
+    assert!(matches!(&denied, ExecError::Denied { message } if message.starts_with(SUDO_ASKS)), "{denied:?}");
 
     let right = machines(Some("hunter2"));
     for _ in 0..2 {
@@ -222,7 +219,7 @@ async fn a_password_for_sudo_goes_by_standard_input_and_is_not_tried_twice_when_
     for _ in 0..3 {
         let denied = wrong.run(&hello).await.unwrap_err();
         assert!(
-            matches!(&denied, ExecError::Denied { reported } if reported.starts_with(SUDO_REFUSES)),
+            matches!(&denied, ExecError::Denied { message } if message.starts_with(SUDO_REFUSES)),
             "{denied:?}"
         );
     }
@@ -324,13 +321,10 @@ async fn a_key_with_a_passphrase_works_from_the_agent_and_is_named_otherwise() {
     let lock = Command::here(["ssh-keygen", "-q", "-p", "-N", "secret", "-f", &id], Duration::from_secs(60));
     assert_eq!(machines.run(&lock).await.unwrap().status, 0);
 
-    let Err(ExecError::Denied { reported }) = machines.run(&on(&ssh, &["true"])).await else {
+    let Err(ExecError::Denied { message }) = machines.run(&on(&ssh, &["true"])).await else {
         panic!("the key is not in the user's agent");
     };
-    assert!(
-        reported.contains("has a passphrase") && denied_advice(&reported).contains("ssh-add"),
-        "{reported}"
-    );
+    assert!(message.contains("has a passphrase") && denied_advice(&message).contains("ssh-add"), "{message}");
 
     // Without `-i`, nixos-anywhere offers only a key that it has generated.
     let (port, own) = (server.port.to_string(), server.at("generated"));

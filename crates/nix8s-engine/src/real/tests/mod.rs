@@ -90,9 +90,9 @@ async fn an_installation_writes_its_whole_output_to_a_private_log() {
     let state: Arc<dyn Store> = Arc::new(state);
     let processes = Processes::on_record(directory.path().to_owned(), Arc::clone(&state));
     let machine = "prod-w1".parse().unwrap();
-    let reported = |text: &str| Command { log: Some("prod-w1".parse().unwrap()), ..bash(text) };
-    processes.run(&reported("echo once")).await.unwrap();
-    processes.run(&reported("seq 100000; echo wrong >&2; exit 1")).await.unwrap();
+    let logged_command = |text: &str| Command { log: Some("prod-w1".parse().unwrap()), ..bash(text) };
+    processes.run(&logged_command("echo once")).await.unwrap();
+    processes.run(&logged_command("seq 100000; echo wrong >&2; exit 1")).await.unwrap();
     let path = state.root().unwrap().join(layout::install_log(&machine));
     let log = std::fs::read_to_string(&path).unwrap();
     assert!(

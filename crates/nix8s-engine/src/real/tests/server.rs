@@ -35,7 +35,7 @@ pub(super) struct Server {
     pub(super) sshd: Running,
     pub(super) directory: TempDir,
     pub(super) port: u16,
-    pub(super) reported: Arc<Mutex<Vec<String>>>,
+    pub(super) log: Arc<Mutex<Vec<String>>>,
 }
 
 /// Chosen by the kernel; it stays free until a server takes it a moment later.
@@ -69,8 +69,8 @@ impl Server {
         std::fs::create_dir_all("/run/sshd").unwrap();
         let port = free_port();
         std::fs::write(directory.path().join("settings"), settings).unwrap();
-        let (sshd, reported) = serve(directory.path(), port);
-        Some(Self { sshd: Running(sshd), directory, port, reported })
+        let (sshd, log) = serve(directory.path(), port);
+        Some(Self { sshd: Running(sshd), directory, port, log })
     }
 
     pub(super) fn at(&self, name: &str) -> String {
@@ -82,8 +82,8 @@ impl Server {
         let _ = self.sshd.0.kill();
         let _ = self.sshd.0.wait();
         key(&self.directory.path().join("host"));
-        let (sshd, reported) = serve(self.directory.path(), self.port);
-        (self.sshd, self.reported) = (Running(sshd), reported);
+        let (sshd, log) = serve(self.directory.path(), self.port);
+        (self.sshd, self.log) = (Running(sshd), log);
     }
 
     /// How it is reached; `is_known`: whether its host key is in the configuration.
@@ -112,7 +112,7 @@ impl Server {
     }
 
     pub(super) fn logins(&self) -> usize {
-        self.reported.lock().unwrap().iter().filter(|line| line.contains("Accepted publickey")).count()
+        self.log.lock().unwrap().iter().filter(|line| line.contains("Accepted publickey")).count()
     }
 }
 
@@ -138,10 +138,10 @@ pub(super) fn serve(directory: &Path, port: u16) -> (Child, Arc<Mutex<Vec<String
     let mut lines = BufReader::new(sshd.stderr.take().unwrap()).lines().map_while(Result::ok);
     let listens = lines.any(|line| line.contains("Server listening"));
     assert!(listens, "the SSH server does not start");
-    let reported = Arc::new(Mutex::new(Vec::new()));
-    let heard = Arc::clone(&reported);
+    let log = Arc::new(Mutex::new(Vec::new()));
+    let heard = Arc::clone(&log);
     std::thread::spawn(move || lines.for_each(|line| heard.lock().unwrap().push(line)));
-    (sshd, reported)
+    (sshd, log)
 }
 
 pub(super) fn name() -> MachineName {

@@ -66,7 +66,7 @@ fn pause_machine(cx: &Cx<'_>, node: &str, timeout: Option<Duration>) -> Result<E
     let (note, api) = drain_machine(cx, &found, timeout)?;
     let note = note.map_or_else(String::new, |note| format!(" ({note})"));
     let text = format!("is paused{note}: nix8s does not change it until `nix8s node undrain {name}`");
-    reported(cx, &found, "paused", &text);
+    print_result(cx, &found, "paused", &text);
     record_paused(cx, &found, true)?;
     if let Some(text) = api.and_then(|api| predict_api_outage(&api, &name)) {
         cx.out.say(&text);
@@ -83,12 +83,12 @@ pub fn undrain(cx: &Cx<'_>, args: &UndrainArgs) -> Result<Exit, CliError> {
 fn resume_machine(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
     let found = project::find_machine(&project::load_fleet(cx)?, node)?;
     uncordon_machine(cx, &found)?;
-    reported(cx, &found, "resumed", "accepts pods again and is included in the next apply");
+    print_result(cx, &found, "resumed", "accepts pods again and is included in the next apply");
     record_paused(cx, &found, false)?;
     Ok(Exit::Done)
 }
 
-fn reported(cx: &Cx<'_>, found: &ConfiguredMachine, kind: &str, text: &str) {
+fn print_result(cx: &Cx<'_>, found: &ConfiguredMachine, kind: &str, text: &str) {
     let name = &found.machine.name;
     match cx.out.format {
         Format::Json => cx.out.json(&RequestOutput {

@@ -18,25 +18,25 @@ use crate::report::json::VERSION;
 pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let before = reports::read_reports(cx)?;
-    let reported = invent_machine(&fleet, &before).ok_or_else(|| {
+    let accepted = invent_machine(&fleet, &before).ok_or_else(|| {
         CliError::new(ErrorKind::Usage, "there is no address left for another simulated machine")
     })?;
-    reports::write_simulated_report(cx, &reported)?;
+    reports::write_simulated_report(cx, &accepted)?;
     match cx.out.format {
         Format::Json => {
-            cx.out.json(&NewMachineOutput { version: VERSION, mac: reported.mac, ip: reported.ip });
+            cx.out.json(&NewMachineOutput { version: VERSION, mac: accepted.mac, ip: accepted.ip });
         }
         Format::Text => {
             cx.out.data(&format!(
                 "{} has booted over the network: {}.\n",
-                reported.mac, reported.report.hardware
+                accepted.mac, accepted.report.hardware
             ));
             if !fleet.pxe.discovery.auto_approve {
-                let template = match reports::match_template(&fleet, &reported)? {
+                let template = match reports::match_template(&fleet, &accepted)? {
                     Some(_) => "",
                     None => " --template NAME",
                 };
-                let mac = reported.mac;
+                let mac = accepted.mac;
                 cx.out.say(&format!(
                     "`nix8s node approve {mac}{template} --simulate` adds it to the \
                                      cluster."
@@ -48,7 +48,7 @@ pub fn run(cx: &Cx<'_>) -> Result<Exit, CliError> {
     if fleet.pxe.discovery.auto_approve {
         new_member::approve_automatically(cx, &fleet, &mut BTreeSet::new())
             .iter()
-            .for_each(|printed| cx.out.say(printed));
+            .for_each(|message| cx.out.say(message));
     }
     Ok(Exit::Done)
 }

@@ -91,8 +91,8 @@ mod tests {
             .unwrap();
         match std::process::Command::new("ssh-keygen").arg("-y").arg("-f").arg(&path).output() {
             Ok(output) => {
-                let reported = String::from_utf8_lossy(&output.stdout);
-                assert_eq!(reported.trim(), format!("{} deploy-key", derive_public_key(&key).unwrap()));
+                let output = String::from_utf8_lossy(&output.stdout);
+                assert_eq!(output.trim(), format!("{} deploy-key", derive_public_key(&key).unwrap()));
             }
             Err(_) => nix8s_lab::skipped("OpenSSH's ssh-keygen is not on the PATH"),
         }

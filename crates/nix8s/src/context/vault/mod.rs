@@ -225,9 +225,9 @@ impl Vault {
 
     /// The error for an invalid document, with its lines.
     pub fn explain_invalid_content(&self, wrong: &[document::Wrong]) -> CliError {
-        let reported = wrong.iter().map(ToString::to_string).collect();
+        let messages = wrong.iter().map(ToString::to_string).collect();
         let message = format!("the content of {} cannot be used", self.shown);
-        CliError::new(ErrorKind::Configuration, message).with_output(reported)
+        CliError::new(ErrorKind::Configuration, message).with_output(messages)
     }
 
     /// The public keys of all private keys; fails if a secret is not a valid key.

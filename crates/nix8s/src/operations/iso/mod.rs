@@ -72,9 +72,9 @@ fn run_build(flake: &str, configuration: &str, name: &str) -> Result<PathBuf, Cl
     let output = match real_time::block_on(real_time::open_local_exec().run(&build))? {
         Ok(output) if output.status == 0 => output,
         Ok(output) => {
-            let reported: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
+            let output: Vec<String> = output.stderr.lines().rev().take(12).map(str::to_owned).collect();
             return Err(CliError::new(ErrorKind::ProgramFailed, doing)
-                .with_output(reported.into_iter().rev().collect()));
+                .with_output(output.into_iter().rev().collect()));
         }
         Err(error @ ExecError::Missing { .. }) => {
             return Err(CliError::new(ErrorKind::NoProgram, doing).because(error).hint(
@@ -118,7 +118,7 @@ pub fn ensure_disk_is_usable(device: &Path, image: u64) -> Result<usb::Device, C
     let refused = |message: String| {
         CliError::new(ErrorKind::Approval, message).hint("Nothing was written. `lsblk` lists the disks.")
     };
-    let reported = match real_time::block_on(
+    let output = match real_time::block_on(
         real_time::open_local_exec().run(&usb::inspect(&device.display().to_string())),
     )? {
         Ok(output) if output.status == 0 => output.stdout,
@@ -130,7 +130,7 @@ pub fn ensure_disk_is_usable(device: &Path, image: u64) -> Result<usb::Device, C
                 .hint(hint));
         }
     };
-    let found = usb::seen(&reported).map_err(|error| refused(error.to_string()))?;
+    let found = usb::seen(&output).map_err(|error| refused(error.to_string()))?;
     found.takes(image).map_err(|error| refused(error.to_string()))?;
     Ok(found)
 }

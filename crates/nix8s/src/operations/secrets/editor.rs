@@ -98,7 +98,7 @@ fn ask_to_reopen(cx: &Cx<'_>, wrong: &CliError) -> io::Result<bool> {
         return Ok(false);
     }
     cx.out.say(&wrong.to_string());
-    wrong.reported.iter().for_each(|line| cx.out.say(&format!("  {line}")));
+    wrong.output.iter().for_each(|line| cx.out.say(&format!("  {line}")));
     cx.out.ask("Open it again? Otherwise your changes are lost. [Y/n] ");
     let mut answer = String::new();
     let read = io::stdin().read_line(&mut answer)?;

@@ -86,14 +86,14 @@ fn format_json(document: &impl Serialize) -> String {
 
 fn collect_versions(facts: &Facts) -> Value {
     let host = rustix::system::uname();
-    let reported = |seen: &ProgramSeen| match seen {
+    let describe_program = |seen: &ProgramSeen| match seen {
         ProgramSeen::Missing => "missing".to_owned(),
         ProgramSeen::There(None) => "there".to_owned(),
         ProgramSeen::There(Some(number)) => number.to_string(),
         ProgramSeen::Failed(why) => format!("does not work: {why}"),
     };
     let programs: BTreeMap<&str, String> =
-        facts.programs.iter().map(|(program, seen)| (program.name(), reported(seen))).collect();
+        facts.programs.iter().map(|(program, seen)| (program.name(), describe_program(seen))).collect();
     json!({
         "version": 1,
         "nix8s": env!("CARGO_PKG_VERSION"),

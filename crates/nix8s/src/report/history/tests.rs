@@ -110,12 +110,12 @@ fn a_step_is_blocked_until_that_is_resolved_or_its_run_ends() {
         ],
     );
     let runs = runs(&events);
-    let reported: Vec<(Cause, i64, i64, bool)> = runs[0]
+    let summaries: Vec<(Cause, i64, i64, bool)> = runs[0]
         .waits
         .iter()
         .map(|wait| (wait.cause, wait.from.as_second(), wait.to.as_second(), wait.is_over))
         .collect();
-    assert_eq!(reported, [(Cause::Silent, 5, 25, true), (Cause::GivenUp, 30, 40, false)]);
+    assert_eq!(summaries, [(Cause::Silent, 5, 25, true), (Cause::GivenUp, 30, 40, false)]);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn waits_of_an_idle_loop_are_reported() {
             (900, silent),
         ],
     );
-    let reported: Vec<(String, i64, usize)> =
+    let summaries: Vec<(String, i64, usize)> =
         runs(&events).into_iter().map(|run| (run.command, run.to.as_second(), run.waits.len())).collect();
-    assert_eq!(reported, [("run".to_owned(), 5, 0), ("run".to_owned(), 900, 1)]);
+    assert_eq!(summaries, [("run".to_owned(), 5, 0), ("run".to_owned(), 900, 1)]);
 }

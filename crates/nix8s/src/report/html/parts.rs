@@ -54,18 +54,18 @@ pub fn waits(overview: &Overview) -> Markup {
         ResolvedBy::Time | ResolvedBy::Outside => ("", "nix8s checks again by itself."),
         ResolvedBy::Info => ("", ""),
     };
-    let mut reported = grouped::describe_groups(&overview.waits);
-    reported.sort_by_key(|(wait, _)| !grouped::needs_user(wait));
+    let mut groups = grouped::describe_groups(&overview.waits);
+    groups.sort_by_key(|(wait, _)| !grouped::needs_user(wait));
     html! {
-        @if !reported.is_empty() { h2 { "Waiting for" } }
+        @if !groups.is_empty() { h2 { "Waiting for" } }
         ul.list {
-            @for (wait, sentence) in reported.iter().take(LIST_MAX) {
+            @for (wait, sentence) in groups.iter().take(LIST_MAX) {
                 @let (class, advice) = advise(wait);
                 li class=(class) { (prose(sentence)) ". " span.soft.small { (advice) } }
             }
         }
-        @if reported.len() > LIST_MAX {
-            p.soft { "and " (count(reported.len() - LIST_MAX, "more reason")) }
+        @if groups.len() > LIST_MAX {
+            p.soft { "and " (count(groups.len() - LIST_MAX, "more reason")) }
         }
     }
 }

@@ -188,8 +188,8 @@ fn row(name: &str, spans: &[Span], extras: Option<&Extras<'_>>, scale: &Scale) -
             div.track {
                 @for wait in waits {
                     @let left = scale.at(wait.from);
-                    @let reported = format!("waits: {}: {}", cause_name(wait.cause), clean(&wait.text));
-                    span.wait style=(format!("left:{left:.2}%;width:{:.2}%", scale.at(wait.to) - left)) title=(reported) {}
+                    @let tooltip = format!("waits: {}: {}", cause_name(wait.cause), clean(&wait.text));
+                    span.wait style=(format!("left:{left:.2}%;width:{:.2}%", scale.at(wait.to) - left)) title=(tooltip) {}
                 }
                 @for span in spans { (bar(span, scale)) }
                 @for mark in marks { (moment(mark, scale)) }
@@ -221,7 +221,7 @@ fn bar(span: &Span, scale: &Scale) -> Markup {
     let has_room = width >= WORDS_MIN;
     let long = took(u64::try_from(span.to.as_millisecond() - span.from.as_millisecond()).unwrap_or(0));
     let verb = words::verb(span.kind);
-    let (class, reported) = match &span.end {
+    let (class, message) = match &span.end {
         End::Done { note } => {
             let note = note.as_ref().map(|note| format!(" ({note})")).unwrap_or_default();
             (colour(span.kind), format!("{}, {long}{note}", span.words))
@@ -234,7 +234,7 @@ fn bar(span: &Span, scale: &Scale) -> Markup {
     };
     html! {
         span class=(format!("bar {class}{}", if has_room { "" } else { " thin" }))
-            style=(format!("left:{left:.2}%;width:{width:.2}%")) title=(clean(&reported)) {
+            style=(format!("left:{left:.2}%;width:{width:.2}%")) title=(clean(&message)) {
             @if has_room { (verb) }
         }
     }

@@ -169,8 +169,8 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) 
                 next: draft.next,
             },
             Err(error) => {
-                let reported = out.into_messages();
-                Change::Wrong([error.to_string()].into_iter().chain(reported).chain(error.hints).collect())
+                let messages = out.into_messages();
+                Change::Wrong([error.to_string()].into_iter().chain(messages).chain(error.hints).collect())
             }
         }
     };

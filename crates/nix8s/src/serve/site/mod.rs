@@ -259,9 +259,9 @@ struct Notice {
     approved: Option<String>,
 }
 
-async fn get_home(State(site): State<Arc<Site>>, jar: CookieJar, Query(reported): Query<Notice>) -> Response {
+async fn get_home(State(site): State<Arc<Site>>, jar: CookieJar, Query(notice): Query<Notice>) -> Response {
     let form = site.find_csrf_token(&jar);
-    let approved = reported.approved;
+    let approved = notice.approved;
     run_blocking(&site, move |site, cx| {
         Html(view::render_home(site, cx, identify_reader(form.as_deref()), approved.as_deref()))
     })

@@ -174,8 +174,8 @@ fn list_boots(cx: &Cx<'_>, fleet: &Fleet, reports: &[AcceptedReport]) -> Result<
             asked: last.map(|asked| (asked.at, describe_answer(asked))),
         });
     }
-    let reported: BTreeSet<MacAddr> = reports.iter().map(|found| found.mac).collect();
-    let silent = asked.into_values().filter(|asked| !reported.contains(&asked.mac));
+    let reported_macs: BTreeSet<MacAddr> = reports.iter().map(|found| found.mac).collect();
+    let silent = asked.into_values().filter(|asked| !reported_macs.contains(&asked.mac));
     all.extend(silent.take(live::UNKNOWN_MAX).map(|asked| Boots {
         name: None,
         mac: asked.mac,

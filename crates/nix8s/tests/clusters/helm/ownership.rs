@@ -102,8 +102,8 @@ pub fn share_a_release_with_others(lab: &Lab) {
         ("red", "superseded failed deployed")
     );
     repaint();
-    let printed = apply_with_code(lab, 1);
-    assert!(printed.contains("painter keeps reverting data.colour"), "{printed}");
+    let output = apply_with_code(lab, 1);
+    assert!(output.contains("painter keeps reverting data.colour"), "{output}");
     configure("red", ", ignoreFields: [{ kind: ConfigMap, paths: [data.colour] }]");
     apply_with_code(lab, 0);
 
@@ -119,11 +119,11 @@ pub fn order_charts_by_their_kinds(lab: &Lab) {
     write_chart(lab, "consumer", 1, "apiVersion: example.com/v1\nkind: Crate\nmetadata: { name: first }\n");
     write_chart(lab, "provider", 1, &render_crd("Crate"));
     configure_charts(lab, &["consumer"], "namespace: kinds");
-    let printed = apply_with_code(lab, 1);
-    assert!(printed.contains("helm.consumer needs the kind Crate"), "{printed}");
+    let output = apply_with_code(lab, 1);
+    assert!(output.contains("helm.consumer needs the kind Crate"), "{output}");
     configure_charts(lab, &["consumer", "provider"], "namespace: kinds");
-    let printed = apply_with_code(lab, 0);
-    assert!(!printed.contains("failed"), "{printed}");
+    let output = apply_with_code(lab, 0);
+    assert!(!output.contains("failed"), "{output}");
     configure_charts(lab, &[], "");
     apply_with_code(lab, 0);
     assert_eq!(
@@ -160,10 +160,10 @@ spec:
     eventually(lab, "helm history app -n app | grep '^2.*deployed'");
     running.gets_killed();
     configure(1, "1s");
-    let printed = apply_with_code(lab, 1);
+    let output = apply_with_code(lab, 1);
     assert!(
-        printed.contains("Deployment app/app") && printed.contains("rolled back to revision 1"),
-        "{printed}"
+        output.contains("Deployment app/app") && output.contains("rolled back to revision 1"),
+        "{output}"
     );
     assert_eq!(sh(lab, "kubectl get deployment/app -n app -o 'jsonpath={.spec.replicas}'"), "0");
     configure(0, "10m");
@@ -205,8 +205,8 @@ spec:
     eventually(lab, "kubectl get pvc/store -n store | grep Bound");
 
     configure("timeout: 1s, values: { pods: 1, licence: free }");
-    let printed = apply_with_code(lab, 1);
-    assert!(printed.contains("rolled back to revision 1") && !printed.contains("hunter2"), "{printed}");
+    let output = apply_with_code(lab, 1);
+    assert!(output.contains("rolled back to revision 1") && !output.contains("hunter2"), "{output}");
 
     configure("wait: false, values: { pods: 1, licence: trial }");
     assert!(!apply_with_code(lab, 0).contains("hunter2"));

@@ -24,14 +24,14 @@ fn rule_12_a_system_that_was_booted_and_not_confirmed_is_undone_by_a_boot() {
     assert!(case.ended("n1").is_some());
     case.is_back();
     // One such reboot is not held against the system; a second one is.
-    let printed = exits(&case.confirm("n1"), 4);
-    assert!(printed.contains("which may happen once"), "{printed}");
+    let stderr = exits(&case.confirm("n1"), 4);
+    assert!(stderr.contains("which may happen once"), "{stderr}");
     exits(&case.switch("n2", LONG), 0);
     case.host.wait_for_boot();
     case.host.sh(notes_that_it_is_up);
     case.host.crash();
-    let printed = exits(&case.confirm("n2"), 6);
-    assert!(printed.contains("for the second time"), "{printed}");
+    let stderr = exits(&case.confirm("n2"), 6);
+    assert!(stderr.contains("for the second time"), "{stderr}");
     case.is_back();
 }
 
@@ -50,8 +50,8 @@ fn rule_12_a_system_that_does_not_come_up_is_left_by_a_restart() {
     // back.
     let case = Case::new(&lab, "w2", r#"{ "kernel": "6.13" }"#);
     case.host.sh("sed -i 's/set-oneshot)/never)/' /usr/bin/bootctl");
-    let printed = exits(&case.switch("n1", 3), 0);
-    assert!(printed.contains("cannot select a system for a single boot"), "{printed}");
+    let stderr = exits(&case.switch("n1", 3), 0);
+    assert!(stderr.contains("cannot select a system for a single boot"), "{stderr}");
     case.host.wait_for_boot();
     assert_eq!(case.default().1, case.new);
     case.host.wait_for_boot();
@@ -113,8 +113,8 @@ fn rule_12_a_system_that_was_booted_is_confirmed_for_a_nix8s_that_is_gone() {
     let confirm = |system: &str| {
         operator(&lab, &format!("ssh -n {} {PROGRAM} on-node confirm-boot {system}", case.host.name()))
     };
-    let printed = exits(&confirm(&case.new), 4);
-    assert!(printed.contains("is not waiting for confirmation"), "{printed}");
+    let stderr = exits(&confirm(&case.new), 4);
+    assert!(stderr.contains("is not waiting for confirmation"), "{stderr}");
     exits(&case.switch("n1", LONG), 0);
     case.host.wait_for_boot();
     assert_eq!(case.probe()["unconfirmed"], true);

@@ -134,11 +134,11 @@ pub fn render_chart(
 }
 
 fn run_helm(command: &Command, input: &ChartInput) -> Result<Vec<Value>, SetError> {
-    let printed = run_for_stdout(command).map_err(|error| match input.is_secret {
+    let output = run_for_stdout(command).map_err(|error| match input.is_secret {
         true => SetError { message: redact_strings_of(&input.values, &error.message), ..error },
         false => error,
     })?;
-    Ok(read::parse_objects(&printed).map_err(|why| format!("the output of Helm {why}"))?)
+    Ok(read::parse_objects(&output).map_err(|why| format!("the output of Helm {why}"))?)
 }
 
 /// Helm gets one document of nix8s's default values, the user's file and the user's values, if there are defaults or the file is
