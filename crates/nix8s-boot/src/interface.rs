@@ -147,7 +147,7 @@ mod tests {
         assert_eq!(own.among(&[Interface { net: there()[1].net, ..own.clone() }]), Condition::Replaced);
     }
 
-    /// Earlier, the address of another interface was announced (N-20).
+    /// The address of another interface must not be announced.
     #[test]
     fn an_interface_is_found_by_name_or_address_and_never_guessed() {
         let found = |name: Option<&str>, ip: Option<&str>| {

@@ -47,7 +47,7 @@ pub fn architecture(number: u16) -> String {
 }
 
 /// The available loaders, in memory. A requested name is never opened as a path, so that none leads outside of the
-/// directory (N-05).
+/// directory.
 #[derive(Debug, Clone, Default)]
 pub struct Loaders {
     files: BTreeMap<String, Arc<[u8]>>,
@@ -141,7 +141,7 @@ mod tests {
             .fold(Loaders::default(), |all, name| all.with(name, name.as_bytes()))
     }
 
-    /// Earlier, BIOS clients got ipxe.efi (N-20), and arm64 and HTTP boot got nothing.
+    /// BIOS clients cannot run ipxe.efi, and arm64 and HTTP boot need loaders too.
     #[test]
     fn each_architecture_gets_its_own_loader() {
         for (number, name) in [

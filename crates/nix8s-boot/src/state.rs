@@ -169,7 +169,7 @@ impl State {
         self.machine(mac).map(|known| known.name.clone())
     }
 
-    /// Notes that an installer has found the identity mark, and returns whether the machine is to boot its disk instead.
+    /// Notes that an installer has found the identity mark, and returns whether the machine is to boot its disk instead.
     pub fn send_to_disk(&mut self, accepted: &AcceptedReport) -> bool {
         let mac = self.fleet.configured(accepted.mac);
         self.fleet.marked.insert(mac, accepted.at);

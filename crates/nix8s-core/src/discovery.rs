@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn x_05_hardware_cannot_write_configuration() {
+    fn hardware_cannot_write_configuration() {
         let proposal = Proposal {
             cluster: &"prod".parse().unwrap(),
             member: &"w7".parse().unwrap(),

@@ -130,7 +130,7 @@ fn a_cluster_is_written_as_cluster_nix() {
 }
 
 #[test]
-fn c_02_the_written_cluster_nix_is_an_attribute_set_and_comes_back_the_same() {
+fn the_written_cluster_nix_is_an_attribute_set_and_comes_back_the_same() {
     let path = format!("{}/tests/import/cluster-nix/ha.json", env!("CARGO_MANIFEST_DIR"));
     let bytes = std::fs::read(path).expect("the fixture is there");
     let imported = import(Design::ClusterNix, "cluster.nix", &bytes).expect("it is JSON");
@@ -145,7 +145,7 @@ fn c_02_the_written_cluster_nix_is_an_attribute_set_and_comes_back_the_same() {
 }
 
 #[test]
-fn c_16_names_cannot_inject_code_into_cluster_nix() {
+fn names_cannot_inject_code_into_cluster_nix() {
     let cluster = json!({
         "distribution": "k3s",
         "ha": { "vip": "\"; abort ${x}" },

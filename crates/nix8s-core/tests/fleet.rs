@@ -248,7 +248,7 @@ fn the_vip_decides_the_mode_unless_one_is_given() {
 }
 
 #[test]
-fn x_09_the_configured_first_server_is_used() {
+fn the_configured_first_server_is_used() {
     let three = with("ha: { vip: 10.0.0.9, firstServer: w1 }", ", role: control-plane");
     assert_eq!(cluster(&three).ha.first_server.as_str(), "prod-w1");
     let older = with("ha: { vip: 10.0.0.9 }\nfirstServer: w1", ", role: control-plane");
@@ -302,7 +302,7 @@ fn the_resolved_document_has_everything_but_secrets() {
 
 /// Every setting that is not reported as unsupported changes the fleet when it changes.
 #[test]
-fn x_18_no_setting_of_a_machine_or_cluster_is_accepted_and_ignored() {
+fn no_setting_of_a_machine_or_cluster_is_accepted_and_ignored() {
     let before = with("", "");
     let seen = |text: &str| serde_json::to_string(&fleet(text)).expect("a fleet is JSON");
     for keys in [
@@ -364,7 +364,7 @@ fn a_share_of_workers_is_rounded_down_and_at_least_one() {
 
 /// Probing, copying and installing connect to the same address with the same options.
 #[test]
-fn n_23_every_program_reaches_a_machine_as_the_configuration_says() {
+fn every_program_reaches_a_machine_as_the_configuration_says() {
     let text = with("", "").replace(
         "ip: 10.0.0.2 }",
         "ip: 10.0.0.2, ssh: { host: w1.example, port: 2200, user: admin, keyFile: keys/w1, jump: me@gate } }",

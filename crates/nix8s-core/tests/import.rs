@@ -246,21 +246,21 @@ fn note_at<'n>(imported: &'n Imported, end: &str) -> &'n Note {
 }
 
 #[test]
-fn c_02_cluster_nix_as_a_function_without_vip_has_its_machines() {
+fn cluster_nix_as_a_function_without_vip_has_its_machines() {
     let imported = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "function"));
     assert_eq!(imported.document["clusters"]["home"]["members"]["cp-01"]["ip"], "10.0.0.11");
     assert_eq!(note_at(&imported, "vip").why, Why::Missing);
 }
 
 #[test]
-fn c_03_the_ssh_key_has_the_file_name_that_the_flake_reads() {
+fn the_ssh_key_has_the_file_name_that_the_flake_reads() {
     let imported = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "ha"));
     let ssh = &imported.document["provisioning"]["nixos-anywhere"]["ssh"];
     assert_eq!(ssh["keyFile"], "./machine-ssh-private-key");
 }
 
 #[test]
-fn c_18_the_vrrp_router_of_a_running_cluster_is_kept_and_its_token_is_not() {
+fn the_vrrp_router_of_a_running_cluster_is_kept_and_its_token_is_not() {
     let ha = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "ha"));
     assert_eq!(ha.document["clusters"]["production-cluster"]["ha"]["vrrpId"], 51);
     let function = imported(Design::ClusterNix, &fixture(Design::ClusterNix, "function"));
@@ -269,7 +269,7 @@ fn c_18_the_vrrp_router_of_a_running_cluster_is_kept_and_its_token_is_not() {
 }
 
 #[test]
-fn d_06_kexec_and_building_are_settings_and_no_flags() {
+fn kexec_and_building_are_settings_and_no_flags() {
     let full = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "full"));
     let kind = &full.document["provisioning"]["nixos-anywhere"];
     assert_eq!((&kind["kexec"], &kind["buildOnRemote"]), (&json!(true), &json!(true)));
@@ -277,7 +277,7 @@ fn d_06_kexec_and_building_are_settings_and_no_flags() {
 }
 
 #[test]
-fn d_08_scripts_do_not_wait_for_steps_that_are_not_there() {
+fn scripts_do_not_wait_for_steps_that_are_not_there() {
     let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
     let script = &every.document["bootstrap"]["phases"]["custom-setup"]["activationScripts"]["setup-storage"];
     assert_eq!(script["deps"], json!(["check-network"]));
@@ -285,7 +285,7 @@ fn d_08_scripts_do_not_wait_for_steps_that_are_not_there() {
 }
 
 #[test]
-fn d_10_swap_and_mount_options_that_cannot_work_are_named() {
+fn swap_and_mount_options_that_cannot_work_are_named() {
     let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
     assert_eq!(every.document["nodes"]["worker"]["install"]["filesystem"]["options"], json!(["noatime"]));
     assert_eq!(every.document["nodes"]["worker"]["install"].get("swapSize"), None);
@@ -294,7 +294,7 @@ fn d_10_swap_and_mount_options_that_cannot_work_are_named() {
 }
 
 #[test]
-fn d_11_an_invalid_address_has_a_note() {
+fn an_invalid_address_has_a_note() {
     let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
     let note = note_at(&every, "networking.interfaces.kubernetes.ipv4.addresses[0]");
     assert_eq!((note.why, note.message.as_str()), (Why::Left, "10.0.300.10 is no IP address"));
@@ -326,7 +326,7 @@ fn conditions_that_are_not_a_map_have_a_note() {
 }
 
 #[test]
-fn n_27_a_private_key_inside_a_document_is_not_imported() {
+fn a_private_key_inside_a_document_is_not_imported() {
     let mut document = fixture(Design::ClusterConfig, "minimal");
     let key = "-----BEGIN OPENSSH PRIVATE KEY-----\nb3Blbn\n-----END OPENSSH PRIVATE KEY-----\n";
     document["clusterConfig"]["provisioners"]["nixos-anywhere"]["defaults"]["ssh"]["keyFile"] = json!(key);
@@ -336,7 +336,7 @@ fn n_27_a_private_key_inside_a_document_is_not_imported() {
 }
 
 #[test]
-fn x_06_a_private_key_in_the_nix_store_has_a_note() {
+fn a_private_key_in_the_nix_store_has_a_note() {
     let mut document = fixture(Design::ClusterConfig, "minimal");
     let stored = "/nix/store/4wm5rgmx1vgrqmvjb8j0xnjrnzllbk8q-deploy";
     document["clusterConfig"]["provisioners"]["nixos-anywhere"]["defaults"]["ssh"]["keyFile"] = json!(stored);

@@ -1,7 +1,7 @@
 //! The operator's resources become the configuration that the command line plans with, or are refused by field.
 
 //!
-//! None of these tests needs an API server or a kubeconfig (C-17).
+//! None of these tests needs an API server or a kubeconfig.
 
 #![expect(clippy::unwrap_used, reason = "a test says by a panic that it failed")]
 
@@ -100,7 +100,7 @@ fn machines_of_the_nio_operator_are_looked_at() {
 }
 
 #[test]
-fn n_04_hostile_values_are_refused_with_their_field() {
+fn hostile_values_are_refused_with_their_field() {
     let hostile =
         ["$(id)", "a;reboot", "a b", "-oProxyCommand=x", "a\nb", "`id`", "${x}", "\"; x = 1", "../../etc"];
     let fields = [
@@ -145,7 +145,7 @@ fn problems_of_settings_name_the_field_of_the_object() {
 }
 
 #[test]
-fn c_02_c_16_cluster_nix_is_a_set_in_which_nothing_is_code() {
+fn cluster_nix_is_a_set_in_which_nothing_is_code() {
     let mut cluster = objects::<KubernetesCluster>(NICO, "KubernetesCluster").remove(2);
     cluster.spec.configuration =
         serde_json::from_value(json!({ "cluster": { "ha": { "vip": "192.168.1.100" } } })).unwrap();
@@ -288,7 +288,7 @@ fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
 }
 
 #[test]
-fn n_13_the_file_with_facts_has_those_of_the_machines_status() {
+fn the_file_with_facts_has_those_of_the_machines_status() {
     let file = serde_json::from_value(json!({ "path": "facts.json", "valueType": "NixosFacter" })).unwrap();
     let mut machine = Machine::default();
     assert!(standalone::content(&file, Some(&machine), None).is_err());

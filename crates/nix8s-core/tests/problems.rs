@@ -118,17 +118,17 @@ cases! {
     an_even_number_of_voters_is_a_warning
     an_installer_that_is_never_booted_is_refused
     brackets_that_stay_open_are_refused
-    c_16_hostile_names_are_refused_and_shown_on_one_line
+    hostile_names_are_refused_and_shown_on_one_line
     commands_are_lists_of_arguments
-    d_08_reconcilers_that_wait_for_unknown_ones_are_refused
-    d_08_scripts_that_wait_for_a_later_phase_are_refused
-    d_08_scripts_that_wait_for_each_other_are_refused
-    d_08_scripts_that_wait_for_unknown_ones_are_refused
-    d_08_scripts_without_a_phase_are_those_of_the_last
-    d_10_mount_options_that_linux_dropped_are_refused
-    d_10_swap_where_the_distribution_refuses_it_is_refused
-    d_11_addresses_that_are_none_are_refused
-    d_14_haproxy_on_the_port_of_the_api_server_is_refused
+    reconcilers_that_wait_for_unknown_ones_are_refused
+    scripts_that_wait_for_a_later_phase_are_refused
+    scripts_that_wait_for_each_other_are_refused
+    scripts_that_wait_for_unknown_ones_are_refused
+    scripts_without_a_phase_are_those_of_the_last
+    mount_options_that_linux_dropped_are_refused
+    swap_where_the_distribution_refuses_it_is_refused
+    addresses_that_are_none_are_refused
+    haproxy_on_the_port_of_the_api_server_is_refused
     discovery_and_terraform_are_checked
     durations_without_unit_get_the_one_that_fits
     flags_that_nix8s_sets_are_refused
@@ -196,13 +196,13 @@ cases! {
     what_should_be_a_map_is_shown_as_one
     words_of_other_tools_are_translated
     workers_without_control_plane_are_refused
-    x_09_the_first_server_has_one_meaning_wherever_it_is_set
+    the_first_server_has_one_meaning_wherever_it_is_set
     what_k0s_cannot_have_is_refused
-    x_18_settings_that_nothing_reads_are_refused
-    x_30_a_cluster_of_machines_outside_kubernetes_is_in_order
-    x_30_a_cluster_without_members_is_a_warning
-    x_30_a_document_without_clusters_is_a_warning
-    x_30_an_empty_document_is_a_warning
+    settings_that_nothing_reads_are_refused
+    a_cluster_of_machines_outside_kubernetes_is_in_order
+    a_cluster_without_members_is_a_warning
+    a_document_without_clusters_is_a_warning
+    an_empty_document_is_a_warning
 }
 
 #[test]

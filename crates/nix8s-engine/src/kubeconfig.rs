@@ -49,7 +49,7 @@ pub fn doors(cluster: &Cluster) -> BTreeSet<String> {
         .collect()
 }
 
-/// The current context of a control plane's kubeconfig, with an address that is reachable from here (C-10); cluster,
+/// The current context of a control plane's kubeconfig, with an address that is reachable from here; cluster,
 /// user and context get this name.
 ///
 /// # Errors
@@ -227,7 +227,7 @@ mod tests {
         client-certificate-data: REVG\n    client-key-data: R0hJ\n";
 
     #[test]
-    fn c_10_the_kubeconfig_points_to_the_address_that_works_from_here() {
+    fn the_kubeconfig_points_to_the_address_that_works_from_here() {
         let there = prepared(K3S, "https://10.0.0.1:8443", "prod").unwrap();
         assert_eq!(server_in(&there).unwrap(), "https://10.0.0.1:8443");
         assert!(!there.contains("127.0.0.1") && !there.contains("default"), "{there}");

@@ -68,18 +68,18 @@ in
         "worker-02"
       ];
   # The operator's cluster.nix had none, and the bug left all nodes without outputs.
-  "C-02: a cluster.nix without vip gives its machines" =
+  "a cluster.nix without vip gives its machines" =
     t.equal alone.nix8s.clusters.lab.members.only.role "control-plane";
-  "C-02: and they are systems" = t.equal (map (a: a.message) (
+  "the machines of a cluster.nix without vip are systems" = t.equal (map (a: a.message) (
     builtins.filter (a: !a.assertion) alone.nixosConfigurations.only.config.assertions
   )) [ ];
   # The flake and the operator used different names for the file with the key, and after an apply the user
   # could not log in.
-  "C-03: keys that come with the secrets let in, whatever the system says" =
+  "keys that come with the secrets let in, whatever the system says" =
     t.holds "/etc/ssh/nix8s_authorized_keys is not read" (
       builtins.elem "/etc/ssh/nix8s_authorized_keys" alone.nixosConfigurations.only.config.services.openssh.authorizedKeysFiles
     );
-  "C-03: the operator's key lets machines in to each other, by either of its names" =
+  "the operator's key lets machines in to each other, by either of its names" =
     t.contains (services "w").nix8s-machines-key.script "-machine-ssh-key /var/lib/nix8s";
   "cluster.nix: the operator's token is the cluster's" =
     t.contains (turn "b") "-join-token /var/lib/nix8s";
@@ -118,7 +118,7 @@ in
   ) true;
   "clusterConfig: machines keep their names" = t.holds "cp1 is not there" (nodes ? cp1);
   "clusterConfig: options reach the system" = t.equal nodes.cp1.config.time.timeZone "UTC";
-  "D-10: a mount option that Linux does not have is left out" =
+  "a mount option that Linux does not have is left out" =
     t.equal nodes.cp1.config.nix8s.install.filesystem.options
       [ "noatime" ];
   "clusterConfig: cozystack.disko of a module is install" =
@@ -149,7 +149,7 @@ in
         ];
       }
       "install.disks: the configuration erases /dev/disk/by-id/nvme-system";
-  "D-15: an encrypted file is not read where systems are made" = t.evaluates {
+  "an encrypted file is not read where systems are made" = t.evaluates {
     cluster.secrets = {
       provider = "sops-nix";
       file = "secrets/that-is-not-there.nix";

@@ -36,11 +36,11 @@ in
   ];
   "keepalived runs its check with script security" =
     t.equal (t.config keepalived).services.keepalived.enableScriptSecurity true;
-  "c_18: the router id is the cluster's, or the one that is given" = all [
+  "the router id is the cluster's, or the one that is given" = all [
     (t.equal (instance keepalived).virtualRouterId 46)
     (t.equal (instance (ha "k3s" { vrrpId = 51; })).virtualRouterId 51)
   ];
-  "c_18: the password is made on the machine of a secret, and is not in the system" = all [
+  "the password is made on the machine of a secret, and is not in the system" = all [
     (t.contains (instance keepalived).extraConfig "auth_pass \${NIX8S_VIP_PASSWORD}")
     (t.equal (t.config keepalived).services.keepalived.secretFile "/run/nix8s/keepalived.env")
     (t.contains (t.config keepalived).systemd.services.nix8s-vip.script "cat /var/lib/nix8s/secrets/token")
@@ -48,7 +48,7 @@ in
       "cat /etc/kubernetes/pki/sa.key"
     )
   ];
-  "c_18: no interface is assumed" = all [
+  "no interface is assumed" = all [
     (t.equal (instance keepalived).interface "\${NIX8S_VIP_INTERFACE}")
     (t.lacks (builtins.toJSON (instance keepalived)) "eth0")
   ];
@@ -171,12 +171,12 @@ in
     in
     t.equal worker.services.keepalived.enable false;
 
-  "d_14: HAProxy listens next to the API server" = all [
+  "HAProxy listens next to the API server" = all [
     (t.contains (t.config haproxy).nix8s.membership.files."haproxy.cfg".jq "bind :::8443 v4v6")
     (t.equal (builtins.elem 8443 (t.config haproxy).networking.firewall.allowedTCPPorts) true)
     (t.equal (t.config haproxy).services.keepalived.enable true)
   ];
-  "d_14: HAProxy at a port of Kubernetes is refused" = all (
+  "HAProxy at a port of Kubernetes is refused" = all (
     map
       (
         port:

@@ -189,7 +189,7 @@ in
       (t.contains text ''[ "a|^/dev/mapper/nix8s-pv$|", "r|^/dev/mapper/.*|", "r|^/dev/drbd'')
       (t.contains text ''"r|^/dev/dm-.*|" ]'')
     ];
-  "X-26: MetalLB's speakers reach each other, and BGP has a peer" =
+  "MetalLB's speakers reach each other, and BGP has a peer" =
     let
       metallb = more: {
         cluster.metallb = {
@@ -205,7 +205,7 @@ in
       (t.equal (t.config (metallb { })).nix8s.k3s.settings.disable [ "servicelb" ])
       (t.refuses (metallb { mode = "bgp"; }) "clusters.c.metallb.peers: ")
     ];
-  "x_08: Cozystack works without a named first server" = t.evaluates (cozystack "k3s");
+  "Cozystack works without a named first server" = t.evaluates (cozystack "k3s");
   "Cozystack's networks must be the cluster's" = all [
     (t.refuses (lib.recursiveUpdate (cozystack "k3s") {
       cluster.cozystack.network.podCidr = "10.9.0.0/16";
@@ -216,11 +216,11 @@ in
     (t.equal (t.config (cozystack "k3s")).warnings [ ])
   ];
 
-  "x_18: a certificate authority that would not be used is refused" = t.refuses {
+  "a certificate authority that would not be used is refused" = t.refuses {
     cluster.pki.external = true;
   } "clusters.c.pki: ";
 
-  "x_30: a cluster of workers alone evaluates" = all [
+  "a cluster of workers alone evaluates" = all [
     (t.evaluates { member.role = "worker"; })
     (t.evaluates {
       member.role = "worker";

@@ -7,7 +7,7 @@ let
   known.member.network.mac = "aa:bb:cc:dd:ee:01";
 in
 {
-  "x_18: pods' packets take the interface that has the machine's address" = all [
+  "pods' packets take the interface that has the machine's address" = all [
     (t.contains (unit { member.network.interface = "eno1"; }) "--flannel-iface=eno1")
     (t.contains (unit {
       member.network = {

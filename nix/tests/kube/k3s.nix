@@ -20,12 +20,12 @@ in
     )
   ];
 
-  "x_06: tokens are read from files that nix8s puts on the machine" = all [
+  "tokens are read from files that nix8s puts on the machine" = all [
     (t.contains (unit { }) "--token-file /var/lib/nix8s/secrets/token")
     (t.contains (unit { }) "--agent-token-file=/var/lib/nix8s/secrets/agent-token")
     (t.equal (t.config { }).services.k3s.token "")
   ];
-  "x_06: secrets of the document are in no unit, script or file" =
+  "secrets of the document are in no unit, script or file" =
     let
       given.cluster = {
         ha = {
@@ -54,7 +54,7 @@ in
       config.services.keepalived.vrrpInstances
       config.services.haproxy.config
     ]) "known-";
-  "x_06: a token among the flags is refused" = all [
+  "a token among the flags is refused" = all [
     (t.refuses { cluster.k3s.config.token = "abc"; } "clusters.c.k3s.config.token: ")
     (t.refuses {
       cluster.k3s.extraArgs.worker = [ "--token=abc" ];
@@ -63,7 +63,7 @@ in
       cluster.k3s.config.t = "abc";
     } "clusters.c.k3s.config.t: it cannot be set: nix8s makes the tokens")
   ];
-  "x_06: a token is refused however k3s spells its flag, and a value is no flag" =
+  "a token is refused however k3s spells its flag, and a value is no flag" =
     let
       tokens = "nix8s makes the tokens and puts them on the machines; a flag would be in the Nix store";
       refuses =
@@ -100,7 +100,7 @@ in
       text = agent { cluster.k3s.config = given; };
     in
     all (lib.mapAttrsToList (name: _: t.contains text "--${name}") given);
-  "x_20: workers have the agents' token and no other" = all [
+  "workers have the agents' token and no other" = all [
     (t.contains (agent { }) "--token-file /var/lib/nix8s/secrets/agent-token")
     (t.lacks (agent { }) "secrets/token")
     (t.contains (agent { }) "/bin/k3s agent")
@@ -164,7 +164,7 @@ in
         "--etcd"
       ]
   );
-  "x_18: settings in k3s's own form hold before those of nix8s, and flags come last" = all [
+  "settings in k3s's own form hold before those of nix8s, and flags come last" = all [
     (t.contains (unit {
       cluster.k3s.config.cluster-cidr = "10.9.0.0/16";
     }) "--cluster-cidr=10.9.0.0/16")
@@ -295,7 +295,7 @@ in
     ]
   );
 
-  "c_16: a flag with blanks, dollars or percent signs is one argument" = t.contains (unit {
+  "a flag with blanks, dollars or percent signs is one argument" = t.contains (unit {
     cluster.k3s.extraArgs.control-plane = [ "--kubelet-arg=x=a b%n$HOME" ];
   }) ''"--kubelet-arg=x=a b%%n$$HOME"'';
 
@@ -317,7 +317,7 @@ in
       (t.equal (unit given) (unit { }))
     ];
 
-  "x_23: swap is there as the layout has it" = t.equal (
+  "swap is there as the layout has it" = t.equal (
     (t.config { member.install.swapSize = "4G"; }).swapDevices != [ ]
   ) true;
 

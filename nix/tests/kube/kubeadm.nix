@@ -46,12 +46,12 @@ let
   refuses = given: t.refuses (with' given);
 in
 {
-  "d_12: the version is pinned, as the document or the package has it" = all [
+  "the version is pinned, as the document or the package has it" = all [
     (t.equal (documents { }).ClusterConfiguration.kubernetesVersion "v${version}")
     (t.equal (documents { cluster.version = other; }).ClusterConfiguration.kubernetesVersion other)
     (t.warns (with' { cluster.version = other; }) "clusters.c.version: ${other} is configured")
   ];
-  "d_12: the certificate is valid for the API's address without high availability too" = all [
+  "the certificate is valid for the API's address without high availability too" = all [
     (t.equal (documents { }).ClusterConfiguration.apiServer.certSANs [
       "10.0.0.11"
       "127.0.0.1"
@@ -72,7 +72,7 @@ in
       ]
     )
   ];
-  "d_12: arguments have the shape of their version of the API" =
+  "arguments have the shape of their version of the API" =
     let
       of = version: (documents { cluster = packaged version; });
     in
@@ -88,7 +88,7 @@ in
       (t.equal (of "1.30").InitConfiguration.nodeRegistration.kubeletExtraArgs { node-ip = "10.0.0.11"; })
     ];
 
-  "x_18: etcd comes to 3.5.26 before Kubernetes 1.34 brings another one" =
+  "etcd comes to 3.5.26 before Kubernetes 1.34 brings another one" =
     let
       directory =
         version: given:
@@ -201,7 +201,7 @@ in
       ])
       (t.equal ((documents { }).InitConfiguration.nodeRegistration ? taints) false)
     ];
-  "x_18: settings in kubeadm's own form go to their documents" =
+  "settings in kubeadm's own form go to their documents" =
     let
       of = documents {
         cluster.kubeadm = {
@@ -221,7 +221,7 @@ in
       (t.equal of.KubeletConfiguration.cgroupDriver "systemd")
       (t.equal of.KubeProxyConfiguration.mode "nftables")
     ];
-  "x_18: what kubeadm does not know is refused" = all [
+  "what kubeadm does not know is refused" = all [
     (refuses { cluster.kubeadm.config.maxPods = 5; } "clusters.c.kubeadm.config.maxPods: ")
     (refuses { cluster.kubeadm.disable = [ "traefik" ]; } "clusters.c.kubeadm.disable: traefik: ")
     (refuses { cluster.network.clusterDns = "10.43.0.53"; } "clusters.c.network.clusterDns: ")
@@ -233,7 +233,7 @@ in
     cluster.version = "1.20";
   } "clusters.c.version: nixpkgs has no package of kubeadm 1.20. It has 1.28, 1.29, ";
 
-  "x_23: swap is refused, unless the kubelet bears it" = all [
+  "swap is refused, unless the kubelet bears it" = all [
     (refuses { member.install.swapSize = "4G"; } "clusters.c.members.m.install.swapSize: ")
     (t.equal (t.refusals (with' {
       member.install.swapSize = "4G";

@@ -60,7 +60,7 @@ let
   refused = of: map (a: a.message) (builtins.filter (a: !a.assertion) of.assertions);
 in
 {
-  "x_18: the version chooses the package" = all [
+  "the version chooses the package" = all [
     (t.equal (t.config { cluster.version = minor; }).nix8s.kubernetes.version "v${version}")
     (t.contains (unit { cluster.version = minor; }) "-${name}/bin/k3s server")
   ];

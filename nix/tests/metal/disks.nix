@@ -34,7 +34,7 @@ let
       profile: more: lib.nameValuePair "${name}: ${profile}" (check profile more)
     ) profiles;
 in
-each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
+each "a profile lays out a disk that starts by BIOS and by UEFI" (
   profile: more:
   let
     given = install (more // { inherit profile; });
@@ -55,7 +55,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
     (t.equal config.assertions (builtins.filter (a: a.assertion) config.assertions))
   ]
 )
-// each "D-09: encryption reaches every file system of a profile" (
+// each "encryption reaches every file system of a profile" (
   profile: more:
   let
     given = install (more // { inherit profile encryption; });
@@ -90,7 +90,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
   ]
 )
 // {
-  "X-01: a disk of LINSTOR leaves the system's disk as it is" =
+  "a disk of LINSTOR leaves the system's disk as it is" =
     let
       without = laidOut { };
       with' = laidOut {
@@ -106,7 +106,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       (t.equal (labels with') (labels without))
     ];
 
-  "X-01: LINSTOR's partition is next to the root file system" =
+  "LINSTOR's partition is next to the root file system" =
     let
       devices = laidOut {
         member.extensions.linstor.partitionFromRoot = "200G";
@@ -126,7 +126,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       (t.holds "the fixed one is made first" (parts.linstor.priority < parts.root.priority))
     ];
 
-  "X-01: LINSTOR's partition is what the root file system leaves" =
+  "LINSTOR's partition is what the root file system leaves" =
     let
       parts =
         (laidOut {
@@ -142,10 +142,10 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       (t.holds "the fixed one is made first" (parts.root.priority < parts.linstor.priority))
     ];
 
-  "X-01: a disk cannot be LINSTOR's and the system's" = t.refuses {
+  "a disk cannot be LINSTOR's and the system's" = t.refuses {
     member.extensions.linstor.disk = disk;
   } "clusters.c.members.m.extensions.linstor.disk: ${disk} is also used for the system";
-  "X-01: a disk cannot be DRBD's and a data disk" = t.refuses {
+  "a disk cannot be DRBD's and a data disk" = t.refuses {
     member.install.disks = {
       main = disk;
       data = [ other ];
@@ -155,7 +155,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       devices = [ other ];
     };
   } "clusters.c.members.m.extensions.drbd.devices: ${other} is also used";
-  "X-01: a partition of LINSTOR needs a root file system that ends" =
+  "a partition of LINSTOR needs a root file system that ends" =
     t.refuses
       {
         member.extensions.linstor.partitionFromRoot = true;
@@ -173,7 +173,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
     member.extensions.linstor.partitionFromRoot = "1G";
   } "with the profile thin, LINSTOR uses the thin pool";
 
-  "D-10: XFS without barriers is refused" = t.refuses (install {
+  "XFS without barriers is refused" = t.refuses (install {
     filesystem = {
       type = "xfs";
       options = [
@@ -182,7 +182,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       ];
     };
   }) "install.filesystem.options: XFS has had no option nobarrier";
-  "D-10: etcd's disk is mounted with options that Linux has" =
+  "etcd's disk is mounted with options that Linux has" =
     t.equal
       (t.config (install {
         profile = "etcd-optimized";
@@ -194,7 +194,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
         "x-systemd.device-timeout=30s"
       ];
 
-  "X-23: swap that is laid out is used" =
+  "swap that is laid out is used" =
     let
       config = t.config (install {
         swapSize = "8G";
@@ -204,7 +204,7 @@ each "D-09: a profile lays out a disk that starts by BIOS and by UEFI" (
       (t.equal config.disko.devices.disk.main.content.partitions.swap.size "8G")
       (t.equal (map (swap: swap.device) config.swapDevices) [ "/dev/disk/by-partlabel/nix8s-swap" ])
     ];
-  "X-23: no swap where none is configured" = t.equal (map (swap: swap.device)
+  "no swap where none is configured" = t.equal (map (swap: swap.device)
     (t.config (install {
       swapSize = "none";
     })).swapDevices

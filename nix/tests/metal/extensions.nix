@@ -20,7 +20,7 @@ let
     };
 in
 {
-  "X-18: drbd is version 9, without a helper" =
+  "drbd is version 9, without a helper" =
     let
       config = t.config drbd;
     in
@@ -44,7 +44,7 @@ in
     };
   }) "nixos.services.drbd.enable: this option installs the tools of DRBD 8.4";
 
-  "X-18: a GPU of NVIDIA, for containers of k3s" =
+  "a GPU of NVIDIA, for containers of k3s" =
     let
       config = t.config (gpu {
         package = "beta";
@@ -152,7 +152,7 @@ in
     package = "beta";
   }) "clusters.c.members.m.extensions.gpu.package: AMD's driver";
 
-  "X-18: zfs" =
+  "zfs" =
     let
       config = t.config (with' {
         zfs = {

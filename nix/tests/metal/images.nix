@@ -77,7 +77,7 @@ let
     "password"
   ];
 in
-each "X-07: there is no login without a key" (
+each "there is no login without a key" (
   config:
   let
     inherit (config.services.openssh) settings;

@@ -87,7 +87,7 @@ in
       (t.equal (commands { provisioner = "pxe"; }) "")
       (t.equal (commands { nixos.boot.loader.efi.canTouchEfiVariables = false; }) "")
     ];
-  "X-18: kernel parameters and modules" =
+  "kernel parameters and modules" =
     let
       config = t.config (boot {
         kernelParams = [ "intel_idle.max_cstate=1" ];
@@ -98,7 +98,7 @@ in
       (t.holds "the parameter" (builtins.elem "intel_idle.max_cstate=1" config.boot.kernelParams))
       (t.holds "the module" (builtins.elem "kvm-intel" config.boot.kernelModules))
     ];
-  "X-18: microcode" =
+  "microcode" =
     let
       cpu =
         vendor: update:
@@ -274,7 +274,7 @@ in
       (is "minimal")
     ];
 
-  "X-23: swap where the kubelet does not bear it" =
+  "swap where the kubelet does not bear it" =
     let
       given = {
         cluster.distribution = "kubeadm";
@@ -285,7 +285,7 @@ in
       null
     else
       t.refuses given "clusters.c.members.m.install.swapSize: kubeadm's kubelet does not start with swap";
-  "X-23: swap where there is no kubelet" = t.evaluates {
+  "swap where there is no kubelet" = t.evaluates {
     cluster.distribution = "kubeadm";
     member = {
       role = "none";

@@ -72,7 +72,7 @@ in
       # Without a gateway there would be no route out of that network.
       (t.contains (main (network (removeAttrs given [ "gateway" ]))) "DHCP=yes")
     ];
-  "X-18: a static address by the name of the interface" = t.contains (main (network {
+  "a static address by the name of the interface" = t.contains (main (network {
     dhcp = false;
     interface = "eno1";
     prefixLength = 20;

@@ -1,7 +1,7 @@
 //! Serves one connection, with time limits.
 //!
 //! hyper reads requests and writes responses, except for the bytes of files. For those the connection is taken from hyper when the
-//! head of the response has left, so that the kernel sends them from its cache: a download then needs no buffer and no copy (N-22).
+//! head of the response has left, so that the kernel sends them from its cache: a download then needs no buffer and no copy.
 
 use std::convert::Infallible;
 use std::io;

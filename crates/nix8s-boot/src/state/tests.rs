@@ -124,7 +124,7 @@ fn what_a_machine_boots_depends_on_its_configuration() {
     assert!(choice.why.contains("neither an image `lab-cp` nor `installer`"), "{}", choice.why);
 }
 
-/// Earlier, an installed machine was erased each time that it booted over the network.
+/// Otherwise an installed machine would be erased each time that it boots over the network.
 #[test]
 fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved() {
     let mut state = state(DhcpMode::Full);
@@ -151,7 +151,7 @@ fn an_installed_machine_boots_its_disk_unless_another_installation_is_approved()
 
 /// The event log is lost, or is that of another project.
 #[test]
-fn x_02_x_03_a_machine_with_a_mark_boots_its_disk_unless_that_fails_or_erasing_it_is_approved() {
+fn a_machine_with_a_mark_boots_its_disk_unless_that_fails_or_erasing_it_is_approved() {
     let mut state = state(DhcpMode::Full);
     let reports = [accepted_report(1, 1, true), accepted_report(9, 9, true)];
     state.update(fleet(|_| {}, &[]).with_reports(&reports), images(&["installer"]));
@@ -177,7 +177,7 @@ fn a_machine_that_is_being_installed_tries_its_disk_first() {
     assert_eq!(boots(&mut state, 1, 300), Boots::Disk);
 }
 
-/// Earlier, only the first card was looked up.
+/// The configured card need not be the first card of the machine.
 #[test]
 fn a_machine_is_known_by_any_of_its_cards() {
     let mut state = state(DhcpMode::Full);

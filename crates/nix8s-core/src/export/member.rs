@@ -24,7 +24,7 @@ pub struct MemberFile<'a> {
 
 impl MemberFile<'_> {
     /// The file as YAML. Text from the hardware is quoted or put into a one-line comment, so that it cannot be read as
-    /// configuration.
+    /// configuration.
     pub fn render_yaml(&self) -> String {
         let [cluster, member] = [self.cluster.as_str(), self.member.as_str()].map(format_text);
         let settings = format_settings(&self.settings, 8);

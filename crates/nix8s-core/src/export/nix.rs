@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn c_16_nothing_in_a_name_or_a_path_becomes_code() {
+    fn nothing_in_a_name_or_a_path_becomes_code() {
         assert_eq!(name("${x}"), r#""\${x}""#);
         assert_eq!(name("a = 1; b"), r#""a = 1; b""#);
         assert_eq!(path("./a/b.nix"), "./a/b.nix");

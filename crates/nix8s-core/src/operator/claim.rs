@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn c_07_counts_that_change_add_and_release() {
+    fn counts_that_change_add_and_release() {
         let mut prod = cluster("prod", 1, 2);
         let claim = &assign(&[&prod], &machines(), &BTreeSet::new())["prod"];
         assert_eq!(
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn c_08_no_machine_has_two_roles_or_two_clusters() {
+    fn no_machine_has_two_roles_or_two_clusters() {
         // Nothing is selected by label: every machine would do for both.
         let any = |name: &str, count: u32| -> KubernetesCluster {
             let spec = json!({ "controlPlane": { "count": 1 }, "dataPlane": { "count": count } });
@@ -299,14 +299,14 @@ mod tests {
     }
 
     #[test]
-    fn c_08_half_a_control_plane_is_not_begun() {
+    fn half_a_control_plane_is_not_begun() {
         let claim = &assign(&[&cluster("prod", 5, 0)], &machines(), &BTreeSet::new())["prod"];
         assert_eq!(claim.control_planes.machines, [""; 0]);
         assert_eq!(claim.control_planes.lacks.len(), 1);
     }
 
     #[test]
-    fn c_09_machines_that_do_not_answer_are_not_chosen_and_chosen_ones_stay() {
+    fn machines_that_do_not_answer_are_not_chosen_and_chosen_ones_stay() {
         let mut machines = machines();
         machines.insert("cp1".to_owned(), machine("cp", false));
         let mut prod = cluster("prod", 1, 0);

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn c_13_a_time_changes_only_with_the_status() {
+    fn a_time_changes_only_with_the_status() {
         let ready = |status: bool, reason| vec![Finding::new("Ready", status, reason, "")];
         let first = update(&[], ready(false, "Installing"), Some(1), at(10));
         assert_eq!(first[0].last_transition_time, at(10));

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn c_12_every_object_is_in_a_namespace_that_is_there() {
+    fn every_object_is_in_a_namespace_that_is_there() {
         let all = manifests();
         let place = |kind: &str| all.iter().position(|object| object["kind"] == kind).unwrap();
         assert!(place("Namespace") < place("ServiceAccount"));

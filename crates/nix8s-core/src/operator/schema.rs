@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn c_06_every_phase_is_in_the_schema() {
+    fn every_phase_is_in_the_schema() {
         use super::super::kubernetes_cluster::Phase;
         let schema = whole(Kind::KubernetesCluster);
         let phases = schema.pointer("/properties/status/properties/phase/enum").unwrap();

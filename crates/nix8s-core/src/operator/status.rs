@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn c_13_a_restart_of_the_operator_resets_nothing() {
+    fn a_restart_of_the_operator_resets_nothing() {
         let machines = |ready| Some(Machines { ready, total: 3, ready_machines: Vec::new() });
         let mut prod = KubernetesCluster::default();
         prod.status.phase = Some(Phase::Ready);

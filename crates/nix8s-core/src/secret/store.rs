@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn n_11_values_that_the_user_edited_count_as_new() {
+    fn values_that_the_user_edited_count_as_new() {
         let at = Timestamp::UNIX_EPOCH;
         let mut earlier = ClusterSecrets::default();
         for secret in [Secret::Token, Secret::AgentToken, Secret::DeployKey] {

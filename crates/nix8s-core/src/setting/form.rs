@@ -480,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn d_11_an_address_with_a_part_over_255_is_refused() {
+    fn an_address_with_a_part_over_255_is_refused() {
         assert!(!good(&ADDRESS, "10.0.300.10/24"));
         assert!(good(&ADDRESS, "10.0.30.10/24"));
     }

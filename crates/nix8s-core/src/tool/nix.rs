@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn c_16_strings_cannot_escape_their_quotes_in_nix() {
+    fn strings_cannot_escape_their_quotes_in_nix() {
         assert_eq!(quoted("a\"; b"), r#""a\"; b""#);
         assert_eq!(quoted(r"a\"), r#""a\\""#);
         assert_eq!(quoted("${builtins.abort x} $$ $"), r#""\${builtins.abort x} $$ $""#);

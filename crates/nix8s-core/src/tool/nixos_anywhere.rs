@@ -436,7 +436,7 @@ mod tests {
     /// nixos-anywhere sets `StrictHostKeyChecking=no` before any option that it is given, and the first value
     /// counts.
     #[test]
-    fn n_24_the_ssh_that_nixos_anywhere_finds_verifies_host_keys_whatever_options_follow() {
+    fn the_ssh_that_nixos_anywhere_finds_verifies_host_keys_whatever_options_follow() {
         let command = command("ssh: { jump: me@gate }", "");
         assert_snapshot!(command.files["bin/ssh"].text.expose(), @r#"
         #!/bin/sh

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn x_16_durations_with_two_units_are_their_sum() {
+    fn durations_with_two_units_are_their_sum() {
         assert_eq!(parse_duration("5m30s"), Ok(Duration::from_secs(330)));
         assert_eq!(parse_duration("1h"), Ok(Duration::from_secs(3600)));
         assert_eq!(show_duration(Duration::from_secs(5400)), "1h30m");

@@ -33,7 +33,7 @@ fn cluster(distribution: Distribution) -> World {
 }
 
 #[test]
-fn x_15_everything_is_built_and_copied_before_anything_is_drained() {
+fn everything_is_built_and_copied_before_anything_is_drained() {
     let mut world = cluster(K3s);
     world.new_kernel();
     assert_snapshot!(world.planned());
@@ -48,7 +48,7 @@ fn workers_go_first_one_at_a_time() {
 }
 
 #[test]
-fn x_14_the_first_server_goes_last() {
+fn the_first_server_goes_last() {
     let mut world = cluster(K3s);
     world.new_kernel();
     world.copy_all();
@@ -230,7 +230,7 @@ fn kubernetes_does_not_go_back() {
 }
 
 #[test]
-fn c_05_control_planes_wait_while_workers_can_be_updated() {
+fn control_planes_wait_while_workers_can_be_updated() {
     let mut world = cluster(K3s);
     world.new_kernel();
     world.copy_all();
@@ -239,7 +239,7 @@ fn c_05_control_planes_wait_while_workers_can_be_updated() {
 }
 
 #[test]
-fn x_13_a_node_that_fails_its_health_checks_stops_the_rollout_and_rolls_back() {
+fn a_node_that_fails_its_health_checks_stops_the_rollout_and_rolls_back() {
     let mut world = cluster(K3s);
     let before = world.probe("w1").running.clone().unwrap();
     world.new_kernel();

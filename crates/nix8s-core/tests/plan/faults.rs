@@ -25,7 +25,7 @@ fn causes(world: &World, who: &str) -> Vec<Cause> {
 }
 
 #[test]
-fn d_01_a_machine_that_is_merely_offline_is_not_installed_again() {
+fn a_machine_that_is_merely_offline_is_not_installed_again() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.silence("w1");
     assert!(world.plan().steps.is_empty());
@@ -38,7 +38,7 @@ fn d_01_a_machine_that_is_merely_offline_is_not_installed_again() {
 }
 
 #[test]
-fn n_01_a_new_configuration_never_installs_again() {
+fn a_new_configuration_never_installs_again() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     for content in ["b", "c", "d"] {
         world.evaluate(content);
@@ -47,7 +47,7 @@ fn n_01_a_new_configuration_never_installs_again() {
 }
 
 #[test]
-fn n_02_a_lost_probe_changes_nothing_that_is_remembered() {
+fn a_lost_probe_changes_nothing_that_is_remembered() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     let answered = world.seen.machines[&name("w1")].clone();
     world.silence("w1");
@@ -58,7 +58,7 @@ fn n_02_a_lost_probe_changes_nothing_that_is_remembered() {
 }
 
 #[test]
-fn d_05_no_step_contains_a_join_token_or_certificate() {
+fn no_step_contains_a_join_token_or_certificate() {
     let world = blank(Kubeadm, &["cp1", "cp2", "w1"]);
     let plan = world.plan();
     let all =
@@ -70,20 +70,20 @@ fn d_05_no_step_contains_a_join_token_or_certificate() {
 }
 
 #[test]
-fn d_07_an_installed_machine_is_still_updated() {
+fn an_installed_machine_is_still_updated() {
     let mut world = ready(K3s, &["cp1", "w1"]);
     world.evaluate("b");
     assert!(world.plan().steps.iter().any(|s| s.effect.kind() == EffectKind::Build));
 }
 
 #[test]
-fn d_02_a_converged_cluster_has_an_empty_plan() {
+fn a_converged_cluster_has_an_empty_plan() {
     // Completed work is read from the observed state, not from files that another tool has to write.
     assert!(ready(Kubeadm, &["cp1", "cp2", "cp3", "w1"]).plan().is_empty());
 }
 
 #[test]
-fn x_09_there_is_one_first_server() {
+fn there_is_one_first_server() {
     let mut world = blank(K3s, &["cp1", "cp2", "cp3"]);
     world.cluster.ha.first_server = name("cp2");
     let elected: Vec<MachineName> = world
@@ -103,7 +103,7 @@ fn x_09_there_is_one_first_server() {
 }
 
 #[test]
-fn x_17_names_that_begin_alike_are_different_machines() {
+fn names_that_begin_alike_are_different_machines() {
     let mut world = ready(K3s, &["cp1", "w1", "w10"]);
     world.node("w1").cordon = nix8s_core::observed::Cordon::Managed;
     world.node("w10").cordon = nix8s_core::observed::Cordon::Foreign;
@@ -112,7 +112,7 @@ fn x_17_names_that_begin_alike_are_different_machines() {
 }
 
 #[test]
-fn x_30_clusters_without_control_planes_or_machines_are_planned_without_harm() {
+fn clusters_without_control_planes_or_machines_are_planned_without_harm() {
     assert!(blank(K3s, &[]).plan().steps.iter().all(|s| s.effect.kind() == EffectKind::GenerateSecrets));
     let plan = blank(K3s, &["w1"]).plan();
     assert!(plan.steps.iter().all(|s| s.effect.kind() != EffectKind::Init));

@@ -31,13 +31,13 @@ fn without(names: &[&str], gone: &str) -> World {
 }
 
 #[test]
-fn d_03_a_worker_that_left_the_configuration_is_drained_cleaned_and_deleted() {
+fn a_worker_that_left_the_configuration_is_drained_cleaned_and_deleted() {
     let world = without(&["cp1", "w1", "w2"], "w2");
     assert_snapshot!(world.planned());
 }
 
 #[test]
-fn d_04_a_control_plane_leaves_etcd_first_and_only_with_a_majority() {
+fn a_control_plane_leaves_etcd_first_and_only_with_a_majority() {
     let mut world = without(&["cp1", "cp2", "cp3", "w1"], "cp2");
     assert_snapshot!(world.planned());
     world.unhealthy("cp3");
@@ -62,7 +62,7 @@ fn all_members_of_etcd_are_not_removed_together() {
 }
 
 #[test]
-fn n_02_a_silent_member_waits_for_a_person() {
+fn a_silent_member_waits_for_a_person() {
     let mut world = without(&["cp1", "w1", "w2"], "w2");
     world.silence("w2");
     assert_snapshot!(world.planned());

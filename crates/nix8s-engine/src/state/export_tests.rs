@@ -127,7 +127,7 @@ fn a_machine_that_left_the_configuration_is_reached_as_it_was_until_it_is_forgot
 }
 
 #[test]
-fn n_07_nothing_is_removed_but_our_files_by_name() {
+fn nothing_is_removed_but_our_files_by_name() {
     let base = TempDir::new().unwrap();
     let c = "c".parse().unwrap();
     let holder = Holder::this("apply", Timestamp::UNIX_EPOCH);

@@ -34,7 +34,7 @@ fn only_a_path_in_a_nix_file_imports_a_secret() {
 }
 
 #[test]
-fn n_08_n_15_exactly_the_reference_is_checked_out() {
+fn exactly_the_reference_is_checked_out() {
     let [from, to] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let head = repository(from.path());
     let tag = Repository { reference: Some("v1".to_owned()), ..head.clone() };
@@ -102,7 +102,7 @@ fn a_link_that_leads_out_of_a_repository_is_refused() {
 }
 
 #[test]
-fn n_09_a_token_is_in_no_message() {
+fn a_token_is_in_no_message() {
     let directory = tempfile::tempdir().unwrap();
     let credentials = BTreeMap::from([("token".to_owned(), Redacted::from("s3cret"))]);
     let repository =

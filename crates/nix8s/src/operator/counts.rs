@@ -239,7 +239,7 @@ mod tests {
     use crate::report::sample;
 
     #[test]
-    fn n_14_the_systems_of_a_clusters_machines_are_counted() {
+    fn the_systems_of_a_clusters_machines_are_counted() {
         let counts = Counts::new(Requests::default());
         let owner =
             Metadata { name: "prod".to_owned(), namespace: "default".to_owned(), ..Metadata::default() };

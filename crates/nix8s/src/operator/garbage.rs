@@ -1,4 +1,4 @@
-//! Removes old systems from the pod's Nix store, which would otherwise grow with every update until the pod is evicted (N-25).
+//! Removes old systems from the pod's Nix store, which would otherwise grow with every update until the pod is evicted.
 
 use std::time::Duration;
 use std::time::Instant;

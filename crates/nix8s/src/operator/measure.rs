@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn c_14_numbers_are_current_however_often_they_are_scraped() {
+    fn numbers_are_current_however_often_they_are_scraped() {
         let mut known = BTreeMap::<String, Known>::new();
         let cluster = json!({ "metadata": { "name": "prod" }, "spec": {}, "status": { "phase": "Ready" } });
         let clusters = &mut known.entry("default".to_owned()).or_default().clusters;

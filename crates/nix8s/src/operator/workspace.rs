@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn n_10_no_file_leaves_the_repository() {
+    fn no_file_leaves_the_repository() {
         let directory = tempfile::tempdir().unwrap();
         let place = directory.path().join("project");
         fs::create_dir_all(place.join("config")).unwrap();

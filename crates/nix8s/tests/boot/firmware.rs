@@ -58,7 +58,7 @@ fn with_secure_boot_a_signed_chain_starts_a_signed_kernel_and_says_that_another_
 
 #[test]
 #[ignore = "takes minutes: make test-features"]
-fn x_29_u_boot_and_uefi_on_arm64_boot_the_image_for_their_processor() {
+fn u_boot_and_uefi_on_arm64_boot_the_image_for_their_processor() {
     for (firmware, got) in
         [("u-boot", "U-Boot gets its installer"), ("arm64", "UEFI arm64 firmware gets ipxe-arm64.efi")]
     {

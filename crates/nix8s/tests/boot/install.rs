@@ -113,7 +113,7 @@ fn a_bios_machine_is_approved_in_the_terminal_and_keeps_its_system_when_the_stat
     rack.install(&mut machine);
     drop(machine);
 
-    // X-02, X-03: an installed machine was erased, or stayed in its installer.
+    // An installed machine must neither be erased nor stay in its installer.
     run(&rack.lab, "rm -r ../state/prod/*");
     rack.browser.wait_for_state("prod-cp1", "it was never installed");
     let mut machine = rack.lab.console(Command::new("power-on").args(["bios", CARD]));

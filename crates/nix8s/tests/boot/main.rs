@@ -63,9 +63,9 @@ fn dhclient_keeps_its_address() {
     assert_eq!(output, "bound to 10.77.0.11\n".repeat(2));
 }
 
-/// N-05: a path with `..` led to a private key.
+/// A path with `..` must not lead to a private key.
 #[test]
-fn n_05_tftp_and_http_serve_whole_files_and_nothing_else() {
+fn tftp_and_http_serve_whole_files_and_nothing_else() {
     let place = Place::new(FULL);
     let loader: Vec<u8> = (0..1_000_003_u32).map(|at| (at % 251) as u8).collect();
     place.put("files/ipxe/undionly.kpxe", &loader);
@@ -100,9 +100,9 @@ fn n_05_tftp_and_http_serve_whole_files_and_nothing_else() {
     assert!(place.served().contains("TFTP gets no ../secret: there is no such file"), "{}", place.served());
 }
 
-/// X-21: one slow download blocked everything else.
+/// A slow download must not block other clients.
 #[test]
-fn x_21_n_22_a_slow_client_does_not_delay_others() {
+fn a_slow_client_does_not_delay_others() {
     let place = Place::new(FULL);
     place.put("files/installer/kernel", vec![7; 50_000_000]);
     place.put("files/installer/initrd", "x");
@@ -116,7 +116,7 @@ fn x_21_n_22_a_slow_client_does_not_delay_others() {
         for _ in 1 2 3; do
             client curl --silent http://10.77.0.1:8080/boot/52-54-00-00-00-01 | head -n 2 | tail -n 1
         done
-        # N-22: whole files were in memory.
+        # Whole files must not be in memory.
         test $(awk '/VmRSS/ { print $2 }' /proc/$server/status) -lt 100000
     "#;
     let Some(output) = place.run(&[], script) else { return };

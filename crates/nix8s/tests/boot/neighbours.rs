@@ -10,9 +10,9 @@ const ASK: &str = r#"
     ask() { client udhcpc --interface eth0 --now --quit --foreground --script ./says "$@" 2>/dev/null; }
 "#;
 
-/// N-19: the server needed dnsmasq, which was not there. Here it has no other programs at all.
+/// The server must not depend on dnsmasq. Here it has no other programs at all.
 #[test]
-fn n_19_dhcpcd_and_tftp_hpa_are_served() {
+fn dhcpcd_and_tftp_hpa_are_served() {
     let Some(place) = Place::in_lab(FULL) else { return };
     let script = r#"
         env PATH=/nowhere "$NIX8S" pxe serve >served 2>&1 &

@@ -14,9 +14,9 @@ pub const BEGIN: &str = r#"
     }
 "#;
 
-/// X-04, N-06: every client could report any machine. X-22: a further report changed the machine's configuration.
+/// A client must not report another machine, and a further report must not change the machine's configuration.
 #[test]
-fn x_04_x_22_n_06_a_machine_reports_once_and_becomes_a_member_when_it_is_approved() {
+fn a_machine_reports_once_and_becomes_a_member_when_it_is_approved() {
     let place = Place::new(FULL).with_installer();
     let script = r#"
         boot 52-54-00-00-00-01; report

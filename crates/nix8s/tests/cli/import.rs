@@ -72,7 +72,7 @@ fn the_list_is_also_printed_as_json() {
 }
 
 #[test]
-fn c_16_hostile_names_are_errors_of_the_result_and_stay_strings() {
+fn hostile_names_are_errors_of_the_result_and_stay_strings() {
     let (project, _) = project("cluster-nix/ha.json");
     let hostile =
         br#"{"name": "x", "vip": "$(id)", "controlPlane": [{"name": "a\"; b = ${x}", "ip": "10.0.0.1"}]}"#;

@@ -279,7 +279,7 @@ fn another_directory_is_created_and_named() {
 }
 
 #[test]
-fn x_11_credentials_stay_out_of_the_repository() {
+fn credentials_stay_out_of_the_repository() {
     let project = empty();
     init(&project);
     let ignored = std::fs::read_to_string(project.path().join(".gitignore")).unwrap();

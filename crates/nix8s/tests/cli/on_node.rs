@@ -12,7 +12,7 @@ fn on_node(project: &Project, args: &[&str], stdin: &str) -> Ran {
 }
 
 #[test]
-fn n_26_files_are_written_whole_below_one_directory_and_nowhere_else() {
+fn files_are_written_whole_below_one_directory_and_nowhere_else() {
     let project = Project::new("");
     let path = "/var/lib/nix8s/membership.json";
     assert_eq!(on_node(&project, &["write", path], "{\"a\": 1}").code, 0);

@@ -81,7 +81,7 @@ trait Tap: Sized {
 impl Tap for PathBuf {}
 
 #[test]
-fn n_03_the_first_connection_to_each_machine_is_verified_without_adding_a_key_by_hand() {
+fn the_first_connection_to_each_machine_is_verified_without_adding_a_key_by_hand() {
     let desk = Desk::new("provider: age");
     let hosts = desk.project.path().join("state/prod/known_hosts");
     let installer = "10.0.0.21 ssh-ed25519 AAAAinstaller\n";
@@ -296,7 +296,7 @@ case $1 in
 esac
 "#;
 
-/// Everything that a run of all verbs leaves, on the screen and in files, with the data that programs got (X-10, X-11).
+/// Everything that a run of all verbs leaves, on the screen and in files, with the data that programs got.
 fn left_by_all_verbs(desk: &Desk) -> Vec<(String, String)> {
     let record = format!("{{ echo \"$0 $*\"; env; }} >> {}/recorded", desk.home.path().display());
     let mut left = Vec::new();
@@ -428,7 +428,7 @@ fn the_host_key_of_a_machine_that_is_taken_out_of_the_configuration_stays_known(
 
 /// A token that is stored unencrypted, or that a user forgot to decrypt, is not accepted.
 #[test]
-fn x_10_stored_secrets_are_encrypted_and_encrypted_text_is_not_a_token() {
+fn stored_secrets_are_encrypted_and_encrypted_text_is_not_a_token() {
     const ENCRYPTED: &str = "ENC[AES256_GCM,data:Q0FGRQ==,iv:AAAA,tag:AAAA,type:str]";
     let desk = Desk::new("provider: age");
     desk.well(&["secrets", "generate"]);
@@ -456,12 +456,12 @@ fn x_10_stored_secrets_are_encrypted_and_encrypted_text_is_not_a_token() {
 
 /// An installation gets the secrets that its machine needs, and no others.
 #[test]
-fn x_20_a_machine_gets_its_own_files_and_a_worker_no_token_of_the_servers() {
+fn a_machine_gets_its_own_files_and_a_worker_no_token_of_the_servers() {
     let desk = Desk::new(
         "provider: age, sshPubKey: ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIExampleExampleExampleExampleExampleExampleExample ops",
     );
     let ran = desk.run(&["-o", "json", "secrets", "files", "prod", "prod-w1"]);
-    assert_eq!(ran.code, 4, "nothing is delivered by halves (N-17): {}", ran.all());
+    assert_eq!(ran.code, 4, "nothing is delivered by halves: {}", ran.all());
     desk.well(&["secrets", "generate"]);
     let files = |machine: &str| {
         let ran = desk.well(&["-o", "json", "secrets", "files", "prod", machine]);

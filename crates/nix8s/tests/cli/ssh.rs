@@ -153,9 +153,9 @@ fn a_machine_is_logged_in_to_only_if_its_host_key_is_known() {
     assert!(ran.stderr.contains("nix8s apply --accept-host-key prod-w1=SHA256:"), "{}", ran.stderr);
 }
 
-/// N-21: a machine has another address, and still the host key that it was given.
+/// A machine has another address, and still the host key that it was given.
 #[test]
-fn n_21_a_machine_is_known_under_its_new_address() {
+fn a_machine_is_known_under_its_new_address() {
     let project = Project::new("");
     let Some(server) = Server::start(&project) else { return };
     server.configure(&project, "");

@@ -114,7 +114,7 @@ fn plant(project: &Project, texts: &[String]) {
 /// Repositories are fetched by the user's own nix and git, with the user's own keys; their error messages may contain a
 /// token.
 #[test]
-fn n_09_no_secret_is_in_a_bundle_and_no_token_of_an_address() {
+fn no_secret_is_in_a_bundle_and_no_token_of_an_address() {
     let identity = Identity::generate();
     let project = project(&identity);
     let shown = run(&project, &["-o", "json", "secrets", "show", "--reveal"]).json();

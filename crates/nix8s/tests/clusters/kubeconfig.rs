@@ -30,9 +30,8 @@ fn mode(path: &Path) -> u32 {
     fs::metadata(path).unwrap().permissions().mode() & 0o777
 }
 
-/// C-10, X-27.
 #[test]
-fn x_27_a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
+fn a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &["cp1"]) else { return };
     let cp1 = lab.host("cp1");
     let project = lab.home().join("project");
@@ -58,7 +57,7 @@ fn x_27_a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     let kept = lab.home().join(".local/state/nix8s/prod/k8s/kubeconfig");
     assert_eq!(fetched, format!("export KUBECONFIG={}\n", kept.display()));
     let text = fs::read_to_string(&kept).unwrap();
-    assert!(text.contains(&format!("server: https://{}:6443", cp1.address())), "c_10: {text}");
+    assert!(text.contains(&format!("server: https://{}:6443", cp1.address())), "{text}");
     assert_eq!(mode(&kept), 0o600);
 
     // There is no answer, so it is unknown whether the kubeconfig works, which is not the same as stale.
@@ -100,7 +99,7 @@ fn x_27_a_fetched_kubeconfig_works_from_here_and_a_failing_fetch_leaves_it() {
     let out = project.join("out.yaml");
     assert_eq!((fs::read_to_string(&out).unwrap(), mode(&out)), (text.clone(), 0o600));
 
-    // x_27: after any failure, the existing file is unchanged.
+    // After any failure, the existing file is unchanged.
     cp1.sh("echo rubbish > /etc/rancher/k3s/k3s.yaml");
     let failed = nix8s(&lab, "kubeconfig prod --out out.yaml", &[]);
     assert_eq!(failed.status.code(), Some(1), "{failed:?}");

@@ -21,7 +21,7 @@ fn traced(lab: &Lab, args: &[&str]) -> (std::process::Output, String) {
     (output, String::from_utf8_lossy(&std::fs::read(record.path()).unwrap()).into_owned())
 }
 
-/// from the first observation to a Ready cluster, with real programs and machines.
+/// From the first observation to a Ready cluster, with real programs and machines.
 #[test]
 #[ignore = "takes minutes: make test-features"]
 fn no_secret_of_a_run_is_in_arguments_environments_outputs_or_files_of_others() {

@@ -307,7 +307,7 @@ fn every_throw_names_a_path_and_a_reason() {
     std::fs::write(directory.path().join("cluster.nix"), "{ config, ... }: { name = \"c\"; }")
         .expect("it can be written");
     let mut cases = thrown();
-    // C-02: the path as the operator wrote it.
+    // The path as the operator wrote it.
     cases.push((json!({ "dir": directory.path() }), "cluster.nix: it is a function"));
     cases.push((json!({ "own": "gone" }), "the flake has no nixosConfigurations.gone; it has: there"));
     let mut messages = Vec::new();

@@ -99,7 +99,7 @@ fn a_cluster_becomes_ready_scales_and_releases_its_machines_although_the_api_ser
 }
 
 #[test]
-fn n_16_another_instance_goes_on_where_the_first_one_died() {
+fn another_instance_goes_on_where_the_first_one_died() {
     let Some(lab) = Lab::start_or_skip(&[]) else { return };
     let Some(management) = Management::install(&lab) else { return };
     let first = management.operator_with("one", &["--simulate", "--pace", "1"]);

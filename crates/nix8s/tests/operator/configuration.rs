@@ -63,9 +63,9 @@ fn follow_the_advice_after_a_rollback(management: &Management<'_>, host: &Host<'
     management.script(message.split('`').find(|part| part.starts_with("kubectl")).unwrap());
 }
 
-/// N-01, C-04: every new commit installed the machine again.
+/// A new commit must not install the machine again.
 #[test]
-fn n_01_c_04_a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one() {
+fn a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one() {
     let Some(lab) = Lab::start_or_skip(&["m1"]) else { return };
     let Some(management) = Management::install(&lab) else { return };
     std::fs::write(lab.flake("{}").join("flake.nix"), FLAKE).unwrap();
@@ -112,7 +112,7 @@ fn n_01_c_04_a_machine_gets_the_system_of_its_repository_and_keeps_the_last_one(
     management.wait_until("nixosconfigurations/web", &stays);
     management.script("chmod +x git/cgi-bin/git");
 
-    // N-12: it was deleted although its machine did not answer, which then counted as configured for ever.
+    // The object must stay while its machine does not answer, or the machine would count as configured for ever.
     host.sh("systemctl stop ssh");
     management.kubectl(&["annotate", "nixconf/web", "nix8s.io/approve-"]).unwrap();
     management.kubectl(&["delete", "nixconf/web", "--wait=false"]).unwrap();

@@ -192,7 +192,7 @@ fn change(lab: &Lab, spec: &Value, field: &str, value: &str) {
     );
 }
 
-/// Rolls out another kernel: one machine after the other, the workers first. Old systems leave the pod afterwards (N-25).
+/// Rolls out another kernel: one machine after the other, the workers first. Old systems leave the pod afterwards.
 fn update(lab: &Lab) {
     release(lab, "6.18");
     change(lab, &json!({ "ref": "6.18" }), r#"conditions[?(@.type=="Ready")].reason"#, "WaitingForApproval");
@@ -215,12 +215,11 @@ fn update(lab: &Lab) {
     );
 }
 
-/// N-18: the user of the image could not use Nix. C-03: installed machines refused the key of their Machine. C-05: all machines were
-/// updated at once. C-10: the kubeconfig did not work. C-15: deletion left objects behind.
+/// Checks that the image's user can use Nix, that installed machines accept the key of their Machine, that machines are updated one
+/// at a time, that the kubeconfig works, and that deletion leaves no objects behind.
 #[test]
 #[ignore = "takes minutes: make test-operator"]
-fn c_03_c_05_c_10_c_15_n_18_a_cluster_is_installed_scaled_updated_and_released_while_a_node_of_the_operator_dies()
- {
+fn a_cluster_is_installed_scaled_updated_and_released_while_a_node_of_the_operator_dies() {
     let Some(lab) = Lab::with_kubernetes_or_skip(&[FIRST], &[&MANAGEMENT[..], &MACHINES].concat()) else {
         return;
     };

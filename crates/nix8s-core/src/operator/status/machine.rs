@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn n_02_lost_contact_is_unknown_after_a_while_and_changes_nothing_else() {
+    fn lost_contact_is_unknown_after_a_while_and_changes_nothing_else() {
         let answers = after(&Machine::default(), Reach::Answered, 0, 0);
         assert!(answers.status.discoverable);
         let had = Machine {

@@ -142,7 +142,7 @@ mod tests {
 
     /// Host keys are verified, and no shell interprets any argument except OpenSSH's own options.
     #[test]
-    fn c_11_what_is_built_and_copied_is_passed_in_arguments() {
+    fn what_is_built_and_copied_is_passed_in_arguments() {
         let text = "nodes: { m: { install: { disk: /dev/sda } } }
 clusters: { prod: { version: '1.34', network: { podCidr: 'fd42::/56', serviceCidr: 'fd43::/112' }, members: {
   cp1: { node: m, role: control-plane, ip: 'fd00::1', ssh: { user: admin, port: 2222, sudo: passwordless, keyFile: keys/id } } } } }

@@ -272,7 +272,7 @@ mod tests {
 
     /// A string arrives at the machine as one argument, whatever it contains.
     #[test]
-    fn n_04_no_argument_is_shell_text() {
+    fn no_argument_is_shell_text() {
         assert_eq!(shell(["echo", "it's"]), r"'echo' 'it'\''s'");
         assert_eq!(shell(["a b", "$(id)", "`id`", "x;y\nz", ""]), "'a b' '$(id)' '`id`' 'x;y\nz' ''");
     }

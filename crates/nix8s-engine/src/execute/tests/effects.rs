@@ -125,7 +125,7 @@ async fn a_join_waits_until_the_node_appears_and_then_gives_up() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn d_05_join_tokens_are_created_for_every_join_and_are_in_no_argument() {
+async fn join_tokens_are_created_for_every_join_and_are_in_no_argument() {
     let fakes = Fakes::new();
     let key = "a".repeat(64);
     fakes.exec.on("upload-certs", [says(format!("[upload-certs]\n{key}\n"))]);
@@ -234,7 +234,7 @@ async fn a_switch_that_never_reached_its_machine_is_not_waited_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn d_07_a_rollback_marks_the_system_as_failed() {
+async fn a_rollback_marks_the_system_as_failed() {
     let fakes = Fakes::new();
     // The reason for the failure, without the messages of the rollback.
     let stderr = "starting the following units: k3s.service\nerror[N8S-0217]: k3s.service failed\n";
@@ -253,7 +253,7 @@ async fn a_machine_that_does_not_return_after_a_switch_does_not_mark_its_system_
 }
 
 #[tokio::test(start_paused = true)]
-async fn x_13_a_node_that_is_not_ready_fails_its_health_checks_and_so_does_its_system() {
+async fn a_node_that_is_not_ready_fails_its_health_checks_and_so_does_its_system() {
     let fakes = Fakes::new();
     fakes.exec.on("gates", [says("{}")]);
     let mut seen = node("u1");

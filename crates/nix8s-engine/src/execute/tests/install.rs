@@ -113,7 +113,7 @@ async fn rule_15_disks_are_confirmed_once_more_by_the_installer_that_erases_them
 }
 
 #[tokio::test(start_paused = true)]
-async fn n_02_a_machine_that_cannot_be_asked_is_not_installed() {
+async fn a_machine_that_cannot_be_asked_is_not_installed() {
     let fakes = Fakes::new();
     builds(&fakes);
     fakes.exec.on("confirm", [Reply::Error(ExecError::Lost)]);

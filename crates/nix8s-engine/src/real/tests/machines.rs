@@ -28,7 +28,7 @@ use crate::port::Exec;
 use crate::port::ExecError;
 
 #[tokio::test]
-async fn n_04_what_is_sent_arrives_as_it_is() {
+async fn what_is_sent_arrives_as_it_is() {
     let Some(server) = Server::start() else { return };
     let (machines, ssh) = (server.machines(), server.ssh(true));
     let payloads = [
@@ -69,7 +69,7 @@ async fn n_04_what_is_sent_arrives_as_it_is() {
 }
 
 #[tokio::test]
-async fn x_12_a_host_key_counts_only_when_it_is_known_or_a_person_accepts_it() {
+async fn a_host_key_counts_only_when_it_is_known_or_a_person_accepts_it() {
     let Some(mut server) = Server::start() else { return };
     let (machines, ssh) = (server.machines(), server.ssh(false));
     let hello = on(&ssh, &["echo", "hello"]);
@@ -166,7 +166,7 @@ async fn our_own_program_is_put_on_a_machine_that_does_not_have_it() {
     assert!(output.stdout.contains("our_own_program_is_put"), "{output:?}");
     let there = machines.run(&on(&ssh, &["sh", "-c", "ls -A /var/lib/nix8s/bin"])).await.unwrap().stdout;
     assert_eq!(there.lines().count(), 1, "{there}");
-    // N-22: a program that is sent to many machines at once is never in memory as a whole. It is read once, for its
+    // A program that is sent to many machines at once is never in memory as a whole. It is read once, for its
     // digest.
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
@@ -286,7 +286,7 @@ fn careless(server: &Server, ssh: &Ssh, port: u16) -> Command {
 }
 
 #[tokio::test]
-async fn n_24_a_program_that_checks_no_host_key_is_made_to() {
+async fn a_program_that_checks_no_host_key_is_made_to() {
     let Some(mut server) = Server::start() else { return };
     let (before, machines) = (careless(&server, &server.ssh(true), server.port), server.machines());
     let output = machines.run(&before).await.unwrap();

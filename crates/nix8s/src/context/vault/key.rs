@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn c_01_tokens_are_long_plain_and_never_the_same() {
+    fn tokens_are_long_plain_and_never_the_same() {
         let [a, b] = [generate_token().unwrap(), generate_token().unwrap()];
         assert_ne!(a, b);
         assert_eq!(a.expose().len(), TOKEN);

@@ -34,7 +34,7 @@ fn read_lima_key() -> Result<String, (PathBuf, std::io::Error)> {
 }
 
 /// The public key of a Machine resource, if the operator runs this. The deploy key ends with its cluster, and the machine must stay
-/// reachable (C-03).
+/// reachable.
 fn derive_resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliError> {
     let Some(file) =
         machine.ssh.key_file.as_ref().filter(|file| Path::new(file).starts_with(Path::new(".").join(KEYS)))
