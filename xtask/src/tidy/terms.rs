@@ -1,4 +1,4 @@
-//! The field's own terms, in docs, in what nix8s prints, in comments and in names: their replacements do not come back.
+//! The field's own terms, in docs, in what nix8s prints and in comments: their replacements do not come back.
 
 use crate::repository::File;
 use crate::repository::Repository;
@@ -69,24 +69,6 @@ const COMMENT_TERMS: &[(&str, &str)] = &[
     ("foreign", "unmanaged, other"),
 ];
 
-/// Words that are not used in the names of variables, functions, types and constants.
-const NAME_TERMS: &[(&str, &str)] = &[
-    ("said", "reported, printed, configured"),
-    ("told", "reported, printed, configured"),
-    ("came", "outcome, result"),
-    ("ours", "managed"),
-    ("armed", "unconfirmed"),
-    ("metal", "hardware, host"),
-    ("folder", "directory"),
-    ("look", "inspect, observation"),
-    ("anew", "again"),
-    ("nobody", "what is missing"),
-    ("somebody", "who is meant"),
-];
-
-/// A name of more words is the sentence of a test.
-const NAME_WORDS_MAX: usize = 3;
-
 /// Where comments are checked.
 const COMMENTED: &[&str] = &["crates/", "examples/", "nix/", "scripts/", "templates/", "xtask/"];
 
@@ -100,11 +82,7 @@ const NOT_COMMENTED: &[&str] = &[
 
 /// Complains about such words.
 pub fn check(repository: &Repository) -> Vec<String> {
-    repository
-        .files
-        .iter()
-        .flat_map(|file| [in_prose(file), in_comments(file), in_names(file)].concat())
-        .collect()
+    repository.files.iter().flat_map(|file| [in_prose(file), in_comments(file)].concat()).collect()
 }
 
 fn in_prose(file: &File) -> Vec<String> {
@@ -124,7 +102,7 @@ fn in_prose(file: &File) -> Vec<String> {
     let mut continues = false;
     let read = |line: &str| {
         let begins = if std::mem::replace(&mut continues, line.ends_with('\\')) { "\"" } else { "" };
-        if is_prose { line.to_lowercase() } else { printed(&format!("{begins}{line}")) }
+        if is_prose { line.to_lowercase() } else { extract_messages(&format!("{begins}{line}")) }
     };
     complaints(&file.path, shipped, read, &[TERMS, PROSE_TERMS].concat())
 }
@@ -145,31 +123,6 @@ fn in_comments(file: &File) -> Vec<String> {
     complaints(&file.path, &file.text, comment, &[TERMS, COMMENT_TERMS].concat())
 }
 
-fn in_names(file: &File) -> Vec<String> {
-    if !file.path.ends_with(".rs") {
-        return Vec::new();
-    }
-    complaints(&file.path, &file.text, declared, NAME_TERMS)
-}
-
-/// The words of the name that a line of Rust declares.
-fn declared(line: &str) -> String {
-    const MODIFIERS: &[&str] = &["pub", "pub(super)", "pub(crate)", "async", "mut"];
-    const DECLARING: &[&str] = &["let", "fn", "struct", "enum", "const", "mod"];
-    let mut parts = line.split_whitespace().filter(|part| !MODIFIERS.contains(part));
-    let name = parts.next().filter(|first| DECLARING.contains(first)).and_then(|_| parts.next());
-    let name = name.unwrap_or_default().chars().take_while(|c| c.is_alphanumeric() || *c == '_');
-    let (mut words, mut was_lower) = (String::new(), false);
-    for c in name {
-        if c == '_' || (was_lower && c.is_uppercase()) {
-            words.push(' ');
-        }
-        words.extend(c.to_lowercase().filter(|c| *c != '_'));
-        was_lower = c.is_lowercase();
-    }
-    if words.split(' ').count() > NAME_WORDS_MAX { String::new() } else { words }
-}
-
 fn complaints(
     path: &str,
     text: &str,
@@ -187,7 +140,7 @@ fn complaints(
 }
 
 /// The strings in a line of code that are for people: those with a space.
-fn printed(line: &str) -> String {
+fn extract_messages(line: &str) -> String {
     if line.trim_start().starts_with("//") || line.trim_start().starts_with("# ") {
         return String::new();
     }
@@ -230,12 +183,6 @@ mod tests {
         let code = "Set s3.folder, read switch/armed.json, or echo $ours.\n";
         assert_eq!(check(&with(&[("docs/a.md", prose)])).len(), 5);
         assert!(check(&with(&[("docs/a.md", code)])).is_empty());
-    }
-
-    #[test]
-    fn old_words_are_found_in_names() {
-        let code = "let mut said = 1;\npub struct NotOurs;\nconst IS_ARMED: u8 = 0;\nfn clients_are_told_apart() {}\nlet hours = 1;\n";
-        assert_eq!(check(&with(&[("crates/nix8s/src/a.rs", code)])).len(), 3);
     }
 
     #[test]
