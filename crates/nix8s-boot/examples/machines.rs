@@ -23,7 +23,7 @@ use nix8s_boot::dhcp::packet::MessageType;
 use nix8s_boot::dhcp::packet::Packet;
 use nix8s_boot::dhcp::packet::option;
 use nix8s_core::model::MacAddr;
-use nix8s_core::tool::on_node::report::receiver;
+use nix8s_core::tool::on_node::report::parse_receiver;
 use nix8s_node::tls;
 use socket2::Domain;
 use socket2::Socket;
@@ -188,7 +188,7 @@ fn script(stream: &mut BufReader<TcpStream>, number: usize) -> io::Result<String
 /// Reports for these scripts on one connection, and returns the time that each took.
 fn report(number: usize, scripts: &[String], body: &str) -> io::Result<Vec<Duration>> {
     let (mut begun, mut times) = (Instant::now(), Vec::new());
-    let to: Option<Vec<_>> = scripts.iter().map(|script| receiver(script)).collect();
+    let to: Option<Vec<_>> = scripts.iter().map(|script| parse_receiver(script)).collect();
     let to = to.ok_or_else(|| io::Error::other("a script boots nothing"))?;
     let mut stream = BufReader::new(tls::connect_pinned(tcp(number, 8443)?, to[0].pin)?);
     for to in to {

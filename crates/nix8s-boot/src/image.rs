@@ -110,7 +110,7 @@ impl Images {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             read => read?,
         };
-        let Some(arguments) = one_line(&text::decode_all(&arguments)) else {
+        let Some(arguments) = one_line(&text::decode_lossy(&arguments)) else {
             let message = format!("{name}/cmdline is not one line of at most {ARGUMENTS_MAX} characters");
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         };

@@ -330,7 +330,8 @@ impl State {
                 let Settings { https, pin, boot_timeout, .. } = &self.settings;
                 let path = format!("/v1/nodes/{}/{token}/discovered", script::dashed(mac));
                 let to = report::Receiver { address: &https.to_string(), path: &path, pin };
-                let arguments = format!("{} {}", image.arguments, report::arguments(&to, &logins));
+                let arguments =
+                    format!("{} {}", image.arguments, report::format_kernel_arguments(&to, &logins));
                 if arguments.len() > image::ARGUMENTS_MAX {
                     let why =
                         format!("the kernel would cut off its arguments: shorten {}/cmdline", image.name);

@@ -26,7 +26,7 @@ impl Trust {
     ///
     /// After a rotation the new authority is in the list twice: cross-signed by the old one, and self-signed.
     pub fn of(pem: &str) -> Option<Self> {
-        let keys = certificate::keys(pem);
+        let keys = certificate::digest_public_keys(pem);
         let signs = keys.first()?;
         Some(Self { signs: signs.clone(), former: keys.get(1) == Some(signs) })
     }
@@ -72,7 +72,11 @@ fn list(names: &[MachineName]) -> String {
 ///
 /// # Errors
 /// If the authority to remove is still needed.
-pub fn rotation(goal: Goal, control_planes: &Seen, workers: &Seen) -> Result<Rotation, StillNeeded> {
+pub fn plan_authority_rotation(
+    goal: Goal,
+    control_planes: &Seen,
+    workers: &Seen,
+) -> Result<Rotation, StillNeeded> {
     let known = || control_planes.values().flatten();
     let all = || control_planes.iter().chain(workers);
     let missing = |is_there: &dyn Fn(&Trust) -> bool| -> Vec<MachineName> {
@@ -114,7 +118,7 @@ mod tests {
     fn describe_next_step(goal: Goal, control_planes: [&str; 3], worker: &str) -> String {
         let names = ["cp1", "cp2", "cp3"];
         let control_planes: Vec<_> = names.into_iter().zip(control_planes).collect();
-        match rotation(goal, &seen(&control_planes), &seen(&[("w1", worker)])) {
+        match plan_authority_rotation(goal, &seen(&control_planes), &seen(&[("w1", worker)])) {
             Ok(Rotation { changes, follow }) => {
                 format!("{}{}", if changes { "changes; " } else { "" }, list(&follow))
             }

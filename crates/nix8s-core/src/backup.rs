@@ -114,13 +114,13 @@ impl Times {
 }
 
 /// The record after a new backup was made.
-pub fn with_made(before: Option<LastBackup>, made: LastBackup) -> LastBackup {
+pub fn record_backup(before: Option<LastBackup>, made: LastBackup) -> LastBackup {
     let last_complete = before.as_ref().and_then(LastBackup::complete_at).filter(|_| !made.missed.is_empty());
     LastBackup { checked: before.and_then(|before| before.checked), last_complete, ..made }
 }
 
 /// The record after a check. `None` if no backup is recorded that the check could belong to.
-pub fn with_checked(before: Option<LastBackup>, checked: BackupCheck) -> Option<LastBackup> {
+pub fn record_check(before: Option<LastBackup>, checked: BackupCheck) -> Option<LastBackup> {
     Some(LastBackup { checked: Some(checked), ..before? })
 }
 
@@ -129,7 +129,7 @@ const UID: usize = 8;
 
 /// The name of a backup. `uid` is that of the namespace `kube-system`, which a cluster has for life: it tells
 /// clusters of the same name apart.
-pub fn name(cluster: &ClusterName, at: Timestamp, uid: Option<&str>) -> String {
+pub fn format_name(cluster: &ClusterName, at: Timestamp, uid: Option<&str>) -> String {
     let uid = uid.and_then(|uid| uid.get(..UID)).map(|uid| format!("-{uid}")).unwrap_or_default();
     format!("{cluster}-{}{uid}{ENDING}", at.strftime(TIME))
 }
@@ -145,7 +145,7 @@ pub struct Named<'n> {
 }
 
 /// Reads the name of a backup; `None` if it is not one of a cluster with this name.
-pub fn named<'n>(cluster: &ClusterName, name: &'n str) -> Option<Named<'n>> {
+pub fn parse_name<'n>(cluster: &ClusterName, name: &'n str) -> Option<Named<'n>> {
     let rest = name.strip_prefix(cluster.as_str())?.strip_prefix('-')?.strip_suffix(ENDING)?;
     let (time, uid) = rest.split_once('-').map_or((rest, None), |(time, uid)| (time, Some(uid)));
     if uid.is_some_and(|uid| uid.len() != UID || !uid.bytes().all(|byte| byte.is_ascii_hexdigit())) {
@@ -166,15 +166,15 @@ pub fn is_in_future(at: Timestamp, now: Timestamp) -> bool {
 ///
 /// # Errors
 /// If clusters of the same name have backups here, and nothing says which one is meant: the newest of each.
-pub fn newest<'n>(
+pub fn find_newest<'n>(
     cluster: &ClusterName,
     last: Option<&str>,
     names: impl IntoIterator<Item = &'n str>,
 ) -> Result<Option<&'n str>, Vec<&'n str>> {
-    let own = last.and_then(|last| named(cluster, last)?.uid);
+    let own = last.and_then(|last| parse_name(cluster, last)?.uid);
     let mut of: BTreeMap<Option<&str>, (Named<'_>, &str)> = BTreeMap::new();
     for name in names {
-        let Some(named) = named(cluster, name) else { continue };
+        let Some(named) = parse_name(cluster, name) else { continue };
         if own.is_none() || named.uid.is_none() || named.uid == own {
             let newest = of.entry(named.uid).or_insert((named, name));
             *newest = (*newest).max((named, name));
@@ -186,7 +186,7 @@ pub fn newest<'n>(
 }
 
 /// Why a cluster whose control plane has this Kubernetes version cannot be restored from a backup.
-pub fn refusal(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> Option<String> {
+pub fn check_restorable(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> Option<String> {
     let Manifest { version, cluster: of, distribution, kubernetes, .. } = manifest;
     if *version > FORMAT {
         return Some("it was made by a newer nix8s: restore it with that version".to_owned());
@@ -210,13 +210,13 @@ pub fn refusal(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> O
 
 /// Whether a backup is of another cluster with the same name. `own` are the UIDs that are known of this one, whole or as in the names
 /// of backups: the one that it has now, and that of its last backup, which differ if it was created again to be restored.
-pub fn is_of_another(uid: Option<&str>, own: &[&str]) -> bool {
+pub fn is_of_other_cluster(uid: Option<&str>, own: &[&str]) -> bool {
     uid.is_some_and(|uid| !own.is_empty() && own.iter().all(|own| own.get(..UID) != uid.get(..UID)))
 }
 
 /// By how much the revision of a snapshot is raised, so that it is later than any that a client has seen. The result is the time in
 /// microseconds: with a fixed amount, revisions would go backwards when a cluster is restored for the second time.
-pub fn revision_bump(revision: i64, now: Timestamp) -> i64 {
+pub fn compute_revision_bump(revision: i64, now: Timestamp) -> i64 {
     /// What etcd recommends, for a machine whose clock is behind.
     const FIXED: i64 = 1_000_000_000;
     Some(now.as_microsecond().saturating_sub(revision)).filter(|bump| *bump > 0).unwrap_or(FIXED)
@@ -229,12 +229,12 @@ mod tests {
     #[test]
     fn revisions_only_grow_whichever_backup_is_restored_next() {
         let restored = |revision: i64, minute: u32| {
-            revision + revision_bump(revision, format!("2026-12-20T23:{minute}:00Z").parse().unwrap())
+            revision + compute_revision_bump(revision, format!("2026-12-20T23:{minute}:00Z").parse().unwrap())
         };
         let first = restored(5_000, 10);
         let second = restored(first + 1_000_000, 12);
         assert!(second > first + 2_000_000 && restored(5_000, 14) > second + 2_000_000);
-        assert!(revision_bump(second, Timestamp::UNIX_EPOCH) >= 1_000_000_000);
+        assert!(compute_revision_bump(second, Timestamp::UNIX_EPOCH) >= 1_000_000_000);
     }
 
     fn prod() -> ClusterName {
@@ -245,10 +245,10 @@ mod tests {
     fn a_name_contains_the_cluster_and_the_time() {
         let at = "2026-12-20T23:34:00Z".parse().unwrap();
         let uid = "1f3a9c2e-8a31-4ba8-9c38-fc1b9a1c9a35";
-        let names = [name(&prod(), at, None), name(&prod(), at, Some(uid))];
+        let names = [format_name(&prod(), at, None), format_name(&prod(), at, Some(uid))];
         assert_eq!(names, ["prod-20261220T233400Z.tar.gz.age", "prod-20261220T233400Z-1f3a9c2e.tar.gz.age"]);
-        assert_eq!(named(&prod(), &names[0]), Some(Named { at, uid: None }));
-        assert_eq!(named(&prod(), &names[1]), Some(Named { at, uid: Some("1f3a9c2e") }));
+        assert_eq!(parse_name(&prod(), &names[0]), Some(Named { at, uid: None }));
+        assert_eq!(parse_name(&prod(), &names[1]), Some(Named { at, uid: Some("1f3a9c2e") }));
         let others = [
             "prod-2-20261220T233400Z.tar.gz.age",
             "prod-2-20261220T233400Z-1f3a9c2e.tar.gz.age",
@@ -258,15 +258,15 @@ mod tests {
             "prod-20261220T233400Z-.tar.gz.age",
             "prod-20261220T233400Z-before01.tar.gz.age",
         ];
-        assert!(others.iter().all(|name| named(&prod(), name).is_none()));
+        assert!(others.iter().all(|name| parse_name(&prod(), name).is_none()));
     }
 
     #[test]
     fn a_backup_is_of_another_cluster_if_it_has_none_of_the_known_uids() {
         let uid = Some("1f3a9c2e-8a31-4ba8-9c38-fc1b9a1c9a35");
-        assert!(is_of_another(uid, &["00000000-8a31-4ba8-9c38-fc1b9a1c9a35", "11111111"]));
-        assert!(!is_of_another(uid, &["00000000-8a31-4ba8-9c38-fc1b9a1c9a35", "1f3a9c2e"]));
-        assert!(!is_of_another(uid, &[]) && !is_of_another(None, &["11111111"]));
+        assert!(is_of_other_cluster(uid, &["00000000-8a31-4ba8-9c38-fc1b9a1c9a35", "11111111"]));
+        assert!(!is_of_other_cluster(uid, &["00000000-8a31-4ba8-9c38-fc1b9a1c9a35", "1f3a9c2e"]));
+        assert!(!is_of_other_cluster(uid, &[]) && !is_of_other_cluster(None, &["11111111"]));
     }
 
     fn made(day: u32, missed: &[&str]) -> LastBackup {
@@ -279,7 +279,10 @@ mod tests {
     #[test]
     fn a_backup_that_missed_a_place_is_not_complete() {
         let after = |all: Vec<LastBackup>| {
-            all.into_iter().fold(None, |before, made| Some(with_made(before, made))).unwrap().complete_at()
+            all.into_iter()
+                .fold(None, |before, made| Some(record_backup(before, made)))
+                .unwrap()
+                .complete_at()
         };
         assert_eq!(after(vec![made(1, &["s3://b"])]), None);
         assert_eq!(
@@ -294,9 +297,9 @@ mod tests {
         let made = made(1, &[]);
         let at = made.at;
         let checked = BackupCheck { at, name: "a".to_owned(), keys: 7 };
-        let before = with_checked(Some(made.clone()), checked.clone());
-        assert_eq!(with_made(before, made).checked.as_ref(), Some(&checked));
-        assert_eq!(with_checked(None, checked), None);
+        let before = record_check(Some(made.clone()), checked.clone());
+        assert_eq!(record_backup(before, made).checked.as_ref(), Some(&checked));
+        assert_eq!(record_check(None, checked), None);
     }
 
     /// Days and clusters in the names of backups: `1a` is one of the first day, of the cluster whose UID is all `a`.
@@ -304,7 +307,7 @@ mod tests {
         let one = |of: &&str| {
             let (day, uid) = of.split_at(1);
             let uid = (!uid.is_empty()).then(|| uid.repeat(UID));
-            name(&prod(), format!("2026-12-0{day}T00:00:00Z").parse().unwrap(), uid.as_deref())
+            format_name(&prod(), format!("2026-12-0{day}T00:00:00Z").parse().unwrap(), uid.as_deref())
         };
         of.iter().map(one).collect()
     }
@@ -313,7 +316,7 @@ mod tests {
     fn the_newest_backup_is_never_one_of_another_cluster() {
         let newest = |last: Option<&str>, of: &[&str]| {
             let (last, all) = (last.map(|last| backups(&[last]).remove(0)), backups(of));
-            let found = newest(&prod(), last.as_deref(), all.iter().map(String::as_str));
+            let found = find_newest(&prod(), last.as_deref(), all.iter().map(String::as_str));
             found
                 .map(|one| one.map(str::to_owned))
                 .map_err(|all| all.into_iter().map(str::to_owned).collect())

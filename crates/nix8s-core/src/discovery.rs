@@ -64,7 +64,10 @@ fn names() -> String {
 ///
 /// # Errors
 /// If a rule before that one is invalid.
-pub fn template<'r>(rules: &'r [DiscoveryRule], machine: &Discovered) -> Result<Option<&'r str>, NoRule> {
+pub fn find_template<'r>(
+    rules: &'r [DiscoveryRule],
+    machine: &Discovered,
+) -> Result<Option<&'r str>, NoRule> {
     for rule in rules {
         let mut is_it = true;
         for (name, wanted) in &rule.matches {
@@ -198,10 +201,11 @@ mod tests {
             rule(&[("vendor", "dell"), ("memoryGb", "128"), ("diskGb", "> 900")], "storage"),
             rule(&[], "any"),
         ];
-        assert_eq!(template(&rules, &machine()), Ok(Some("storage")));
-        assert_eq!(template(&rules[..1], &machine()), Ok(None));
-        assert_eq!(template(&rules[2..], &machine()), Ok(Some("any")));
-        let wrong = |key, value| template(&[rule(&[(key, value)], "x")], &machine()).unwrap_err().to_string();
+        assert_eq!(find_template(&rules, &machine()), Ok(Some("storage")));
+        assert_eq!(find_template(&rules[..1], &machine()), Ok(None));
+        assert_eq!(find_template(&rules[2..], &machine()), Ok(Some("any")));
+        let wrong =
+            |key, value| find_template(&[rule(&[(key, value)], "x")], &machine()).unwrap_err().to_string();
         assert!(
             wrong("memory", "1")
                 .starts_with("\"memory\" is not a known property of machines; there are memoryGb, cores")

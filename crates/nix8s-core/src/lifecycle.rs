@@ -112,13 +112,13 @@ pub struct Life<'a> {
 }
 
 /// The stage of every machine that is configured or remembered.
-pub fn lives<'a>(
+pub fn list_machine_stages<'a>(
     cluster: &'a Cluster,
     seen: &'a Observed,
     plan: &Plan,
     approval: &'a Approval,
 ) -> Vec<Life<'a>> {
-    let cx = crate::reconcile::context(cluster, seen, plan.at, approval);
+    let cx = crate::reconcile::build_context(cluster, seen, plan.at, approval);
     let mut kinds: BTreeMap<&MachineName, Vec<EffectKind>> = BTreeMap::new();
     for step in &plan.steps {
         if let Some(name) = step.effect.machine() {

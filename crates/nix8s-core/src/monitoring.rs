@@ -175,22 +175,22 @@ const PANELS: &[Panel] = &[
 ];
 
 /// The alerts, for the Prometheus operator.
-pub fn rules_resource() -> Value {
-    json!({ "apiVersion": "monitoring.coreos.com/v1", "kind": "PrometheusRule", "metadata": { "name": "nix8s" }, "spec": rules() })
+pub fn build_rules_resource() -> Value {
+    json!({ "apiVersion": "monitoring.coreos.com/v1", "kind": "PrometheusRule", "metadata": { "name": "nix8s" }, "spec": build_rules() })
 }
 
 /// The dashboard, for Grafana's sidecar.
-pub fn dashboard_resource() -> Value {
+pub fn build_dashboard_resource() -> Value {
     json!({
         "apiVersion": "v1",
         "kind": "ConfigMap",
         "metadata": { "name": "nix8s-dashboard", "labels": { "grafana_dashboard": "1" } },
-        "data": { "nix8s.json": dashboard().to_string() },
+        "data": { "nix8s.json": build_dashboard().to_string() },
     })
 }
 
 /// A file with rules, as Prometheus reads it.
-pub fn rules() -> Value {
+pub fn build_rules() -> Value {
     let rule = |alert: &Alert| {
         json!({
             "alert": alert.name,
@@ -207,7 +207,7 @@ pub fn rules() -> Value {
 const WIDTH: usize = 24;
 
 /// The dashboard, as Grafana imports it.
-pub fn dashboard() -> Value {
+pub fn build_dashboard() -> Value {
     let source = json!({ "type": "prometheus", "uid": "${datasource}" });
     let (mut x, mut y) = (0, 0);
     let mut panel = |(number, panel): (usize, &Panel)| {
@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn panels_do_not_lie_over_each_other() {
-        let dashboard = dashboard();
+        let dashboard = build_dashboard();
         let mut taken = BTreeSet::new();
         for panel in dashboard["panels"].as_array().unwrap() {
             let of = |key: &str| panel["gridPos"][key].as_u64().unwrap();

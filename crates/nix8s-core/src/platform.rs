@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::model::Platform;
 use crate::objects::ObjectId;
 use crate::objects::ObjectKind;
-use crate::objects::why_not_ready;
+use crate::objects::check_readiness;
 
 /// Its name in the configuration.
 pub const NAME: &str = "cozystack";
@@ -53,13 +53,13 @@ pub const RELEASES: &[Release] = &[Release {
 }];
 
 /// The release with this version; `latest` is the newest.
-pub fn release(version: &str) -> Option<&'static Release> {
+pub fn find_release(version: &str) -> Option<&'static Release> {
     let version = version.strip_prefix('v').unwrap_or(version);
     RELEASES.iter().find(|release| version == "latest" || release.version == version)
 }
 
 /// The objects of a release's operator, as in its `cozystack-operator-generic.yaml`.
-pub fn installer(release: &Release, api: Option<SocketAddr>) -> Platform {
+pub fn build_installer(release: &Release, api: Option<SocketAddr>) -> Platform {
     let account = json!({ "kind": "ServiceAccount", "name": "cozystack", "namespace": NAMESPACE });
     let role =
         json!({ "apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "cluster-admin" });
@@ -165,7 +165,7 @@ pub fn package_id() -> ObjectId {
 }
 
 /// The release of an operator, including one that the user installed.
-pub fn version(operator: &Value) -> Option<String> {
+pub fn read_operator_version(operator: &Value) -> Option<String> {
     let container = &operator["spec"]["template"]["spec"]["containers"][0];
     let variable = container["env"].as_array()?.iter().find(|env| env["name"] == VERSION)?;
     variable["value"].as_str().map(|version| version.trim_start_matches('v').to_owned())
@@ -178,9 +178,9 @@ pub fn migrations_id() -> ObjectId {
 }
 
 /// How far the migrations to a release are, if some are left. Until they begin, everything is still Ready from the release before.
-pub fn unmigrated(version: &str, migrations: &Value) -> Option<String> {
+pub fn check_migrations(version: &str, migrations: &Value) -> Option<String> {
     let (done, last) =
-        (migrations["data"]["version"].as_str()?.parse::<u32>().ok()?, release(version)?.migration);
+        (migrations["data"]["version"].as_str()?.parse::<u32>().ok()?, find_release(version)?.migration);
     (done < last).then(|| format!("{done} of {last} migrations have run"))
 }
 
@@ -206,14 +206,14 @@ pub enum Releases {
 }
 
 /// How many releases are not ready, and why one of them is not: if possible, one that does not just wait for another.
-pub fn unready(releases: &[Value], which: Releases) -> Option<String> {
+pub fn check_releases_ready(releases: &[Value], which: Releases) -> Option<String> {
     let matters = |id: &ObjectId| {
         which == Releases::All || id.namespace.as_deref().is_some_and(|name| name.starts_with("cozy-"))
     };
     let active = releases.iter().filter(|live| live["spec"]["suspend"] != true);
     let all: Vec<_> =
         active.filter_map(|live| Some((ObjectId::of(live).ok().filter(matters)?, live))).collect();
-    let why = |(id, live): &(ObjectId, &Value)| Some(format!("{id}: {}", why_not_ready(id, live)?));
+    let why = |(id, live): &(ObjectId, &Value)| Some(format!("{id}: {}", check_readiness(id, live)?));
     let unready: Vec<String> = all.iter().filter_map(why).collect();
     let first = unready.iter().min_by_key(|why| why.contains("dependency '"))?;
     Some(format!("{} of {} releases are ready; {first}", all.len() - unready.len(), all.len()))
@@ -237,26 +237,26 @@ mod tests {
             release("cozy-system", "False", "pre-upgrade hooks failed"),
         ];
         assert_eq!(
-            unready(&all, Releases::OfThePlatform).unwrap(),
+            check_releases_ready(&all, Releases::OfThePlatform).unwrap(),
             "1 of 3 releases are ready; HelmRelease cozy-system/a: it is not Ready: pre-upgrade hooks failed"
         );
-        assert_eq!(unready(&all[..2], Releases::OfThePlatform), None);
-        assert!(unready(&all[..2], Releases::All).unwrap().ends_with("no quota"));
+        assert_eq!(check_releases_ready(&all[..2], Releases::OfThePlatform), None);
+        assert!(check_releases_ready(&all[..2], Releases::All).unwrap().ends_with("no quota"));
     }
 
     #[test]
     fn an_upgrade_is_not_finished_before_its_last_migration() {
-        let left = |done: &str| unmigrated("1.6.2", &json!({ "data": { "version": done } }));
+        let left = |done: &str| check_migrations("1.6.2", &json!({ "data": { "version": done } }));
         assert_eq!((left("45").as_deref(), left("54")), (Some("45 of 54 migrations have run"), None));
     }
 
     #[test]
     fn the_release_is_read_from_the_operator() {
         let api = "10.0.0.9:6443".parse().unwrap();
-        let platform = installer(&RELEASES[0], Some(api));
+        let platform = build_installer(&RELEASES[0], Some(api));
         let operator = platform.objects.last().unwrap();
         assert_eq!(ObjectId::of(operator).unwrap(), operator_id());
-        assert_eq!(version(operator), Some(platform.version));
+        assert_eq!(read_operator_version(operator), Some(platform.version));
         assert!(operator.to_string().contains(r#"{"name":"KUBERNETES_SERVICE_HOST","value":"10.0.0.9"}"#));
     }
 }

@@ -14,7 +14,7 @@ use crate::evaluation::module_files::list_files_below;
 use crate::evaluation::sources::Sources;
 use crate::evaluation::sources::VisibleFiles;
 use crate::evaluation::sources::digest_files;
-use crate::input::check::module::topmost;
+use crate::input::check::module::find_top_level_entry;
 use crate::model::Cluster;
 use crate::model::DEFAULT_NIXPKGS;
 use crate::model::Machine;
@@ -35,10 +35,10 @@ pub const GIVES_SYSTEMS: [&str; 3] = ["nix8sSystems", "fromDocument", "fromClust
 
 /// The files of the generated flake, except the Nix files of nix8s, by path. `document` is what systems are
 /// built from.
-pub fn files(document: &Json) -> BTreeMap<String, String> {
+pub fn render_files(document: &Json) -> BTreeMap<String, String> {
     let release = document["nixpkgs"].as_str().unwrap_or(DEFAULT_NIXPKGS);
     let text = serde_json::to_string_pretty(document).expect("it was JSON");
-    let nixpkgs = nix::quoted(&format!("github:NixOS/nixpkgs/{release}"));
+    let nixpkgs = nix::quote_string(&format!("github:NixOS/nixpkgs/{release}"));
     let flake = format!(
         "# Written by nix8s from your configuration. What is changed here is lost.
 {{
@@ -78,7 +78,7 @@ pub fn digest_sources(document: &Json, cluster: &Cluster, flake: &ProjectFiles<'
         machines.insert(machine.name.clone(), visible.clone());
     }
     // The lock file has the release of nixpkgs, so only the rest of flake.nix counts as a file of nix8s.
-    let template = files(&Json::Null).remove("flake.nix").unwrap_or_default();
+    let template = render_files(&Json::Null).remove("flake.nix").unwrap_or_default();
     Sources {
         nix8s: digest_files(list_files_below(flake, "nix").chain([("flake.nix", template.as_bytes())])),
         all: digest_files(
@@ -103,7 +103,8 @@ pub fn wrap_own_flake(own: &nix::PinnedFlake, cluster: &Cluster) -> String {
         "systemsFrom": cluster.systems_from,
         "machines": machines,
     });
-    let (reference, cluster) = (nix::quoted(&own.reference), crate::export::nix::expression(&described, 2));
+    let (reference, cluster) =
+        (nix::quote_string(&own.reference), crate::export::nix::format_expression(&described, 2));
     format!(
         "{{\n  outputs = _: import ./nix/own {{\n    flake = builtins.getFlake {reference};\n    cluster = {cluster};\n  }};\n}}\n"
     )
@@ -131,10 +132,10 @@ pub struct Wanted<'a> {
 }
 
 /// A `flake.nix` around a user's own: it has the same inputs and outputs, and in addition those that nix8s reads.
-pub fn around(inputs: &Json, wanted: Wanted<'_>) -> String {
-    let inputs = crate::export::nix::expression(inputs, 1);
-    let [output, cluster, machine] = [wanted.output, wanted.cluster, wanted.machine].map(nix::quoted);
-    let [version, provisioner] = [wanted.version, wanted.provisioner].map(nix::quoted);
+pub fn render_wrapper_flake(inputs: &Json, wanted: Wanted<'_>) -> String {
+    let inputs = crate::export::nix::format_expression(inputs, 1);
+    let [output, cluster, machine] = [wanted.output, wanted.cluster, wanted.machine].map(nix::quote_string);
+    let [version, provisioner] = [wanted.version, wanted.provisioner].map(nix::quote_string);
     format!(
         "# Written by nix8s around the repository's own flake, which is in {OWN}. nix8sSystems is what it reads.
 {{
@@ -157,7 +158,7 @@ pub fn around(inputs: &Json, wanted: Wanted<'_>) -> String {
 
 /// The inputs in a `flake.lock` that are files of this computer outside of the flake: a repository could read the secrets of
 /// others with them.
-pub fn local_inputs(lock: &str) -> Vec<String> {
+pub fn list_local_inputs(lock: &str) -> Vec<String> {
     let lock: Json = serde_json::from_str(lock).unwrap_or_default();
     let is_local = |node: &Json| {
         let (path, url) = (node["path"].as_str(), node["url"].as_str());
@@ -186,13 +187,13 @@ pub fn read_locked_branch(lock: &str) -> Option<String> {
 ///
 /// # Errors
 /// If a path leaves the project: systems are built from the project alone.
-pub fn named(document: &Json) -> Result<BTreeSet<String>, String> {
+pub fn list_project_entries(document: &Json) -> Result<BTreeSet<String>, String> {
     let mut all = BTreeSet::new();
     let members = document["clusters"].as_object().into_iter().flatten();
     let members = members.flat_map(|(_, cluster)| cluster["members"].as_object().into_iter().flatten());
     for (_, member) in members {
         for module in member["nixosModules"].as_array().into_iter().flatten().filter_map(Json::as_str) {
-            all.insert(topmost(module).ok_or_else(|| module.to_owned())?.to_owned());
+            all.insert(find_top_level_entry(module).ok_or_else(|| module.to_owned())?.to_owned());
         }
     }
     let iso = &document["provisioning"]["iso"];
@@ -200,7 +201,7 @@ pub fn named(document: &Json) -> Result<BTreeSet<String>, String> {
     let files = iso["files"].as_object().into_iter().flat_map(|files| files.values());
     let local = scripts.flatten().chain(files).filter_map(Json::as_str).filter(|path| !path.starts_with('/'));
     for path in local {
-        all.insert(topmost(path).ok_or_else(|| path.to_owned())?.to_owned());
+        all.insert(find_top_level_entry(path).ok_or_else(|| path.to_owned())?.to_owned());
     }
     Ok(all)
 }
@@ -253,8 +254,8 @@ mod tests {
             "up": { "original": { "type": "path", "path": "../../other" } },
             "git": { "locked": { "type": "git", "url": "file:///data/other" } },
         } });
-        assert_eq!(local_inputs(&lock.to_string()), ["git", "keys", "up"]);
-        assert_eq!(local_inputs(""), Vec::<String>::new());
+        assert_eq!(list_local_inputs(&lock.to_string()), ["git", "keys", "up"]);
+        assert_eq!(list_local_inputs(""), Vec::<String>::new());
     }
 
     #[test]
@@ -268,7 +269,7 @@ mod tests {
             version: "1.34",
             provisioner: "nixos-anywhere",
         };
-        insta::assert_snapshot!(around(&inputs, wanted), @r#"
+        insta::assert_snapshot!(render_wrapper_flake(&inputs, wanted), @r#"
         # Written by nix8s around the repository's own flake, which is in nix8s-own-flake.nix. nix8sSystems is what it reads.
         {
           inputs = {
@@ -301,7 +302,7 @@ mod tests {
 
     #[test]
     fn the_release_is_the_configured_one_or_the_default() {
-        let flake = |document: Json| files(&document)["flake.nix"].clone();
+        let flake = |document: Json| render_files(&document)["flake.nix"].clone();
         assert!(flake(json!({})).contains("\"github:NixOS/nixpkgs/nixos-26.05\""));
         assert!(flake(json!({ "nixpkgs": "nixos-25.11" })).contains("\"github:NixOS/nixpkgs/nixos-25.11\""));
     }
@@ -309,10 +310,10 @@ mod tests {
     #[test]
     fn directories_of_modules_are_included_completely() {
         let modules = json!(["./modules/gpu.nix", "modules/rack.nix", "./one.nix"]);
-        let all: Vec<String> = named(&of(&modules)).unwrap().into_iter().collect();
+        let all: Vec<String> = list_project_entries(&of(&modules)).unwrap().into_iter().collect();
         assert_eq!(all, ["modules", "one.nix"]);
         for outside in ["../x.nix", "/etc/x.nix", "./a/../../x.nix"] {
-            assert_eq!(named(&of(&json!([outside]))), Err(outside.to_owned()));
+            assert_eq!(list_project_entries(&of(&json!([outside]))), Err(outside.to_owned()));
         }
     }
 

@@ -98,7 +98,7 @@ pub struct Boot {
 
 /// How to activate a system, given what the machine has booted, what the system would boot, and whether NixOS
 /// would refuse to activate it without a reboot.
-pub fn way(reboot: Reboot, booted: &Boot, wanted: &Boot, is_inhibited: bool) -> Way {
+pub fn choose_activation(reboot: Reboot, booted: &Boot, wanted: &Boot, is_inhibited: bool) -> Way {
     match reboot {
         Reboot::Always => Way::Boot,
         Reboot::Auto if booted != wanted || is_inhibited => Way::Boot,
@@ -131,7 +131,7 @@ pub enum Activated {
 }
 
 /// Interprets the exit status of `switch-to-configuration`; `log` is the end of its output.
-pub fn activated(status: i32, log: &str) -> Activated {
+pub fn parse_activation_status(status: i32, log: &str) -> Activated {
     let no = |why: String| Activated::No(if log.is_empty() { why } else { format!("{why}: {log}") });
     match status {
         0 => Activated::Yes,
@@ -160,7 +160,7 @@ pub enum Confirmed {
 }
 
 /// Decides about a confirmation: it needs the nonce of the unconfirmed switch, and the new system must be running.
-pub fn confirmed(
+pub fn decide_confirmation(
     unconfirmed: Option<&PendingSwitch>,
     ended: Option<&SwitchResult>,
     nonce: &str,
@@ -203,7 +203,7 @@ pub enum AfterBoot {
 }
 
 /// Decides what a boot means for an unconfirmed switch.
-pub fn after_boot(unconfirmed: &PendingSwitch, running: &StorePath, boot: &str) -> AfterBoot {
+pub fn decide_after_boot(unconfirmed: &PendingSwitch, running: &StorePath, boot: &str) -> AfterBoot {
     match (unconfirmed.boot == boot, unconfirmed.to == *running) {
         (true, _) => AfterBoot::Nothing,
         (false, true) => AfterBoot::Waits,
@@ -230,7 +230,7 @@ pub enum Back {
 }
 
 /// Decides how to roll back.
-pub fn back(unconfirmed: &PendingSwitch, running: &StorePath) -> Back {
+pub fn choose_rollback(unconfirmed: &PendingSwitch, running: &StorePath) -> Back {
     match unconfirmed.way {
         // `/run/current-system` proves nothing: an activation that was killed halfway may have done anything.
         Way::Live => Back::Activate,
@@ -272,10 +272,11 @@ mod tests {
     #[test]
     fn rule_12_only_the_nonce_of_the_unconfirmed_switch_confirms_it() {
         let live = pending_switch(Way::Live);
-        let is = |unconfirmed: Option<&PendingSwitch>,
-                  ended: Option<&SwitchResult>,
-                  nonce: &str,
-                  running: &str| { confirmed(unconfirmed, ended, nonce, &path(running)) };
+        let is =
+            |unconfirmed: Option<&PendingSwitch>,
+             ended: Option<&SwitchResult>,
+             nonce: &str,
+             running: &str| { decide_confirmation(unconfirmed, ended, nonce, &path(running)) };
         assert_eq!(is(Some(&live), None, "n", "new"), Confirmed::Now);
         assert_eq!(is(Some(&live), None, "x", "new"), Confirmed::Unknown);
         assert_eq!(is(Some(&live), None, "", "new"), Confirmed::Unknown);
@@ -294,13 +295,19 @@ mod tests {
     fn rule_12_a_system_that_does_not_run_yet_is_not_confirmed() {
         let boot = pending_switch(Way::Boot);
         assert_eq!(
-            confirmed(Some(&boot), None, "n", &path("old")),
+            decide_confirmation(Some(&boot), None, "n", &path("old")),
             Confirmed::NotYet,
             "it has not rebooted yet"
         );
-        assert_eq!(confirmed(Some(&boot), None, "n", &path("new")), Confirmed::Now);
-        assert_eq!(confirmed(Some(&pending_switch(Way::Live)), None, "n", &path("old")), Confirmed::NotYet);
-        assert_eq!(confirmed(Some(&pending_switch(Way::Later)), None, "n", &path("old")), Confirmed::Now);
+        assert_eq!(decide_confirmation(Some(&boot), None, "n", &path("new")), Confirmed::Now);
+        assert_eq!(
+            decide_confirmation(Some(&pending_switch(Way::Live)), None, "n", &path("old")),
+            Confirmed::NotYet
+        );
+        assert_eq!(
+            decide_confirmation(Some(&pending_switch(Way::Later)), None, "n", &path("old")),
+            Confirmed::Now
+        );
     }
 
     #[test]
@@ -323,10 +330,10 @@ mod tests {
 
     #[test]
     fn a_boot_shows_whether_the_machine_rolled_back() {
-        assert_eq!(after_boot(&pending_switch(Way::Boot), &path("new"), "b2"), AfterBoot::Waits);
+        assert_eq!(decide_after_boot(&pending_switch(Way::Boot), &path("new"), "b2"), AfterBoot::Waits);
         // This includes a machine that lost power while a system was activated without a reboot.
-        assert_eq!(after_boot(&pending_switch(Way::Live), &path("old"), "b2"), AfterBoot::WentBack);
-        assert_eq!(after_boot(&pending_switch(Way::Live), &path("old"), "b1"), AfterBoot::Nothing);
+        assert_eq!(decide_after_boot(&pending_switch(Way::Live), &path("old"), "b2"), AfterBoot::WentBack);
+        assert_eq!(decide_after_boot(&pending_switch(Way::Live), &path("old"), "b1"), AfterBoot::Nothing);
     }
 
     /// A power failure before the confirmation does not mark a good system as failed.
@@ -339,26 +346,28 @@ mod tests {
         assert!(is_lost(&up, Some(&SwitchResult { to: path("other"), ..lost.clone() })));
         assert!(!is_lost(&pending_switch(Way::Boot), None), "it never came up");
         assert!(is_lost(&pending_switch(Way::Live), None), "in the middle of its activation");
-        let outcome = confirmed(None, Some(&lost), "n", &path("old"));
+        let outcome = decide_confirmation(None, Some(&lost), "n", &path("old"));
         assert_eq!(outcome, Confirmed::Lost("the power failed".to_owned()));
     }
 
     #[test]
     fn a_rollback_depends_on_how_the_system_was_activated() {
-        let to = |way, running: &str| back(&pending_switch(way), &path(running));
+        let to = |way, running: &str| choose_rollback(&pending_switch(way), &path(running));
         assert_eq!(to(Way::Live, "new"), Back::Activate);
         assert_eq!(to(Way::Live, "old"), Back::Activate, "an activation that was broken off");
         assert_eq!(to(Way::Boot, "new"), Back::Reboot);
         assert_eq!(to(Way::Boot, "old"), Back::Nothing, "it was never rebooted");
         assert_eq!(to(Way::Later, "old"), Back::Nothing);
         let same = PendingSwitch { from: path("new"), ..pending_switch(Way::Boot) };
-        assert_eq!(back(&same, &path("new")), Back::Nothing, "the same system, only rebooted");
+        assert_eq!(choose_rollback(&same, &path("new")), Back::Nothing, "the same system, only rebooted");
     }
 
     #[test]
     fn a_reboot_follows_from_what_is_booted() {
         let boot = |kernel: &str| Boot { links: vec![Some(kernel.to_owned()), None] };
-        let of = |reboot, wanted: &str, is_inhibited| way(reboot, &boot("a"), &boot(wanted), is_inhibited);
+        let of = |reboot, wanted: &str, is_inhibited| {
+            choose_activation(reboot, &boot("a"), &boot(wanted), is_inhibited)
+        };
         assert_eq!(of(Reboot::Auto, "a", false), Way::Live);
         assert_eq!(of(Reboot::Auto, "b", false), Way::Boot);
         assert_eq!(of(Reboot::Never, "b", false), Way::Live);
@@ -383,11 +392,14 @@ mod tests {
     /// Some exit statuses other than 0 do not mean a failed deployment (switch-to-configuration-ng).
     #[test]
     fn exit_statuses_of_an_activation() {
-        assert_eq!(activated(0, "starting k3s"), Activated::Yes);
-        assert_eq!(activated(4, ""), Activated::WithFailedUnits);
-        assert_eq!(activated(100, ""), Activated::NeedsBoot);
+        assert_eq!(parse_activation_status(0, "starting k3s"), Activated::Yes);
+        assert_eq!(parse_activation_status(4, ""), Activated::WithFailedUnits);
+        assert_eq!(parse_activation_status(100, ""), Activated::NeedsBoot);
         let no = |why: &str| Activated::No(why.to_owned());
-        assert_eq!(activated(2, "no such user"), no("its activation script failed: no such user"));
-        assert_eq!(activated(137, ""), no("switch-to-configuration ended with 137"));
+        assert_eq!(
+            parse_activation_status(2, "no such user"),
+            no("its activation script failed: no such user")
+        );
+        assert_eq!(parse_activation_status(137, ""), no("switch-to-configuration ended with 137"));
     }
 }

@@ -135,7 +135,7 @@ fn is_at_or_below(path: &str, above: &str) -> bool {
 
 #[test]
 fn every_key_of_a_cluster_or_machine_has_a_row() {
-    let current = keys::all().into_iter().filter(|known| known.about.is_some());
+    let current = keys::list_keys().into_iter().filter(|known| known.about.is_some());
     let paths = current.filter_map(|known| {
         let of_machine = ["clusters.*.members.*.node.", "clusters.*.members.*."]
             .iter()

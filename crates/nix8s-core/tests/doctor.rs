@@ -18,7 +18,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::MachineName;
 use nix8s_core::observed::*;
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::wanted;
+use nix8s_core::secret::list_wanted;
 use nix8s_core::tool::reachability::PortState;
 use nix8s_core::tool::reachability::Reachability;
 use nix8s_core::tool::version::Number;
@@ -68,11 +68,11 @@ fn probed(reach: Reach) -> Probed {
 /// A running cluster without any problem.
 fn well(cluster: &Cluster) -> Facts {
     let number = |parts: &[u32]| ProgramSeen::There(Some(Number(parts.to_vec())));
-    let knocks = knocks(cluster);
+    let knocks = list_endpoints_to_try(cluster);
     Facts {
         needs: Ok(BTreeMap::new()),
         at: at(),
-        programs: needed(cluster, true)
+        programs: list_needed_programs(cluster, true)
             .into_iter()
             .map(|program| match program {
                 Program::NixosAnywhere => (program, ProgramSeen::There(None)),
@@ -93,7 +93,7 @@ fn well(cluster: &Cluster) -> Facts {
             held_by: None,
         },
         space: vec![space("/nix", 40 << 30)],
-        secrets: Ok(wanted(cluster)),
+        secrets: Ok(list_wanted(cluster)),
         machines: cluster.machines.keys().map(|name| (name.clone(), probed(Reach::Answered))).collect(),
         knocked: Ok(Reachability {
             names: knocks.names.iter().map(|n| (n.clone(), ["10.0.0.21".parse().unwrap()].into())).collect(),
@@ -120,7 +120,7 @@ fn wrong(change: impl FnOnce(&mut Facts)) -> String {
     let mut facts = well(&cluster);
     change(&mut facts);
     let findings: Vec<Finding> =
-        examine(&cluster, &facts).into_iter().filter(|finding| finding.verdict != Verdict::Ok).collect();
+        run_checks(&cluster, &facts).into_iter().filter(|finding| finding.verdict != Verdict::Ok).collect();
     assert!(findings.iter().all(|finding| finding.advice.is_some()), "each says what to do about it");
     render_findings(&findings)
 }
@@ -128,7 +128,7 @@ fn wrong(change: impl FnOnce(&mut Facts)) -> String {
 #[test]
 fn a_healthy_cluster_passes_every_check_without_advice() {
     let cluster = cluster(YAML);
-    let findings = examine(&cluster, &well(&cluster));
+    let findings = run_checks(&cluster, &well(&cluster));
     assert!(findings.iter().all(|finding| finding.verdict == Verdict::Ok && finding.advice.is_none()));
     assert_snapshot!(render_findings(&findings));
 }
@@ -156,7 +156,7 @@ fn a_program_that_is_missing_old_or_broken_is_a_finding() {
 #[test]
 fn only_programs_that_this_configuration_uses_are_needed() {
     let names = |yaml: &str, in_git| -> Vec<&str> {
-        needed(&cluster(yaml), in_git).into_iter().map(Program::name).collect()
+        list_needed_programs(&cluster(yaml), in_git).into_iter().map(Program::name).collect()
     };
     assert_eq!(names(YAML, false), ["nix", "ssh", "nixos-anywhere"]);
     assert_eq!(names(YAML, true), ["nix", "git", "ssh", "nixos-anywhere"]);
@@ -283,7 +283,7 @@ fn a_missing_secret_is_a_finding() {
         let Ok(there) = &mut facts.secrets else { panic!() };
         there.retain(|secret| !secrets.contains(secret));
         facts.history.initialized = facts.history.initialized.filter(|_| begun);
-        let findings = examine(&cluster, &facts);
+        let findings = run_checks(&cluster, &facts);
         render_findings(&findings.into_iter().filter(|f| f.check == Check::Secrets).collect::<Vec<_>>())
     };
     let env = YAML.replace("    version", "    secrets: { provider: env }\n    version");
@@ -295,7 +295,7 @@ fn a_missing_secret_is_a_finding() {
             without(&[Secret::Token], true, YAML),
             without(&[key], true, YAML),
             without(&[Secret::DeployKey], false, &env),
-            without(&wanted(&cluster(YAML)).into_iter().collect::<Vec<_>>(), false, YAML),
+            without(&list_wanted(&cluster(YAML)).into_iter().collect::<Vec<_>>(), false, YAML),
             wrong(|facts| facts.secrets =
                 Err("could not decrypt secrets/prod.yaml: no identity matches".to_owned())),
         ]
@@ -356,7 +356,7 @@ fn a_host_name_that_does_not_resolve_is_a_finding() {
     assert_eq!(nowhere(Reach::Answered), "", "your own configuration of OpenSSH knows it");
     let jumping = YAML.replace("host: w1.lan", "host: w1.lan, jump: 'me@gate.lan:2222'");
     assert_eq!(
-        knocks(&cluster(&jumping)).names,
+        list_endpoints_to_try(&cluster(&jumping)).names,
         ["gate.lan".to_owned()].into(),
         "names behind a jump host are resolved there"
     );
@@ -399,7 +399,7 @@ fn certificates_and_their_authority_are_reported_before_they_expire() {
 fn configured_and_running_releases_are_warnings_when_their_support_ends() {
     let cluster = cluster(&format!("nixpkgs: nixos-26.11\n{YAML}"));
     let facts = Facts { at: "2026-12-27T00:00:00Z".parse().unwrap(), ..well(&cluster) };
-    let mut findings = examine(&cluster, &facts);
+    let mut findings = run_checks(&cluster, &facts);
     findings.retain(|finding| finding.check == Check::Support);
     assert_snapshot!(render_findings(&findings), @r#"
     support warning: security fixes for NixOS 26.05 end on 2026-12-31
@@ -414,7 +414,7 @@ fn configured_and_running_releases_are_warnings_when_their_support_ends() {
 fn an_architecture_that_this_computer_cannot_build_for_is_named() {
     let find = |yaml: &str| {
         let cluster = cluster(&yaml.replace("role: worker", "role: worker, system: aarch64-linux"));
-        let mut findings = examine(&cluster, &well(&cluster));
+        let mut findings = run_checks(&cluster, &well(&cluster));
         findings.retain(|finding| finding.check == Check::Build);
         render_findings(&findings)
     };

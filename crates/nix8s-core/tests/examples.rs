@@ -7,11 +7,11 @@ use nix8s_core::input::Loaded;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
 use nix8s_core::input::schema::DOCUMENT;
-use nix8s_core::input::schema::validate::known_paths;
-use nix8s_core::input::schema::validate::used_paths;
+use nix8s_core::input::schema::validate::list_known_paths;
+use nix8s_core::input::schema::validate::list_used_paths;
 use nix8s_core::syntax::Diagnostic;
 use nix8s_core::syntax::Severity;
-use nix8s_core::syntax::parse::parse;
+use nix8s_core::syntax::parse::parse_source;
 use nix8s_core::syntax::report::Report;
 
 fn example(name: &str) -> Loaded {
@@ -66,9 +66,9 @@ fn every_key_that_is_known_is_in_the_example_of_every_key() {
     let path = format!("{}/../../examples/every-key.yaml", env!("CARGO_MANIFEST_DIR"));
     let bytes = std::fs::read(path).expect("the example is there");
     let mut report = Report::on(vec![Some("every-key.yaml".to_owned())]);
-    let tree = parse(0, &bytes, &mut report).expect("the example is YAML");
-    let used = used_paths(&tree, &DOCUMENT);
-    let known = known_paths(&DOCUMENT);
+    let tree = parse_source(0, &bytes, &mut report).expect("the example is YAML");
+    let used = list_used_paths(&tree, &DOCUMENT);
+    let known = list_known_paths(&DOCUMENT);
     // An inline template in a member has the same keys as one in `nodes`.
     let inline = "clusters.*.members.*.node.";
     let missing: Vec<&String> = known

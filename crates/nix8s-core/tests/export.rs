@@ -5,12 +5,12 @@
 use nix8s_core::export::cluster_nix;
 use nix8s_core::export::colmena;
 use nix8s_core::import::Design;
-use nix8s_core::import::import;
+use nix8s_core::import::import_document;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
-use nix8s_core::input::resolved_document;
-use nix8s_core::input::written_document;
+use nix8s_core::input::load_resolved_document;
+use nix8s_core::input::load_written_document;
 use serde_json::Value;
 use serde_json::json;
 
@@ -38,8 +38,8 @@ fn fleet(sources: &[Source]) -> Value {
 
 /// The resolved original, and the exported document.
 fn both(sources: &[Source]) -> (Value, Value) {
-    let resolved = resolved_document(sources).0.expect("the example has no errors");
-    (resolved, written_document(sources).0.expect("the example has no errors").document)
+    let resolved = load_resolved_document(sources).0.expect("the example has no errors");
+    (resolved, load_written_document(sources).0.expect("the example has no errors").document)
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn a_written_document_means_the_same_fleet() {
     assert!(names.len() >= 9, "{names:?}");
     for name in names {
         let before = example(&name);
-        let written = written_document(&before).0.expect("the example has no errors");
+        let written = load_written_document(&before).0.expect("the example has no errors");
         let after = source(&name, written.document.to_string().into_bytes());
         // Exports omit secrets: the result must equal the example without them.
         let open = |line: &&str| {
@@ -67,7 +67,7 @@ fn a_written_document_means_the_same_fleet() {
         assert_eq!(text.lines().count() - closed.len(), written.secrets.len(), "{name}");
         let closed = source(&name, closed.join("\n").into_bytes());
         assert!(fleet(&after) == fleet(&closed), "{name} means something else");
-        let again = written_document(&after).0.expect("it has none now");
+        let again = load_written_document(&after).0.expect("it has none now");
         assert_eq!(again.document, written.document, "{name}");
     }
 }
@@ -77,10 +77,10 @@ fn null_and_versions_that_look_like_numbers_are_kept() {
     let text = b"nodes: { a: { boot: { kernelParams: [quiet] } } }\n\
         clusters: { c: { provisioner: manual, version: 1.30, x-y: 1.50, gates: { promql: [{ url: 'http://a', query: b, below: 1.50 }] },\
         members: { m: { node: a, boot: null, role: none, ip: 10.0.0.1 } } } }\n";
-    let written = written_document(&source("x.yaml", text.to_vec())).0;
+    let written = load_written_document(&source("x.yaml", text.to_vec())).0;
     let document = written.map(|written| written.document);
     let Some(document) = document else {
-        panic!("{:#?}", written_document(&source("x.yaml", text.to_vec())).1);
+        panic!("{:#?}", load_written_document(&source("x.yaml", text.to_vec())).1);
     };
     let cluster = &document["clusters"]["c"];
     assert_eq!(cluster["version"], "1.30");
@@ -105,7 +105,7 @@ fn quotes_around_a_number_change_nothing() {
 
 #[test]
 fn secrets_are_left_out_and_listed() {
-    let written = written_document(&example("every-key.yaml")).0.expect("the example has no errors");
+    let written = load_written_document(&example("every-key.yaml")).0.expect("the example has no errors");
     assert_eq!(
         written.secrets,
         [
@@ -121,7 +121,7 @@ fn secrets_are_left_out_and_listed() {
 #[test]
 fn a_cluster_is_written_as_cluster_nix() {
     let (resolved, written) = both(&example("ha.yaml"));
-    let exported = cluster_nix::export("prod", &resolved["clusters"]["prod"], &written);
+    let exported = cluster_nix::export_cluster("prod", &resolved["clusters"]["prod"], &written);
     insta::assert_snapshot!(exported.text);
     let paths: Vec<&str> = exported.notes.iter().map(|note| note.path.as_str()).collect();
     for path in ["nodes.agent-gpu.extensions", "clusters.prod.version", "provisioning"] {
@@ -133,11 +133,11 @@ fn a_cluster_is_written_as_cluster_nix() {
 fn the_written_cluster_nix_is_an_attribute_set_and_comes_back_the_same() {
     let path = format!("{}/tests/import/cluster-nix/ha.json", env!("CARGO_MANIFEST_DIR"));
     let bytes = std::fs::read(path).expect("the fixture is there");
-    let imported = import(Design::ClusterNix, "cluster.nix", &bytes).expect("it is JSON");
+    let imported = import_document(Design::ClusterNix, "cluster.nix", &bytes).expect("it is JSON");
     let document = source("x.json", imported.document.to_string().into_bytes());
     let (resolved, written) = both(&document);
     let name = "production-cluster";
-    let exported = cluster_nix::export(name, &resolved["clusters"][name], &written);
+    let exported = cluster_nix::export_cluster(name, &resolved["clusters"][name], &written);
     let nix =
         std::fs::read_to_string(format!("{}/tests/import/cluster-nix/ha.nix", env!("CARGO_MANIFEST_DIR")));
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -151,7 +151,7 @@ fn names_cannot_inject_code_into_cluster_nix() {
         "ha": { "vip": "\"; abort ${x}" },
         "members": { "a": { "role": "control-plane", "name": "a\"; b", "ip": "${builtins.abort 1}" } },
     });
-    let text = cluster_nix::export("${x}", &cluster, &json!({})).text;
+    let text = cluster_nix::export_cluster("${x}", &cluster, &json!({})).text;
     insta::assert_snapshot!(text, @r#"
     {
       name = "\${x}";
@@ -170,7 +170,7 @@ fn names_cannot_inject_code_into_cluster_nix() {
 #[test]
 fn a_cluster_is_written_as_a_hive() {
     let (resolved, written) = both(&example("ha.yaml"));
-    let exported = colmena::export("prod", &resolved["clusters"]["prod"], &written);
+    let exported = colmena::export_hive("prod", &resolved["clusters"]["prod"], &written);
     insta::assert_snapshot!(exported.text);
     let paths: Vec<&str> = exported.notes.iter().map(|note| note.path.as_str()).collect();
     assert!(paths.contains(&"clusters.prod.ha") && paths.contains(&"nodes.agent-gpu.install"), "{paths:#?}");

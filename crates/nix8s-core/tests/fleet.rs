@@ -6,7 +6,7 @@ use std::sync::Arc;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
-use nix8s_core::input::resolved_document;
+use nix8s_core::input::load_resolved_document;
 use nix8s_core::input::schema::keys;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
@@ -119,7 +119,7 @@ fn writing_a_default_changes_nothing() {
     };
     let silent = serde_json::json!({ "clusters": { "a": { "members": {} } } });
     let mut tried = 0;
-    for known in keys::all().into_iter().filter(|known| known.key.default.is_some()) {
+    for known in keys::list_keys().into_iter().filter(|known| known.key.default.is_some()) {
         let path = known.path.replacen("clusters.*", "clusters/a", 1).replace('.', "/");
         let is_switch = SWITCHES.iter().any(|table| path.starts_with(&format!("clusters/a/{table}/")));
         if path.contains(['*', '[']) || is_switch || path.starts_with("provisioning") {
@@ -293,7 +293,7 @@ fn the_resolved_document_has_everything_but_secrets() {
     let keys = "secrets: { token: hunter2, agentToken: hunter3 }\netcd: { snapshot: { s3: { bucket: b, secretKey: hunter4, accessKey: hunter5 } } }\nk3s: { version: v1.33.1+k3s1 }";
     let text =
         with(keys, ", network: { mac: \"02:00:00:00:00:01\" }").replacen("    version: \"1.34\"\n", "", 1);
-    let (document, _) = resolved_document(&source(&text));
+    let (document, _) = load_resolved_document(&source(&text));
     let shown =
         serde_json::to_string_pretty(&document.expect("the document is in order")).expect("it is JSON");
     assert!(!shown.contains("hunter"), "{shown}");
@@ -373,10 +373,10 @@ fn every_program_reaches_a_machine_as_the_configuration_says() {
     let w1 = machine(&cluster, "prod-w1");
     let system = StorePath::new("/nix/store/x");
     let kept = SshFiles { known_hosts: "known_hosts".to_owned(), is_all: false, sockets: None };
-    let observations = ssh::connect(&w1.ssh, "w1.example", &kept, Asks::Never, Connection::New).join(" ");
-    let copies = nix::copy(&w1, &system).argv.join(" ");
+    let observations = ssh::build_argv(&w1.ssh, "w1.example", &kept, Asks::Never, Connection::New).join(" ");
+    let copies = nix::copy_system(&w1, &system).argv.join(" ");
     let here = System::Here { disko: &system, path: &system };
-    let installs = nixos_anywhere::kexec(&w1, &cluster, here);
+    let installs = nixos_anywhere::boot_installer(&w1, &cluster, here);
     let wrapper = &installs.files["bin/ssh"];
     let installs = format!("{} {}", installs.argv.join(" "), wrapper.text.expose());
     for (who, line, expected_options) in [

@@ -7,7 +7,7 @@ use nix8s_core::import::Design;
 use nix8s_core::import::Imported;
 use nix8s_core::import::Note;
 use nix8s_core::import::Why;
-use nix8s_core::import::import;
+use nix8s_core::import::import_document;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load;
@@ -21,7 +21,8 @@ fn fixture(design: Design, name: &str) -> Value {
 }
 
 fn imported(design: Design, document: &Value) -> Imported {
-    import(design, "earlier.json", document.to_string().as_bytes()).expect("the document can be read")
+    import_document(design, "earlier.json", document.to_string().as_bytes())
+        .expect("the document can be read")
 }
 
 fn show(notes: &[Note]) -> String {
@@ -181,7 +182,7 @@ fn values_of_the_wrong_type_are_not_lost() {
             let path = printed(place);
             let mut changed = document.clone();
             *place_in(&mut changed, place) = value.clone();
-            let Ok(after) = import(*design, "earlier.json", changed.to_string().as_bytes()) else {
+            let Ok(after) = import_document(*design, "earlier.json", changed.to_string().as_bytes()) else {
                 continue;
             };
             let has_note = after.notes.iter().any(|note| {
@@ -305,7 +306,7 @@ fn an_invalid_address_has_a_note() {
 #[test]
 fn an_empty_document_is_refused() {
     for design in Design::ALL {
-        let problems = import(design, "earlier.json", b"{}").expect_err("there is nothing in it");
+        let problems = import_document(design, "earlier.json", b"{}").expect_err("there is nothing in it");
         assert_eq!(problems.len(), 1, "{problems:?}");
         assert_eq!(problems[0].message, "holds nothing to import");
     }

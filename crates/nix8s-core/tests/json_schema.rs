@@ -3,27 +3,27 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests read their cases from files")]
 
-use nix8s_core::input::schema::json_schema::json_schema;
+use nix8s_core::input::schema::json_schema::build_json_schema;
 use nix8s_core::syntax::json;
-use nix8s_core::syntax::parse::parse;
+use nix8s_core::syntax::parse::parse_source;
 use nix8s_core::syntax::report::Report;
 use serde_json::Value;
 
 fn read(name: &str, bytes: &[u8]) -> Value {
     let mut report = Report::on(vec![Some(name.to_owned())]);
-    let tree = parse(0, bytes, &mut report).unwrap_or_else(|| panic!("{name} is no YAML"));
-    json::value(&tree)
+    let tree = parse_source(0, bytes, &mut report).unwrap_or_else(|| panic!("{name} is no YAML"));
+    json::convert_without_nulls(&tree)
 }
 
 /// The paths that an editor would mark.
 fn marks(document: &Value) -> Vec<String> {
-    let schema = jsonschema::draft202012::new(&json_schema()).expect("the schema is one");
+    let schema = jsonschema::draft202012::new(&build_json_schema()).expect("the schema is one");
     schema.iter_errors(document).map(|error| format!("{}: {error}", error.instance_path())).collect()
 }
 
 #[test]
 fn the_schema_is_a_json_schema() {
-    assert!(jsonschema::draft202012::meta::is_valid(&json_schema()));
+    assert!(jsonschema::draft202012::meta::is_valid(&build_json_schema()));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn what_nix8s_accepts_is_not_marked() {
 
 #[test]
 fn deprecated_keys_and_secrets_are_marked() {
-    let schema = json_schema();
+    let schema = build_json_schema();
     let cluster = &schema["properties"]["clusters"]["additionalProperties"]["properties"];
     assert_eq!(cluster["helmPackages"]["deprecated"], true);
     assert_eq!(cluster["secrets"]["properties"]["token"]["writeOnly"], true);
@@ -111,6 +111,6 @@ fn every_key_says_what_it_is_for() {
         }
     }
     let mut silent = Vec::new();
-    walk(&json_schema(), "", &mut silent);
+    walk(&build_json_schema(), "", &mut silent);
     assert!(silent.is_empty(), "{silent:#?}");
 }

@@ -20,7 +20,7 @@ use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::annotation;
-use nix8s_core::operator::claim::assign;
+use nix8s_core::operator::claim::assign_machines;
 use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::describe;
@@ -58,8 +58,8 @@ fn converted(
     cluster: &KubernetesCluster,
     machines: &BTreeMap<String, Machine>,
 ) -> Result<Value, Vec<Refusal>> {
-    let claim = &assign(&[cluster], machines, &BTreeSet::new())[&cluster.metadata.name];
-    convert::cluster(cluster, claim, machines, None)
+    let claim = &assign_machines(&[cluster], machines, &BTreeSet::new())[&cluster.metadata.name];
+    convert::build_cluster_document(cluster, claim, machines, None)
 }
 
 fn fleet(document: &Value) -> Fleet {
@@ -90,7 +90,7 @@ fn clusters_of_the_nico_operator_are_configurations() {
 fn machines_of_the_nio_operator_are_looked_at() {
     let machines: Vec<Machine> = objects(NIO, "Machine");
     let all = machines.into_iter().map(|machine| (machine.metadata.name.clone(), machine)).collect();
-    let (document, left_out) = convert::inventory(&all);
+    let (document, left_out) = convert::build_inventory(&all);
     assert_eq!(left_out, BTreeMap::new());
     let fleet = fleet(&document);
     let seen = &fleet.clusters.values().next().unwrap().machines;
@@ -121,7 +121,7 @@ fn hostile_values_are_refused_with_their_field() {
             let refusals = converted(&clusters[2], &machines).unwrap_err();
             assert!(refusals.iter().all(|refusal| refusal.path == path), "{field} {value:?}: {refusals:?}");
             assert_eq!(refusals[0].object.as_deref(), Some("Machine cp-01"));
-            let (document, left_out) = convert::inventory(&machines);
+            let (document, left_out) = convert::build_inventory(&machines);
             assert_eq!(left_out.keys().collect::<Vec<_>>(), ["cp-01"]);
             fleet(&document);
         }
@@ -150,11 +150,11 @@ fn cluster_nix_is_a_set_in_which_nothing_is_code() {
     cluster.spec.configuration =
         serde_json::from_value(json!({ "cluster": { "ha": { "vip": "192.168.1.100" } } })).unwrap();
     let mut machines = machines();
-    let claim = assign(&[&cluster], &machines, &BTreeSet::new()).remove("home-prod").unwrap();
-    let text = convert::cluster_nix(&cluster, &claim, &machines, None);
+    let claim = assign_machines(&[&cluster], &machines, &BTreeSet::new()).remove("home-prod").unwrap();
+    let text = convert::render_cluster_nix(&cluster, &claim, &machines, None);
     insta::assert_snapshot!(text);
     machines.get_mut("cp-01").unwrap().spec.ip_address = Some("\"; x = ${builtins.abort \"y\"}".to_owned());
-    let text = convert::cluster_nix(&cluster, &claim, &machines, None);
+    let text = convert::render_cluster_nix(&cluster, &claim, &machines, None);
     assert!(text.contains(r#""\"; x = \${builtins.abort \"y\"}""#), "{text}");
 }
 
@@ -162,7 +162,7 @@ fn cluster_nix_is_a_set_in_which_nothing_is_code() {
 fn two_machines_with_one_address_are_reported() {
     let mut machines = machines();
     machines.get_mut("cp-02").unwrap().spec.ip_address = Some("192.168.1.101".to_owned());
-    let (document, left_out) = convert::inventory(&machines);
+    let (document, left_out) = convert::build_inventory(&machines);
     assert_eq!(
         left_out["cp-02"][0].to_string(),
         "spec.ipAddress: 192.168.1.101 is the address of the Machine cp-01, too"
@@ -187,11 +187,11 @@ clusters:
     let sources = [Source { name: "x".to_owned(), at: At::Document, bytes: text.into() }];
     let before = input::load(&sources).fleet.unwrap();
     let cluster = before.clusters.values().next().unwrap();
-    let document = input::written_document(&sources).0.unwrap().document;
+    let document = input::load_written_document(&sources).0.unwrap().document;
     let host_keys =
         BTreeMap::from([("prod-w1".parse().unwrap(), "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA".to_owned())]);
     let to = Destination { namespace: "default", repository: None, host_keys: &host_keys };
-    let described = describe::resources(&document, cluster, &to).unwrap();
+    let described = describe::build_resources(&document, cluster, &to).unwrap();
     let expected = json!({
         "ipAddress": "10.0.0.21", "sshUser": "ops", "sshKeySecretRef": { "name": "prod-ssh-key" },
         "hostKey": "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA", "configuration": { "ssh": { "port": 2222 } },
@@ -208,7 +208,7 @@ clusters:
         let cluster = fleet(&document).clusters.into_values().next().unwrap();
         let repository = json!({ "gitRepo": "https://example.com/a.git" });
         [None, Some(&repository)].map(|repository| {
-            describe::resources(&document, &cluster, &Destination { repository, ..to }).err()
+            describe::build_resources(&document, &cluster, &Destination { repository, ..to }).err()
         })
     };
     let files = Unfit::Files(vec!["clusters.prod.members.w1.nixosModules".to_owned()]);
@@ -226,8 +226,8 @@ fn machines_and_clusters_that_only_the_repository_describes_are_left_out() {
     let (cluster, machines) = (serde_json::from_value(cluster).unwrap(), machines());
     let member = |ip| json!({ "role": "control-plane", "ip": ip, "provisioner": "manual" });
     let base = json!({ "clusters": { "cp": { "members": { "01": member("10.0.0.1"), "02": member("10.0.0.2") } }, "other": {} } });
-    let claim = &assign(&[&cluster], &machines, &BTreeSet::new())["cp"];
-    let document = convert::cluster(&cluster, claim, &machines, Some(base)).unwrap();
+    let claim = &assign_machines(&[&cluster], &machines, &BTreeSet::new())["cp"];
+    let document = convert::build_cluster_document(&cluster, claim, &machines, Some(base)).unwrap();
     let members = document["clusters"]["cp"]["members"].as_object().unwrap();
     assert_eq!(members.keys().collect::<Vec<_>>(), ["01"]);
     assert_eq!(members["01"]["ip"], "192.168.1.101");
@@ -244,7 +244,7 @@ fn machines_are_looked_at_with_their_own_ssh_settings_and_a_wrong_one_is_left_ou
     ] {
         machines.get_mut(name).unwrap().spec.configuration.insert("ssh".to_owned(), ssh);
     }
-    let (document, left_out) = convert::inventory(&machines);
+    let (document, left_out) = convert::build_inventory(&machines);
     assert_eq!(left_out.keys().collect::<Vec<_>>(), ["cp-02", "cp-03"]);
     assert_eq!(
         fleet(&document).clusters.into_values().next().unwrap().machines.values().next().unwrap().ssh.port,
@@ -291,9 +291,9 @@ fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
 fn the_file_with_facts_has_those_of_the_machines_status() {
     let file = serde_json::from_value(json!({ "path": "facts.json", "valueType": "NixosFacter" })).unwrap();
     let mut machine = Machine::default();
-    assert!(standalone::content(&file, Some(&machine), None).is_err());
+    assert!(standalone::read_file_content(&file, Some(&machine), None).is_err());
     machine.status.hardware_facts = serde_json::from_value(json!({ "cores": 8 })).unwrap();
-    let facts = standalone::content(&file, Some(&machine), None).unwrap();
+    let facts = standalone::read_file_content(&file, Some(&machine), None).unwrap();
     assert_eq!(serde_json::from_str::<Value>(facts.expose()).unwrap(), json!({ "cores": 8 }));
 }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
-use nix8s_core::input::resolved_members;
+use nix8s_core::input::load_resolved_members;
 use nix8s_core::syntax::Severity;
 use serde_json::Value;
 use serde_json::json;
@@ -22,7 +22,7 @@ fn cases() -> Vec<PathBuf> {
 fn run(case: &Value) -> Result<(), String> {
     let bytes = serde_json::to_vec(&case["document"]).expect("it was JSON");
     let source = Source { name: "case.json".to_owned(), at: At::Document, bytes };
-    let (resolved, diagnostics) = resolved_members(&[source]);
+    let (resolved, diagnostics) = load_resolved_members(&[source]);
     let errors: Vec<Value> = diagnostics
         .iter()
         .filter(|diagnostic| diagnostic.severity == Severity::Error)

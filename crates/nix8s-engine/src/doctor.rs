@@ -12,7 +12,7 @@ use nix8s_core::doctor::Probed;
 use nix8s_core::doctor::Program;
 use nix8s_core::doctor::ProgramSeen;
 use nix8s_core::doctor::StateSeen;
-use nix8s_core::doctor::knocks;
+use nix8s_core::doctor::list_endpoints_to_try;
 use nix8s_core::doctor::node_program::NodePrograms;
 use nix8s_core::hardware::Needs;
 use nix8s_core::history::History;
@@ -63,9 +63,13 @@ pub async fn ask(world: &World, history: History, here: Here) -> Facts {
             room(world, directories),
         ),
         join3(
-            answer(world, reachability::ask(&knocks(&world.cluster)), reachability::answered),
-            answer(world, secrets::check(name), secrets::checked),
-            answer(world, secrets::check_kubeconfig(name), secrets::kubeconfig_checked),
+            answer(
+                world,
+                reachability::try_endpoints(&list_endpoints_to_try(&world.cluster)),
+                reachability::parse_reachability,
+            ),
+            answer(world, secrets::list_secrets(name), secrets::parse_existing_secrets),
+            answer(world, secrets::check_kubeconfig(name), secrets::parse_kubeconfig_check),
         ),
         build_platforms::inspect(world),
     )
@@ -109,7 +113,7 @@ pub async fn evaluate_needs(
         let command = nix::evaluate_needs(flake, &world.cluster, machines);
         let output = world.exec(&command).await.map_err(|error| error.to_string())?;
         if output.status != 0 {
-            return Err(nix::error(&output.stderr));
+            return Err(nix::extract_error(&output.stderr));
         }
         needs.extend(nix::parse_needs(&output.stdout).map_err(|error| error.to_string())?);
     }
@@ -126,10 +130,10 @@ async fn each<T: Ord + Copy, R, F: Future<Output = R>>(
 }
 
 async fn program_seen(world: &World, program: Program) -> ProgramSeen {
-    match world.exec(&version::ask(program.argv())).await {
+    match world.exec(&version::print_version(program.argv())).await {
         Err(ExecError::Missing { .. }) => ProgramSeen::Missing,
         Err(error) => ProgramSeen::Failed(error.to_string()),
-        Ok(output) if output.status == 0 => ProgramSeen::There(version::read(&output)),
+        Ok(output) if output.status == 0 => ProgramSeen::There(version::parse_version(&output)),
         // The program was started by another one, which cannot find it.
         Ok(output) if output.status == NOT_FOUND => ProgramSeen::Missing,
         Ok(output) => ProgramSeen::Failed(last_lines(&output.stderr)),
@@ -155,8 +159,8 @@ async fn each_machine(world: &World, history: &History) -> BTreeMap<MachineName,
 
 async fn room(world: &World, directories: Vec<String>) -> Vec<Space> {
     let asked = directories.into_iter().map(|directory| async move {
-        let output = world.exec(&df::ask(&directory)).await.ok()?;
-        df::read(&directory, &output.stdout)
+        let output = world.exec(&df::measure_space(&directory)).await.ok()?;
+        df::parse_space(&directory, &output.stdout)
     });
     futures_util::future::join_all(asked).await.into_iter().flatten().collect()
 }

@@ -15,7 +15,7 @@ pub async fn load_keys(world: &World, machine: &Machine) -> Result<UnlockKeys, S
     if output.status != 0 {
         return Err(format!("the disk keys could not be decrypted: {}", output.stderr.trim()));
     }
-    secrets::files_printed(&output.stdout.into()).map_err(|error| error.to_string())
+    secrets::parse_files(&output.stdout.into()).map_err(|error| error.to_string())
 }
 
 /// Whether the machine's initrd shows the pinned host key, and asks for a disk key.

@@ -187,7 +187,7 @@ pub fn ends(text: &str) -> Option<Timestamp> {
     let context = entry(&found, "contexts", found["current-context"].as_str()?)?;
     let user = entry(&found, "users", context["context"]["user"].as_str()?)?;
     let pem = BASE64_STANDARD.decode(user["user"]["client-certificate-data"].as_str()?).ok()?;
-    certificate::ends(&String::from_utf8(pem).ok()?)
+    certificate::parse_expiry(&String::from_utf8(pem).ok()?)
 }
 
 fn entry<'a>(all: &'a Value, list: &str, name: &str) -> Option<&'a Value> {

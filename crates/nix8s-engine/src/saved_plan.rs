@@ -96,7 +96,7 @@ pub(crate) async fn list_differences(
     let forecast = if has_begun {
         Vec::new()
     } else {
-        reconcile::forecast(&world.cluster, seen.clone(), plan, &world.approval)
+        reconcile::forecast_steps(&world.cluster, seen.clone(), plan, &world.approval)
     };
     let differences = saved_plan::find_differences(saved, seen, sources.as_ref(), [&plan.steps, &forecast]);
     differences.iter().map(ToString::to_string).collect()

@@ -134,7 +134,7 @@ impl<'a> Supervised<'a> {
         let root = world.state_dir();
         let about = ScriptContext { cluster: &world.cluster, name: None, machine: None, state_dir: &root };
         let interval = reconciler.interval.unwrap_or(world.cluster.reconciler.interval);
-        let command = script::reconciler(name, &reconciler.run, interval, about);
+        let command = script::run_reconciler(name, &reconciler.run, interval, about);
         let outcome = ReconcilerStatus {
             schema: 1,
             name: name.to_owned(),

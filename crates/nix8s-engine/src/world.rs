@@ -180,7 +180,8 @@ impl World {
 
     /// Makes these ports lead to the API servers again: whenever a machine reboots, that ends.
     async fn forward_api(&self) {
-        let commands: Vec<Command> = self.forwards().map(|(name, port)| lima::forward(name, port)).collect();
+        let commands: Vec<Command> =
+            self.forwards().map(|(name, port)| lima::forward_api_port(name, port)).collect();
         // A machine that is switched off is reported as such.
         let _ = join_all(commands.iter().map(|command| self.exec(command))).await;
     }

@@ -75,7 +75,7 @@ async fn terraform_does_what_it_said(program: TerraformProgram) {
             return Vec::new();
         }
         let shown = run(place.path(), &at.show()).await.unwrap();
-        let shown = terraform::shown(&shown.stdout, |name| name.as_str().starts_with("c-")).unwrap();
+        let shown = terraform::parse_plan(&shown.stdout, |name| name.as_str().starts_with("c-")).unwrap();
         shown.changes.into_iter().map(|change| (change.machine.unwrap().to_string(), change.does)).collect()
     };
     let of = |name: &str, does| (name.to_owned(), does);
@@ -83,7 +83,7 @@ async fn terraform_does_what_it_said(program: TerraformProgram) {
     let applied = run(place.path(), &at.apply()).await.unwrap();
     assert_eq!(applied.status, 0, "{}", applied.stderr);
     let output = run(place.path(), &at.output()).await.unwrap();
-    let places = terraform::addresses(&output.stdout).unwrap();
+    let places = terraform::parse_addresses(&output.stdout).unwrap();
     assert_eq!(places[&name("c-b")].ip, "10.0.0.2".parse().ok());
     assert_eq!(plan(&two).await, [], "nothing has changed");
 
@@ -94,7 +94,11 @@ async fn terraform_does_what_it_said(program: TerraformProgram) {
     assert_eq!(run(place.path(), &at.apply()).await.unwrap().status, 0);
     let again = run(place.path(), &at.apply()).await.unwrap();
     assert_eq!(again.status, 1);
-    assert!(terraform::error(&again.stderr).unwrap().starts_with("Saved plan is stale"), "{}", again.stderr);
+    assert!(
+        terraform::find_first_error(&again.stderr).unwrap().starts_with("Saved plan is stale"),
+        "{}",
+        again.stderr
+    );
 
     let command = at.plan(&"c".parse().unwrap(), &other, &user_data(&other));
     a_lock_is_reported(place.path(), program, command).await;
@@ -103,7 +107,7 @@ async fn terraform_does_what_it_said(program: TerraformProgram) {
     std::fs::remove_file(place.path().join("terraform.tfstate")).unwrap();
     assert_eq!(plan(&other).await, [of("c-a", ResourceAction::Create)]);
     let shown = run(place.path(), &at.show()).await.unwrap();
-    assert!(terraform::shown(&shown.stdout, |_| true).unwrap().known.is_empty());
+    assert!(terraform::parse_plan(&shown.stdout, |_| true).unwrap().known.is_empty());
 }
 
 /// Another process holds the lock of the state: its console, until that has read all its input.
@@ -119,8 +123,10 @@ async fn a_lock_is_reported(place: &Path, program: TerraformProgram, mut plan: C
     }
     plan.argv.retain(|word| !word.starts_with("-lock-timeout"));
     let locked = run(place, &plan).await.unwrap();
-    assert!(terraform::error(&locked.stderr).unwrap().starts_with("Error acquiring the state lock"));
-    let unlock = terraform::unlock(&plan, &locked.stderr).unwrap();
+    assert!(
+        terraform::find_first_error(&locked.stderr).unwrap().starts_with("Error acquiring the state lock")
+    );
+    let unlock = terraform::suggest_unlock_command(&plan, &locked.stderr).unwrap();
     assert_eq!(unlock.rsplit(' ').next().unwrap().len(), 36, "it names the lock: {unlock}");
     console.wait().unwrap();
 }
@@ -174,7 +180,11 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
     }
     let image = place.path().join("image");
     std::fs::write(&image, [0; 4096]).unwrap();
-    let key = lima::first_boot(&["ssh-ed25519 AAAA me".to_owned()], &"key".into(), "ssh-ed25519 AAAA host");
+    let key = lima::render_first_boot_script(
+        &["ssh-ed25519 AAAA me".to_owned()],
+        &"key".into(),
+        "ssh-ed25519 AAAA host",
+    );
     let machine = name("laptop-cp1");
     for (setting, value) in
         [("disk", json!("8GiB")), ("memory", json!("8GiB")), ("vmType", json!("qemu")), ("cpus", json!(1))]
@@ -182,13 +192,13 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
         let of = |key: &str, value| (key.to_owned(), value);
         let settings = VmSettings::from_iter([of("image", json!(image)), of(setting, value)]);
         let ports = lima::Ports::free(&machine, |_| false);
-        let create = lima::create(&machine, lima::instance(&machine, &settings, ports, &key));
+        let create = lima::create_vm(&machine, lima::render_instance(&machine, &settings, ports, &key));
         let created = lima(place.path(), create).await;
         assert_eq!(created.status, 0, "{settings:?}: {}", created.stderr);
-        let listed = lima(place.path(), lima::list()).await;
-        assert_eq!(lima::listed(&listed.stdout).unwrap()[&machine], VmState::Stopped);
-        assert_eq!(lima::ports(&listed.stdout, &machine), Some(ports));
-        for command in [lima::resize(&machine, &settings), lima::delete(&machine)] {
+        let listed = lima(place.path(), lima::list_vms()).await;
+        assert_eq!(lima::parse_vms(&listed.stdout).unwrap()[&machine], VmState::Stopped);
+        assert_eq!(lima::parse_ports(&listed.stdout, &machine), Some(ports));
+        for command in [lima::resize_vm(&machine, &settings), lima::delete_vm(&machine)] {
             let output = lima(place.path(), command).await;
             assert_eq!(output.status, 0, "{settings:?}: {}", output.stderr);
         }
@@ -196,9 +206,9 @@ async fn lima_makes_the_machines_that_are_described_to_it() {
 
     // To this description, the installed Lima is an outdated one.
     let settings = VmSettings::from_iter([("image".to_owned(), json!(image))]);
-    let mut create = lima::create(
+    let mut create = lima::create_vm(
         &machine,
-        lima::instance(&machine, &settings, lima::Ports::free(&machine, |_| false), &key),
+        lima::render_instance(&machine, &settings, lima::Ports::free(&machine, |_| false), &key),
     );
     let file = create.files.get_mut(lima::INSTANCE).unwrap();
     file.text = file.text.expose().replace("\"2.0.0\"", "\"99.0.0\"").into();

@@ -177,7 +177,7 @@ fn same_token(machine: &Machine) -> Result<(), NodeError> {
     let (Some(runs), Some(given)) = (read(K3S[0]), read("/var/lib/nix8s/secrets/token")) else {
         return Ok(());
     };
-    if k3s::password(&runs) == k3s::password(&given) {
+    if k3s::extract_password(&runs) == k3s::extract_password(&given) {
         return Ok(());
     }
     Err(failed(

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use nix8s_core::tool::on_node::discover::LINKS;
 use nix8s_core::tool::on_node::discover::Tree;
 use nix8s_core::tool::on_node::discover::WANTED;
-use nix8s_core::tool::on_node::discover::discovered;
+use nix8s_core::tool::on_node::discover::parse_discovered;
 
 use super::failed;
 use super::machine::Machine;
@@ -33,7 +33,7 @@ pub fn discover(machine: &Machine) -> Result<(), NodeError> {
             tree.insert(path, target.display().to_string());
         }
     }
-    let found = discovered(&tree, std::env::consts::ARCH).map_err(|error| failed(error.to_string()))?;
+    let found = parse_discovered(&tree, std::env::consts::ARCH).map_err(|error| failed(error.to_string()))?;
     println!("{}", serde_json::to_string_pretty(&found).expect("plain data"));
     report(machine, found)?;
     Ok(())

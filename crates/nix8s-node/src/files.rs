@@ -108,8 +108,8 @@ fn holds_secrets(path: &str) -> bool {
 
 /// Writes the secrets of this machine. A program that reads a file meanwhile gets either the old or the new version.
 pub fn deliver(machine: &Machine, payload: &Redacted) -> Result<(), NodeError> {
-    let files = secrets::files_printed(payload)
-        .map_err(|error| NodeError::new(ErrorKind::Usage, error.to_string()))?;
+    let files =
+        secrets::parse_files(payload).map_err(|error| NodeError::new(ErrorKind::Usage, error.to_string()))?;
     if let Some(other) = files.keys().find(|path| !holds_secrets(path)) {
         return Err(NodeError::new(ErrorKind::Refused, format!("{other:?} is not a file for secrets")));
     }

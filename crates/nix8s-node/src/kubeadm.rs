@@ -84,7 +84,7 @@ pub fn join(machine: &Machine, arguments: &str) -> Result<(), NodeError> {
     machine.status(&["systemctl", "start", "containerd.service"])?;
     let base = fs::read_to_string(machine.at(JOIN)).ok();
     let arguments: Vec<&str> = arguments.lines().collect();
-    let configuration = kubeadm::join_configuration(&arguments, base.as_deref())
+    let configuration = kubeadm::render_join_configuration(&arguments, base.as_deref())
         .map_err(|error| failed(error.to_string()))?;
     let cannot = |error| failed(format!("could not write {WITH_SECRETS}")).because(error);
     machine.write(WITH_SECRETS, configuration.as_bytes()).map_err(cannot)?;

@@ -51,7 +51,7 @@ pub fn gates(machine: &Machine, asked: &Asked) -> Result<(), NodeError> {
         curl.args(["--silent", "--show-error", "--max-time", "10", "--output", "/dev/null"]);
         // The URL may have a password, so it is no argument. It is short enough for the buffer of a pipe.
         let settings = std::io::pipe().and_then(|(reader, mut writer)| {
-            writeln!(writer, "url = {}", nix8s_core::tool::curl::quoted(url)).map(|()| reader)
+            writeln!(writer, "url = {}", nix8s_core::tool::curl::quote_value(url)).map(|()| reader)
         });
         let settings =
             settings.map_err(|error| crate::failed("could not create a pipe for curl").because(error))?;

@@ -91,7 +91,7 @@ fn clear_firmware_default(machine: &Machine, system: &StorePath) {
     for (variable, command) in boot_loader::FIRMWARE_DEFAULTS {
         let Ok(bytes) = fs::read(machine.at(variable)) else { continue };
         // Some releases of NixOS store their default there.
-        if !entries.contains(&boot_loader::firmware_text(&bytes)) {
+        if !entries.contains(&boot_loader::decode_firmware_variable(&bytes)) {
             is_done(machine, &["bootctl", command, ""]);
         }
     }
@@ -132,7 +132,7 @@ fn entries(machine: &Machine, system: &StorePath) -> Vec<String> {
         .filter_map(|place| fs::read_dir(machine.at(place).join(boot_loader::ENTRIES)).ok());
     let entry = |file: fs::DirEntry| {
         let text = fs::read_to_string(file.path()).ok()?;
-        boot_loader::entry(file.file_name().to_str()?, &text, system)
+        boot_loader::find_systemd_boot_entry(file.file_name().to_str()?, &text, system)
     };
     files.flatten().flatten().filter_map(entry).collect()
 }
@@ -151,7 +151,7 @@ fn tell(machine: &Machine, place: &str, system: &StorePath) -> bool {
         machine.at(place).join(boot_loader::ENVIRONMENT).display().to_string(),
     );
     let text = fs::read_to_string(&menu).unwrap_or_default();
-    let found = boot_loader::menu_entry(&text, system);
+    let found = boot_loader::find_grub_entry(&text, system);
     let Some(entry) = found else { return false };
     let menu = menu.display().to_string();
     let on = machine.output_of(&["findmnt", "--noheadings", "--output", "FSTYPE,SOURCE", "--target", &menu]);

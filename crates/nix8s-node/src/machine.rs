@@ -54,7 +54,8 @@ impl Machine {
         let output =
             Command::new("sh").args(["-c", on_node::PROBE, "probe", root]).stdin(Stdio::null()).output();
         let output = output.map_err(|error| failed("could not run sh").because(error))?;
-        on_node::probed(&String::from_utf8_lossy(&output.stdout)).map_err(|error| failed(error.to_string()))
+        on_node::parse_probe(&String::from_utf8_lossy(&output.stdout))
+            .map_err(|error| failed(error.to_string()))
     }
 
     /// The system that runs.

@@ -12,7 +12,7 @@ use crate::tls;
 use nix8s_core::tool::on_node::discover::Discovered;
 use nix8s_core::tool::on_node::report::Receiver;
 use nix8s_core::tool::on_node::report::Report;
-use nix8s_core::tool::on_node::report::receiver;
+use nix8s_core::tool::on_node::report::parse_receiver;
 
 use super::failed;
 use super::machine::Machine;
@@ -40,7 +40,7 @@ enum Next {
 pub fn report(machine: &Machine, hardware: Discovered) -> Result<(), NodeError> {
     let read = |path| std::fs::read_to_string(machine.at(path));
     let arguments = read("/proc/cmdline").unwrap_or_default();
-    let Some(to) = receiver(&arguments) else { return Ok(()) };
+    let Some(to) = parse_receiver(&arguments) else { return Ok(()) };
     let key = "/etc/ssh/ssh_host_ed25519_key.pub";
     let host_key = read(key).map_err(|error| failed(format!("could not read {key}")).because(error))?;
     let host_key = host_key.try_into().map_err(|why: String| failed(format!("{key}: {why}")))?;

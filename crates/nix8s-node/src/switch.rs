@@ -102,7 +102,7 @@ pub fn switch(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeError> {
         return only_boot(machine, to);
     }
     let (booted, wanted) = (machine.booted(), machine.boot_of(to));
-    let way = switch::way(args.reboot, &booted, &wanted, machine.is_inhibited(to));
+    let way = switch::choose_activation(args.reboot, &booted, &wanted, machine.is_inhibited(to));
     let Some(nonce) = &args.nonce else { return without_rollback(machine, to, way) };
     if nonce.is_empty() || !nonce.bytes().all(|b| b.is_ascii_alphanumeric()) {
         return Err(NodeError::new(ErrorKind::Usage, "a nonce can only contain letters and digits"));
@@ -197,7 +197,7 @@ pub fn activated(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<
     // If the lock is taken, another process is rolling back the switch, and waits for this activation to end.
     let Some(_lock) = record::try_lock(machine)? else { return Ok(()) };
     let unconfirmed = record::pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce);
-    let went_well = status.map(|status| switch::activated(status, ""));
+    let went_well = status.map(|status| switch::parse_activation_status(status, ""));
     if let (Some(unconfirmed), Some(Activated::Yes | Activated::WithFailedUnits)) = (unconfirmed, went_well) {
         record::arm(machine, &PendingSwitch { activated: true, ..unconfirmed.clone() })?;
         rollback::start(
@@ -224,7 +224,7 @@ fn activate(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<Activated,
     let properties = [&VARIABLES[..], &[&after]].concat();
     let (status, log) =
         machine.service(&activation(&unconfirmed.nonce), &properties, &[&activate, "test"])?;
-    Ok(switch::activated(status, &log))
+    Ok(switch::parse_activation_status(status, &log))
 }
 
 /// Reboots into a system if the switch needs that.
@@ -299,7 +299,7 @@ fn without_rollback(machine: &Machine, to: &StorePath, way: Way) -> Result<(), N
     let activate = format!("{to}/bin/switch-to-configuration");
     let live = if way == Way::Live {
         let (status, log) = machine.service(BACK, &VARIABLES, &[&activate, "test"])?;
-        switch::activated(status, &log)
+        switch::parse_activation_status(status, &log)
     } else {
         Activated::NeedsBoot
     };
@@ -323,7 +323,7 @@ pub fn confirm(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
     resume(machine)?;
     let _lock = record::lock(machine)?;
     let (unconfirmed, ended) = (record::pending_switch(machine)?, record::ended(machine)?);
-    match switch::confirmed(unconfirmed.as_ref(), ended.as_ref(), nonce, &machine.running()?) {
+    match switch::decide_confirmation(unconfirmed.as_ref(), ended.as_ref(), nonce, &machine.running()?) {
         Confirmed::Now => {
             let unconfirmed = unconfirmed.expect("only an unconfirmed switch can be confirmed");
             if !unconfirmed.test {
@@ -374,12 +374,12 @@ fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
         return Ok(());
     };
     stop_activation(machine, nonce);
-    match switch::back(&unconfirmed, &machine.running()?) {
+    match switch::choose_rollback(&unconfirmed, &machine.running()?) {
         Back::Activate => {
             let activate = format!("{}/bin/switch-to-configuration", unconfirmed.from);
             let outcome = machine.service(BACK, &VARIABLES, &[&activate, "test"]).map_or_else(
                 |error| Activated::No(error.to_string()),
-                |(status, log)| switch::activated(status, &log),
+                |(status, log)| switch::parse_activation_status(status, &log),
             );
             if unconfirmed.confirming {
                 loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
@@ -428,7 +428,7 @@ pub fn resume(machine: &Machine) -> Result<(), NodeError> {
         }
         return Ok(());
     };
-    match switch::after_boot(&unconfirmed, &machine.running()?, &boot) {
+    match switch::decide_after_boot(&unconfirmed, &machine.running()?, &boot) {
         AfterBoot::Nothing => {}
         AfterBoot::Waits => {
             let unit = rollback::timer(&unconfirmed.nonce);

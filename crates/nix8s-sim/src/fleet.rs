@@ -153,7 +153,7 @@ pub fn generate(random: &mut Random) -> Cluster {
         upgrade.strategy = Strategy::Parallel;
     }
     if random.chance(300) {
-        cluster.platform = Some(platform::installer(&platform::RELEASES[0], None));
+        cluster.platform = Some(platform::build_installer(&platform::RELEASES[0], None));
     }
     let names: Vec<MachineName> = cluster.machines.keys().cloned().collect();
     for name in names {

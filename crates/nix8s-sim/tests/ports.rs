@@ -62,9 +62,9 @@ async fn installed(cluster: &Cluster, ports: &Ports) {
             booted: false,
         };
         let build = nix::build_part("flake", &cluster.name, &machine.name, &cluster.version, "toplevel");
-        let path = nix::built(&ports.exec.run(&build).await.unwrap().stdout).unwrap();
+        let path = nix::parse_built_path(&ports.exec.run(&build).await.unwrap().stdout).unwrap();
         let system = nixos_anywhere::System::Here { disko: &path, path: &path };
-        let kexec = nixos_anywhere::kexec(machine, cluster, system);
+        let kexec = nixos_anywhere::boot_installer(machine, cluster, system);
         assert_eq!(ports.exec.run(&kexec).await.unwrap().status, 0);
         let given = nixos_anywhere::InstallRequest {
             recovery_key: None,
@@ -87,7 +87,7 @@ async fn a_world_opened_again_is_as_it_was_left() {
     let before = nix8s_sim::open(dir.path(), &cluster, OPTIONS).unwrap();
     let ports = before.ports(Arc::new(Memory::new()));
     installed(&cluster, &ports).await;
-    let init = ports.exec.run(&k3s::init(machine)).await.unwrap();
+    let init = ports.exec.run(&k3s::init_cluster(machine)).await.unwrap();
     assert_eq!(init.status, 0);
     let left = before.with(|w| w.hosts.clone());
     drop((before, ports));
@@ -124,7 +124,7 @@ async fn a_second_cluster_is_noticed() {
     let ports = sim.ports(Arc::new(Memory::new()));
     installed(&cluster, &ports).await;
     for machine in cluster.machines.values().take(2) {
-        ports.exec.run(&k3s::init(machine)).await.unwrap();
+        ports.exec.run(&k3s::init_cluster(machine)).await.unwrap();
         ports.clock.sleep(std::time::Duration::from_secs(60)).await;
         sim.with(|_| ());
     }
@@ -210,7 +210,7 @@ async fn a_probe_reports_the_state_of_a_machine() {
     let ports = sim.ports(Arc::new(Memory::new()));
     let probe = || async {
         let output = ports.exec.run(&on_node::probe(machine)).await.unwrap();
-        on_node::probed(&output.stdout).unwrap()
+        on_node::parse_probe(&output.stdout).unwrap()
     };
     assert_eq!(probe().await.os, Os::Installer);
     installed(&cluster, &ports).await;
@@ -321,10 +321,10 @@ async fn taking_a_cluster_down_may_clean_only_its_own_machines() {
     let sim = Simulation::new(nix8s_sim::make::world(&cluster, 7, nix8s_sim::BEGINNING), OPTIONS);
     let ports = sim.ports(Arc::new(Memory::new()));
     installed(&cluster, &ports).await;
-    assert_eq!(ports.exec.run(&k3s::init(machine)).await.unwrap().status, 0);
+    assert_eq!(ports.exec.run(&k3s::init_cluster(machine)).await.unwrap().status, 0);
     ports.clock.sleep(std::time::Duration::from_secs(120)).await;
     sim.new_run(&Approval { destroy: true, ..Approval::default() });
-    let clean = on_node::clean(machine, Distribution::K3s);
+    let clean = on_node::remove_kubernetes_state(machine, Distribution::K3s);
     assert_eq!(ports.exec.run(&clean).await.unwrap().status, 0);
     assert_eq!(sim.violations(), []);
     sim.with(|w| {

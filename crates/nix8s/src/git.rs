@@ -360,7 +360,7 @@ fn build_authorization_header(token: &Redacted) -> Redacted {
 
 /// A path in the command line that git hands to a shell.
 fn quote_path(path: &Path) -> String {
-    ssh::shell([path.display().to_string()])
+    ssh::format_shell_line([path.display().to_string()])
 }
 
 /// What a program had printed when it ended; `None`: it took too long, and was stopped with everything that it had started.

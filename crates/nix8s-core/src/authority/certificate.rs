@@ -16,7 +16,7 @@ pub const AUTHORITY_WARNING: SignedDuration = SignedDuration::from_hours(365 * 2
 
 /// When the first certificate in this PEM expires, which in a chain comes before those of its authorities.
 /// `None` if there is none, or if one cannot be read.
-pub fn ends(pem: &str) -> Option<Timestamp> {
+pub fn parse_expiry(pem: &str) -> Option<Timestamp> {
     // The parser panics on empty input.
     let all = if pem.is_empty() { return None } else { Certificate::load_pem_chain(pem.as_bytes()).ok()? };
     let ends = all.first()?.tbs_certificate.validity.not_after.to_unix_duration();
@@ -49,7 +49,7 @@ pub fn has_key(pem: &str, key_pem: &str) -> Option<bool> {
 
 /// Digests of the public keys in these PEM certificates, in order. Two certificates of one authority have the
 /// same digest. Empty if one of them cannot be read.
-pub fn keys(pem: &str) -> Vec<String> {
+pub fn digest_public_keys(pem: &str) -> Vec<String> {
     let all = if pem.is_empty() {
         Vec::new()
     } else {
@@ -89,18 +89,21 @@ mod tests {
 
     #[test]
     fn the_expiry_of_a_certificate_is_read() {
-        assert_eq!(ends(ENDS_2027).map(|end| end.to_string()).as_deref(), Some("2027-12-20T11:43:16Z"));
+        assert_eq!(
+            parse_expiry(ENDS_2027).map(|end| end.to_string()).as_deref(),
+            Some("2027-12-20T11:43:16Z")
+        );
         // Followed by the certificate of its authority.
-        assert_eq!(ends(&format!("{ENDS_2028}{ENDS_2027}")), ends(ENDS_2028));
-        assert_eq!(ends("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"), None);
-        assert_eq!(ends(""), None);
+        assert_eq!(parse_expiry(&format!("{ENDS_2028}{ENDS_2027}")), parse_expiry(ENDS_2028));
+        assert_eq!(parse_expiry("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"), None);
+        assert_eq!(parse_expiry(""), None);
     }
 
     #[test]
     fn certificates_are_distinguished_by_their_keys() {
-        let both = keys(&format!("{ENDS_2028}{ENDS_2027}"));
-        assert_eq!(both, [keys(ENDS_2028), keys(ENDS_2027)].concat());
+        let both = digest_public_keys(&format!("{ENDS_2028}{ENDS_2027}"));
+        assert_eq!(both, [digest_public_keys(ENDS_2028), digest_public_keys(ENDS_2027)].concat());
         assert_ne!(both[0], both[1]);
-        assert!(keys("").is_empty() && keys("nothing").is_empty());
+        assert!(digest_public_keys("").is_empty() && digest_public_keys("nothing").is_empty());
     }
 }

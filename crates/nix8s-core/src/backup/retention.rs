@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use jiff::SignedDuration;
 
-use super::named;
+use super::parse_name;
 use crate::model::ClusterName;
 
 /// An upload of this age has been abandoned: no transfer takes so long.
@@ -34,10 +34,10 @@ pub fn select_files_to_prune<'n>(
     files: &BTreeSet<&'n str>,
     keep: u32,
 ) -> Vec<&'n str> {
-    let Some(newest) = named(cluster, new).filter(|_| files.contains(new)) else { return Vec::new() };
+    let Some(newest) = parse_name(cluster, new).filter(|_| files.contains(new)) else { return Vec::new() };
     let find_age = |name: &str| {
         let backup =
-            named(cluster, name).filter(|backup| backup.uid.is_none() || backup.uid == newest.uid)?;
+            parse_name(cluster, name).filter(|backup| backup.uid.is_none() || backup.uid == newest.uid)?;
         Some(newest.at.duration_since(backup.at)).filter(SignedDuration::is_positive)
     };
     let is_incomplete = |name: &str| files.contains(format_marker_name(name).as_str());
@@ -64,7 +64,7 @@ mod tests {
     fn expand_name(short: &str) -> String {
         let (day, uid) = short.trim_end_matches(['!', '~']).split_at(1);
         let at = format!("2026-12-0{day}T00:00:00Z").parse().unwrap();
-        let name = crate::backup::name(&"prod".parse().unwrap(), at, Some(&uid.repeat(8)));
+        let name = crate::backup::format_name(&"prod".parse().unwrap(), at, Some(&uid.repeat(8)));
         match short.chars().last() {
             Some('!') => format_marker_name(&name),
             Some('~') => format_upload_name(&name),

@@ -7,8 +7,8 @@ use super::DistributionRow;
 use super::FLAGS;
 use crate::setting::Key;
 use crate::setting::Kind;
+use crate::setting::deprecated_key;
 use crate::setting::form;
-use crate::setting::older;
 
 pub(super) const ROW: DistributionRow = DistributionRow {
     distribution: Distribution::K3s,
@@ -35,13 +35,13 @@ pub(super) const ROW: DistributionRow = DistributionRow {
 // One line per key, however long.
 #[rustfmt::skip]
 pub const DEPRECATED: &[Key] = &[
-    older("version", Kind::Text(&form::TEXT), "version"),
-    older("network", NETWORK, "network"),
+    deprecated_key("version", Kind::Text(&form::TEXT), "version"),
+    deprecated_key("network", NETWORK, "network"),
 ];
 
 #[rustfmt::skip]
 const NETWORK: Kind = Kind::Table(&[&[
-    older("clusterCidr", Kind::Text(&form::CIDR), "network.podCidr"),
-    older("serviceCidr", Kind::Text(&form::CIDR), "network.serviceCidr"),
-    older("clusterDns", Kind::Text(&form::IP), "network.clusterDns"),
+    deprecated_key("clusterCidr", Kind::Text(&form::CIDR), "network.podCidr"),
+    deprecated_key("serviceCidr", Kind::Text(&form::CIDR), "network.serviceCidr"),
+    deprecated_key("clusterDns", Kind::Text(&form::IP), "network.clusterDns"),
 ]]);

@@ -8,9 +8,9 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::WORDS;
+use crate::setting::deprecated_key;
 use crate::setting::form;
 use crate::setting::key;
-use crate::setting::older;
 
 pub mod k0s;
 pub mod k3s;
@@ -102,8 +102,8 @@ pub const FLAGS: &[Key] = &[
 const EXTRA_ARGS: Kind = Kind::Table(&[&[
     key("control-plane", TEXTS, "Flags on control planes."),
     key("worker", TEXTS, "Flags on workers."),
-    older("server", TEXTS, "extraArgs.control-plane"),
-    older("agent", TEXTS, "extraArgs.worker"),
+    deprecated_key("server", TEXTS, "extraArgs.control-plane"),
+    deprecated_key("agent", TEXTS, "extraArgs.worker"),
 ]]);
 
 /// The names of all distributions in the configuration.

@@ -24,7 +24,7 @@ use crate::tool::reachability::Reachability;
 const CERTIFICATE_S: i64 = 30 * 24 * 3600;
 
 /// The names to resolve and the ports to try from this computer.
-pub fn knocks(cluster: &Cluster) -> Knocks {
+pub fn list_endpoints_to_try(cluster: &Cluster) -> Knocks {
     let vip = vip(cluster);
     let ports = cluster.managed_control_planes().filter_map(own).chain(vip).collect();
     let names = worked_on(cluster).flat_map(|machine| names(machine)).map(str::to_owned).collect();
@@ -63,7 +63,7 @@ fn names(machine: &Machine) -> Option<&str> {
 }
 
 /// Checks names, ports and the kubeconfig.
-pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+pub fn check_api_access(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     match &facts.knocked {
         Ok(knocked) => {

@@ -12,7 +12,7 @@ use crate::model::Machine;
 use crate::model::Provisioner;
 
 /// Returns the findings about nixpkgs and about the architectures of the machines.
-pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+pub fn check_build(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let download =
         facts.download_failure.iter().map(|it| Finding::problem(Check::Build, &it.text, it.advice));
     download.chain(examine_architectures(cluster, facts)).collect()

@@ -11,7 +11,7 @@ use crate::model::Cluster;
 use crate::model::MachineName;
 
 /// Reports the certificate that expires first, and the authority. Machines that report none are left out.
-pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+pub fn check_expiry(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let probes =
         || facts.machines.iter().filter_map(|(name, probed)| Some((name, probed.seen.probe.as_ref()?)));
     let first = probes().filter_map(|(name, probe)| Some((probe.first_expiry(facts.at)?, name))).min();

@@ -12,7 +12,7 @@ use crate::observed::Probe;
 use crate::plan::Misfit;
 
 /// The machines that answer and that nix8s would erase and install, now or after an approval.
-pub fn machines_to_install<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Vec<(&'a Machine, &'a Probe)> {
+pub fn list_machines_to_install<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Vec<(&'a Machine, &'a Probe)> {
     let candidate = |machine: &'a Machine| {
         let probe = facts.machines.get(&machine.name)?.seen.probe.as_ref()?;
         let history = facts.history.machines.get(&machine.name);
@@ -26,13 +26,13 @@ pub fn machines_to_install<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Vec<(&
 }
 
 /// Compares each of these machines with its system, as the planner does.
-pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+pub fn check_hardware(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Err(why) = &facts.needs {
         let text = format!("drivers were not checked, because the systems could not be evaluated: {why}");
         findings.push(Finding::warning(Check::Hardware, text, "Run `nix8s plan` to see the whole error."));
     }
-    for (machine, probe) in machines_to_install(cluster, facts) {
+    for (machine, probe) in list_machines_to_install(cluster, facts) {
         let name = &machine.name;
         let needs = facts.needs.as_ref().ok().and_then(|needs| needs.get(name));
         let mut misfits = find_misfits(cluster, machine, needs, probe);

@@ -17,8 +17,8 @@ use crate::observed::Os;
 use crate::observed::Probe;
 use crate::observed::Reach;
 use crate::observed::Space;
+use crate::tool::ssh::find_connection_hint;
 use crate::tool::ssh::known_hosts;
-use crate::tool::ssh::way_advice;
 
 /// Disk space on a machine.
 const ROOM: [Room; 4] = [
@@ -62,7 +62,7 @@ const SKEW_WARNING_S: i64 = 1;
 const SKEW_PROBLEM_S: i64 = 60;
 
 /// Checks one machine. One that does not answer has no clock and no disks to check.
-pub fn examine(cluster: &Cluster, name: &MachineName, probed: &Probed) -> Vec<Finding> {
+pub fn check_machine(cluster: &Cluster, name: &MachineName, probed: &Probed) -> Vec<Finding> {
     let machine = cluster.machines.get(name).map(AsRef::as_ref);
     let mut findings = vec![ssh(name, machine, probed)];
     if let Some(probe) = &probed.seen.probe {
@@ -115,7 +115,7 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Findin
         }
         Reach::WrongKey { fingerprint } => problem(
             format!("the SSH host key of {name} is not the known one: it shows {fingerprint}"),
-            known_hosts::if_it_changed(name, host, fingerprint),
+            known_hosts::format_changed_key_hint(name, host, fingerprint),
         ),
         Reach::UnknownKey { fingerprint } => problem(
             format!("the SSH host key of {name} is not known yet: it shows {fingerprint}"),
@@ -124,7 +124,7 @@ fn ssh(name: &MachineName, machine: Option<&Machine>, probed: &Probed) -> Findin
             ),
         ),
         Reach::Denied { message } => {
-            if let Some(advice) = way_advice(message) {
+            if let Some(advice) = find_connection_hint(message) {
                 return problem(format!("{name} cannot be reached: {message}: {advice}"), observation);
             }
             let advice = if message.contains("sudo") {

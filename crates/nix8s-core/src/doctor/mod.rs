@@ -31,10 +31,10 @@ use crate::observed::Space;
 use crate::secret::Secret;
 use crate::tool::nix::DownloadFailure;
 use crate::tool::reachability::Reachability;
-pub use api::knocks;
-pub use hardware::machines_to_install;
+pub use api::list_endpoints_to_try;
+pub use hardware::list_machines_to_install;
 pub use program::Program;
-pub use program::needed;
+pub use program::list_needed_programs;
 
 /// What was found out about this computer and the machines of a cluster.
 #[derive(Debug, Clone)]
@@ -243,19 +243,21 @@ impl Finding {
 }
 
 /// Runs every check, this computer first.
-pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
-    let mut findings = program::examine(facts);
-    findings.extend(facts.node_programs.iter().flat_map(|programs| node_program::examine(cluster, programs)));
-    findings.extend(build::examine(cluster, facts));
-    findings.extend(this_computer::examine(cluster, facts));
+pub fn run_checks(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+    let mut findings = program::check_programs(facts);
+    findings.extend(
+        facts.node_programs.iter().flat_map(|programs| node_program::check_node_programs(cluster, programs)),
+    );
+    findings.extend(build::check_build(cluster, facts));
+    findings.extend(this_computer::check_this_computer(cluster, facts));
     for (name, probed) in &facts.machines {
-        findings.extend(machine::examine(cluster, name, probed));
+        findings.extend(machine::check_machine(cluster, name, probed));
     }
     findings.extend(procedure::check_procedure(cluster, facts));
-    findings.extend(hardware::examine(cluster, facts));
-    findings.extend(api::examine(cluster, facts));
-    findings.extend(certificates::examine(cluster, facts));
-    findings.extend(releases::examine(cluster, facts));
+    findings.extend(hardware::check_hardware(cluster, facts));
+    findings.extend(api::check_api_access(cluster, facts));
+    findings.extend(certificates::check_expiry(cluster, facts));
+    findings.extend(releases::check_releases(cluster, facts));
     findings
 }
 

@@ -16,7 +16,7 @@ pub struct NodePrograms {
 }
 
 /// Returns a problem for each architecture of the cluster's machines that has no program.
-pub fn examine(cluster: &Cluster, programs: &NodePrograms) -> Vec<Finding> {
+pub fn check_node_programs(cluster: &Cluster, programs: &NodePrograms) -> Vec<Finding> {
     let machines = cluster.machines.values().filter(|machine| !machine.skip);
     let needed: BTreeSet<&str> =
         machines.map(|machine| machine.architecture.nix_system().trim_end_matches("-linux")).collect();
@@ -25,7 +25,7 @@ pub fn examine(cluster: &Cluster, programs: &NodePrograms) -> Vec<Finding> {
         Finding::problem(
             Check::Program,
             describe_missing(architecture),
-            advise(architecture, &programs.prefix),
+            format_install_hint(architecture, &programs.prefix),
         )
     };
     missing.map(report).collect()
@@ -37,7 +37,7 @@ pub fn describe_missing(architecture: &str) -> String {
 }
 
 /// Says how to add the program for an architecture to the nix8s that is installed below `prefix`.
-pub fn advise(architecture: &str, prefix: &str) -> String {
+pub fn format_install_hint(architecture: &str, prefix: &str) -> String {
     if prefix.starts_with("/nix/store/") {
         return "Install the package `nix8s-all-machines` of the nix8s flake instead.".to_owned();
     }

@@ -164,7 +164,7 @@ impl Program {
 }
 
 /// The programs that this configuration needs; `in_git`: it is in a Git repository.
-pub fn needed(cluster: &Cluster, in_git: bool) -> BTreeSet<Program> {
+pub fn list_needed_programs(cluster: &Cluster, in_git: bool) -> BTreeSet<Program> {
     let mut all = BTreeSet::new();
     let worked_on: Vec<&Machine> =
         cluster.machines.values().map(AsRef::as_ref).filter(|m: &&Machine| !m.skip).collect();
@@ -201,7 +201,7 @@ pub fn needed(cluster: &Cluster, in_git: bool) -> BTreeSet<Program> {
 }
 
 /// The findings about all programs that were checked.
-pub fn examine(facts: &Facts) -> Vec<Finding> {
+pub fn check_programs(facts: &Facts) -> Vec<Finding> {
     facts.programs.iter().map(|(program, seen)| one(&program.row(), seen)).collect()
 }
 

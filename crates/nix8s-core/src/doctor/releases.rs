@@ -11,7 +11,7 @@ use crate::model::Cluster;
 use crate::model::Role;
 
 /// Returns one finding for each release.
-pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+pub fn check_releases(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let mut releases = BTreeSet::new();
     releases.extend(facts.nixpkgs.as_deref().and_then(Release::parse_nixos));
     if cluster.machines.values().any(|machine| machine.role != Role::None) {

@@ -10,7 +10,7 @@ use super::room;
 use crate::model::Cluster;
 use crate::model::SecretProvider;
 use crate::secret::Secret;
-use crate::secret::wanted;
+use crate::secret::list_wanted;
 
 /// Disk space in /nix on this computer. All other paths use [`ELSEWHERE`]: the path of the state directory varies.
 const NIX: Room = Room {
@@ -31,7 +31,7 @@ const ELSEWHERE: Room = Room {
 };
 
 /// Checks everything on this computer except programs.
-pub fn examine(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
+pub fn check_this_computer(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
     let mut findings = vec![state(facts)];
     findings.extend(space(facts));
     findings.extend(secrets(cluster, facts));
@@ -73,7 +73,7 @@ fn space(facts: &Facts) -> Vec<Finding> {
 }
 
 fn secrets(cluster: &Cluster, facts: &Facts) -> Vec<Finding> {
-    let wanted = wanted(cluster);
+    let wanted = list_wanted(cluster);
     let there = match &facts.secrets {
         Ok(there) => there,
         Err(why) => {

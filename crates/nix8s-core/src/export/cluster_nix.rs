@@ -6,7 +6,7 @@ use super::Exported;
 use super::SupportedKeys;
 use crate::import::Note;
 use crate::import::Why;
-use crate::tool::nix::quoted;
+use crate::tool::nix::quote_string;
 
 /// The keys that this format can express.
 const KNOWN: SupportedKeys = SupportedKeys {
@@ -17,7 +17,7 @@ const KNOWN: SupportedKeys = SupportedKeys {
 };
 
 /// Writes a resolved cluster; notes are made only for keys in `written`, the configuration before defaults.
-pub fn export(name: &str, cluster: &Value, written: &Value) -> Exported {
+pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported {
     let mut notes = Vec::new();
     let path = format!("clusters.{name}");
     let mut left = |path: String, message: &str, help: &str| {
@@ -27,9 +27,9 @@ pub fn export(name: &str, cluster: &Value, written: &Value) -> Exported {
         let help = "that flake cannot run this cluster";
         left(format!("{path}.distribution"), "cluster.nix is about k3s only", help);
     }
-    let mut text = format!("{{\n  name = {};\n", quoted(name));
+    let mut text = format!("{{\n  name = {};\n", quote_string(name));
     match cluster["ha"]["vip"].as_str() {
-        Some(vip) => text.push_str(&format!("  vip = {};\n", quoted(vip))),
+        Some(vip) => text.push_str(&format!("  vip = {};\n", quote_string(vip))),
         None => left(format!("{path}.ha.vip"), "cluster.nix needs an address for the API", "set ha.vip"),
     }
     let members = super::members(cluster);
@@ -40,7 +40,11 @@ pub fn export(name: &str, cluster: &Value, written: &Value) -> Exported {
             let machine = member["name"].as_str().unwrap_or(key);
             match member["ip"].as_str().filter(|ip| *ip != "auto") {
                 Some(ip) => {
-                    text.push_str(&format!("    {{ name = {}; ip = {}; }}\n", quoted(machine), quoted(ip)));
+                    text.push_str(&format!(
+                        "    {{ name = {}; ip = {}; }}\n",
+                        quote_string(machine),
+                        quote_string(ip)
+                    ));
                 }
                 None => left(path.clone(), "its address is unknown until it is created", "set ip"),
             }

@@ -39,12 +39,12 @@ const WARNING: &str = "\
 ";
 
 /// Writes a resolved cluster; notes are made only for keys in `written`, the configuration before defaults.
-pub fn export(name: &str, cluster: &Value, written: &Value) -> Exported {
+pub fn export_hive(name: &str, cluster: &Value, written: &Value) -> Exported {
     let mut notes = Vec::new();
     let nixpkgs = match written["nixpkgs"].as_str() {
         Some(release) => {
             let url = format!("https://channels.nixos.org/{release}/nixexprs.tar.xz");
-            format!("import (fetchTarball {}) {{ }}", crate::tool::nix::quoted(&url))
+            format!("import (fetchTarball {}) {{ }}", crate::tool::nix::quote_string(&url))
         }
         None => "<nixpkgs>".to_owned(),
     };
@@ -52,7 +52,7 @@ pub fn export(name: &str, cluster: &Value, written: &Value) -> Exported {
     let remote = cluster["build"].as_str() == Some("remote");
     for (key, member) in super::members(cluster) {
         let path = format!("clusters.{name}.members.{key}");
-        text.push_str(&format!("\n  {} = {{\n", nix::name(member["name"].as_str().unwrap_or(key))));
+        text.push_str(&format!("\n  {} = {{\n", nix::format_key(member["name"].as_str().unwrap_or(key))));
         text.push_str(&machine(name, member, remote, &path, &mut notes));
         text.push_str("  };\n");
     }
@@ -73,7 +73,7 @@ pub fn export(name: &str, cluster: &Value, written: &Value) -> Exported {
 fn machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut Vec<Note>) -> String {
     let mut text = String::new();
     let modules = member["nixosModules"].as_array().into_iter().flatten().filter_map(Value::as_str);
-    let modules: String = modules.map(|module| format!(" {}", nix::path(module))).collect();
+    let modules: String = modules.map(|module| format!(" {}", nix::format_path(module))).collect();
     if !modules.is_empty() {
         text.push_str(&format!("    imports = [{modules} ];\n"));
     }
@@ -118,7 +118,7 @@ fn machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut 
         });
     }
     for (key, value) in &options {
-        text.push_str(&format!("    {} = {};\n", nix::name(key), nix::expression(value, 2)));
+        text.push_str(&format!("    {} = {};\n", nix::format_key(key), nix::format_expression(value, 2)));
     }
     text
 }

@@ -36,8 +36,9 @@ impl MemberFile<'_> {
 
     /// The file as a module for a flake.
     pub fn render_nix(&self) -> String {
-        let [cluster, member] = [self.cluster.as_str(), self.member.as_str()].map(nix::name);
-        let format_line = |(key, value): &Setting| format!("    {key} = {};\n", nix::expression(value, 2));
+        let [cluster, member] = [self.cluster.as_str(), self.member.as_str()].map(nix::format_key);
+        let format_line =
+            |(key, value): &Setting| format!("    {key} = {};\n", nix::format_expression(value, 2));
         let lines: String = self.settings.iter().map(format_line).collect();
         format!(
             "{}{{\n  nix8s.clusters.{cluster}.members.{member} = {{\n{lines}  }};\n}}\n",

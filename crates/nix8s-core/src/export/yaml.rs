@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::input::schema::DOCUMENT;
 use crate::setting::Kind;
+use crate::syntax::json::escape_control_characters;
 use crate::syntax::json::is_control;
-use crate::syntax::json::printable;
 use crate::syntax::parse::kubernetes;
 
 /// A resolved document as block-style YAML. `null` is left out: it removes an inherited value, and a resolved document
@@ -151,7 +151,7 @@ fn text(text: &str) -> String {
     if first && !word && !is_like_a_number(text) && text.chars().all(plain) {
         text.to_owned()
     } else {
-        printable(&Value::from(text).to_string()).into_owned()
+        escape_control_characters(&Value::from(text).to_string()).into_owned()
     }
 }
 

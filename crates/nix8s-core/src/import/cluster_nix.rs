@@ -17,7 +17,7 @@ use crate::setting::form;
 const VRRP_ID: u8 = 51;
 
 /// Imports a cluster.
-pub fn import(source: &mut Source, draft: &mut Draft) {
+pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
     let mut all = source.all();
     let cluster = name(&mut all);
     let at = ["clusters", cluster.as_str()];

@@ -45,13 +45,13 @@ pub struct Machine {
 
 /// Takes the flags of a machine, as a string or as a list. An item may contain several arguments: NixOS joins
 /// them with spaces.
-pub fn take(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
+pub fn take_flags(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
     let texts = match part.text(path) {
         Some(text) => vec![text],
         None => part.texts(path).into_iter().map(|(_, text)| text).collect(),
     };
     let words: Vec<String> = texts.iter().flat_map(|text| words(text)).collect();
-    let (flags, others) = flags::read(words.iter().map(String::as_str));
+    let (flags, others) = flags::parse_arguments(words.iter().map(String::as_str));
     if !others.is_empty() {
         let message = format!("{} belongs to no flag, and is left out", others.join(" "));
         part.note(
@@ -83,10 +83,15 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// Imports the flags that are about one machine, and returns the rest.
-pub fn own(flags: Vec<Flag>, own: &[&str], part: &mut Part<'_>, draft: &mut Draft) -> Vec<Flag> {
+pub fn import_machine_flags(
+    flags: Vec<Flag>,
+    own: &[&str],
+    part: &mut Part<'_>,
+    draft: &mut Draft,
+) -> Vec<Flag> {
     const AT: &[&str] = &["services", "k3s", "extraFlags"];
     let (mut left, mut managed) = (Vec::new(), Vec::new());
-    let address = node_ip(&flags);
+    let address = find_node_ip(&flags);
     for flag in flags {
         let value = flag.value.as_deref().unwrap_or_default();
         match &*flag.name {
@@ -103,9 +108,9 @@ pub fn own(flags: Vec<Flag>, own: &[&str], part: &mut Part<'_>, draft: &mut Draf
                     draft.push(&[own, &["kubernetes", "taints"]].concat(), taint.into());
                 }
             }
-            name if flags::refused(name).is_some() => {
+            name if flags::find_refusal(name).is_some() => {
                 // The value may be a secret.
-                let why = flags::refused(name).unwrap_or_default();
+                let why = flags::find_refusal(name).unwrap_or_default();
                 part.note(Why::Left, AT, format!("--{name} is left out: {why}"), "nothing to do");
             }
             name if is_secret(name, value) => {
@@ -123,13 +128,13 @@ pub fn own(flags: Vec<Flag>, own: &[&str], part: &mut Part<'_>, draft: &mut Draf
 }
 
 /// The machine's address in the cluster, according to its flags.
-pub fn node_ip(flags: &[Flag]) -> Option<String> {
+pub fn find_node_ip(flags: &[Flag]) -> Option<String> {
     let flag = flags.iter().find(|flag| flag.name == "node-ip")?;
     flag.value.as_deref()?.split(',').next().map(str::to_owned)
 }
 
 /// Flags that all machines of a role share become settings of the cluster; the rest stays with the machines.
-pub fn together(machines: &[Machine], cluster: &[&str], all: &mut Part<'_>, draft: &mut Draft) {
+pub fn import_shared_flags(machines: &[Machine], cluster: &[&str], all: &mut Part<'_>, draft: &mut Draft) {
     for role in ["control-plane", "worker"] {
         let of: Vec<&Machine> = machines.iter().filter(|machine| machine.role == role).collect();
         let Some(first) = of.first() else { continue };

@@ -13,7 +13,7 @@ use super::flags;
 use super::note::Why;
 use super::source::Part;
 use super::source::Source;
-use super::source::mark;
+use super::source::read_mark;
 use crate::distribution::k3s::flags::Flag;
 
 /// The path of the cluster. A hive does not name it.
@@ -65,7 +65,7 @@ const LEFT: &[(&[&str], &str, &str)] = &[
 ];
 
 /// Imports every machine.
-pub fn import(source: &mut Source, draft: &mut Draft) {
+pub fn import_hive(source: &mut Source, draft: &mut Draft) {
     let mut all = source.all();
     meta(&mut all);
     draft.put(&[CLUSTER, &["distribution"]].concat(), "k3s");
@@ -149,7 +149,7 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
     let modules: Value = file.iter().cloned().chain(shared).collect();
     let inside = [key, "_value"];
     let mut part = all.below(if file.is_some() { &inside } else { &inside[..1] });
-    if let Some(what) = part.peek(&[]).and_then(mark) {
+    if let Some(what) = part.peek(&[]).and_then(read_mark) {
         part.take_all();
         let message = format!("is {what}, so nothing can be imported from it");
         part.note(
@@ -162,11 +162,11 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
     let rest = if file.is_some() { Rest::File } else { Rest::Options };
     if rest == Rest::File {
         note_k3s_options(&mut part);
-        stages::name_disks(&mut part, &own, draft);
+        stages::copy_disk_devices(&mut part, &own, draft);
     }
     name(&mut part, key, &own, draft);
     let flags = k3s_flags(&mut part);
-    address(&mut part, &own, rest, flags::node_ip(&flags), draft);
+    address(&mut part, &own, rest, flags::find_node_ip(&flags), draft);
     settings(&mut part, &own, rest, draft);
     stages::choose_admin(&part, &own, draft);
     role(&mut part, key, &own, flags, draft, found);
@@ -217,7 +217,7 @@ fn name(part: &mut Part<'_>, key: &str, own: &[&str], draft: &mut Draft) {
 
 /// Flags of k3s, including those for which newer NixOS modules have options.
 fn k3s_flags(part: &mut Part<'_>) -> Vec<Flag> {
-    let mut all = flags::take(part, &["services", "k3s", "extraFlags"]);
+    let mut all = flags::take_flags(part, &["services", "k3s", "extraFlags"]);
     for (option, name) in [
         ("nodeIP", "node-ip"),
         ("nodeName", "node-name"),
@@ -379,7 +379,7 @@ fn role(
         draft.put(&[CLUSTER, &["ha", "firstServer"]].concat(), key);
     }
     token(part);
-    let flags = flags::own(k3s_arguments, own, part, draft);
+    let flags = flags::import_machine_flags(k3s_arguments, own, part, draft);
     found.flags.push(flags::Machine { key: key.to_owned(), role, flags });
     for item in part.items(&["services", "k3s", "disable"]) {
         let Some(value) = part.carry(&["services", "k3s", "disable"], &item) else { continue };
@@ -426,7 +426,7 @@ fn bring_token(all: &mut Part<'_>, found: &Found) {
 
 /// Moves what every machine repeats to the cluster.
 fn together(all: &mut Part<'_>, draft: &mut Draft, found: &Found) {
-    flags::together(&found.flags, CLUSTER, all, draft);
+    flags::import_shared_flags(&found.flags, CLUSTER, all, draft);
 }
 
 /// Imports everything else: modules by their paths, and NixOS options.

@@ -82,19 +82,19 @@ fn is_of_today(keys: &[String], design: Design) -> bool {
 ///
 /// # Errors
 /// If the text is not JSON, not a map, or clearly in another format.
-pub fn import(design: Design, name: &str, bytes: &[u8]) -> Result<Imported, Vec<Diagnostic>> {
+pub fn import_document(design: Design, name: &str, bytes: &[u8]) -> Result<Imported, Vec<Diagnostic>> {
     let mut source = Source::parse(name, bytes)?;
     if let Some(other) = recognised(&source.all().keys()).filter(|other| *other != design) {
         return Err(vec![source.is_of(other, design)]);
     }
     if is_of_today(&source.all().keys(), design) {
-        return Err(vec![source::of_today()]);
+        return Err(vec![source::build_already_imported_error()]);
     }
     let mut draft = Draft::default();
     match design {
-        Design::ClusterConfig => cluster_config::import(&mut source, &mut draft),
-        Design::ClusterNix => cluster_nix::import(&mut source, &mut draft),
-        Design::Hive => hive::import(&mut source, &mut draft),
+        Design::ClusterConfig => cluster_config::import_cluster_config(&mut source, &mut draft),
+        Design::ClusterNix => cluster_nix::import_cluster(&mut source, &mut draft),
+        Design::Hive => hive::import_hive(&mut source, &mut draft),
     }
     let (document, twice) = draft.finish();
     twice.into_iter().for_each(|twice| source.twice(twice));

@@ -12,7 +12,7 @@ use super::secret::is_secret;
 use crate::syntax::Diagnostic;
 use crate::syntax::Severity;
 use crate::syntax::code;
-use crate::syntax::parse::parse;
+use crate::syntax::parse::parse_source;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
@@ -34,7 +34,7 @@ pub struct Source {
 }
 
 /// The error for a document that is already a configuration of nix8s.
-pub fn of_today() -> Diagnostic {
+pub fn build_already_imported_error() -> Diagnostic {
     Diagnostic {
         code: code::KIND,
         severity: Severity::Error,
@@ -52,7 +52,7 @@ impl Source {
     /// If it is not JSON, not a map, or empty.
     pub fn parse(name: &str, bytes: &[u8]) -> Result<Self, Vec<Diagnostic>> {
         let mut report = Report::on(vec![Some(name.to_owned())]);
-        let Some(root) = parse(0, bytes, &mut report) else { return Err(report.into_diagnostics()) };
+        let Some(root) = parse_source(0, bytes, &mut report) else { return Err(report.into_diagnostics()) };
         let wrong = if !matches!(root.value, Value::Map(_)) {
             Some(format!("must be a map, not {}", root.kind()))
         } else if root.entries().is_empty() {
@@ -325,12 +325,12 @@ fn is_empty(tree: &Tree) -> bool {
 }
 
 /// What the Nix side reports about a value that JSON cannot express: its type and its name.
-pub fn mark(tree: &Tree) -> Option<String> {
+pub fn read_mark(tree: &Tree) -> Option<String> {
     tree.get(MARK)?.text().map(std::borrow::Cow::into_owned)
 }
 
 fn carry(tree: &Tree, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Json> {
-    if let Some(what) = mark(tree) {
+    if let Some(what) = read_mark(tree) {
         let message = format!("is {what}, which YAML cannot represent");
         let help = "write it into a Nix module and name that under nixosModules".to_owned();
         notes.push(Note { path: path.to_owned(), why: Why::Left, message, help });

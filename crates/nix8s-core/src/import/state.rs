@@ -42,7 +42,7 @@ struct ImportedMachine {
 }
 
 /// Reads `files` from the directory `from`, for the cluster as it is configured today.
-pub fn migrate(cluster: &Cluster, from: &str, files: &Files) -> Migration {
+pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration {
     let (mut machines, mut notes) = (BTreeMap::<String, ImportedMachine>::new(), Vec::new());
     let mut initialized = false;
     for (path, text) in files {

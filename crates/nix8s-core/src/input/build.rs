@@ -44,7 +44,7 @@ pub struct FleetContext<'d> {
 /// Builds the fleet. The result is only valid if no error was reported.
 pub fn build_fleet(document: &Tree, templates: &Templates, report: &mut Report) -> Fleet {
     let settings = templates.iter().map(|(name, tree)| (name, Arc::new(Settings::read(tree)))).collect();
-    let macs = super::check::identity::count(document, templates);
+    let macs = super::check::identity::count_macs(document, templates);
     let cx = FleetContext {
         document,
         templates,
@@ -69,13 +69,17 @@ pub fn build_fleet(document: &Tree, templates: &Templates, report: &mut Report) 
             clusters.insert(name, Arc::new(cluster));
         }
     }
-    super::check::neighbour::check(document, &clusters, report);
-    super::check::terraform::check(document, &clusters, report);
-    super::check::snapshot::check(document, clusters.values().map(|cluster| &**cluster), report);
+    super::check::neighbour::check_addresses_across_clusters(document, &clusters, report);
+    super::check::terraform::check_terraform(document, &clusters, report);
+    super::check::snapshot::check_snapshot_locations(
+        document,
+        clusters.values().map(|cluster| &**cluster),
+        report,
+    );
     warn_about_erase_policy(document, report);
     warn_about_empty_entries(document, report);
     let nixpkgs = get::text(document, &["nixpkgs"]);
-    let pxe = pxe::read(document);
+    let pxe = pxe::read_settings(document);
     Fleet { clusters, reconciler: cx.reconciler, policy: cx.policy, nixpkgs, pxe }
 }
 

@@ -49,7 +49,7 @@ const MACHINE: &[(&[&str], &[&str])] =
     &[(&["install", "disk"], &["install", "disks", "main"]), (&["linstor"], &["extensions", "linstor"])];
 
 /// Rewrites the whole document.
-pub fn rewrite(document: &mut Tree, report: &mut Report) {
+pub fn rewrite_document(document: &mut Tree, report: &mut Report) {
     let root = &Path::Root;
     for template in below(document, "nodes") {
         machine(&mut template.tree, &root.key("nodes").key(&template.key), report);

@@ -20,7 +20,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// The resolved document of a fleet. Templates are left out: each member has all of its settings.
-pub fn resolved(document: &Tree, templates: &Templates, fleet: &Fleet) -> Json {
+pub fn build_resolved_document(document: &Tree, templates: &Templates, fleet: &Fleet) -> Json {
     let mut all = match redacted(document, &super::schema::DOCUMENT) {
         Json::Object(all) => all,
         _ => Map::new(),
@@ -31,14 +31,15 @@ pub fn resolved(document: &Tree, templates: &Templates, fleet: &Fleet) -> Json {
     for (name, cluster) in &fleet.clusters {
         let Some(tree) = document.at(&["clusters", name.as_str()]) else { continue };
         let mut shown = redacted(tree, &super::schema::cluster::CLUSTER);
-        super::hide::hide(&mut shown);
+        super::hide::redact_cluster(&mut shown);
         switch_on(&mut shown, &["cozystack", "linstor", "localStorage", "metallb", "monitoring"]);
         overlay(&mut shown, cluster_defaults(cluster));
         let mut members = Map::new();
         for machine in cluster.machines.values() {
             let Some(member) = tree.at(&["members", machine.member.as_str()]) else { continue };
             let settings = templates.member(member, &Path::Root, &mut report);
-            let mut shown = settings.map_or_else(|| json!({}), |settings| json::value(&settings));
+            let mut shown =
+                settings.map_or_else(|| json!({}), |settings| json::convert_without_nulls(&settings));
             for (above, features) in FEATURES {
                 shown.get_mut(above).into_iter().for_each(|above| switch_on(above, features));
             }
@@ -80,8 +81,8 @@ const NOT_OF_SYSTEMS: [&[&str]; 3] = [
     &["skip", "scripts", "external"],
 ];
 
-/// The part of a [`resolved`] document that the NixOS systems of a cluster are built from, without secrets.
-pub fn of_systems(resolved: &Json, cluster: &str) -> Json {
+/// The part of a [`build_resolved_document`] document that the NixOS systems of a cluster are built from, without secrets.
+pub fn extract_systems_document(resolved: &Json, cluster: &str) -> Json {
     let mut all = resolved.clone();
     without_marks(&mut all);
     let drop = |from: &mut Json, keys: &[&str]| {
@@ -163,7 +164,7 @@ fn machine_defaults(machine: &Machine, member: &Tree) -> Json {
         "ip": member.get("ip").and_then(join_texts).unwrap_or_else(|| "auto".to_owned()),
         "provisioner": machine.provisioner.as_str(),
         "skip": machine.skip,
-        "scripts": member.get("scripts").map(json::value),
+        "scripts": member.get("scripts").map(json::convert_without_nulls),
         "ssh": {
             "host": machine.ssh.host,
             "port": machine.ssh.port,
@@ -206,7 +207,7 @@ fn cluster_defaults(cluster: &Cluster) -> Json {
 
 /// A tree as JSON without the values of secrets.
 fn redacted(tree: &Tree, kind: &Kind) -> Json {
-    let mut shown = json::value(tree);
+    let mut shown = json::convert_without_nulls(tree);
     redact(&mut shown, kind);
     shown
 }

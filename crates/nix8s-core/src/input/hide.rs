@@ -9,7 +9,7 @@ use crate::redacted::word::is_secret;
 use crate::syntax::report::Path;
 
 /// Redacts them in a resolved cluster before it is printed.
-pub fn hide(cluster: &mut Value) {
+pub fn redact_cluster(cluster: &mut Value) {
     let below = |value: &mut Value, path: &str, key: &str, hide: fn(&mut Value)| {
         let all = value.pointer_mut(path).and_then(Value::as_object_mut);
         all.into_iter().flatten().filter_map(|(_, item)| item.get_mut(key)).for_each(hide);
@@ -130,7 +130,7 @@ mod tests {
                 "e": { "values": { "extraObjects": [secret("hunter2"), "kind: Secret\nstringData: { a: hunter2 }"] } },
             } },
         });
-        hide(&mut cluster);
+        redact_cluster(&mut cluster);
         assert_eq!(cluster.pointer("/manifests/resources/a/content/0"), Some(&secret(MARK)));
         assert_eq!(cluster.pointer("/manifests/resources/a/content/1/data/b"), Some(&json!("c")));
         assert_eq!(cluster.pointer("/helm/charts/d/values/size"), Some(&json!(1)));

@@ -6,14 +6,14 @@ use super::At;
 use super::Source;
 use super::schema::DOCUMENT;
 use crate::setting::Kind;
-use crate::syntax::text::decode_all;
+use crate::syntax::text::decode_lossy;
 
 /// Top-level keys that both have: `provisioner` of a StorageClass, `secrets` of a ServiceAccount.
 const SHARED: [&str; 2] = ["provisioner", "secrets"];
 
 /// Whether a file is a Kubernetes manifest: it has `apiVersion` and `kind`, and no key of nix8s. A file with a key of
 /// nix8s is read as a source, and `apiVersion` is reported as an unknown key.
-pub fn is_one(source: &Source) -> bool {
+pub fn is_kubernetes_manifest(source: &Source) -> bool {
     let place = match &source.at {
         At::Document | At::Flake | At::Derived(_) => return false,
         At::Node(name) => ["nodes", name],
@@ -21,7 +21,7 @@ pub fn is_one(source: &Source) -> bool {
         At::Key(key) => [key.as_str(), ""],
     };
     let kind = place.iter().filter(|key| !key.is_empty()).try_fold(&DOCUMENT, |kind, key| kind.below(key));
-    let keys = keys(&decode_all(&source.bytes));
+    let keys = keys(&decode_lossy(&source.bytes));
     let has = |key: &str| keys.contains(key);
     has("apiVersion") && has("kind") && kind.is_some_and(|kind| !is_managed(kind, &keys))
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     fn is_manifest(at: At, text: &str) -> bool {
-        is_one(&Source { name: "x.yaml".to_owned(), at, bytes: text.as_bytes().to_vec() })
+        is_kubernetes_manifest(&Source { name: "x.yaml".to_owned(), at, bytes: text.as_bytes().to_vec() })
     }
 
     #[test]

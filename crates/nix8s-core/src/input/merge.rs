@@ -8,14 +8,14 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Merges several trees into one document.
-pub fn merge(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
+pub fn merge_trees(parts: Vec<(At, Tree)>, report: &mut Report) -> Tree {
     let mut document = Tree::empty(Span::default());
     let mut derived = None;
     for (at, tree) in parts {
@@ -120,7 +120,7 @@ fn lay(into: &mut Tree, from: Tree, path: &Path<'_>, here: &Together, report: &m
             lay(&mut entries[at].tree, entry.tree, path, &below, report);
         } else {
             let first = report.show(entries[at].key_span);
-            let message = format!("{} is given here and {first}", quoted(&entry.key));
+            let message = format!("{} is given here and {first}", quote_for_message(&entry.key));
             let help = Some("remove the key from one of the two files".to_owned());
             report.error(Problem { code: code::GIVEN_TWICE, span: entry.key_span, path, message, help });
         }

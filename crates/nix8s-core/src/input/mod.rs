@@ -23,7 +23,7 @@ use crate::redacted::Redacted;
 use crate::syntax::Diagnostic;
 use crate::syntax::code;
 use crate::syntax::json;
-use crate::syntax::parse::parse;
+use crate::syntax::parse::parse_source;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
@@ -81,8 +81,8 @@ pub fn load(sources: &[Source]) -> Loaded {
 /// looks up a path of the configuration.
 pub fn load_in_project(sources: &[Source], is_there: impl Fn(&str) -> bool) -> Loaded {
     load_and(sources, |document, templates, report| {
-        check::module::check(document, templates, &is_there, report);
-        check::file::check(document, &is_there, report);
+        check::module::check_modules_exist(document, templates, &is_there, report);
+        check::file::check_files_exist(document, &is_there, report);
     })
 }
 
@@ -109,26 +109,26 @@ fn read(sources: &[Source]) -> (Tree, Report) {
     }
     for (file, source) in (0..).zip(sources) {
         // Without the content of one file, the other files would describe a smaller fleet.
-        if sources.len() > 1 && text::is_blank(&text::decode_all(&source.bytes)) {
+        if sources.len() > 1 && text::is_blank(&text::decode_lossy(&source.bytes)) {
             let (span, message) = (Span { file, line: 1, column: 1 }, "the file is empty".to_owned());
             let help =
                 Some("restore the file, or write a comment into it if it is meant to be empty".to_owned());
             report.error(Problem { code: code::MISSING, span, path: &Path::Root, message, help });
-        } else if let Some(tree) = parse(file, &source.bytes, &mut report) {
+        } else if let Some(tree) = parse_source(file, &source.bytes, &mut report) {
             parts.push((source.at.clone(), tree));
         }
     }
-    let mut document = merge::merge(parts, &mut report);
+    let mut document = merge::merge_trees(parts, &mut report);
     machines_in_nodes::report_and_remove(&mut document, &mut report);
     report.acknowledge(get::texts(&document, &["acknowledgedWarnings"]));
-    schema::validate::check(&document, &schema::DOCUMENT, &Path::Root, &mut report);
-    schema::coerce::coerce(&mut document, &schema::DOCUMENT);
-    deprecated_keys::rewrite(&mut document, &mut report);
+    schema::validate::check_value(&document, &schema::DOCUMENT, &Path::Root, &mut report);
+    schema::coerce::coerce_values(&mut document, &schema::DOCUMENT);
+    deprecated_keys::rewrite_document(&mut document, &mut report);
     check::reference::check_references(&document, &mut report);
     inline_objects::reinterpret_objects(&mut document, &report.ambiguous_scalars);
     report.finish_value_checks();
-    check::level::check(&document, &mut report);
-    check::provisioning::check(&document, &mut report);
+    check::level::check_templates_and_members(&document, &mut report);
+    check::provisioning::check_provisioning(&document, &mut report);
     (document, report)
 }
 
@@ -144,7 +144,7 @@ fn file(source: &Source) -> Option<String> {
 /// nix8s; secrets are redacted. `None` when there is at least one error.
 ///
 /// Separate from [`load`], because the result is several times as large as the fleet.
-pub fn resolved_document(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Diagnostic>) {
+pub fn load_resolved_document(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Diagnostic>) {
     let (mut document, diagnostics) = resolve_sources(sources);
     if let Some(document) = &mut document {
         hide::replace_credentials(document, MARK);
@@ -157,29 +157,29 @@ pub fn resolve_sources(sources: &[Source]) -> (Option<serde_json::Value>, Vec<Di
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
-    let shown = report.is_clean().then(|| document::resolved(&document, &templates, &fleet));
+    let shown = report.is_clean().then(|| document::build_resolved_document(&document, &templates, &fleet));
     (shown, report.into_diagnostics())
 }
 
 /// The part of the resolved document that the NixOS systems of a cluster are built from, without secrets. `None` when
 /// there is at least one error.
-pub fn systems_document(sources: &[Source], cluster: &str) -> Option<serde_json::Value> {
-    resolve_sources(sources).0.map(|resolved| document::of_systems(&resolved, cluster))
+pub fn load_systems_document(sources: &[Source], cluster: &str) -> Option<serde_json::Value> {
+    resolve_sources(sources).0.map(|resolved| document::extract_systems_document(&resolved, cluster))
 }
 
 /// The document as it was written, merged from all sources and with current keys. `None` when there is at least one
 /// error.
-pub fn written_document(sources: &[Source]) -> (Option<source_document::Written>, Vec<Diagnostic>) {
+pub fn load_written_document(sources: &[Source]) -> (Option<source_document::Written>, Vec<Diagnostic>) {
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
     drop(build::build_fleet(&document, &templates, &mut report));
-    let written = report.is_clean().then(|| source_document::written(&document));
+    let written = report.is_clean().then(|| source_document::build_written_document(&document));
     (written, report.into_diagnostics())
 }
 
 /// The settings of every member, with those of its template and without defaults: `clusters.<name>.<member>`.
 /// `tests/resolve/` has the expected results for Rust and Nix.
-pub fn resolved_members(sources: &[Source]) -> (serde_json::Value, Vec<Diagnostic>) {
+pub fn load_resolved_members(sources: &[Source]) -> (serde_json::Value, Vec<Diagnostic>) {
     let (document, mut report) = read(sources);
     let templates = Templates::of(&document, &mut report);
     let fleet = build::build_fleet(&document, &templates, &mut report);
@@ -189,10 +189,10 @@ pub fn resolved_members(sources: &[Source]) -> (serde_json::Value, Vec<Diagnosti
         let mut members = serde_json::Map::new();
         for member in cluster.tree.get("members").map(Tree::entries).unwrap_or_default() {
             let settings = templates.member(&member.tree, &Path::Root, &mut report);
-            let mut settings =
-                settings.map_or_else(|| serde_json::json!({}), |settings| json::value(&settings));
+            let mut settings = settings
+                .map_or_else(|| serde_json::json!({}), |settings| json::convert_without_nulls(&settings));
             if let Some(role) = member.tree.get("role") {
-                settings["role"] = json::value(role);
+                settings["role"] = json::convert_without_nulls(role);
             }
             members.insert(member.key.to_string(), settings);
         }

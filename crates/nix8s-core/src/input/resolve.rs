@@ -12,7 +12,7 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
@@ -124,14 +124,14 @@ impl Templates {
     }
 
     fn unknown(&self, span: crate::syntax::tree::Span, name: &str, path: &Path<'_>, report: &mut Report) {
-        let message = format!("there is no template {} in nodes", quoted(name));
-        let help = suggest(name, self.names());
+        let message = format!("there is no template {} in nodes", quote_for_message(name));
+        let help = suggest_name(name, self.names());
         report.error(Problem { code: code::UNKNOWN_TEMPLATE, span, path, message, help });
     }
 }
 
 /// Suggests the nearest known name, or lists the known names.
-pub fn suggest<'n>(name: &str, known: impl Iterator<Item = &'n str> + Clone) -> Option<String> {
+pub fn suggest_name<'n>(name: &str, known: impl Iterator<Item = &'n str> + Clone) -> Option<String> {
     if let Some(near) = find_nearest(name, known.clone()) {
         return Some(format!("did you mean {near}?"));
     }
@@ -154,8 +154,8 @@ fn report_cycle(chain: &[&Entry], report: &mut Report) {
 }
 
 fn unknown_parent(entry: &Entry, parent: &str, own: &BTreeMap<&str, &Entry>, report: &mut Report) {
-    let message = format!("extends {}, which is not in nodes", quoted(parent));
-    let help = suggest(parent, own.keys().copied().filter(|name| *name != &*entry.key));
+    let message = format!("extends {}, which is not in nodes", quote_for_message(parent));
+    let help = suggest_name(parent, own.keys().copied().filter(|name| *name != &*entry.key));
     let span = entry.tree.get("extends").map_or(entry.key_span, |tree| tree.span);
     report.error(Problem {
         code: code::UNKNOWN_TEMPLATE,

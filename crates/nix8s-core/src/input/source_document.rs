@@ -21,7 +21,7 @@ pub struct Written {
 }
 
 /// The written form of a checked document.
-pub fn written(document: &Tree) -> Written {
+pub fn build_written_document(document: &Tree) -> Written {
     let mut secrets = Vec::new();
     let document = plain(document, Some(&DOCUMENT), &Path::Root, &mut secrets);
     Written { document, secrets }

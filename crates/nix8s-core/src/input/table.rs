@@ -21,21 +21,21 @@ use crate::syntax::tree::Tree;
 
 /// Reads a table into a type of the model.
 pub fn read<T: DeserializeOwned>(configured: Option<&Tree>, table: &'static Kind) -> T {
-    model(filled(configured, table))
+    convert_to_model(fill_defaults(configured, table))
 }
 
-/// Converts the result of [`filled`] into a type of the model.
-pub fn model<T: DeserializeOwned>(filled: Json) -> T {
+/// Converts the result of [`fill_defaults`] into a type of the model.
+pub fn convert_to_model<T: DeserializeOwned>(filled: Json) -> T {
     serde_json::from_value(filled).expect("what a table lets pass and its defaults fit the model")
 }
 
 /// A table with defaults for missing keys. Invalid values have been reported, and count as missing.
-pub fn filled(configured: Option<&Tree>, table: &'static Kind) -> Json {
+pub fn fill_defaults(configured: Option<&Tree>, table: &'static Kind) -> Json {
     let mut all = Map::new();
     for key in table.keys().into_iter().filter(|key| !matches!(key.note, Note::Older(_))) {
         let configured = configured.and_then(|tree| tree.get(key.name));
         let value = match (&key.kind, configured) {
-            (Kind::Table(_), configured) => Some(filled(configured, &key.kind)),
+            (Kind::Table(_), configured) => Some(fill_defaults(configured, &key.kind)),
             (kind, Some(configured)) if fits(configured, kind) => Some(written(configured, kind)),
             (_, _) => key.default_value(),
         };
@@ -47,15 +47,15 @@ pub fn filled(configured: Option<&Tree>, table: &'static Kind) -> Json {
 fn written(configured: &Tree, kind: &'static Kind) -> Json {
     match kind {
         Kind::List(item) if matches!(item, Kind::Table(_)) => {
-            configured.items().iter().map(|configured| filled(Some(configured), item)).collect()
+            configured.items().iter().map(|configured| fill_defaults(Some(configured), item)).collect()
         }
-        _ => json::value(configured),
+        _ => json::convert_without_nulls(configured),
     }
 }
 
 fn fits(configured: &Tree, kind: &Kind) -> bool {
     let mut report = Report::default();
-    validate::check(configured, kind, &Path::Root, &mut report);
+    validate::check_value(configured, kind, &Path::Root, &mut report);
     report.is_clean()
 }
 

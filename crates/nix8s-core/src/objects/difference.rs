@@ -97,11 +97,11 @@ const OF_KUBECTL: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The fields that applying `wanted` changes, with the program that set each, for display. `after` is the
 /// object afterwards. Of the data of Secrets only the keys are shown.
-pub fn fields(live: &Value, after: &Value, wanted: &Value) -> Vec<FieldChange> {
-    describe_changes(live, after, former::left_over(live, wanted))
+pub fn list_field_changes(live: &Value, after: &Value, wanted: &Value) -> Vec<FieldChange> {
+    describe_changes(live, after, former::list_leftover_fields(live, wanted))
 }
 
-/// Like [`fields`], for an object of a Helm release. A server-side dry run does not show the fields that Helm 3 removes, so these
+/// Like [`list_field_changes`], for an object of a Helm release. A server-side dry run does not show the fields that Helm 3 removes, so these
 /// fields come from the object in the `deployed` revision.
 pub fn diff_release_object(
     live: &Value,
@@ -138,7 +138,7 @@ fn describe_changes(live: &Value, after: &Value, removed: BTreeMap<Vec<Part>, &V
             path: format_path(&path),
             from: from.map(show),
             to: to.map(show),
-            by: from.and_then(|_| owner::of(live, &path)),
+            by: from.and_then(|_| owner::find_other_manager(live, &path)),
         }
     };
     all.into_iter().map(change).collect()
@@ -189,7 +189,7 @@ mod tests {
             let word = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
             format!("{}: {} > {}", change.path, word(change.from), word(change.to))
         };
-        fields(&before, &after, &after).into_iter().map(line).collect()
+        list_field_changes(&before, &after, &after).into_iter().map(line).collect()
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde_json::Value;
 use serde_json::json;
 
 use super::ObjectId;
-use super::former::position;
+use super::former::find_item_index;
 use super::owner::FieldManager;
 
 /// An object before an upgrade.
@@ -23,7 +23,7 @@ pub struct EarlierObject {
 
 /// The fields that nix8s has applied to an object and still owns, with their values: applying the result changes nothing.
 /// `None` if it owns none.
-pub fn as_applied(live: &Value) -> Option<Value> {
+pub fn extract_applied_fields(live: &Value) -> Option<Value> {
     let entries = live["metadata"]["managedFields"].as_array()?;
     let find_entry = |manager: FieldManager| {
         entries.iter().find(|entry| entry["manager"] == manager.as_str() && entry["operation"] == "Apply")
@@ -62,7 +62,7 @@ fn part(fields: &Value, live: &Value) -> Value {
             let mut owned: Vec<(usize, Value)> = Vec::new();
             for (name, below) in names {
                 if let Some(keys) = name.strip_prefix("k:").and_then(|keys| serde_json::from_str(keys).ok()) {
-                    owned.extend(position(live, &keys).map(|at| (at, part(below, &items[at]))));
+                    owned.extend(find_item_index(live, &keys).map(|at| (at, part(below, &items[at]))));
                 } else if let Some(value) = name.strip_prefix("v:") {
                     let value: Option<Value> = serde_json::from_str(value).ok();
                     owned.extend(
@@ -129,7 +129,10 @@ mod tests {
                 "empty": {},
             },
         });
-        assert_eq!(as_applied(&live), Some(applied));
-        assert_eq!(as_applied(&json!({ "metadata": { "managedFields": [entry("other", &fields)] } })), None);
+        assert_eq!(extract_applied_fields(&live), Some(applied));
+        assert_eq!(
+            extract_applied_fields(&json!({ "metadata": { "managedFields": [entry("other", &fields)] } })),
+            None
+        );
     }
 }

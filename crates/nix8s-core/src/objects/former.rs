@@ -21,7 +21,7 @@ fn is_former(entry: &Value) -> bool {
 
 /// The owners of an object's fields (`metadata.managedFields`) after nix8s has taken over from the program
 /// that installed it; `None` if no such program owns any.
-pub fn taken_over(live: &Value) -> Option<Vec<Value>> {
+pub fn transfer_to_nix8s(live: &Value) -> Option<Vec<Value>> {
     transfer_fields(live, is_former, FIELD_MANAGER, "Apply")
 }
 
@@ -71,7 +71,7 @@ fn unite(into: &mut Value, other: &Value) {
 }
 
 /// Fields that the previous owner of an object set and that are not configured: they are removed when nix8s takes over.
-pub fn left_over<'v>(live: &'v Value, wanted: &Value) -> BTreeMap<Vec<Part>, &'v Value> {
+pub fn list_leftover_fields<'v>(live: &'v Value, wanted: &Value) -> BTreeMap<Vec<Part>, &'v Value> {
     let mut found = BTreeMap::new();
     let entries = live["metadata"]["managedFields"].as_array().into_iter().flatten();
     for entry in entries.filter(|entry| is_former(entry)) {
@@ -91,10 +91,10 @@ fn walk<'v>(
         let (part, there, new) = if let Some(name) = key.strip_prefix("f:") {
             (Part::Key(name.to_owned()), live.get(name), wanted.get(name))
         } else if let Some(keys) = key.strip_prefix("k:").and_then(|keys| serde_json::from_str(keys).ok()) {
-            let Some(index) = position(live, &keys) else { continue };
+            let Some(index) = find_item_index(live, &keys) else { continue };
             let name = keys.get("name").and_then(Value::as_str);
             let part = name.map_or(Part::Item(index), |name| Part::Named(name.to_owned()));
-            (part, live.get(index), position(wanted, &keys).and_then(|index| wanted.get(index)))
+            (part, live.get(index), find_item_index(wanted, &keys).and_then(|index| wanted.get(index)))
         } else {
             continue;
         };
@@ -109,7 +109,7 @@ fn walk<'v>(
 }
 
 /// The index of the list item with these keys. A key that an item lacks has its default value, so it matches.
-pub(super) fn position(list: &Value, keys: &Map<String, Value>) -> Option<usize> {
+pub(super) fn find_item_index(list: &Value, keys: &Map<String, Value>) -> Option<usize> {
     let is_it = |item: &Value| keys.iter().all(|(key, value)| item.get(key).is_none_or(|own| own == value));
     list.as_array()?.iter().position(is_it)
 }
@@ -137,14 +137,14 @@ mod tests {
 
     #[test]
     fn nix8s_takes_over_the_fields_of_an_installer() {
-        let all = taken_over(&installed()).unwrap();
+        let all = transfer_to_nix8s(&installed()).unwrap();
         let managers: Vec<&Value> = all.iter().map(|entry| &entry["manager"]).collect();
         assert_eq!(managers, ["helm", "kubelet", "nix8s"]);
         assert_eq!(all[2]["operation"], "Apply");
         assert_eq!(all[2]["fieldsV1"], installed()["metadata"]["managedFields"][0]["fieldsV1"]);
         let mut after = installed();
         after["metadata"]["managedFields"] = Value::Array(all);
-        assert_eq!(taken_over(&after), None);
+        assert_eq!(transfer_to_nix8s(&after), None);
     }
 
     #[test]
@@ -153,8 +153,8 @@ mod tests {
         let key = |text: &str| Part::Key(text.to_owned());
         let named = |text: &str| Part::Named(text.to_owned());
         let live = installed();
-        let paths: Vec<Vec<Part>> = left_over(&live, &wanted).into_keys().collect();
+        let paths: Vec<Vec<Part>> = list_leftover_fields(&live, &wanted).into_keys().collect();
         assert_eq!(paths, [vec![key("spec"), key("containers"), named("web"), key("env"), named("OLD")]]);
-        assert!(left_over(&live, &live).is_empty());
+        assert!(list_leftover_fields(&live, &live).is_empty());
     }
 }

@@ -17,7 +17,7 @@ use super::path::list_parts;
 use crate::authority::certificate;
 
 /// JSON pointers to the values in which two renderings of the same object differ.
-pub fn generated(one: &Value, other: &Value) -> Vec<String> {
+pub fn list_generated_pointers(one: &Value, other: &Value) -> Vec<String> {
     let mut found = Vec::new();
     walk(String::new(), one, other, &mut found);
     found
@@ -174,14 +174,14 @@ mod tests {
     fn generated_values_are_kept() {
         let made =
             |password: &str| json!({ "data": { "a/b": password, "user": "me" }, "list": [1, password] });
-        let pointers = generated(&made("x"), &made("y"));
+        let pointers = list_generated_pointers(&made("x"), &made("y"));
         assert_eq!(pointers, ["/data/a~1b", "/list/1"]);
         let mut object = made("new");
         keep_generated(&mut object, &made("old"), &pointers);
         assert_eq!(object, made("old"));
         keep_generated(&mut object, &json!({}), &pointers);
         assert_eq!(object, made("old"));
-        assert_eq!(generated(&json!([1]), &json!([1, 2])), [""]);
+        assert_eq!(list_generated_pointers(&json!([1]), &json!([1, 2])), [""]);
     }
 
     /// `NEW` is a random word in `template`, and `OLD` is the random word of the running release.

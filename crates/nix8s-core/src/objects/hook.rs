@@ -53,7 +53,7 @@ impl Hook {
 }
 
 /// The Helm release that an object belongs to: its namespace and name.
-pub fn release_of(live: &Value) -> Option<(&str, &str)> {
+pub fn find_release(live: &Value) -> Option<(&str, &str)> {
     let annotations = &live["metadata"]["annotations"];
     let text = |key: &str| annotations[key].as_str();
     Some((text("meta.helm.sh/release-namespace")?, text("meta.helm.sh/release-name")?))
@@ -88,7 +88,7 @@ mod tests {
         let annotations =
             json!({ "meta.helm.sh/release-name": "redis", "meta.helm.sh/release-namespace": "data" });
         let live = json!({ "metadata": { "annotations": annotations } });
-        assert_eq!(release_of(&live), Some(("data", "redis")));
-        assert_eq!(release_of(&json!({})), None);
+        assert_eq!(find_release(&live), Some(("data", "redis")));
+        assert_eq!(find_release(&json!({})), None);
     }
 }

@@ -51,14 +51,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::objects::fields;
+    use crate::objects::list_field_changes;
 
     #[test]
     fn every_path_that_a_plan_prints_can_be_ignored() {
         let wanted = json!({ "data": { "a.b": 1, "gone": 1 }, "pools": [{ "cidr": 1 }], "env": [{ "name": "a", "value": 1 }, { "name": "b" }] });
         let live = json!({ "data": { "a.b": 2 }, "pools": [{ "cidr": 1, "name": "added" }], "env": [{ "name": "a", "value": 2 }, { "name": "c" }] });
         let list_paths = |wanted: &Value| {
-            fields(&live, wanted, wanted).into_iter().map(|field| field.path).collect::<Vec<_>>()
+            list_field_changes(&live, wanted, wanted).into_iter().map(|field| field.path).collect::<Vec<_>>()
         };
         let paths = list_paths(&wanted);
         for count in 0..=paths.len() {

@@ -10,7 +10,7 @@ use super::inventory::Applied;
 use super::inventory::Inventory;
 use super::outline::ChartOutline;
 use super::outline::digest_selection;
-use super::owner::owned;
+use super::owner::digest_owned_fields;
 use super::release::ReleaseId;
 use crate::model::ObjectSet;
 
@@ -43,7 +43,7 @@ impl ClusterMetadata {
             namespace: read("namespace"),
             name: read("name").unwrap_or_default(),
         };
-        self.objects.insert(id, owned(object));
+        self.objects.insert(id, digest_owned_fields(object));
     }
 
     /// Adds one of the Secrets in which Helm stores revisions.
@@ -104,7 +104,7 @@ mod tests {
         let settings = ObjectSet::of_feature("helm.web", Vec::new());
         let selection = digest_selection(&settings, [&id].into_iter());
         let release = ReleaseId { name: "web".to_owned(), namespace: "shop".to_owned() };
-        let digests = Some(("content".to_owned(), owned(&secret).unwrap()));
+        let digests = Some(("content".to_owned(), digest_owned_fields(&secret).unwrap()));
         let inventory = Inventory {
             objects: vec![Applied { id: id.clone(), digests, has_secrets: false }],
             settled: true,

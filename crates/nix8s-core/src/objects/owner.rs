@@ -55,7 +55,7 @@ fn is_managed(entry: &Value) -> bool {
 ///
 /// A program that changes or removes a field takes it from its owners. So as long as this digest is the same
 /// as after nix8s applied the object, no other program has changed these fields.
-pub fn owned(object: &Value) -> Option<String> {
+pub fn digest_owned_fields(object: &Value) -> Option<String> {
     let is_own = is_applied_by_nix8s(object);
     let owners = entries(object).filter(|entry| {
         if is_own { is_managed(entry) } else { entry["manager"] == FieldManager::Helm.as_str() }
@@ -66,7 +66,7 @@ pub fn owned(object: &Value) -> Option<String> {
 
 /// Adds an annotation to an object that has only a name, such as many a ServiceAccount. An API server records no owner for it,
 /// so nix8s could not tell it from one that another program has created, and would never delete it.
-pub fn give_a_field(object: &mut Value) {
+pub fn annotate_empty_object(object: &mut Value) {
     let is_empty = |value: &Value| value.is_null() || value.as_object().is_some_and(Map::is_empty);
     let has_only = |map: &Value, keys: &[&str]| {
         map.as_object()
@@ -80,7 +80,7 @@ pub fn give_a_field(object: &mut Value) {
 }
 
 /// The last other program that set a field, if there is one.
-pub fn of(live: &Value, path: &[Part]) -> Option<String> {
+pub fn find_other_manager(live: &Value, path: &[Part]) -> Option<String> {
     let others = entries(live).filter(|entry| !is_managed(entry) && has(&entry["fieldsV1"], path));
     let last = others.max_by_key(|entry| entry["time"].as_str().unwrap_or_default())?;
     last["manager"].as_str().map(str::to_owned)
@@ -216,19 +216,22 @@ mod tests {
     #[test]
     fn the_last_program_that_set_a_field_is_found() {
         let image = [key("spec"), key("containers"), Part::Named("web".to_owned()), key("image")];
-        assert_eq!(of(&live(), &image).as_deref(), Some("kubectl-edit"));
-        assert_eq!(of(&live(), &[key("spec"), key("args"), Part::Item(1)]).as_deref(), Some("argo"));
-        assert_eq!(of(&live(), &[key("data"), key("a")]), None);
-        assert_eq!(of(&live(), &[key("spec"), key("other")]), None);
+        assert_eq!(find_other_manager(&live(), &image).as_deref(), Some("kubectl-edit"));
+        assert_eq!(
+            find_other_manager(&live(), &[key("spec"), key("args"), Part::Item(1)]).as_deref(),
+            Some("argo")
+        );
+        assert_eq!(find_other_manager(&live(), &[key("data"), key("a")]), None);
+        assert_eq!(find_other_manager(&live(), &[key("spec"), key("other")]), None);
     }
 
     #[test]
     fn the_digest_changes_with_the_fields_of_nix8s() {
         let mut other = live();
-        assert_eq!(owned(&live()), owned(&other));
+        assert_eq!(digest_owned_fields(&live()), digest_owned_fields(&other));
         other["metadata"]["managedFields"][0]["fieldsV1"] = json!({ "f:data": {} });
-        assert_ne!(owned(&live()), owned(&other));
-        assert_eq!(owned(&json!({})), None);
+        assert_ne!(digest_owned_fields(&live()), digest_owned_fields(&other));
+        assert_eq!(digest_owned_fields(&json!({})), None);
     }
 
     #[test]

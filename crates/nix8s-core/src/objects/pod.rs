@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 /// The labels of the pods of a Deployment, Job or the like, as a selector.
-pub fn labels_of_pods(workload: &Value) -> Option<String> {
+pub fn format_pod_selector(workload: &Value) -> Option<String> {
     let labels =
         workload["spec"]["selector"]["matchLabels"].as_object().filter(|labels| !labels.is_empty())?;
     let pair = |(key, value): (&String, &Value)| Some(format!("{key}={}", value.as_str()?));
@@ -13,7 +13,7 @@ pub fn labels_of_pods(workload: &Value) -> Option<String> {
 }
 
 /// What is wrong with the newest of these pods that has a problem.
-pub fn why_pods_do_not_run(pods: &[Value]) -> Option<String> {
+pub fn find_pod_problem(pods: &[Value]) -> Option<String> {
     let staying = pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
     let troubled = staying.filter_map(|pod| Some((&pod["metadata"], of_pod(&pod["status"])?)));
     let (metadata, why) = troubled.max_by_key(|(metadata, _)| text(&metadata["creationTimestamp"]))?;
@@ -80,7 +80,7 @@ mod tests {
     }
 
     fn why(container: &Value) -> Option<String> {
-        Some(why_pods_do_not_run(&[pod("a", "1", container)])?.replace("pod a: ", ""))
+        Some(find_pod_problem(&[pod("a", "1", container)])?.replace("pod a: ", ""))
     }
 
     fn waiting(reason: &str, message: &str) -> Value {
@@ -112,7 +112,7 @@ mod tests {
         assert!(why(&json!({ "state": { "running": {} } })).unwrap().ends_with("readiness probe"));
         let condition = json!({ "type": "PodScheduled", "status": "False", "message": "Insufficient cpu" });
         let pending = json!({ "metadata": { "name": "a" }, "status": { "conditions": [condition] } });
-        assert_eq!(why_pods_do_not_run(&[pending]).unwrap(), "pod a: no node can take it: Insufficient cpu");
+        assert_eq!(find_pod_problem(&[pending]).unwrap(), "pod a: no node can take it: Insufficient cpu");
     }
 
     #[test]
@@ -127,7 +127,7 @@ mod tests {
     #[test]
     fn the_newest_pod_is_explained() {
         let broken = waiting("InvalidImageName", "");
-        let why = why_pods_do_not_run(&[pod("new", "2", &broken), pod("old", "1", &broken)]).unwrap();
+        let why = find_pod_problem(&[pod("new", "2", &broken), pod("old", "1", &broken)]).unwrap();
         assert!(why.starts_with("pod new: "), "{why}");
     }
 }

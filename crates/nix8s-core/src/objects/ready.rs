@@ -6,17 +6,17 @@ use super::ObjectId;
 use super::ObjectKind;
 
 /// Whether objects of a kind report a status.
-pub fn reports(kind: &ObjectKind) -> bool {
+pub fn has_status(kind: &ObjectKind) -> bool {
     matches!(kind.group(), "apps" | "batch" | "apiextensions.k8s.io") || kind.is_added()
 }
 
 /// Whether Kubernetes deletes an object by itself once it has finished: its absence is then no difference.
-pub fn vanishes(object: &Value) -> bool {
+pub fn is_deleted_when_finished(object: &Value) -> bool {
     object["kind"] == "Job" && object["spec"]["ttlSecondsAfterFinished"].is_number()
 }
 
 /// The kinds that a custom resource definition asks the API server to serve; none for any other object.
-pub fn defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
+pub fn list_defined_kinds(id: &ObjectId, live: &Value) -> Vec<ObjectKind> {
     let spec = &live["spec"];
     let versions = spec["versions"].as_array().filter(|_| id.kind.is_definition()).into_iter().flatten();
     let kind = |version: &Value| {
@@ -35,7 +35,7 @@ pub fn has_failed(id: &ObjectId, live: &Value) -> bool {
 
 /// Why an object is not ready, for display; `None` if it is. An object whose kind has no status is ready as
 /// soon as it exists.
-pub fn why_not_ready(id: &ObjectId, live: &Value) -> Option<String> {
+pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
     let status = &live["status"];
     let observed = status["observedGeneration"].as_i64();
     if observed.is_some_and(|seen| live["metadata"]["generation"].as_i64().is_some_and(|now| seen < now)) {
@@ -127,7 +127,7 @@ mod tests {
 
     fn why(api: &str, kind: &str, live: impl Into<Value>) -> Option<String> {
         let id = ObjectId { kind: ObjectKind::new(api, kind), namespace: None, name: "a".to_owned() };
-        why_not_ready(&id, &live.into())
+        check_readiness(&id, &live.into())
     }
 
     #[test]
@@ -180,8 +180,8 @@ mod tests {
         let id =
             |api, kind| ObjectId { kind: ObjectKind::new(api, kind), namespace: None, name: "a".to_owned() };
         let definition = id("apiextensions.k8s.io/v1", "CustomResourceDefinition");
-        assert_eq!(defined_kinds(&definition, &live), [ObjectKind::new("a.b/v2", "C")]);
-        assert_eq!(defined_kinds(&id("a.b/v1", "Template"), &live), []);
+        assert_eq!(list_defined_kinds(&definition, &live), [ObjectKind::new("a.b/v2", "C")]);
+        assert_eq!(list_defined_kinds(&id("a.b/v1", "Template"), &live), []);
     }
 
     #[test]

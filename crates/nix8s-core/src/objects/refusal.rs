@@ -29,7 +29,7 @@ const PASSING: &[&str] = &[
 ];
 
 /// Whether an object was refused for a transient reason.
-pub fn is_passing(message: &str) -> bool {
+pub fn is_transient(message: &str) -> bool {
     PASSING.iter().any(|words| message.contains(words))
 }
 

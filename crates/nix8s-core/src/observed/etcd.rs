@@ -38,7 +38,8 @@ impl Probe {
     /// Whether the etcd of this machine reports a majority of healthy members.
     pub fn sees_quorum(&self) -> bool {
         let members = self.etcd.as_deref().unwrap_or_default();
-        !members.is_empty() && voters(members).filter(|member| member.healthy).count() >= majority(members)
+        !members.is_empty()
+            && list_voters(members).filter(|member| member.healthy).count() >= compute_majority(members)
     }
 }
 
@@ -62,13 +63,13 @@ impl Observed {
 }
 
 /// Members with a vote: the majority is counted among these.
-pub fn voters(members: &[EtcdMember]) -> impl Iterator<Item = &EtcdMember> {
+pub fn list_voters(members: &[EtcdMember]) -> impl Iterator<Item = &EtcdMember> {
     members.iter().filter(|member| !member.learner)
 }
 
 /// How many votes make a majority.
-pub fn majority(members: &[EtcdMember]) -> usize {
-    voters(members).count() / 2 + 1
+pub fn compute_majority(members: &[EtcdMember]) -> usize {
+    list_voters(members).count() / 2 + 1
 }
 
 /// What the restart of a member means for etcd.
@@ -83,22 +84,22 @@ pub enum Outage {
 }
 
 /// What a restart of this member means, if so many `others` vote.
-pub fn outage(members: &[EtcdMember], name: &MachineName, others: usize) -> Outage {
-    if !votes(members, name) || others >= majority(members) {
+pub fn predict_outage(members: &[EtcdMember], name: &MachineName, others: usize) -> Outage {
+    if !is_healthy_voter(members, name) || others >= compute_majority(members) {
         return Outage::None;
     }
-    if voters(members).count() < 3 { Outage::Short } else { Outage::MajorityLost }
+    if list_voters(members).count() < 3 { Outage::Short } else { Outage::MajorityLost }
 }
 
 /// Whether a member must not restart, as these members see each other.
-pub fn is_needed(members: &[EtcdMember], name: &MachineName) -> bool {
-    let others = voters(members).filter(|m| m.healthy && m.name != name.as_str()).count();
-    outage(members, name, others) == Outage::MajorityLost
+pub fn is_needed_for_quorum(members: &[EtcdMember], name: &MachineName) -> bool {
+    let others = list_voters(members).filter(|m| m.healthy && m.name != name.as_str()).count();
+    predict_outage(members, name, others) == Outage::MajorityLost
 }
 
 /// Whether this member has a vote and is healthy.
-pub fn votes(members: &[EtcdMember], name: &MachineName) -> bool {
-    voters(members).any(|m| m.name == name.as_str() && m.healthy)
+pub fn is_healthy_voter(members: &[EtcdMember], name: &MachineName) -> bool {
+    list_voters(members).any(|m| m.name == name.as_str() && m.healthy)
 }
 
 #[cfg(test)]
@@ -119,13 +120,13 @@ mod tests {
     #[test]
     fn a_learner_is_no_part_of_a_majority() {
         let first = "cp1".parse().unwrap();
-        let needed = |text| is_needed(&members(text), &first);
+        let needed = |text| is_needed_for_quorum(&members(text), &first);
         assert_eq!(["+++", "++-", "-++", "+++++", "+++--"].map(needed), [false, true, false, false, true]);
         // Two of three would be left if the learner counted.
-        assert_eq!(outage(&members("++l"), &first, 1), Outage::Short);
+        assert_eq!(predict_outage(&members("++l"), &first, 1), Outage::Short);
         assert!(!needed("++l") && needed("++-l"));
-        assert_eq!((majority(&members("++l")), majority(&members("+++l"))), (2, 2));
-        assert!(!votes(&members("l++"), &first));
+        assert_eq!((compute_majority(&members("++l")), compute_majority(&members("+++l"))), (2, 2));
+        assert!(!is_healthy_voter(&members("l++"), &first));
     }
 
     /// The format from before nix8s knew about learners.

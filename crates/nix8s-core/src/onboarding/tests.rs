@@ -11,7 +11,7 @@ use crate::input::Source;
 use crate::input::load;
 use crate::model::DiskRule;
 use crate::model::Role;
-use crate::tool::on_node::probed;
+use crate::tool::on_node::parse_probe;
 
 const STICK: &str = r#"{"path":"/dev/sda","type":"disk","size":31000000000,"serial":"U1","model":"Cruzer","tran":"usb","rota":true,"fstype":null}"#;
 const WINDOWS: &str = r#"{"path":"/dev/nvme0n1","type":"disk","size":512110190592,"serial":"S1","model":"Samsung\nclusters: {}","tran":"nvme",
@@ -29,7 +29,7 @@ fn inspect(host: u8, disks: &[&str], changes: &str) -> Result<Candidate, Unfit> 
          = lsblk\n {{\"blockdevices\": [{}]}}\n= links\n /dev/nvme0n1 /dev/disk/by-id/lvm-pv-uuid-a\n /dev/nvme0n1 /dev/disk/by-id/nvme-Samsung_S1\n= end\n",
         disks.join(",").replace('\n', "")
     );
-    Candidate::new([192, 168, 1, host].into(), probed(&text).unwrap())
+    Candidate::new([192, 168, 1, host].into(), parse_probe(&text).unwrap())
 }
 
 #[test]

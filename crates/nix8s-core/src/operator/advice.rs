@@ -29,7 +29,7 @@ fn without_flags(message: &str) -> String {
 }
 
 /// A message with its commands, which are between backticks, as they are for this object.
-pub fn for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &Metadata) -> String {
+pub fn rewrite_for_object(message: &str, kind: Kind, Metadata { name, namespace, .. }: &Metadata) -> String {
     let object = kind.row().kind.to_lowercase();
     let replaced = |part: &str| match part.split_once('`') {
         Some((command, rest)) if command.starts_with("node retry") => {
@@ -65,7 +65,7 @@ pub fn rewrite_for_request(message: &str, cluster: &Metadata) -> String {
     let message = ALL
         .iter()
         .fold(message.to_owned(), |text, (flag, field)| flag.replace_all(&text, *field).into_owned());
-    for_object(&message, Kind::KubernetesCluster, cluster)
+    rewrite_for_object(&message, Kind::KubernetesCluster, cluster)
 }
 
 #[cfg(test)]
@@ -78,7 +78,7 @@ mod tests {
     fn commands_become_those_for_the_object_and_nothing_else_changes() {
         let metadata = Metadata { name: "prod".into(), namespace: "edge".into(), ..Metadata::default() };
         let message = "nix8s has no `file': run `nix8s node retry w1` or `nix8s recover prod`";
-        insta::assert_snapshot!(for_object(message, Kind::KubernetesCluster, &metadata), @"nix8s has no `file': run `kubectl annotate --overwrite -n edge kubernetescluster prod nix8s.io/retry=$(date +%s)` or `nix8s operator exec -n edge prod -- recover prod`");
+        insta::assert_snapshot!(rewrite_for_object(message, Kind::KubernetesCluster, &metadata), @"nix8s has no `file': run `kubectl annotate --overwrite -n edge kubernetescluster prod nix8s.io/retry=$(date +%s)` or `nix8s operator exec -n edge prod -- recover prod`");
     }
 
     #[test]
@@ -91,8 +91,9 @@ mod tests {
             Reason::HostKeyChanged { name: name(), fingerprint: "SHA256:a".into() },
             Reason::HostKeyUnknown { name: name(), fingerprint: "SHA256:a".into() },
         ];
-        let advised = reasons
-            .map(|reason| for_object(&reason.to_string(), Kind::NixosConfiguration, &Metadata::default()));
+        let advised = reasons.map(|reason| {
+            rewrite_for_object(&reason.to_string(), Kind::NixosConfiguration, &Metadata::default())
+        });
         insta::assert_snapshot!(advised.join("\n"), @r"
         w1 runs Debian: erase it with `nix8s.io/approve=erase/w1`
         the disks of w1 contain data (ext4): erase them with `nix8s.io/approve=erase-foreign/w1`

@@ -28,12 +28,12 @@ const DESTROY: &str = "destroy/";
 pub type Before = BTreeMap<String, u32>;
 
 /// The annotation without the words that are used. `before` is kept with the state of the cluster, and follows the annotation.
-pub fn unused(
+pub fn remove_used_words(
     annotations: &BTreeMap<String, String>,
     before: &mut Before,
     history: &History,
 ) -> BTreeMap<String, String> {
-    let all: BTreeSet<&str> = words(annotations).collect();
+    let all: BTreeSet<&str> = list_words(annotations).collect();
     before.retain(|word, _| all.contains(word.as_str()));
     for word in &all {
         before.entry((*word).to_owned()).or_insert_with(|| done(word, history));
@@ -61,9 +61,9 @@ fn done(word: &str, history: &History) -> u32 {
 }
 
 /// Adds what the annotation approves to a approval; returns the words that are no approvals.
-pub fn grant(approval: &mut Approval, annotations: &BTreeMap<String, String>) -> Vec<String> {
+pub fn grant_approvals(approval: &mut Approval, annotations: &BTreeMap<String, String>) -> Vec<String> {
     let mut unknown = Vec::new();
-    for word in words(annotations).filter(|word| gone(word).is_none() && !word.starts_with(DESTROY)) {
+    for word in list_words(annotations).filter(|word| gone(word).is_none() && !word.starts_with(DESTROY)) {
         let Some((risk, machine, scope)) = read(word) else {
             unknown.push(word.to_owned());
             continue;
@@ -114,17 +114,17 @@ pub fn grant_unattended(
 
 /// The word that a deleted cluster with machines waits for. Objects are also deleted with their namespace or their definition, and by
 /// tools that prune.
-pub fn awaited(cluster: &KubernetesCluster) -> Option<String> {
+pub fn find_missing_destroy_approval(cluster: &KubernetesCluster) -> Option<String> {
     let (status, word) = (&cluster.status, format!("{DESTROY}{}", cluster.metadata.name));
     let has_machines = !(status.selected_control_plane_machines.is_empty()
         && status.selected_data_plane_machines.is_empty());
-    let is_approved = words(&cluster.metadata.annotations).any(|given| given == word);
+    let is_approved = list_words(&cluster.metadata.annotations).any(|given| given == word);
     (cluster.is_leaving() && has_machines && !is_approved).then_some(word)
 }
 
 /// Machines that the annotation declares to be gone for good: `lost/w3`. Nothing on them is touched.
-pub fn lost(annotations: &BTreeMap<String, String>) -> Vec<MachineName> {
-    words(annotations).filter_map(gone).collect()
+pub fn list_lost_machines(annotations: &BTreeMap<String, String>) -> Vec<MachineName> {
+    list_words(annotations).filter_map(gone).collect()
 }
 
 fn gone(word: &str) -> Option<MachineName> {
@@ -132,7 +132,7 @@ fn gone(word: &str) -> Option<MachineName> {
 }
 
 /// The words of the annotation.
-pub fn words(annotations: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
+pub fn list_words(annotations: &BTreeMap<String, String>) -> impl Iterator<Item = &str> {
     let text = annotations.get(ANNOTATION).map(String::as_str).unwrap_or_default();
     text.split([',', ' ', '\n', '\t']).filter(|word| !word.is_empty())
 }
@@ -151,7 +151,7 @@ fn read(word: &str) -> Option<(Risk, MachineName, Option<EraseScope>)> {
 }
 
 /// The word that would approve what this wait waits for, if an annotation can do that.
-pub fn asked(wait: &Wait) -> Option<String> {
+pub fn find_approval_word(wait: &Wait) -> Option<String> {
     let word = match wait.reason.as_ref()? {
         Reason::InterruptionNeedsApproval { name }
         | Reason::WorkNeedsApproval { name }
@@ -182,7 +182,7 @@ mod tests {
     fn granted(text: &str) -> (Approval, Vec<String>) {
         let mut approval =
             Approval { denied: [Risk::Interrupts, Risk::Removes].into(), ..Approval::default() };
-        let unknown = grant(&mut approval, &[(ANNOTATION.to_owned(), text.to_owned())].into());
+        let unknown = grant_approvals(&mut approval, &[(ANNOTATION.to_owned(), text.to_owned())].into());
         (approval, unknown)
     }
 
@@ -202,7 +202,7 @@ mod tests {
         let annotations = [(ANNOTATION.to_owned(), "erase/w3, interrupt/w3".to_owned())].into();
         let (mut before, mut history) = (Before::new(), History::default());
         let open = |before: &mut Before, history: &History| {
-            unused(&annotations, before, history)[ANNOTATION].clone()
+            remove_used_words(&annotations, before, history)[ANNOTATION].clone()
         };
         assert_eq!(open(&mut before, &history), "erase/w3,interrupt/w3");
         let machine = history.machines.entry("w3".parse().unwrap()).or_default();
@@ -210,7 +210,7 @@ mod tests {
         machine.transitions.insert(Transition::Provision, happened);
         assert_eq!(open(&mut before, &history), "interrupt/w3", "it was installed since");
         // Taken away and set again, it is another approval.
-        unused(&BTreeMap::new(), &mut before, &history);
+        remove_used_words(&BTreeMap::new(), &mut before, &history);
         assert_eq!(open(&mut before, &history), "erase/w3,interrupt/w3");
     }
 
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn a_machine_that_is_gone_is_named_too() {
         let annotations = [(ANNOTATION.to_owned(), "lost/w3,remove/w4".to_owned())].into();
-        assert_eq!(lost(&annotations), ["w3".parse().unwrap()]);
+        assert_eq!(list_lost_machines(&annotations), ["w3".parse().unwrap()]);
         assert_eq!(granted("lost/w3").1, Vec::<String>::new());
     }
 
@@ -233,7 +233,7 @@ mod tests {
     fn the_approval_that_a_blocked_step_asks_for_unblocks_it() {
         let name: MachineName = "w3".parse().unwrap();
         let wait = Wait::new(Some(name.clone()), Reason::RemovalNeedsApproval { name: name.clone() }, None);
-        let (approval, _) = granted(&asked(&wait).unwrap());
+        let (approval, _) = granted(&find_approval_word(&wait).unwrap());
         assert!(approval.allows_on(&name, Risk::Removes));
     }
 }

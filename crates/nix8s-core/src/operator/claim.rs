@@ -61,7 +61,7 @@ struct Wanted<'a> {
 
 /// Chooses machines for every cluster of a namespace; older clusters come first. `busy` are machines that a
 /// NixosConfiguration of its own names.
-pub fn assign(
+pub fn assign_machines(
     clusters: &[&KubernetesCluster],
     machines: &BTreeMap<String, Machine>,
     busy: &BTreeSet<String>,
@@ -255,19 +255,19 @@ mod tests {
     #[test]
     fn counts_that_change_add_and_release() {
         let mut prod = cluster("prod", 1, 2);
-        let claim = &assign(&[&prod], &machines(), &BTreeSet::new())["prod"];
+        let claim = &assign_machines(&[&prod], &machines(), &BTreeSet::new())["prod"];
         assert_eq!(
             (&claim.control_planes.machines[..], &claim.workers.machines[..]),
             (&["cp1".to_owned()][..], &["w1".to_owned(), "w2".to_owned()][..])
         );
         settle(&mut prod, claim);
         (prod.spec.control_plane.count, prod.spec.data_plane.count) = (Some(3), Some(3));
-        let claim = &assign(&[&prod], &machines(), &BTreeSet::new())["prod"];
+        let claim = &assign_machines(&[&prod], &machines(), &BTreeSet::new())["prod"];
         assert_eq!(claim.control_planes.machines, ["cp1", "cp2", "cp3"]);
         assert_eq!(claim.workers.machines, ["w1", "w2", "w3"]);
         settle(&mut prod, claim);
         prod.spec.data_plane.count = Some(1);
-        assert_eq!(assign(&[&prod], &machines(), &BTreeSet::new())["prod"].workers.machines, ["w1"]);
+        assert_eq!(assign_machines(&[&prod], &machines(), &BTreeSet::new())["prod"].workers.machines, ["w1"]);
     }
 
     #[test]
@@ -277,7 +277,7 @@ mod tests {
             let spec = json!({ "controlPlane": { "count": 1 }, "dataPlane": { "count": count } });
             serde_json::from_value(json!({ "metadata": { "name": name }, "spec": spec })).unwrap()
         };
-        let claims = assign(&[&any("a", 3), &any("b", 9)], &machines(), &BTreeSet::new());
+        let claims = assign_machines(&[&any("a", 3), &any("b", 9)], &machines(), &BTreeSet::new());
         let all: Vec<&String> = claims.values().flat_map(Claim::machines).collect();
         assert_eq!(all.len(), all.iter().collect::<BTreeSet<_>>().len());
         assert_eq!(all.len(), 8);
@@ -294,13 +294,13 @@ mod tests {
             let status = &mut machines.get_mut(name).unwrap().status;
             (status.has_configuration, status.installed_for) = (true, Some(cluster.to_owned()));
         }
-        let claim = &assign(&[&cluster("prod", 1, 1)], &machines, &BTreeSet::new())["prod"];
+        let claim = &assign_machines(&[&cluster("prod", 1, 1)], &machines, &BTreeSet::new())["prod"];
         assert_eq!(claim.machines().collect::<Vec<_>>(), ["cp3", "w4"]);
     }
 
     #[test]
     fn half_a_control_plane_is_not_begun() {
-        let claim = &assign(&[&cluster("prod", 5, 0)], &machines(), &BTreeSet::new())["prod"];
+        let claim = &assign_machines(&[&cluster("prod", 5, 0)], &machines(), &BTreeSet::new())["prod"];
         assert_eq!(claim.control_planes.machines, [""; 0]);
         assert_eq!(claim.control_planes.lacks.len(), 1);
     }
@@ -310,11 +310,14 @@ mod tests {
         let mut machines = machines();
         machines.insert("cp1".to_owned(), machine("cp", false));
         let mut prod = cluster("prod", 1, 0);
-        let claim = &assign(&[&prod], &machines, &BTreeSet::new())["prod"];
+        let claim = &assign_machines(&[&prod], &machines, &BTreeSet::new())["prod"];
         assert_eq!(claim.control_planes.machines, ["cp2"]);
         settle(&mut prod, claim);
         machines.insert("cp2".to_owned(), machine("cp", false));
-        assert_eq!(assign(&[&prod], &machines, &BTreeSet::new())["prod"].control_planes.machines, ["cp2"]);
+        assert_eq!(
+            assign_machines(&[&prod], &machines, &BTreeSet::new())["prod"].control_planes.machines,
+            ["cp2"]
+        );
     }
 
     #[test]
@@ -325,20 +328,23 @@ mod tests {
         prod.status.selected_control_plane_machines.clone_from(&had);
         let busy = BTreeSet::from(["cp1".to_owned()]);
         assert_eq!(
-            assign(&[&prod], &machines(), &busy)["prod"].control_planes.machines,
+            assign_machines(&[&prod], &machines(), &busy)["prod"].control_planes.machines,
             had,
             "cp9 is missing"
         );
         prod.spec.control_plane.machines = had.clone();
         assert_eq!(
-            assign(&[&prod], &BTreeMap::new(), &busy)["prod"].control_planes.machines,
+            assign_machines(&[&prod], &BTreeMap::new(), &busy)["prod"].control_planes.machines,
             had,
             "no Machine is left"
         );
         let mut paused = cluster("prod", 1, 0);
         paused.spec.paused = true;
         paused.status.selected_control_plane_machines.clone_from(&had);
-        assert_eq!(assign(&[&paused], &machines(), &BTreeSet::new())["prod"].control_planes.machines, had);
+        assert_eq!(
+            assign_machines(&[&paused], &machines(), &BTreeSet::new())["prod"].control_planes.machines,
+            had
+        );
     }
 
     #[test]
@@ -349,7 +355,7 @@ mod tests {
         let mut prod = cluster("prod", 2, 0);
         prod.status.selected_control_plane_machines = vec!["cp1".to_owned()];
         assert_eq!(
-            assign(&[&prod], &machines, &BTreeSet::new())["prod"].control_planes.machines,
+            assign_machines(&[&prod], &machines, &BTreeSet::new())["prod"].control_planes.machines,
             ["cp1", "cp3"]
         );
     }
@@ -360,7 +366,7 @@ mod tests {
         machines.get_mut("cp1").unwrap().status.claimed_by = Some("other".to_owned());
         let mut prod = cluster("prod", 1, 0);
         prod.spec.control_plane.machines = vec!["cp1".to_owned()];
-        let claim = &assign(&[&prod], &machines, &BTreeSet::new())["prod"];
+        let claim = &assign_machines(&[&prod], &machines, &BTreeSet::new())["prod"];
         assert_eq!(claim.control_planes.lacks, ["cp1 has not left the cluster other yet"]);
     }
 
@@ -368,7 +374,7 @@ mod tests {
     fn named_machines_have_to_be_there_and_free() {
         let mut prod = cluster("prod", 1, 0);
         prod.spec.control_plane.machines = ["cp1", "cp9"].map(str::to_owned).to_vec();
-        let claim = &assign(&[&prod], &machines(), &BTreeSet::new())["prod"];
+        let claim = &assign_machines(&[&prod], &machines(), &BTreeSet::new())["prod"];
         assert_eq!(claim.control_planes.machines, [""; 0]);
         assert_eq!(claim.control_planes.lacks, ["there is no Machine cp9"]);
 
@@ -377,7 +383,7 @@ mod tests {
         let busy = BTreeSet::from(["cp9".to_owned()]);
         let mut machines = machines();
         machines.insert("cp9".to_owned(), machine("cp", true));
-        let lacks = &assign(&[&prod, &other], &machines, &busy)["prod"].control_planes.lacks;
+        let lacks = &assign_machines(&[&prod, &other], &machines, &busy)["prod"].control_planes.lacks;
         assert_eq!(*lacks, ["cp1 belongs to the cluster other", "cp9 has a NixosConfiguration of its own"]);
     }
 }

@@ -76,13 +76,13 @@ impl Finding {
 
 /// The conditions after these findings: a time changes only with the status, so that nothing is written while nothing
 /// happens. Conditions of others stay.
-pub fn update(
+pub fn update_conditions(
     before: &[Condition],
     findings: Vec<Finding>,
     generation: Option<i64>,
     now: Timestamp,
 ) -> Vec<Condition> {
-    let now = whole(now);
+    let now = truncate_to_seconds(now);
     let mut after: Vec<Condition> = before.to_vec();
     for Finding { kind, status, reason, message } in findings {
         let known = before.iter().find(|condition| condition.kind == kind);
@@ -104,7 +104,7 @@ pub fn update(
 }
 
 /// A time as Kubernetes writes it: whole seconds.
-pub fn whole(at: Timestamp) -> Timestamp {
+pub fn truncate_to_seconds(at: Timestamp) -> Timestamp {
     Timestamp::from_second(at.as_second()).unwrap_or(at)
 }
 
@@ -128,19 +128,26 @@ mod tests {
     #[test]
     fn a_time_changes_only_with_the_status() {
         let ready = |status: bool, reason| vec![Finding::new("Ready", status, reason, "")];
-        let first = update(&[], ready(false, "Installing"), Some(1), at(10));
+        let first = update_conditions(&[], ready(false, "Installing"), Some(1), at(10));
         assert_eq!(first[0].last_transition_time, at(10));
-        let same = update(&first, ready(false, "Joining"), Some(2), at(20));
+        let same = update_conditions(&first, ready(false, "Joining"), Some(2), at(20));
         assert_eq!(same[0].last_transition_time, at(10));
         assert_eq!((same[0].reason.as_str(), same[0].observed_generation), ("Joining", Some(2)));
-        assert_eq!(update(&same, ready(false, "Joining"), Some(2), at(30)), same, "nothing is written");
-        assert_eq!(update(&same, ready(true, "Ready"), Some(2), at(30))[0].last_transition_time, at(30));
+        assert_eq!(
+            update_conditions(&same, ready(false, "Joining"), Some(2), at(30)),
+            same,
+            "nothing is written"
+        );
+        assert_eq!(
+            update_conditions(&same, ready(true, "Ready"), Some(2), at(30))[0].last_transition_time,
+            at(30)
+        );
     }
 
     #[test]
     fn conditions_of_others_stay() {
-        let others = update(&[], vec![Finding::new("Backup", true, "Done", "")], None, at(1));
-        let both = update(&others, vec![Finding::new("Ready", true, "Ready", "")], None, at(2));
+        let others = update_conditions(&[], vec![Finding::new("Backup", true, "Done", "")], None, at(1));
+        let both = update_conditions(&others, vec![Finding::new("Ready", true, "Ready", "")], None, at(2));
         assert_eq!(both.len(), 2);
         assert_eq!(both[0], others[0]);
     }

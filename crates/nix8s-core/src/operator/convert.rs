@@ -22,7 +22,7 @@ use crate::setting::form;
 use crate::setting::form::Form;
 use crate::syntax::Diagnostic;
 use crate::syntax::Severity;
-use crate::syntax::json::lay;
+use crate::syntax::json::merge_into;
 
 /// A value that cannot be used, and its field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,7 +53,7 @@ pub const KEYS: &str = "nix8s.keys";
 ///
 /// # Errors
 /// Every value that cannot be used.
-pub fn cluster(
+pub fn build_cluster_document(
     cluster: &KubernetesCluster,
     claim: &Claim,
     machines: &BTreeMap<String, Machine>,
@@ -61,7 +61,7 @@ pub fn cluster(
 ) -> Result<Value, Vec<Refusal>> {
     let name = &cluster.metadata.name;
     let mut refusals = Vec::new();
-    check(&form::LABEL, name, "metadata.name", &mut refusals);
+    check_form(&form::LABEL, name, "metadata.name", &mut refusals);
     let mut written = cluster.spec.configuration.clone();
     if written.contains_key("clusters") {
         let message =
@@ -75,8 +75,8 @@ pub fn cluster(
     if let Some(all) = document.get_mut("clusters").and_then(Value::as_object_mut) {
         all.retain(|other, _| other == name);
     }
-    lay(&mut document, Value::Object(written));
-    lay(&mut document, json!({ "clusters": { name.as_str(): settings } }));
+    merge_into(&mut document, Value::Object(written));
+    merge_into(&mut document, json!({ "clusters": { name.as_str(): settings } }));
     // The resources decide which machines the cluster has: others that the configuration describes are left out.
     let described =
         document["clusters"][name].as_object_mut().and_then(|settings| settings.remove("members"));
@@ -96,15 +96,15 @@ pub fn cluster(
                 }
                 continue;
             };
-            refusals.extend(refused(name, &machine.spec));
-            let mut member = member(name, &machine.spec);
+            refusals.extend(check_machine_spec(name, &machine.spec));
+            let mut member = build_member(name, &machine.spec);
             member.insert("role".to_owned(), role.into());
             let key = key_of(name);
             let mut whole = described.get(&key).cloned().unwrap_or_default();
-            lay(&mut whole, member.into());
+            merge_into(&mut whole, member.into());
             // A repository says itself what its machines are installed on.
             if let Some(member) = whole.as_object_mut().filter(|_| is_own) {
-                disk(member, machine);
+                set_default_disk(member, machine);
             }
             members.insert(key, whole);
         }
@@ -116,8 +116,8 @@ pub fn cluster(
     if let Some(first) = claim.control_planes.machines.first() {
         settings["ha"] = json!({ "firstServer": key_of(first) });
     }
-    lay(&mut document, json!({ "clusters": { name.as_str(): settings } }));
-    accepted(document, name)
+    merge_into(&mut document, json!({ "clusters": { name.as_str(): settings } }));
+    validate_document(document, name)
 }
 
 /// The key under which a configuration has a machine, or else the machine's name.
@@ -138,11 +138,11 @@ pub(super) fn leave_secrets_to_operator(settings: &mut Value) {
 }
 
 /// The document, if it is in order.
-pub(super) fn accepted(mut document: Value, name: &str) -> Result<Value, Vec<Refusal>> {
+pub(super) fn validate_document(mut document: Value, name: &str) -> Result<Value, Vec<Refusal>> {
     leave_secrets_to_operator(&mut document["clusters"][name]);
     // No user is there to be asked, as on the command line: interruptions wait for the annotation, unless `policy` allows them.
     let mut with_defaults = json!({ "policy": { "interrupt": false } });
-    lay(&mut with_defaults, document);
+    merge_into(&mut with_defaults, document);
     let document = with_defaults;
     let bytes = document.to_string().into_bytes();
     let loaded = input::load(&[Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes }]);
@@ -150,7 +150,7 @@ pub(super) fn accepted(mut document: Value, name: &str) -> Result<Value, Vec<Ref
     let mut refusals: Vec<Refusal> = problems.map(|problem| of(problem, name)).collect();
     let made = loaded.fleet.iter().flat_map(|fleet| fleet.clusters.values());
     refusals.extend(
-        made.flat_map(|cluster| pod::refused(cluster))
+        made.flat_map(|cluster| pod::check_forbidden_settings(cluster))
             .map(|message| Refusal::own("spec.configuration", message)),
     );
     if refusals.is_empty() { Ok(document) } else { Err(refusals) }
@@ -158,11 +158,11 @@ pub(super) fn accepted(mut document: Value, name: &str) -> Result<Value, Vec<Ref
 
 /// The document of machines that only are looked at: a cluster called [`INVENTORY`] in which none has a role. Machines
 /// with values that cannot be used are left out, and returned with these.
-pub fn inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap<String, Vec<Refusal>>) {
+pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap<String, Vec<Refusal>>) {
     let (mut members, mut left_out) = (Map::new(), BTreeMap::new());
     let mut taken: BTreeMap<String, &String> = BTreeMap::new();
     for (name, machine) in machines {
-        let mut refusals = refused(name, &machine.spec);
+        let mut refusals = check_machine_spec(name, &machine.spec);
         let address = machine.spec.ip_address.as_ref().or(machine.spec.hostname.as_ref());
         match address {
             None => refusals.push(Refusal::own("spec.ipAddress", "neither it nor hostname is set")),
@@ -177,12 +177,13 @@ pub fn inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap<Strin
         let mut configuration = machine.spec.configuration.clone();
         configuration.retain(|key, _| key == "ssh");
         let has_settings = !configuration.is_empty();
-        let mut member = member(name, &MachineSpec { configuration, ..machine.spec.clone() });
+        let mut member = build_member(name, &MachineSpec { configuration, ..machine.spec.clone() });
         member.insert("role".to_owned(), "none".into());
         // A mistake in one machine must not keep the others from being looked at.
         if refusals.is_empty() && has_settings {
-            refusals
-                .extend(accepted(looked_at(&json!({ name: member })), INVENTORY).err().unwrap_or_default());
+            refusals.extend(
+                validate_document(looked_at(&json!({ name: member })), INVENTORY).err().unwrap_or_default(),
+            );
         }
         if refusals.is_empty() {
             members.insert(name.clone(), member.into());
@@ -202,7 +203,7 @@ fn looked_at(members: &Value) -> Value {
 pub const INVENTORY: &str = "inventory";
 
 /// The file `cluster.nix` for a flake: names and addresses by role, as the NICO operator's flakes read them.
-pub fn cluster_nix(
+pub fn render_cluster_nix(
     cluster: &KubernetesCluster,
     claim: &Claim,
     machines: &BTreeMap<String, Machine>,
@@ -231,7 +232,7 @@ pub fn cluster_nix(
     if let Some(vip) = configured.and_then(|settings| settings.pointer("/ha/vip")) {
         value["vip"] = vip.clone();
     }
-    format!("# Written by nix8s from the KubernetesCluster.\n{}\n", nix::expression(&value, 0))
+    format!("# Written by nix8s from the KubernetesCluster.\n{}\n", nix::format_expression(&value, 0))
 }
 
 /// Turns the document of a deleted cluster into a document that gives its machines the flake's system `minimal`.
@@ -260,7 +261,7 @@ impl Refusal {
     }
 }
 
-pub(super) fn check(form: &Form, text: &str, path: &str, refusals: &mut Vec<Refusal>) {
+pub(super) fn check_form(form: &Form, text: &str, path: &str, refusals: &mut Vec<Refusal>) {
     if (form.check)(text).is_err() {
         let shown: String = text.chars().take(80).collect();
         refusals.push(Refusal::own(path, format!("{shown:?} is not {}", form.what)));
@@ -268,9 +269,9 @@ pub(super) fn check(form: &Form, text: &str, path: &str, refusals: &mut Vec<Refu
 }
 
 /// The values of a machine that cannot be used.
-pub(super) fn refused(name: &str, spec: &MachineSpec) -> Vec<Refusal> {
+pub(super) fn check_machine_spec(name: &str, spec: &MachineSpec) -> Vec<Refusal> {
     let mut refusals = Vec::new();
-    check(&form::LABEL, name, "metadata.name", &mut refusals);
+    check_form(&form::LABEL, name, "metadata.name", &mut refusals);
     let fields = [
         (&spec.hostname, &form::HOST, "spec.hostname"),
         (&spec.ip_address, &form::IP, "spec.ipAddress"),
@@ -279,7 +280,7 @@ pub(super) fn refused(name: &str, spec: &MachineSpec) -> Vec<Refusal> {
         (&spec.host_key, &form::PUBLIC_KEY, "spec.hostKey"),
     ];
     for (value, form, path) in fields {
-        value.iter().for_each(|value| check(form, value, path, &mut refusals));
+        value.iter().for_each(|value| check_form(form, value, path, &mut refusals));
     }
     refusals
         .into_iter()
@@ -288,34 +289,37 @@ pub(super) fn refused(name: &str, spec: &MachineSpec) -> Vec<Refusal> {
 }
 
 /// A machine as a member.
-pub(super) fn member(name: &str, spec: &MachineSpec) -> Map<String, Value> {
+pub(super) fn build_member(name: &str, spec: &MachineSpec) -> Map<String, Value> {
     let mut member = Value::Object(spec.configuration.clone());
-    lay(&mut member, json!({ "name": name }));
+    merge_into(&mut member, json!({ "name": name }));
     let host = spec.hostname.as_deref();
     let is_address = host.is_some_and(|host| host.parse::<IpAddr>().is_ok());
     match (spec.ip_address.as_deref(), host) {
-        (Some(ip), _) => lay(&mut member, json!({ "ip": ip })),
-        (None, Some(host)) if is_address => lay(&mut member, json!({ "ip": host })),
-        (None, Some(host)) => lay(&mut member, json!({ "ssh": { "host": host } })),
+        (Some(ip), _) => merge_into(&mut member, json!({ "ip": ip })),
+        (None, Some(host)) if is_address => merge_into(&mut member, json!({ "ip": host })),
+        (None, Some(host)) => merge_into(&mut member, json!({ "ssh": { "host": host } })),
         (None, None) => {}
     }
     let ssh = [("user", &spec.ssh_user), ("hostKey", &spec.host_key)];
     for (key, value) in ssh.iter().filter_map(|(key, value)| Some((key, value.as_ref()?))) {
-        lay(&mut member, json!({ "ssh": { *key: value } }));
+        merge_into(&mut member, json!({ "ssh": { *key: value } }));
     }
     let is_root = spec.ssh_user.as_deref().is_none_or(|user| user == "root");
     if !is_root && member["ssh"].get("sudo").is_none() {
         // Nothing can ask a person for a password.
-        lay(&mut member, json!({ "ssh": { "sudo": "passwordless" } }));
+        merge_into(&mut member, json!({ "ssh": { "sudo": "passwordless" } }));
     }
     if spec.ssh_key_secret_ref.is_some() {
-        lay(&mut member, json!({ "ssh": { "keyFile": format!("./{KEYS}/{name}") } }));
+        merge_into(&mut member, json!({ "ssh": { "keyFile": format!("./{KEYS}/{name}") } }));
     }
     if spec.ssh_password_secret_ref.is_some() {
-        lay(&mut member, json!({ "ssh": { "passwordFile": format!("./{KEYS}/{}", password(name)) } }));
+        merge_into(
+            &mut member,
+            json!({ "ssh": { "passwordFile": format!("./{KEYS}/{}", format_password_file_name(name)) } }),
+        );
     }
     if let Some(mac) = &spec.mac_address {
-        lay(&mut member, json!({ "network": { "mac": mac } }));
+        merge_into(&mut member, json!({ "network": { "mac": mac } }));
     }
     match member {
         Value::Object(member) => member,
@@ -324,13 +328,13 @@ pub(super) fn member(name: &str, spec: &MachineSpec) -> Map<String, Value> {
 }
 
 /// The file with the password of a machine, next to those with the keys: names of machines have no dots.
-pub fn password(machine: &str) -> String {
+pub fn format_password_file_name(machine: &str) -> String {
     format!("{machine}.password")
 }
 
 /// Says which disk the system goes to, if nothing else does: the one that was found for that when the machine first
 /// answered.
-pub(super) fn disk(member: &mut Map<String, Value>, machine: &Machine) {
+pub(super) fn set_default_disk(member: &mut Map<String, Value>, machine: &Machine) {
     let says = ["install", "disko", "node"].iter().any(|key| member.contains_key(*key));
     if let Some(disk) = machine.status.hardware_facts.get(SYSTEM_DISK).filter(|_| !says) {
         member.insert("install".to_owned(), json!({ "disk": disk }));

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::Kind;
 use super::KubernetesCluster;
 use super::VERSION;
-use super::claim::assign;
+use super::claim::assign_machines;
 use super::convert;
 use crate::input;
 use crate::input::At;
@@ -52,7 +52,7 @@ pub enum Unfit {
 }
 
 /// The name of the Secret with the key that the machines of a cluster accept.
-pub fn key_secret(cluster: &Cluster) -> String {
+pub fn format_key_secret_name(cluster: &Cluster) -> String {
     format!("{}-ssh-key", cluster.name)
 }
 
@@ -60,7 +60,11 @@ pub fn key_secret(cluster: &Cluster) -> String {
 ///
 /// # Errors
 /// When the operator would not have the same cluster.
-pub fn resources(document: &Value, cluster: &Cluster, to: &Destination<'_>) -> Result<Described, Unfit> {
+pub fn build_resources(
+    document: &Value,
+    cluster: &Cluster,
+    to: &Destination<'_>,
+) -> Result<Described, Unfit> {
     let name = cluster.name.as_str();
     let mut spec = match to.repository {
         Some(repository) => repository.clone(),
@@ -120,7 +124,7 @@ fn take_files(value: &mut Value, path: &str, files: &mut Vec<String>) {
 
 /// The spec of a Machine: how it is reached, wherever the configuration says that.
 fn reached(cluster: &Cluster, machine: &Machine, to: &Destination<'_>) -> Value {
-    let mut spec = json!({ "sshUser": machine.ssh.user, "sshKeySecretRef": { "name": key_secret(cluster) } });
+    let mut spec = json!({ "sshUser": machine.ssh.user, "sshKeySecretRef": { "name": format_key_secret_name(cluster) } });
     let mut ssh = Map::new();
     match (machine.ip, &machine.ssh.host) {
         (Some(ip), Some(host)) if *host == ip.to_string() => spec["ipAddress"] = json!(ip),
@@ -145,8 +149,9 @@ fn differences(described: &Described, cluster: &Cluster, base: Option<Value>) ->
     let mut resource = described.cluster.clone();
     resource["status"] = described.status.clone();
     let resource: KubernetesCluster = serde_json::from_value(resource).unwrap_or_default();
-    let claim = assign(&[&resource], &machines, &BTreeSet::new()).into_values().next().unwrap_or_default();
-    let bytes = match convert::cluster(&resource, &claim, &machines, base) {
+    let claim =
+        assign_machines(&[&resource], &machines, &BTreeSet::new()).into_values().next().unwrap_or_default();
+    let bytes = match convert::build_cluster_document(&resource, &claim, &machines, base) {
         Ok(document) => document.to_string().into_bytes(),
         Err(refusals) => return refusals.iter().map(ToString::to_string).collect(),
     };

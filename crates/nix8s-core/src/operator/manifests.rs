@@ -36,9 +36,9 @@ pub const METRICS: u16 = 8000;
 const USER: u32 = 65532;
 
 /// Every object, in the order in which they can be applied.
-pub fn all(settings: &Settings) -> Vec<Value> {
-    let definitions = Kind::ALL.map(schema::definition);
-    let rights = settings.watched.iter().flat_map(|namespace| rights(settings, namespace));
+pub fn build_objects(settings: &Settings) -> Vec<Value> {
+    let definitions = Kind::ALL.map(schema::build_crd);
+    let rights = settings.watched.iter().flat_map(|namespace| build_role_and_binding(settings, namespace));
     let own = [
         object("v1", "Namespace", &settings.namespace, None, json!({})),
         object("v1", "ServiceAccount", NAME, Some(&settings.namespace), json!({})),
@@ -70,7 +70,7 @@ fn object(api: &str, kind: &str, name: &str, namespace: Option<&str>, more: Valu
 
 /// What the operator may do in a namespace that it looks after, and nowhere else. Secrets are read by name: it cannot list
 /// them.
-pub fn rights(settings: &Settings, namespace: &str) -> [Value; 2] {
+pub fn build_role_and_binding(settings: &Settings, namespace: &str) -> [Value; 2] {
     let [machines, configurations, clusters] = Kind::ALL.map(Kind::row);
     let rule = |group: &str, resources: &[String], verbs: &[&str]| json!({ "apiGroups": [group], "resources": resources, "verbs": verbs });
     let status = |row: super::ResourceRow| format!("{}/status", row.plural);
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     fn manifests() -> Vec<Value> {
-        all(&Settings {
+        build_objects(&Settings {
             namespace: "nix8s-system".to_owned(),
             image: "nix8s:test".to_owned(),
             watched: vec!["default".to_owned(), "edge".to_owned()],

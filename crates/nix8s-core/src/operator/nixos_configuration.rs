@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::condition::Condition;
-use super::condition::whole;
+use super::condition::truncate_to_seconds;
 use super::field_schema;
 
 /// Which system a machine is to have.
@@ -131,7 +131,7 @@ impl NixosConfigurationStatus {
         let files = (!spec.additional_files.is_empty()).then(|| digest(&spec.additional_files));
         let all = Some(digest(&(commit, spec)));
         if self.configuration_hash != all {
-            self.last_applied_time = Some(whole(now));
+            self.last_applied_time = Some(truncate_to_seconds(now));
         }
         self.applied_commit = Some(commit.to_owned());
         (self.configuration_hash, self.additional_files_hash) = (all, files);

@@ -11,7 +11,7 @@ use crate::model::RunsOn;
 use crate::value::Destination;
 
 /// A sentence for each such setting.
-pub fn refused(cluster: &Cluster) -> Vec<String> {
+pub fn check_forbidden_settings(cluster: &Cluster) -> Vec<String> {
     let runs = |name| {
         format!(
             "{name} would run a command in the operator's pod: scripts can run on machines, with `where: node`"

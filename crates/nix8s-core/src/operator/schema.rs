@@ -50,7 +50,7 @@ const CLUSTER: &[Rule] = &[
 ];
 
 /// The definition of a kind.
-pub fn definition(kind: Kind) -> Value {
+pub fn build_crd(kind: Kind) -> Value {
     let (short, columns): (&[&str], &[Column]) = match kind {
         Kind::Machine => (
             &["mach"],

@@ -15,7 +15,7 @@ use super::NixosConfiguration;
 use super::advice;
 use super::condition::Finding;
 use super::condition::Truth;
-use super::condition::update;
+use super::condition::update_conditions;
 use super::convert;
 use super::convert::Refusal;
 use super::nixos_configuration::AdditionalFile;
@@ -24,7 +24,7 @@ use super::nixos_configuration::ValueType;
 use super::status;
 use super::status::ClusterSeen;
 use crate::lifecycle::Stage;
-use crate::syntax::json::lay;
+use crate::syntax::json::merge_into;
 
 /// The Kubernetes version in the configuration, which needs one. Nothing of it is installed.
 pub const VERSION: &str = "1.34";
@@ -35,7 +35,7 @@ pub fn is_standalone(configuration: &NixosConfiguration) -> bool {
 }
 
 /// Why a configuration does not get its machine. Of several that name one machine, the oldest has it.
-pub fn refused<'a>(
+pub fn check_machine_ref<'a>(
     own: &NixosConfiguration,
     all: impl Iterator<Item = &'a NixosConfiguration>,
     machines: &BTreeMap<String, Machine>,
@@ -57,7 +57,7 @@ pub fn refused<'a>(
 }
 
 /// The name under `nixosConfigurations` of the system that the machine is to have now; `None`: it keeps what it has.
-pub fn output(configuration: &NixosConfiguration) -> Option<String> {
+pub fn find_flake_output(configuration: &NixosConfiguration) -> Option<String> {
     let spec = &configuration.spec;
     let named = match configuration.is_leaving() {
         true => spec.on_remove_flake.as_deref()?,
@@ -70,7 +70,7 @@ pub fn output(configuration: &NixosConfiguration) -> Option<String> {
 
 /// How the machine is installed; a machine that runs NixOS already gets only another system. So does one whose configuration is
 /// deleted: the system that it keeps then need not say how disks are partitioned.
-pub fn provisioner(configuration: &NixosConfiguration) -> &'static str {
+pub fn choose_provisioner(configuration: &NixosConfiguration) -> &'static str {
     let installs = configuration.spec.full_install && !configuration.is_leaving();
     if installs { "nixos-anywhere" } else { "nixos-rebuild" }
 }
@@ -79,7 +79,7 @@ pub fn provisioner(configuration: &NixosConfiguration) -> &'static str {
 ///
 /// # Errors
 /// Why there is none.
-pub fn content(
+pub fn read_file_content(
     file: &AdditionalFile,
     machine: Option<&Machine>,
     secret: Option<&BTreeMap<String, crate::redacted::Redacted>>,
@@ -116,7 +116,7 @@ const REACHING: [&str; 2] = ["ssh", "skip"];
 ///
 /// # Errors
 /// Every value that cannot be used.
-pub fn document(
+pub fn build_document(
     configuration: &NixosConfiguration,
     machines: &BTreeMap<String, Machine>,
     base: Option<Value>,
@@ -124,20 +124,20 @@ pub fn document(
     let (name, spec) = (&configuration.metadata.name, &configuration.spec);
     let machine_name = &spec.machine_ref.name;
     let mut refusals = Vec::new();
-    convert::check(&crate::setting::form::LABEL, name, "metadata.name", &mut refusals);
+    convert::check_form(&crate::setting::form::LABEL, name, "metadata.name", &mut refusals);
     let mut members = Map::new();
     if let Some(machine) = machines.get(machine_name) {
-        refusals.extend(convert::refused(machine_name, &machine.spec));
+        refusals.extend(convert::check_machine_spec(machine_name, &machine.spec));
         let others = machine.spec.configuration.keys().filter(|key| !REACHING.contains(&key.as_str()));
         for key in others.filter(|_| base.is_some()) {
             let message = "the system is that of the flake, which has such settings itself";
             let refusal = Refusal::own(format!("spec.configuration.{key}"), message);
             refusals.push(Refusal { object: Some(format!("Machine {machine_name}")), ..refusal });
         }
-        let mut member = convert::member(machine_name, &machine.spec);
+        let mut member = convert::build_member(machine_name, &machine.spec);
         member.insert("role".to_owned(), "none".into());
         if base.is_none() {
-            convert::disk(&mut member, machine);
+            convert::set_default_disk(&mut member, machine);
         }
         members.insert(machine_name.clone(), member.into());
     }
@@ -154,8 +154,9 @@ pub fn document(
     if !refusals.is_empty() {
         return Err(refusals);
     }
-    let mut document = base.unwrap_or_else(|| json!({ "provisioning": { provisioner(configuration): {} } }));
-    lay(
+    let mut document =
+        base.unwrap_or_else(|| json!({ "provisioning": { choose_provisioner(configuration): {} } }));
+    merge_into(
         &mut document,
         json!({
             "clusters": { name.as_str(): { "version": VERSION, "members": members } },
@@ -163,13 +164,13 @@ pub fn document(
     );
     // Deleting the object approves `onRemoveFlake`.
     if configuration.is_leaving() {
-        lay(&mut document, json!({ "policy": { "interrupt": true } }));
+        merge_into(&mut document, json!({ "policy": { "interrupt": true } }));
     }
-    convert::accepted(document, name)
+    convert::validate_document(document, name)
 }
 
 /// The current status of a configuration. `has` is the commit that the machine has, or its system.
-pub fn status(
+pub fn build_status(
     configuration: &NixosConfiguration,
     seen: &ClusterSeen,
     has: Option<&str>,
@@ -178,7 +179,7 @@ pub fn status(
     let before = &configuration.status;
     let machine = &configuration.spec.machine_ref.name;
     let is_ready = seen.stages.get(machine) == Some(&Stage::Ready) && status::is_settled(seen);
-    let finding = match (status::obstacle(seen), &seen.plan) {
+    let finding = match (status::find_obstacle(seen), &seen.plan) {
         (Some((reason, message)), _) => Finding::new("Applied", false, reason, message),
         (None, None) => {
             Finding::new("Applied", Truth::Unknown, "NotCheckedYet", "The machine has not been checked yet.")
@@ -188,9 +189,9 @@ pub fn status(
         }
         (None, Some(plan)) => {
             let advised = |message: &str| {
-                advice::for_object(message, Kind::NixosConfiguration, &configuration.metadata)
+                advice::rewrite_for_object(message, Kind::NixosConfiguration, &configuration.metadata)
             };
-            let (reason, message) = status::progress(&status::in_short(plan, advised));
+            let (reason, message) = status::describe_progress(&status::summarize_plan(plan, advised));
             Finding::new("Applied", false, reason, message)
         }
     };
@@ -198,7 +199,8 @@ pub fn status(
     if let Some(has) = has.filter(|_| finding.status == Truth::True) {
         after.has(has, &configuration.spec, now);
     }
-    after.conditions = update(&before.conditions, vec![finding], configuration.metadata.generation, now);
+    after.conditions =
+        update_conditions(&before.conditions, vec![finding], configuration.metadata.generation, now);
     after
 }
 
@@ -211,13 +213,13 @@ mod tests {
             "metadata": { "name": name },
             "spec": { "machineRef": { "name": "m1" }, "fullInstall": true },
         });
-        lay(&mut value, more.clone());
+        merge_into(&mut value, more.clone());
         serde_json::from_value(value).unwrap()
     }
 
     fn machines(more: &Value) -> BTreeMap<String, Machine> {
         let mut value = json!({ "metadata": { "name": "m1" }, "spec": { "ipAddress": "10.0.0.1" } });
-        lay(&mut value, more.clone());
+        merge_into(&mut value, more.clone());
         [("m1".to_owned(), serde_json::from_value(value).unwrap())].into()
     }
 
@@ -227,27 +229,29 @@ mod tests {
         let (old, new) = (configuration("z", &at(1)), configuration("a", &at(2)));
         let all = [&new, &old];
         let why = |own, machines: &Value| {
-            refused(own, all.into_iter(), &self::machines(machines)).map(|refusal| refusal.message)
+            check_machine_ref(own, all.into_iter(), &self::machines(machines)).map(|refusal| refusal.message)
         };
         assert_eq!(why(&old, &json!({})), None);
         assert_eq!(why(&new, &json!({})).unwrap(), "m1 has the NixosConfiguration z already");
         let claimed = json!({ "status": { "claimedBy": "prod" } });
         assert_eq!(why(&old, &claimed).unwrap(), "m1 belongs to the cluster prod");
-        assert!(refused(&old, all.into_iter(), &BTreeMap::new()).is_some());
+        assert!(check_machine_ref(&old, all.into_iter(), &BTreeMap::new()).is_some());
     }
 
     #[test]
     fn the_system_is_named_as_users_name_it() {
-        let of = |flake: &str| output(&configuration("a", &json!({ "spec": { "flake": flake } }))).unwrap();
+        let of = |flake: &str| {
+            find_flake_output(&configuration("a", &json!({ "spec": { "flake": flake } }))).unwrap()
+        };
         for flake in ["#web", ".#web", "web", "#nixosConfigurations.web", "#\"web\""] {
             assert_eq!(of(flake), "web", "{flake}");
         }
-        assert_eq!(output(&configuration("a", &json!({}))).unwrap(), "m1");
+        assert_eq!(find_flake_output(&configuration("a", &json!({}))).unwrap(), "m1");
         let leaving = json!({ "metadata": { "deletionTimestamp": "2026-01-01T00:00:00Z" }, "spec": { "flake": "#web" } });
-        assert_eq!(output(&configuration("a", &leaving)), None);
+        assert_eq!(find_flake_output(&configuration("a", &leaving)), None);
         let mut leaving = configuration("a", &leaving);
         leaving.spec.on_remove_flake = Some("#minimal".to_owned());
-        assert_eq!(output(&leaving).unwrap(), "minimal");
+        assert_eq!(find_flake_output(&leaving).unwrap(), "minimal");
     }
 
     #[test]
@@ -256,9 +260,9 @@ mod tests {
             configuration("site", &json!({ "metadata": { "deletionTimestamp": "2026-01-01T00:00:00Z" } }));
         own.spec.on_remove_flake = Some("#minimal".to_owned());
         let member = json!({ "clusters": { "site": { "members": { "m1": { "role": "none" } } } } });
-        let mut base = json!({ "provisioning": { provisioner(&own): {} } });
-        lay(&mut base, member);
-        assert!(document(&own, &machines(&json!({})), Some(base)).is_ok());
+        let mut base = json!({ "provisioning": { choose_provisioner(&own): {} } });
+        merge_into(&mut base, member);
+        assert!(build_document(&own, &machines(&json!({})), Some(base)).is_ok());
     }
 
     #[test]
@@ -270,12 +274,12 @@ mod tests {
             )
         };
         let disko = json!({ "role": "none", "disko": { "devices": { "disk": { "main": { "device": "/dev/disk/by-id/a" } } } } });
-        let document = document(&own, &machines(&json!({})), base(disko)).unwrap();
+        let document = build_document(&own, &machines(&json!({})), base(disko)).unwrap();
         assert_eq!(document["clusters"]["site"]["members"]["m1"]["ip"], "10.0.0.1");
-        let refusals = super::document(&own, &machines(&json!({})), base(json!({}))).unwrap_err();
+        let refusals = super::build_document(&own, &machines(&json!({})), base(json!({}))).unwrap_err();
         assert_eq!(refusals[0].path, "spec.fullInstall");
         let settings = json!({ "spec": { "configuration": { "nixos": { "a": 1 }, "ssh": { "port": 23 } } } });
-        let refusals = super::document(&own, &machines(&settings), base(json!({}))).unwrap_err();
+        let refusals = super::build_document(&own, &machines(&settings), base(json!({}))).unwrap_err();
         assert_eq!(
             refusals[0].to_string(),
             "Machine m1: spec.configuration.nixos: the system is that of the flake, which has such settings itself"

@@ -17,7 +17,7 @@ use super::claim::Chosen;
 use super::claim::Claim;
 use super::condition::Finding;
 use super::condition::Truth;
-use super::condition::update;
+use super::condition::update_conditions;
 use super::convert::Refusal;
 use super::kubernetes_cluster::KubernetesClusterStatus;
 use super::kubernetes_cluster::Machines;
@@ -32,9 +32,9 @@ use crate::plan::Plan;
 use crate::plan::Wait;
 pub use machine::MachineObservation;
 pub use machine::REACHABLE;
-pub use machine::applied;
-pub use machine::machine;
-pub use machine::unchecked;
+pub use machine::build_machine_status;
+pub use machine::build_unchecked_status;
+pub use machine::record_applied_configuration;
 pub use procedure::PROCEDURE_UNFINISHED;
 
 /// What is known of a cluster.
@@ -64,7 +64,7 @@ pub struct ClusterSeen {
 const LINES_MAX: usize = 20;
 
 /// The current status of a cluster.
-pub fn cluster(
+pub fn build_cluster_status(
     cluster: &KubernetesCluster,
     claim: &Claim,
     seen: &ClusterSeen,
@@ -78,7 +78,7 @@ pub fn cluster(
         selected_data_plane_machines: claim.workers.machines.clone(),
         applied_machines: claim
             .machines()
-            .map(|it| (it.clone(), configuration_name(&cluster.metadata.name, it)))
+            .map(|it| (it.clone(), format_configuration_name(&cluster.metadata.name, it)))
             .collect(),
         procedure: procedure::describe_request(cluster, seen, now),
         ..before.clone()
@@ -94,20 +94,25 @@ pub fn cluster(
         (status.control_plane_ready, status.data_plane_ready) = (short(&control), short(&data));
         (status.control_plane, status.data_plane) = (Some(control), Some(data));
     }
-    let advised = |message: &str| advice::for_object(message, Kind::KubernetesCluster, &cluster.metadata);
-    status.plan =
-        seen.plan.as_ref().map(|plan| in_short(plan, advised)).filter(|plan| *plan != PlanStatus::default());
-    if let Some(word) = annotation::awaited(cluster) {
+    let advised =
+        |message: &str| advice::rewrite_for_object(message, Kind::KubernetesCluster, &cluster.metadata);
+    status.plan = seen
+        .plan
+        .as_ref()
+        .map(|plan| summarize_plan(plan, advised))
+        .filter(|plan| *plan != PlanStatus::default());
+    if let Some(word) = annotation::find_missing_destroy_approval(cluster) {
         let blocked = vec!["its object is deleted, and taking the cluster down removes its data".to_owned()];
         status.plan = Some(PlanStatus { steps: Vec::new(), blocked, approve: vec![word] });
     }
     status.phase = phase(cluster, &status, seen);
-    status.conditions = update(&before.conditions, findings(cluster, claim, &status, seen), generation, now);
+    status.conditions =
+        update_conditions(&before.conditions, findings(cluster, claim, &status, seen), generation, now);
     status
 }
 
 /// The name of the NixosConfiguration of a cluster's machine.
-pub fn configuration_name(cluster: &str, machine: &str) -> String {
+pub fn format_configuration_name(cluster: &str, machine: &str) -> String {
     format!("{cluster}-{machine}")
 }
 
@@ -118,7 +123,7 @@ fn count(chosen: &Chosen, stages: &BTreeMap<String, Stage>) -> Machines {
     Machines { ready: number(ready.len()), total: number(chosen.wanted), ready_machines: ready }
 }
 
-pub(super) fn in_short(plan: &Plan, advised: impl Fn(&str) -> String) -> PlanStatus {
+pub(super) fn summarize_plan(plan: &Plan, advised: impl Fn(&str) -> String) -> PlanStatus {
     let cut = |mut lines: Vec<String>| {
         let more = lines.len().saturating_sub(LINES_MAX);
         if more > 0 {
@@ -128,11 +133,11 @@ pub(super) fn in_short(plan: &Plan, advised: impl Fn(&str) -> String) -> PlanSta
         lines
     };
     let open = plan.waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info);
-    let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::asked).collect();
+    let mut approve: Vec<String> = plan.waits.iter().filter_map(annotation::find_approval_word).collect();
     approve.sort();
     approve.dedup();
     // What follows the reason of such a wait is advice for the command line.
-    let text = |wait: &Wait| match (annotation::asked(wait), wait.text.split_once(": ")) {
+    let text = |wait: &Wait| match (annotation::find_approval_word(wait), wait.text.split_once(": ")) {
         (Some(word), Some((why, _))) if wait.cause == Cause::NeedsApproval => {
             format!("{why}: approve {word}")
         }
@@ -195,7 +200,7 @@ fn findings(
     status: &KubernetesClusterStatus,
     seen: &ClusterSeen,
 ) -> Vec<Finding> {
-    let leaves = if annotation::awaited(cluster).is_some() {
+    let leaves = if annotation::find_missing_destroy_approval(cluster).is_some() {
         ("WaitingForApproval", "The cluster keeps running until taking it down is approved.")
     } else if cluster.is_leaving() {
         ("Deleting", "The machines are being released.")
@@ -242,19 +247,21 @@ fn ready(
     roles: [&Finding; 2],
 ) -> Finding {
     let of = |truth: Truth, reason, message: String| Finding::new("Ready", truth, reason, message);
-    if let Some(plan) = status.plan.as_ref().filter(|_| annotation::awaited(cluster).is_some()) {
-        let (reason, message) = progress(plan);
+    if let Some(plan) =
+        status.plan.as_ref().filter(|_| annotation::find_missing_destroy_approval(cluster).is_some())
+    {
+        let (reason, message) = describe_progress(plan);
         return of(Truth::False, reason, message);
     }
     if cluster.is_leaving() {
         let blocked = status.plan.as_ref().and_then(|plan| plan.blocked.first());
-        let message = match obstacle(seen).map(|(_, why)| why).as_ref().or(blocked) {
+        let message = match find_obstacle(seen).map(|(_, why)| why).as_ref().or(blocked) {
             Some(why) => format!("The cluster is being taken down: {why}"),
             None => "The cluster is being taken down.".to_owned(),
         };
         return of(Truth::False, "Deleting", message);
     }
-    if let Some((reason, message)) = obstacle(seen) {
+    if let Some((reason, message)) = find_obstacle(seen) {
         return of(Truth::False, reason, message);
     }
     if let Finding { status: Truth::True, reason, message, .. } = procedure::assess_procedure(cluster, seen) {
@@ -269,12 +276,12 @@ fn ready(
     if seen.plan.is_none() {
         return of(Truth::Unknown, "NotCheckedYet", "The machines have not been checked yet.".to_owned());
     }
-    let (reason, message) = progress(&status.plan.clone().unwrap_or_default());
+    let (reason, message) = describe_progress(&status.plan.clone().unwrap_or_default());
     of(Truth::False, reason, message)
 }
 
 /// Why nothing is planned, in one word and in a sentence; `None` if something can be.
-pub(super) fn obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)> {
+pub(super) fn find_obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)> {
     if !seen.refusals.is_empty() {
         let all: Vec<String> = seen.refusals.iter().map(ToString::to_string).collect();
         return Some(("ConfigurationInvalid", all.join("; ")));
@@ -291,7 +298,7 @@ pub(super) fn obstacle(seen: &ClusterSeen) -> Option<(&'static str, String)> {
 }
 
 /// What is done next, or waited for.
-pub(super) fn progress(plan: &PlanStatus) -> (&'static str, String) {
+pub(super) fn describe_progress(plan: &PlanStatus) -> (&'static str, String) {
     if !plan.approve.is_empty() {
         let why = plan.blocked.first().map(|why| format!("Blocked: {why}. ")).unwrap_or_default();
         let words = plan.approve[..plan.approve.len().min(LINES_MAX)].join(",");
@@ -408,8 +415,12 @@ mod tests {
 
     #[test]
     fn the_first_status_is_unknown_and_every_condition_has_a_reason() {
-        let status =
-            cluster(&KubernetesCluster::default(), &Claim::default(), &ClusterSeen::default(), at(0));
+        let status = build_cluster_status(
+            &KubernetesCluster::default(),
+            &Claim::default(),
+            &ClusterSeen::default(),
+            at(0),
+        );
         assert_eq!(status.phase, Some(Phase::Provisioning));
         let of = |kind: &str| status.conditions.iter().find(|condition| condition.kind == kind).unwrap();
         for kind in [
@@ -441,7 +452,7 @@ mod tests {
         prod.status.phase = Some(Phase::Ready);
         prod.status.control_plane = machines(3);
         prod.status.control_plane_ready = Some("3/3".to_owned());
-        let status = cluster(&prod, &Claim::default(), &ClusterSeen::default(), at(0));
+        let status = build_cluster_status(&prod, &Claim::default(), &ClusterSeen::default(), at(0));
         assert_eq!((status.phase, status.control_plane_ready.as_deref()), (Some(Phase::Ready), Some("3/3")));
     }
 }

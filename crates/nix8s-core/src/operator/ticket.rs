@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde::Serialize;
 
-use super::condition::whole;
+use super::condition::truncate_to_seconds;
 use super::procedure::ProcedureRequest;
 use super::procedure::ProcedureStatus;
 use super::procedure::RequestPhase;
@@ -142,7 +142,7 @@ impl Ticket {
     /// Changes the phase, which invalidates the confirmation code.
     pub fn enter_phase(&mut self, phase: RequestPhase, message: &str, now: Timestamp) {
         let status = &mut self.status;
-        (status.phase, status.since, status.confirmation) = (phase, Some(whole(now)), None);
+        (status.phase, status.since, status.confirmation) = (phase, Some(truncate_to_seconds(now)), None);
         message.clone_into(&mut status.message);
     }
 

@@ -49,15 +49,20 @@ pub struct Violation {
 }
 
 /// Every rule that this plan would break; none, unless nix8s has a bug.
-pub fn check(cluster: &Cluster, seen: &Observed, plan: &Plan, approval: &Approval) -> Vec<Violation> {
+pub fn list_violations(
+    cluster: &Cluster,
+    seen: &Observed,
+    plan: &Plan,
+    approval: &Approval,
+) -> Vec<Violation> {
     let mut by_machine: BTreeMap<&MachineName, Vec<&Effect>> = BTreeMap::new();
     for step in &plan.steps {
         if let Some(machine) = step.effect.machine() {
             by_machine.entry(machine).or_default().push(&step.effect);
         }
     }
-    let mut down = whole::goes_down(&by_machine);
-    down.extend(whole::changed_by_terraform(plan, seen));
+    let mut down = whole::list_disrupted_machines(&by_machine);
+    down.extend(whole::list_changed_by_terraform(plan, seen));
     let nodes = seen.api.known().into_iter().flat_map(|api| &api.nodes);
     let mut check = Check {
         cluster,
@@ -66,8 +71,8 @@ pub fn check(cluster: &Cluster, seen: &Observed, plan: &Plan, approval: &Approva
         by_machine,
         down,
         control_planes: nodes.filter(|(_, node)| node.control_plane).collect(),
-        etcd: whole::etcd(seen),
-        failed: whole::failed(cluster, seen),
+        etcd: whole::find_etcd_members(seen),
+        failed: whole::count_failed_machines(cluster, seen),
         found: Vec::new(),
     };
     if approval.destroy {

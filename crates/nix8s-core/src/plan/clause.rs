@@ -10,7 +10,7 @@ use super::sentence::sentences;
 use crate::model::List;
 use crate::model::MacAddr;
 use crate::model::MachineName;
-use crate::model::age_of;
+use crate::model::format_seconds;
 
 sentences! {
     /// The evidence that another machine answers than the one that was installed.
@@ -55,7 +55,7 @@ impl fmt::Display for Silence {
             write!(f, " at {at}")?;
         }
         match self.seconds {
-            Some(seconds) => write!(f, " for {}", age_of(seconds)),
+            Some(seconds) => write!(f, " for {}", format_seconds(seconds)),
             None => Ok(()),
         }
     }
@@ -70,7 +70,7 @@ pub struct Age {
 
 impl fmt::Display for Age {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&age_of(self.seconds))
+        f.write_str(&format_seconds(self.seconds))
     }
 }
 

@@ -21,7 +21,7 @@ use crate::effect::Effect;
 use crate::model::ClusterName;
 
 pub use check::Violation;
-pub use check::check;
+pub use check::list_violations;
 pub use clause::*;
 pub use misfit::Correction;
 pub use misfit::Misfit;

@@ -62,7 +62,7 @@ pub enum Rule {
 /// Where a rule is enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnforcedBy {
-    /// By [`super::check()`] on every plan, in release builds too.
+    /// By [`super::list_violations()`] on every plan, in release builds too.
     Plan,
     /// By the executor.
     Executor,

@@ -144,9 +144,9 @@ impl Check<'_> {
             Action::ForgetSecrets(secrets) => {
                 let written = self.find_earlier(step, |action| *action == Action::WriteSecrets);
                 let needs_one = |name: &MachineName| {
-                    secrets
-                        .iter()
-                        .any(|secret| delivery::has(self.cluster, &self.cluster.machines[name], secret))
+                    secrets.iter().any(|secret| {
+                        delivery::has_secret(self.cluster, &self.cluster.machines[name], secret)
+                    })
                 };
                 answering()
                     .map(Present::name)

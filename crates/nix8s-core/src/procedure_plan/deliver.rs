@@ -47,7 +47,9 @@ pub fn plan_delivery(
     sequence.add_in_turn(&Action::WriteSecrets, machines());
 
     let has_new_token = |present: &&Present| {
-        changed.iter().any(|secret| !is_key(secret) && delivery::has(cluster, &present.machine, secret))
+        changed
+            .iter()
+            .any(|secret| !is_key(secret) && delivery::has_secret(cluster, &present.machine, secret))
     };
     // No healthy member restarts while another member is down, so the members that are down come first.
     let mut restarts: Vec<&Present> = survey.control_planes.iter().collect();

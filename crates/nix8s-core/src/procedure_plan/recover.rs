@@ -9,7 +9,7 @@ use super::survey::Present;
 use super::survey::Survey;
 use crate::model::Cluster;
 use crate::model::MachineName;
-use crate::observed::voters;
+use crate::observed::list_voters;
 use crate::procedure::ProcedureAction;
 use crate::procedure::ProcedureStage;
 
@@ -73,7 +73,7 @@ pub fn plan_recovery(
 
 /// A restarted cluster has a single member until the procedure has finished, so this is the original cluster.
 fn has_quorum_with_others(present: &Present) -> bool {
-    present.probe.sees_quorum() && voters(present.probe.etcd.as_deref().unwrap_or_default()).count() > 1
+    present.probe.sees_quorum() && list_voters(present.probe.etcd.as_deref().unwrap_or_default()).count() > 1
 }
 
 fn ensure_quorum_is_lost(cluster: &Cluster, survey: &Survey) -> Result<(), Refusal> {

@@ -164,7 +164,7 @@ fn ensure_backup_fits(
     let running = first.probe.running.as_ref().and_then(|system| system.version.as_ref());
     let installed =
         running.filter(|_| !returns_to_earlier_release(cluster, survey)).unwrap_or(&cluster.version);
-    if let Some(why) = backup::refusal(request.manifest, cluster, installed) {
+    if let Some(why) = backup::check_restorable(request.manifest, cluster, installed) {
         return Err(Refusal::UnfitBackup { backup: request.name.to_owned(), why });
     }
     // The user has accepted the backup of a restore that is being continued.

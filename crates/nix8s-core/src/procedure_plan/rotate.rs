@@ -165,7 +165,8 @@ fn find_remaining_work(survey: &Survey, goal: Goal) -> Result<Rotation, Refusal>
         .filter(|_| Rule::TrustIsKept.forbids(true))
         .map(|name| (name.clone(), None));
     let others: Seen = survey.workers.iter().map(entry).chain(unknown).collect();
-    authority::rotation(goal, &survey.members().map(entry).collect(), &others).map_err(Refusal::StillNeeded)
+    authority::plan_authority_rotation(goal, &survey.members().map(entry).collect(), &others)
+        .map_err(Refusal::StillNeeded)
 }
 
 /// The control planes with a datastore, of which there is at least one. Members that are down come first, because no healthy member

@@ -14,7 +14,7 @@ use crate::model::Machine;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::Probe;
-use crate::observed::votes;
+use crate::observed::is_healthy_voter;
 use crate::plan::rule::Rule;
 use crate::procedure;
 use crate::procedure::BackupSource;
@@ -53,7 +53,8 @@ impl Present {
 
     /// Whether the machine's own datastore works.
     pub(super) fn is_serving(&self) -> bool {
-        let has_vote = self.probe.etcd.as_deref().is_some_and(|members| votes(members, self.name()));
+        let has_vote =
+            self.probe.etcd.as_deref().is_some_and(|members| is_healthy_voter(members, self.name()));
         has_vote || (self.probe.sqlite && self.probe.kubelet)
     }
 }

@@ -12,7 +12,7 @@ use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::key;
 use crate::setting::key_or;
-use crate::setting::older;
+use crate::setting::deprecated_key;
 
 pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     provisioner: Provisioner::NixosAnywhere,
@@ -33,9 +33,9 @@ const SETTINGS: &[Key] = &[
     key("phases", Kind::List(&Kind::Words(&["kexec", "disko", "install", "reboot"], &[])), "The phases of nixos-anywhere to run. `install` must be one of them."),
     key("extraFlags", TEXTS, "Additional arguments of nixos-anywhere, except those that nix8s sets."),
     key("build", Kind::Words(&["auto", "local", "remote"], &[]), "Where systems are built for an installation. The default is the cluster's `build`."),
-    older("buildOnRemote", Kind::Flag, "provisioning.nixos-anywhere.build: remote"),
+    deprecated_key("buildOnRemote", Kind::Flag, "provisioning.nixos-anywhere.build: remote"),
 ];
 
 const KEXEC: Kind = Kind::Table(&[&[
-    older("enable", Kind::Flag, "provisioning.nixos-anywhere.kexec"),
+    deprecated_key("enable", Kind::Flag, "provisioning.nixos-anywhere.kexec"),
 ]]);

@@ -11,7 +11,7 @@ use crate::setting::Kind;
 use crate::setting::key;
 use crate::setting::key_or;
 use crate::setting::ROLE;
-use crate::setting::older;
+use crate::setting::deprecated_key;
 
 /// The keys of network boot, at `provisioning.pxe`.
 pub const PXE: Kind = Kind::Table(ROW.settings);
@@ -30,7 +30,7 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 };
 
 const SETTINGS: &[Key] = &[
-    older("enable", Kind::Flag, "provisioning.pxe"),
+    deprecated_key("enable", Kind::Flag, "provisioning.pxe"),
     key("server", SERVER, "Where the boot server listens."),
     key("dhcp", DHCP, "The DHCP server."),
     key("tftp", TFTP, "The TFTP server, for firmware without HTTP boot."),
@@ -43,7 +43,7 @@ const SETTINGS: &[Key] = &[
 const SERVER: Kind = Kind::Table(&[&[
     key("ip", Kind::Text(&form::IP), "The address of the boot server."),
     key("interface", Kind::Text(&form::INTERFACE), "The network interface of the boot server."),
-    older("dhcp", DHCP, "provisioning.pxe.dhcp"),
+    deprecated_key("dhcp", DHCP, "provisioning.pxe.dhcp"),
 ]]);
 
 const DHCP: Kind = Kind::Table(&[&[

@@ -59,13 +59,13 @@ fn check(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 /// Plans a backup before a control plane leaves, unless the newest one is recent. Returns whether the removal has to wait for it. One place
 /// is enough here: the control plane may have failed.
-pub(super) fn comes_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
+pub(super) fn plan_before_removal(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
     cx.cluster.backup.is_on && fresh(cx).is_none() && take(cx, Purpose::BackupBeforeRemoval, out)
 }
 
 /// Plans a backup before a shutdown, and returns whether the shutdown has to wait. A failed backup is not retried, because the power
 /// may be about to fail.
-pub(super) fn comes_before_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
+pub(super) fn plan_before_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) -> bool {
     let has_failed = cx.seen.history.failures.contains_key(&EffectKind::BackUp);
     cx.cluster.backup.is_on
         && !has_failed
@@ -75,11 +75,7 @@ pub(super) fn comes_before_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<
 
 /// Plans a backup before the first control plane gets a version, unless there is a recent one of the cluster as it is. Returns whether the
 /// upgrade has to wait for it. A backup in the middle of a rollout would be the newest, and not lead back.
-pub(super) fn comes_before_upgrade(
-    cx: &PlanContext<'_>,
-    to: &Version,
-    out: &mut PlanBuilder<'_, '_>,
-) -> bool {
+pub(super) fn plan_before_upgrade(cx: &PlanContext<'_>, to: &Version, out: &mut PlanBuilder<'_, '_>) -> bool {
     // kubeadm upgrades its components before the system.
     let has_begun = cx.control_planes().filter_map(|view| view.probe).any(|probe| {
         let runs = probe.running.as_ref().and_then(|system| system.version.as_ref());

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::assessment::bootstrap::hook;
 use super::assessment::context::PlanContext;
 use super::assessment::failure::Refusal;
-use super::assessment::failure::blocked;
+use super::assessment::failure::find_blocker;
 use super::assessment::phase;
 use super::assessment::phase::Belongs;
 use crate::approval::Risk;
@@ -100,7 +100,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     /// Plans steps that each need the previous one. If any of them has to wait, none is started.
     pub fn chain(&mut self, risk: Risk, links: Vec<PlannedEffect>) -> bool {
         for (effect, _) in &links {
-            if let Some(refusal) = blocked(self.cx, effect.machine(), effect.kind()) {
+            if let Some(refusal) = find_blocker(self.cx, effect.machine(), effect.kind()) {
                 self.refuse(effect.machine(), refusal);
                 return false;
             }
@@ -121,7 +121,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         if !self.is_its_phase(&links) {
             return false;
         }
-        self.write(risk, hook::around(self.cx, links), Vec::new());
+        self.write(risk, hook::add_hooks(self.cx, links), Vec::new());
         true
     }
 
@@ -165,7 +165,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
     /// Whether a chain may be started in the current phase. Work that was started on a machine continues in
     /// any phase.
     fn is_its_phase(&mut self, links: &[PlannedEffect]) -> bool {
-        let Belongs::To(phase) = phase::belongs(links) else { return true };
+        let Belongs::To(phase) = phase::classify_steps(links) else { return true };
         let cx = self.cx;
         let machine = links.iter().find_map(|(effect, _)| effect.machine());
         let begun = machine
@@ -178,7 +178,7 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
             self.other_phase(phase, only);
             return false;
         }
-        let order = phase::order(cx, phase);
+        let order = phase::look_up_order(cx, phase);
         if let Some(barrier) = cx.barrier.as_ref().filter(|barrier| order > barrier.order && !begun) {
             self.wait(machine, barrier.reason(machine, phase));
             return false;

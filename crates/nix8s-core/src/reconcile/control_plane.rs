@@ -1,7 +1,7 @@
 //! control-plane: initialises the cluster once, then joins the other control planes one at a time.
 
 use super::assessment::context::PlanContext;
-use super::assessment::failure::blocked;
+use super::assessment::failure::find_blocker;
 use super::assessment::joining;
 use super::assessment::machines::Machines;
 use super::assessment::situation::Situation;
@@ -189,7 +189,7 @@ fn restart_first(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         if !holds_data || view.machine.is_none_or(|m| m.skip) || !cx.is_named(view.name) {
             continue;
         }
-        if super::assessment::waiting::lost_majority(view, cx).is_some() {
+        if super::assessment::waiting::find_lost_majority(view, cx).is_some() {
             out.wait(Some(view.name), Reason::AwaitsQuorum { name: view.name.clone() });
             continue;
         }
@@ -199,7 +199,7 @@ fn restart_first(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 }
 
 /// The machine that would initialise a cluster that does not exist yet, if `--node` leaves it out.
-pub(super) fn left_out<'a>(cx: &Machines<'a>) -> Option<&'a MachineName> {
+pub(super) fn find_excluded_first_server<'a>(cx: &Machines<'a>) -> Option<&'a MachineName> {
     match exists(cx) {
         Exists::LeftOut(first) => Some(first),
         Exists::Yes | Exists::No | Exists::Waiting(..) => None,
@@ -218,7 +218,7 @@ fn initialise(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if !ready {
         return out.wait(None, Reason::FirstIsNotInstalled { name: first.clone() });
     }
-    if !joining::is_current(view) || joining::awaits_secret_files(cx, view) {
+    if !joining::is_ready_to_join(view) || joining::awaits_secret_files(cx, view) {
         return;
     }
     // Leftovers of a failed initialisation: no datastore, but files that prevent another attempt.
@@ -244,14 +244,14 @@ fn join(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         .views
         .values()
         .filter(|v| v.situation == Situation::Join && v.machine.is_some_and(|m| m.role == Role::ControlPlane))
-        .filter(|v| joining::is_current(v) && !joining::awaits_secret_files(cx, v))
+        .filter(|v| joining::is_ready_to_join(v) && !joining::awaits_secret_files(cx, v))
         .collect();
     // An update of a control plane that has started finishes first.
     let by_terraform = cx.views.keys().filter(|name| out.is_changed_by_terraform(name));
     let changing = cx.disruptions.granted.keys().chain(by_terraform).copied().find(|name| {
         cx.member(name).is_some() || cx.of(name).is_some_and(|v| v.role_now() == Some(Role::ControlPlane))
     });
-    let next = joining::next_join(cx).filter(|_| !Rule::EtcdQuorum.forbids(changing.is_some()));
+    let next = joining::find_next_join(cx).filter(|_| !Rule::EtcdQuorum.forbids(changing.is_some()));
     for view in waiting {
         if !cx.is_named(view.name) {
             out.wait(Some(view.name), Reason::WouldJoin { name: view.name.clone() });
@@ -265,7 +265,7 @@ fn join(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             out.step(Risk::None, Effect::Join { machine, role: Role::ControlPlane, via }, reason);
             continue;
         }
-        match blocked(cx, Some(view.name), EffectKind::Join) {
+        match find_blocker(cx, Some(view.name), EffectKind::Join) {
             Some(refusal) => out.refuse(Some(view.name), refusal),
             None => out.wait(Some(view.name), why_not(cx, view, next.map(|(j, _)| j), changing)),
         }
@@ -282,7 +282,9 @@ fn why_not(
     if let Some(why) = view.why_bad() {
         return Reason::FailedBeforeJoining { name, why: why.to_owned() };
     }
-    if let Some(reason) = joining::too_new(cx, view).or_else(|| joining::too_old(cx, view)) {
+    if let Some(reason) =
+        joining::check_version_too_new(cx, view).or_else(|| joining::check_version_too_old(cx, view))
+    {
         return reason;
     }
     if let Some(other) = next {
@@ -300,7 +302,7 @@ fn why_not(
     match cx.etcd {
         None => Reason::EtcdIsUnknown { name },
         Some(members) => {
-            let ill = List::of(joining::in_the_way(members, view.name).map(|m| m.name.as_str()));
+            let ill = List::of(joining::list_blocking_members(members, view.name).map(|m| m.name.as_str()));
             Reason::MembersAreIll { name, ill }
         }
     }

@@ -24,7 +24,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         cx.views.values().filter(|view| view.is_control_plane_node() || view.joined_as_control_plane());
     let mut all: Vec<_> = members.filter_map(|view| Some((view, data(view)?))).collect();
     // Every member reports that one is full. Those that gain by it come first.
-    all.sort_by_key(|(_, data)| !etcd::gains(data.size, data.used));
+    all.sort_by_key(|(_, data)| !etcd::is_worth_defragmenting(data.size, data.used));
     for (view, EtcdData { size, used, is_full }) in all {
         let unused = size.saturating_sub(used);
         let (size_mb, used_mb) = (size >> 20, used >> 20);
@@ -37,7 +37,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         if !(is_full || pays_off) || out.plans(EffectKind::Restart, view.name) {
             continue;
         }
-        if let Some(why) = restarts::vote_needed(cx, view) {
+        if let Some(why) = restarts::check_etcd_quorum(cx, view) {
             if is_full {
                 let is_degraded = matches!(why, Reason::VoteIsNeeded { voters: 3.., .. });
                 out.wait(
@@ -47,7 +47,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             }
             continue;
         }
-        if heal::other_control_plane(cx, view, out).is_some() {
+        if heal::find_busy_control_plane(cx, view, out).is_some() {
             continue;
         }
         let effect = Effect::Defragment { machine: view.name.clone() };

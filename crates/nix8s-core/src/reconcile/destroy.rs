@@ -5,7 +5,7 @@
 //! NixOS and data disks are kept.
 
 use super::assessment::failure::Refusal;
-use super::assessment::failure::blocked;
+use super::assessment::failure::find_blocker;
 use super::assessment::machines::Machines;
 use super::assessment::view::MachineView;
 use crate::approval::Risk;
@@ -50,7 +50,7 @@ fn machine(
     if view.history.lost || !view.is_provisioned(cx.cluster) || !is_left {
         return;
     }
-    if let Some(refusal) = blocked(cx, Some(view.name), EffectKind::Clean) {
+    if let Some(refusal) = find_blocker(cx, Some(view.name), EffectKind::Clean) {
         waits.push(wait(refusal));
         return;
     }
@@ -85,11 +85,8 @@ fn out_of_reach(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
             return Some(Reason::HostKeyInDestroy { name, fingerprint: fingerprint.clone(), cluster });
         }
         Reach::Denied { .. } => {
-            return super::assessment::waiting::denied(view).map(|(message, advice)| Reason::IsDenied {
-                name,
-                reported: message,
-                advice,
-            });
+            return super::assessment::waiting::find_login_error(view)
+                .map(|(message, advice)| Reason::IsDenied { name, reported: message, advice });
         }
         Reach::Unknown | Reach::Refused | Reach::Locked | Reach::TimedOut => {
             return Some(Reason::IsSilentInDestroy { name, cluster });

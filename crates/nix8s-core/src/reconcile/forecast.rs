@@ -51,7 +51,7 @@ const ROUNDS_MAX: usize = 64;
 
 /// The steps after `plan` if everything succeeds. Disruptions are ordered but not planned one by one, so that
 /// a rollout over many machines costs as much as one over a single machine.
-pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &Approval) -> Vec<Step> {
+pub fn forecast_steps(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &Approval) -> Vec<Step> {
     let mut steps: Vec<Step> = Vec::new();
     // Where the steps of the last round begin.
     let mut last = 0;
@@ -88,7 +88,7 @@ pub fn forecast(cluster: &Cluster, mut seen: Observed, plan: &Plan, approval: &A
 /// Once all machines have a minor release, systems of the next one are wanted. They have not been evaluated
 /// yet: their paths are invented, and never leave the forecast. Returns whether the version has changed.
 fn evaluate_next(cluster: &Cluster, seen: &mut Observed) -> bool {
-    let next = super::next_version(cluster, &seen.api);
+    let next = super::choose_next_version(cluster, &seen.api);
     if next == seen.wanted_version {
         return false;
     }

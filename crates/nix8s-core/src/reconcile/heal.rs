@@ -14,7 +14,7 @@ use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::MachineName;
 use crate::observed::Space;
-use crate::observed::votes;
+use crate::observed::is_healthy_voter;
 use crate::plan::Day;
 use crate::plan::Purpose;
 use crate::plan::Reason;
@@ -33,7 +33,7 @@ enum Heal {
 }
 
 /// Whether another control plane is being changed or restarted by this plan.
-pub fn other_control_plane<'c>(
+pub fn find_busy_control_plane<'c>(
     cx: &'c PlanContext<'_>,
     view: &MachineView<'_>,
     out: &PlanBuilder<'_, '_>,
@@ -47,10 +47,11 @@ pub fn other_control_plane<'c>(
     // A healthy one waits for one that was restarted and has not recovered, however long that takes:
     // otherwise nix8s would have taken both down. One that is not healthy has nothing to lose, and waits only
     // as long as a restart takes.
-    let members = restarts::own_members(view).filter(|members| votes(members, view.name));
+    let members =
+        restarts::find_reported_members(view).filter(|members| is_healthy_voter(members, view.name));
     let recovers = |name: &MachineName| {
         let other = cx.of(name);
-        let away = members.is_some_and(|members| !votes(members, name));
+        let away = members.is_some_and(|members| !is_healthy_voter(members, name));
         let restarts = other.and_then(|v| v.history.restarts.as_ref());
         let restarted = restarts.is_some_and(|r| away || cx.now < r.last + restarts::SETTLE);
         // The Node's status may be from before the restart; etcd's report about the vote is current.
@@ -71,7 +72,7 @@ pub fn other_control_plane<'c>(
 const FULL_BYTES: u64 = 8 << 20;
 
 /// Why Kubernetes cannot work on a machine, if the disk with its data is full.
-pub fn full_disk(view: &MachineView<'_>) -> Option<Reason> {
+pub fn check_disk_space(view: &MachineView<'_>) -> Option<Reason> {
     let is_full = |space: &&Space| space.is_for_kubernetes() && space.free < FULL_BYTES;
     let path = view.probe?.space.iter().find(is_full)?.path.clone();
     Some(Reason::DiskIsFull { name: view.name.clone(), path })
@@ -86,18 +87,19 @@ pub fn plan(
     out: &mut PlanBuilder<'_, '_>,
 ) {
     let name = view.name;
-    if let Some(reason) = full_disk(view) {
+    if let Some(reason) = check_disk_space(view) {
         return out.wait(Some(name), reason);
     }
     match heal(view, since, cx.now) {
         Heal::Restart => {
-            if let Some(reason) = restarts::vote_needed(cx, view) {
+            if let Some(reason) = restarts::check_etcd_quorum(cx, view) {
                 out.wait(Some(name), reason);
-            } else if let Some(other) = other_control_plane(cx, view, out) {
+            } else if let Some(other) = find_busy_control_plane(cx, view, out) {
                 out.wait(Some(name), Reason::RestartsAfter { name: name.clone(), other: other.clone() });
             } else {
-                let voted = restarts::own_members(view).is_some_and(|members| votes(members, name));
-                let renew = upkeep::certificates_are_due(cx, view);
+                let voted = restarts::find_reported_members(view)
+                    .is_some_and(|members| is_healthy_voter(members, name));
+                let renew = upkeep::is_renewal_due(cx, view);
                 out.step(Risk::None, Effect::Restart { machine: name.clone(), voted, renew }, why);
             }
         }
@@ -136,24 +138,24 @@ fn heal(view: &MachineView<'_>, since: Timestamp, now: Timestamp) -> Heal {
 }
 
 /// Reports that renewing certificates or restarting units was given up.
-pub fn renewal_given_up(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
-    if (upkeep::certificates_are_due(cx, view) || upkeep::has_failed_units(view))
-        && let Some(reason) = upkeep::why_not(cx, view)
+pub fn report_abandoned_upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+    if (upkeep::is_renewal_due(cx, view) || upkeep::has_failed_units(view))
+        && let Some(reason) = upkeep::find_give_up_reason(cx, view)
     {
         out.wait(Some(view.name), reason);
     }
 }
 
 /// Plans the upkeep, followed by the health checks.
-pub fn upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+pub fn plan_upkeep(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let Some(running) = view.running() else { return };
     let machine = view.name.clone();
-    let link = match upkeep::upgrade(cx, view) {
+    let link = match upkeep::plan_unfinished_upgrade(cx, view) {
         Some(link) => link,
         None => {
-            let end = upkeep::certificates_end(cx, view).unwrap_or(cx.now);
+            let end = upkeep::find_certificate_expiry(cx, view).unwrap_or(cx.now);
             let members = view.probe.and_then(|probe| probe.etcd.as_deref());
-            let voted = members.is_some_and(|members| votes(members, view.name));
+            let voted = members.is_some_and(|members| is_healthy_voter(members, view.name));
             let reason = match view.history.renew {
                 true => Purpose::AskedForAgain,
                 false => Purpose::CertificatesEnd { date: Day(end) },

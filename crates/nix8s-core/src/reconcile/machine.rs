@@ -1,8 +1,8 @@
 //! machine: installs machines without a system, adopts those that have one, and reports why others wait.
 
 use super::assessment::context::PlanContext;
+use super::assessment::disk::check_required_disks;
 use super::assessment::disk::find_unresolved_rule;
-use super::assessment::disk::missing_disk;
 use super::assessment::hardware::find_install_block;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
@@ -25,8 +25,8 @@ use crate::secret::Secret;
 /// Plans installations.
 pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let installs_only = cx.approval.phase.as_deref() == Some(phase_name::PROVISIONING);
-    let left_out = super::control_plane::left_out(cx);
-    let missing = super::secrets::missing(cx);
+    let left_out = super::control_plane::find_excluded_first_server(cx);
+    let missing = super::secrets::list_missing(cx);
     for view in cx.views.values() {
         // Membership is checked in a later phase than the selected one.
         if installs_only && view.situation == Situation::Unknown {
@@ -42,7 +42,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             }
             continue;
         }
-        if let Some(reason) = super::assessment::waiting::wait(view, cx) {
+        if let Some(reason) = super::assessment::waiting::find_wait_reason(view, cx) {
             match cx.is_named(view.name) {
                 true => out.wait(Some(view.name), reason),
                 false => out.mention(view.name, reason),
@@ -151,7 +151,7 @@ fn cannot_be_installed(cx: &PlanContext<'_>, view: &MachineView<'_>, machine: &M
     if let Some(reason) = find_unresolved_rule(view) {
         return Some(reason);
     }
-    if is_installer && let Some(reason) = missing_disk(cx, view) {
+    if is_installer && let Some(reason) = check_required_disks(cx, view) {
         return Some(reason);
     }
     (!cx.is_named(view.name)).then_some(Reason::WouldBeInstalled { name })

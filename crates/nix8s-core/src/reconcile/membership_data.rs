@@ -74,7 +74,7 @@ fn rejoins<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>) -> Option<&'a Machi
     let probe = view.probe.filter(|_| cx.cluster.distribution == Distribution::K3s && votes(view))?;
     // Writing the file would start a k3s that is not running.
     let role = probe.role.as_deref().filter(|_| probe.kubelet)?;
-    let named = k3s::joins(role);
+    let named = k3s::parse_server_url(role);
     let vip = cx.cluster.ha.vip.map(|vip| format!("https://{}", SocketAddr::new(vip, cx.cluster.ha.port)));
     if vip.is_some() && vip.as_deref() == named {
         return None;

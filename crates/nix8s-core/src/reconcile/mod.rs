@@ -44,13 +44,13 @@ use crate::plan::Plan;
 use crate::plan::Wait;
 use crate::procedure::find_unfinished;
 
-pub use assessment::change::differences;
+pub use assessment::change::list_differences;
 use assessment::context::PlanContext;
 use assessment::facts::Facts;
 use assessment::facts::When;
-pub use assessment::release::next_version;
+pub use assessment::release::choose_next_version;
 use builder::PlanBuilder;
-pub use forecast::forecast;
+pub use forecast::forecast_steps;
 
 /// The kinds of things that reconcilers read and write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
@@ -253,17 +253,22 @@ pub const RECONCILERS: &[Reconciler] = &[
 
 /// The plan for now.
 pub fn plan(cluster: &Cluster, seen: &Observed, now: Timestamp, approval: &Approval) -> Plan {
-    plan_in(&context(cluster, seen, now, approval))
+    plan_in(&build_context(cluster, seen, now, approval))
 }
 
 /// How many machines a plan would interrupt or remove, if that exceeds the limit of approval and policy (rule
 /// 17).
-pub fn over_limit(cluster: &Cluster, seen: &Observed, now: Timestamp, approval: &Approval) -> Option<u32> {
-    context(cluster, seen, now, approval).disruptions.over_limit
+pub fn count_affected_over_limit(
+    cluster: &Cluster,
+    seen: &Observed,
+    now: Timestamp,
+    approval: &Approval,
+) -> Option<u32> {
+    build_context(cluster, seen, now, approval).disruptions.over_limit
 }
 
 /// The context from which a plan for now is made.
-pub(crate) fn context<'a>(
+pub(crate) fn build_context<'a>(
     cluster: &'a Cluster,
     seen: &'a Observed,
     now: Timestamp,

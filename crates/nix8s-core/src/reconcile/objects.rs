@@ -8,7 +8,7 @@ use self::order::PendingSet;
 use super::assessment::context::PlanContext;
 use super::assessment::failure::ATTEMPTS_MAX;
 use super::assessment::failure::Refusal;
-use super::assessment::failure::blocked;
+use super::assessment::failure::find_blocker;
 use super::assessment::failure::is_given_up;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
@@ -260,8 +260,9 @@ fn connects_no_pods(api: &ApiSeen) -> bool {
 /// Whether a machine is ready to join as a node, and no step that this needs was given up.
 fn is_about_to_join(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
     let is_node = view.machine.is_some_and(|machine| machine.role != Role::None);
-    let is_given_up =
-        |kind| blocked(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp);
+    let is_given_up = |kind| {
+        find_blocker(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp)
+    };
     is_node
         && view.node_absent()
         && !matches!(view.situation, Situation::Skip | Situation::Away | Situation::Leave)

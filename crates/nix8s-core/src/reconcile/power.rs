@@ -30,7 +30,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in list_installed(cx).filter(|view| cx.is_named(view.name)) {
         let is_helped =
             [EffectKind::PowerOn, EffectKind::Unlock].into_iter().any(|kind| out.plans(kind, view.name));
-        if let Some(reason) = waiting::wait(view, cx).filter(|_| !is_helped) {
+        if let Some(reason) = waiting::find_wait_reason(view, cx).filter(|_| !is_helped) {
             out.wait(Some(view.name), reason);
         }
     }
@@ -80,7 +80,7 @@ pub(super) fn await_other_nodes(
 }
 
 fn begin_shutdown(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
-    if !super::backup::comes_before_shutdown(cx, out) {
+    if !super::backup::plan_before_shutdown(cx, out) {
         out.step(Risk::None, Effect::BeginShutdown, Purpose::ShutdownWasRequested);
     }
 }

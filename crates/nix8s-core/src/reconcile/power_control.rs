@@ -13,7 +13,7 @@ use crate::effect::EffectKind;
 use crate::model::Provisioner;
 use crate::model::Role;
 use crate::observed::Reach;
-use crate::observed::votes;
+use crate::observed::is_healthy_voter;
 use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 use crate::plan::rule::Rule;
@@ -71,7 +71,7 @@ fn cycle_power(cx: &PlanContext<'_>, view: &MachineView<'_>, silent: usize) -> O
     let machine = view.machine?;
     let limit = SignedDuration::try_from(machine.bmc()?.boot_timeout).ok()?;
     let mut members = cx.views.values().filter_map(|other| other.probe?.etcd.as_ref());
-    let is_voting = members.any(|members| votes(members, view.name));
+    let is_voting = members.any(|members| is_healthy_voter(members, view.name));
     // A machine that waits for its passphrase is not hung.
     let may_wait_at_console =
         machine.encryption.as_ref().is_some_and(|it| it.needs_console(&Default::default(), true));

@@ -27,7 +27,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         } else if view.situation == Situation::WithoutData && !cx.disruptions.refused.contains_key(view.name)
         {
             let reason = Reason::MayRecover { name: view.name.clone(), why: Purpose::EtcdDataIsGone };
-            let until = restarts::recovers_until(view, cx.now).min(cx.next_observation());
+            let until = restarts::compute_recovery_deadline(view, cx.now).min(cx.next_observation());
             out.wait_until(Some(view.name), reason, until);
         } else if matches!(view.situation, Situation::LeaveToErase | Situation::WithoutData)
             || view.changes_role()
@@ -48,7 +48,7 @@ fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
         return out.wait(Some(name), reason);
     }
     if view.has_unconfirmed_switch() {
-        return super::system::undone(cx, view, out);
+        return super::system::await_rollback(cx, view, out);
     }
     if Rule::UnknownIsNotAbsent.forbids(!cx.disruptions.granted.contains_key(name)) {
         return out.refuse_change(view.name);
@@ -61,7 +61,7 @@ fn leave(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
     };
     let Some(mut links) = depart(cx, view, why, out) else { return };
     let leaves_etcd = links.iter().any(|(effect, _)| matches!(effect, Effect::LeaveEtcd { .. }));
-    if leaves_etcd && super::backup::comes_before_removal(cx, out) {
+    if leaves_etcd && super::backup::plan_before_removal(cx, out) {
         return;
     }
     let risk = if links.is_empty() && cx.is_data_gone() { Risk::None } else { Risk::Removes };
@@ -130,7 +130,7 @@ fn depart(
         && !is_cleaned
     {
         if node.ready {
-            links.extend(super::rollout::drain(cx, view, why.clone()));
+            links.extend(super::rollout::plan_drain(cx, view, why.clone()));
         } else if !runs_installer && !cx.seen.has_lost_data(name) && !restarts::is_exhausted(view) {
             // Without a working kubelet its pods cannot be moved within their disruption budgets.
             let since = view.history.not_ready_since.unwrap_or(cx.now);

@@ -1,10 +1,10 @@
 //! The steps that update or reboot one machine during a rollout.
 
 use super::assessment::change::Class;
-use super::assessment::change::differences;
-use super::assessment::change::reboots_into;
+use super::assessment::change::list_differences;
+use super::assessment::change::needs_reboot;
 use super::assessment::context::PlanContext;
-use super::assessment::unattended::limit_drain;
+use super::assessment::unattended::compute_drain_timeout;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
 use super::unlock;
@@ -18,11 +18,11 @@ use crate::plan::PlannedEffect;
 use crate::plan::Purpose;
 
 /// What differs between the running system and the wanted system.
-pub(super) fn changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
+pub(super) fn describe_changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
     let Some(running) = view.running() else {
         return Purpose::ShouldRun { system: wanted.path.short().to_owned() };
     };
-    let parts = differences(running, wanted);
+    let parts = list_differences(running, wanted);
     let is_reconfigured = view.is_control_plane_node()
         && running.foundation.as_ref().is_some_and(|it| it.distribution.row().upgrades_components)
         && running.version == wanted.version
@@ -35,10 +35,10 @@ pub(super) fn changes(view: &MachineView<'_>, wanted: &System) -> Purpose {
     }
 }
 
-pub(super) fn switch(cx: &PlanContext<'_>, view: &MachineView<'_>, wanted: &System) -> Effect {
+pub(super) fn build_switch_effect(cx: &PlanContext<'_>, view: &MachineView<'_>, wanted: &System) -> Effect {
     // A reboot would undo a test.
     let reboot = if view.action == Action::Test { Reboot::Never } else { cx.cluster.upgrade.reboot };
-    let restarts = reboots_into(cx.cluster, view, wanted);
+    let restarts = needs_reboot(cx.cluster, view, wanted);
     Effect::Switch {
         machine: view.name.clone(),
         system: wanted.path.clone(),
@@ -49,14 +49,14 @@ pub(super) fn switch(cx: &PlanContext<'_>, view: &MachineView<'_>, wanted: &Syst
 }
 
 /// The health checks after a switch. Changes that need a reboot are checked after it.
-pub(super) fn gates(view: &MachineView<'_>, wanted: &System) -> Option<PlannedEffect> {
+pub(super) fn plan_health_checks(view: &MachineView<'_>, wanted: &System) -> Option<PlannedEffect> {
     let effect = Effect::CheckGates { machine: view.name.clone(), system: wanted.path.clone() };
     (view.action != Action::Boot).then_some((effect, Purpose::HealthChecks))
 }
 
 /// Updates one machine: drains it if necessary, switches the system, runs the health checks, and uncordons
 /// it.
-pub(super) fn roll(
+pub(super) fn plan_update(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
     wanted: &System,
@@ -66,17 +66,17 @@ pub(super) fn roll(
     let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
     let drains = class == Class::Drain;
     if drains {
-        links.extend(take_out_of_service(cx, view, changes(view, wanted)));
+        links.extend(take_out_of_service(cx, view, describe_changes(view, wanted)));
     }
-    links.extend(super::assessment::release::components(cx, view, wanted));
-    links.push((switch(cx, view, wanted), changes(view, wanted)));
-    links.extend(gates(view, wanted));
+    links.extend(super::assessment::release::plan_component_upgrade(cx, view, wanted));
+    links.push((build_switch_effect(cx, view, wanted), describe_changes(view, wanted)));
+    links.extend(plan_health_checks(view, wanted));
     links.extend(uncordon(view).filter(|_| drains));
     out.chain(Risk::Interrupts, links);
 }
 
 /// Reboots one machine: drains the node, reboots, runs the health checks, and uncordons the node.
-pub(super) fn reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+pub(super) fn plan_reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let (Some(boot), Some(running)) = (view.find_boot_to_end(), view.running()) else { return };
     let machine = view.name.clone();
     let system = view.probe.and_then(|probe| probe.boots.as_ref()).unwrap_or(&running.path).clone();
@@ -98,7 +98,7 @@ pub(super) fn reboot(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut Pla
 }
 
 fn take_out_of_service(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
-    let mut links = drain(cx, view, why);
+    let mut links = plan_drain(cx, view, why);
     // A drain that cannot succeed would only use up its time limit.
     if !has_room_elsewhere(cx, view) {
         links.retain(|(effect, _)| !matches!(effect, Effect::Drain { .. }));
@@ -121,13 +121,13 @@ fn has_room_elsewhere(cx: &PlanContext<'_>, view: &MachineView<'_>) -> bool {
 }
 
 /// Drains a node. If the user cordoned it, that cordon is not changed.
-pub(super) fn drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
+pub(super) fn plan_drain(cx: &PlanContext<'_>, view: &MachineView<'_>, why: Purpose) -> Vec<PlannedEffect> {
     let machine = view.name.clone();
     let mut links = Vec::new();
     if view.node_seen().is_some_and(|n| n.cordon == Cordon::None) {
         links.push((Effect::Cordon { machine: machine.clone() }, why));
     }
-    let timeout = limit_drain(cx, view);
+    let timeout = compute_drain_timeout(cx, view);
     links.push((Effect::Drain { machine, timeout }, Purpose::PodsMoveFirst));
     links
 }

@@ -3,11 +3,11 @@
 //! The other hooks are added to the steps of all reconcilers in one place ([`super::builder`]).
 
 use super::assessment::bootstrap;
-use super::assessment::bootstrap::failure;
+use super::assessment::bootstrap::find_failure;
 use super::assessment::bootstrap::hook;
 use super::assessment::bootstrap::hook::Due;
 use super::assessment::context::PlanContext;
-use super::assessment::failure::blocked;
+use super::assessment::failure::find_blocker;
 use super::assessment::machines::Machines;
 use super::assessment::phase;
 use super::assessment::situation::Situation;
@@ -40,16 +40,16 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// Plans the hooks that do not belong to a planned step, and reports those that failed.
 fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for view in cx.views.values() {
-        let mut due = hook::owed(cx, view);
+        let mut due = hook::list_overdue_hooks(cx, view);
         due.extend(find_creation(cx, view, out));
         due.retain(|due| is_its_phase(cx, &due.script.when));
         due.extend(on_error(cx, view, out));
         out.scripts(
             due.into_iter()
-                .map(|due| (bootstrap::link(due.script, due.machine, &due.key), Vec::new()))
+                .map(|due| (bootstrap::plan_script(due.script, due.machine, &due.key), Vec::new()))
                 .collect(),
         );
-        if let Some((script, about)) = hook::failed(cx, view, held_by(cx, view))
+        if let Some((script, about)) = hook::find_failed_hook(cx, view, held_by(cx, view))
             && let Some(failed) =
                 cx.seen.history.script(&script.name, about).and_then(|history| history.failed.as_ref())
         {
@@ -62,19 +62,19 @@ fn hooks(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             Moment::After(transition)
                 if is_its_phase(cx, &script.when) && !is_going_on(cx, transition, out) =>
             {
-                hook::last(cx, script, transition)
+                hook::find_last_transition_time(cx, script, transition)
             }
             Moment::OnError => cx.seen.history.errors.map(|errors| errors.last),
             Moment::Before(_) | Moment::After(_) | Moment::Absent | Moment::Phase { .. } => None,
         };
-        let Some(at) = happened.filter(|at| hook::is_known(cx, script, *at)) else { continue };
+        let Some(at) = happened.filter(|at| hook::was_configured_at(cx, script, *at)) else { continue };
         let history = cx.seen.history.script(&script.name, None);
         let is_later = history.and_then(|history| history.done.as_ref()).is_none_or(|done| done.at < at);
         let key = at.to_string();
-        if let Some(failed) = failure(history, script, &key) {
+        if let Some(failed) = find_failure(history, script, &key) {
             say_failed(cx, script, None, failed, out);
-        } else if is_later && bootstrap::skipped_place(cx, script).is_none() {
-            links.push((bootstrap::link(script, None, &key), Vec::new()));
+        } else if is_later && bootstrap::find_skipped_host(cx, script).is_none() {
+            links.push((bootstrap::plan_script(script, None, &key), Vec::new()));
         }
     }
     out.scripts(links);
@@ -122,10 +122,10 @@ fn find_creation<'a>(
     {
         return None;
     }
-    let script = hook::hooks(cx, Moment::Absent).find(|script| bootstrap::can_run(cx, script, view))?;
+    let script = hook::list_hooks(cx, Moment::Absent).find(|script| bootstrap::can_run(cx, script, view))?;
     let history = cx.seen.history.script(&script.name, Some(view.name));
     let key = format!("{} {}", view.history.happened(Transition::Delete), script.digest);
-    if let Some(failed) = failure(history, script, &key) {
+    if let Some(failed) = find_failure(history, script, &key) {
         say_failed(cx, script, Some(view.name), failed, out);
         return None;
     }
@@ -145,13 +145,13 @@ fn find_creation<'a>(
 fn on_error<'a>(cx: &PlanContext<'a>, view: &MachineView<'a>, out: &mut PlanBuilder<'_, '_>) -> Vec<Due<'a>> {
     let Some(errors) = view.history.errors else { return Vec::new() };
     let key = errors.count.to_string();
-    let mine = hook::hooks(cx, Moment::OnError).filter(|script| script.scope == Scope::Node);
+    let mine = hook::list_hooks(cx, Moment::OnError).filter(|script| script.scope == Scope::Node);
     let due = mine.filter(|script| {
         let history = cx.seen.history.script(&script.name, Some(view.name));
-        let failed = failure(history, script, &key);
+        let failed = find_failure(history, script, &key);
         failed.into_iter().for_each(|failed| say_failed(cx, script, Some(view.name), failed, out));
         let open = !bootstrap::is_done(history, &key) && failed.is_none();
-        open && hook::is_known(cx, script, errors.last) && bootstrap::can_run(cx, script, view)
+        open && hook::was_configured_at(cx, script, errors.last) && bootstrap::can_run(cx, script, view)
     });
     let due: Vec<&Script> = due.collect();
     due.into_iter().map(|script| Due { script, machine: Some(view.name), key: key.clone() }).collect()
@@ -172,19 +172,19 @@ fn is_going_on(cx: &PlanContext<'_>, transition: Transition, out: &PlanBuilder<'
             phase_name::KUBERNETES
         }
     };
-    planned.iter().any(|kind| out.has(*kind)) || on_the_way(cx, phase::order(cx, order))
+    planned.iter().any(|kind| out.has(*kind)) || on_the_way(cx, phase::look_up_order(cx, order))
 }
 
 /// Plans the scripts of the first unfinished phase, once everything else in it is done.
 fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     for script in &cx.cluster.bootstrap.scripts {
         if let (Moment::Phase { .. }, Scope::Cluster, Some(on)) =
-            (&script.when, script.scope, bootstrap::skipped_place(cx, script))
+            (&script.when, script.scope, bootstrap::find_skipped_host(cx, script))
         {
             out.wait_each(Reason::ScriptIsOnSkipped { script: script.name.clone(), name: on.clone() });
         }
     }
-    let mut tasks = phase::tasks(cx);
+    let mut tasks = phase::list_tasks(cx);
     if let Some(only) = &cx.approval.phase {
         // Scripts that run with each `apply` are never finished.
         let is_left = |task: &&phase::Task<'_>| {
@@ -206,7 +206,7 @@ fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     let mut stopped = std::collections::BTreeSet::new();
     for task in tasks.iter().filter(|task| task.order == at && !phase::is_over(cx, task)) {
         let history = cx.seen.history.script(&task.script.name, task.machine);
-        if let Some(failed) = failure(history, task.script, &task.key) {
+        if let Some(failed) = find_failure(history, task.script, &task.key) {
             say_failed(cx, task.script, task.machine, failed, out);
             stopped.insert((task.machine, &task.script.name));
             continue;
@@ -219,7 +219,7 @@ fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             cx.of(name).is_some_and(|view| phase::is_ready_for(cx, task.script, at, view))
         });
         if !busy && here && !stopped.iter().any(after_failed) {
-            let link = bootstrap::link(task.script, task.machine, &task.key);
+            let link = bootstrap::plan_script(task.script, task.machine, &task.key);
             let before = planned.iter().filter(|(name, _)| task.script.deps.contains(*name));
             let after = before.map(|(_, id)| id.clone()).collect();
             planned.push((&task.script.name, link.0.id()));
@@ -235,22 +235,23 @@ fn phases(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 
 /// Whether nix8s itself still has work in the phases up to this order, now or later.
 fn on_the_way(cx: &PlanContext<'_>, at: u32) -> bool {
-    if cx.views.values().any(|view| phase::is_coming(cx, at, view)) {
+    if cx.views.values().any(|view| phase::will_become_ready(cx, at, view)) {
         return true;
     }
     let rolls = |view: &MachineView<'_>| match cx.disruptions.refused.get(view.name) {
         Some(refusal) => refusal.cause().ends() == ResolvedBy::Time,
         None => cx.disruptions.granted.contains_key(view.name),
     };
-    if at >= phase::order(cx, phase_name::KUBERNETES)
+    if at >= phase::look_up_order(cx, phase_name::KUBERNETES)
         && cx.views.values().any(|view| rolls(view) || settles(cx, view))
     {
         return true;
     }
-    let platform = cx.cluster.platform.as_ref().filter(|_| at >= phase::order(cx, phase_name::COZYSTACK));
+    let platform =
+        cx.cluster.platform.as_ref().filter(|_| at >= phase::look_up_order(cx, phase_name::COZYSTACK));
     platform.is_some_and(|wanted| {
         let differs = cx.api.is_some_and(|api| api.platforms.get(&wanted.name) != Some(&wanted.version));
-        let blocked = blocked(cx, None, EffectKind::InstallPlatform);
+        let blocked = find_blocker(cx, None, EffectKind::InstallPlatform);
         differs && blocked.is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
     })
 }
@@ -267,7 +268,7 @@ fn settles(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     }
     let asks =
         !view.history.bad.contains_key(&running.path) && view.history.good.as_ref() != Some(&running.path);
-    let gates = blocked(cx, Some(view.name), EffectKind::CheckGates);
+    let gates = find_blocker(cx, Some(view.name), EffectKind::CheckGates);
     asks && gates.is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
 }
 
@@ -279,7 +280,7 @@ fn say_failed(
     failed: &ScriptFailed,
     out: &mut PlanBuilder<'_, '_>,
 ) {
-    let reason = bootstrap::failed_reason(cx, script, machine, failed);
+    let reason = bootstrap::explain_failure(cx, script, machine, failed);
     match machine {
         Some(_) => out.wait(machine, reason),
         None => out.wait_each(reason),

@@ -12,11 +12,11 @@ use super::assessment::situation::Situation;
 use super::assessment::unattended::await_console;
 use super::assessment::view::MachineView;
 use super::builder::PlanBuilder;
-use super::rollout::changes;
-use super::rollout::gates;
-use super::rollout::reboot;
-use super::rollout::roll;
-use super::rollout::switch;
+use super::rollout::build_switch_effect;
+use super::rollout::describe_changes;
+use super::rollout::plan_health_checks;
+use super::rollout::plan_reboot;
+use super::rollout::plan_update;
 use super::unlock;
 use crate::approval::Risk;
 use crate::build_location::is_built_on_machine;
@@ -64,7 +64,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
                     let effect = Effect::Confirm { machine: view.name.clone(), system: system.path.clone() };
                     out.step(Risk::None, effect, Purpose::WasNotConfirmed);
                 }
-                None => undone(cx, view, out),
+                None => await_rollback(cx, view, out),
             }
             continue;
         }
@@ -166,7 +166,7 @@ fn unconfirmed<'a>(cx: &PlanContext<'_>, view: &MachineView<'a>) -> Option<&'a S
 
 /// A run that ended between a switch and its confirmation left the switch unconfirmed. The machine rolls back
 /// automatically, and until then the system that it runs proves nothing.
-pub(super) fn undone(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
+pub(super) fn await_rollback(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     out.wait_until(Some(view.name), Reason::IsRollingBack { name: view.name.clone() }, cx.next_observation());
 }
 
@@ -175,15 +175,15 @@ fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBu
     let Some(wanted) = view.wanted else { return };
     // A machine with a running kubelet may be a member, or become one at any moment: it is updated as a
     // member. One whose version is too old or too new to join has to get another one first.
-    let too_old = view.is_configured_as_control_plane() && joining::too_old(cx, view).is_some();
-    let cannot_join = too_old || joining::runs_ahead(cx, view);
+    let too_old = view.is_configured_as_control_plane() && joining::check_version_too_old(cx, view).is_some();
+    let cannot_join = too_old || joining::is_newer_than_cluster(cx, view);
     let may_run = (joining::may_register(view) && !(cannot_join && cx.member(view.name).is_none()))
         || (matches!(view.situation, Situation::Unknown) && view.history.joined.is_some());
     if view.starts_later() {
         return;
     }
     if may_run
-        || (joining::is_current(view) && !cannot_join)
+        || (joining::is_ready_to_join(view) && !cannot_join)
         || view.wanted_is_bad()
         || !cx.is_named(view.name)
     {
@@ -192,8 +192,8 @@ fn before_joining(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBu
     if let Some(reason) = may_join_ahead(cx, view, wanted).or_else(|| await_console(cx, view, true)) {
         return out.wait(Some(view.name), reason);
     }
-    if copied(cx, view, wanted, out) {
-        let switch = (switch(cx, view, wanted), Purpose::NotAMemberYet);
+    if plan_copy_if_missing(cx, view, wanted, out) {
+        let switch = (build_switch_effect(cx, view, wanted), Purpose::NotAMemberYet);
         out.chain(Risk::None, unlock::prepare_update(cx, view, wanted).into_iter().chain([switch]).collect());
     }
 }
@@ -220,28 +220,28 @@ fn outside(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'
         return;
     }
     if cx.disruptions.granted.get(view.name) == Some(&Disruption::Reboot) {
-        return reboot(cx, view, out);
+        return plan_reboot(cx, view, out);
     }
     let Some(wanted) = view.wanted.filter(|_| view.class != Class::Same) else {
         out.refuse_change(view.name);
         return settle(cx, view, out);
     };
-    let there = copied(cx, view, wanted, out);
+    let there = plan_copy_if_missing(cx, view, wanted, out);
     if !cx.disruptions.granted.contains_key(view.name) {
         return out.refuse_change(view.name);
     }
     if there {
-        let reason = changes(view, wanted);
+        let reason = describe_changes(view, wanted);
         let mut links = Vec::from_iter(unlock::prepare_update(cx, view, wanted));
-        links.push((switch(cx, view, wanted), reason));
-        links.extend(gates(view, wanted));
+        links.push((build_switch_effect(cx, view, wanted), reason));
+        links.extend(plan_health_checks(view, wanted));
         out.chain(Risk::Interrupts, links);
     }
 }
 
 fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     heal(cx, view, out);
-    super::heal::renewal_given_up(cx, view, out);
+    super::heal::report_abandoned_upkeep(cx, view, out);
     if !cx.is_named(view.name) {
         return out.refuse_change(view.name);
     }
@@ -250,12 +250,12 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
     }
     match (cx.disruptions.granted.get(view.name), view.wanted) {
         (Some(Disruption::System(class)), Some(wanted)) => {
-            if Rule::CopyBeforeDrain.allows(copied(cx, view, wanted, out)) {
-                roll(cx, view, wanted, *class, out);
+            if Rule::CopyBeforeDrain.allows(plan_copy_if_missing(cx, view, wanted, out)) {
+                plan_update(cx, view, wanted, *class, out);
             }
         }
-        (Some(Disruption::Renew | Disruption::Components), _) => super::heal::upkeep(cx, view, out),
-        (Some(Disruption::Reboot), _) => reboot(cx, view, out),
+        (Some(Disruption::Renew | Disruption::Components), _) => super::heal::plan_upkeep(cx, view, out),
+        (Some(Disruption::Reboot), _) => plan_reboot(cx, view, out),
         (Some(Disruption::Units), _) => {
             if let Some((effect, purpose)) = super::assessment::upkeep::restart_stale_units(cx, view) {
                 out.step(Risk::Interrupts, effect, purpose);
@@ -270,7 +270,7 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
                 )
             });
             if let Some(wanted) = view.wanted.filter(|_| view.class != Class::Same && !pointless) {
-                copied(cx, view, wanted, out);
+                plan_copy_if_missing(cx, view, wanted, out);
             }
             out.refuse_change(view.name);
             settle(cx, view, out);
@@ -279,7 +279,7 @@ fn member(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_
 }
 
 /// Whether the wanted system is on the machine; if not, plans to build and copy it.
-pub(super) fn copied(
+pub(super) fn plan_copy_if_missing(
     cx: &PlanContext<'_>,
     view: &MachineView<'_>,
     wanted: &System,
@@ -308,7 +308,7 @@ pub(super) fn copied(
         .machine
         .is_some_and(|machine| is_built_on_machine(cx.cluster.build, machine, &cx.seen.build_platforms));
     let build = Effect::Build { machine: machine.clone(), system: wanted.path.clone(), version, remote };
-    let mut links = vec![(build, changes(view, wanted))];
+    let mut links = vec![(build, describe_changes(view, wanted))];
     if !remote {
         links.push((Effect::Copy { machine, system: wanted.path.clone(), peer: None }, Purpose::CopiedFirst));
     }
@@ -320,7 +320,7 @@ pub(super) fn copied(
 fn heal(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     // The node of a control plane may be Ready although its etcd has stopped.
     if view.is_control_plane_node()
-        && let Some(reason) = super::heal::full_disk(view)
+        && let Some(reason) = super::heal::check_disk_space(view)
     {
         return out.wait(Some(view.name), reason);
     }

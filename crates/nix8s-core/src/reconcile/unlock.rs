@@ -3,7 +3,7 @@
 //! A new method is added before the update that needs it. The other methods are removed only after the update has passed its health checks,
 //! because a machine that rolls back must still be able to open its disks.
 
-use super::assessment::change::reboots_into;
+use super::assessment::change::needs_reboot;
 use super::assessment::context::PlanContext;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
@@ -23,7 +23,7 @@ pub(super) fn prepare_update(
     wanted: &System,
 ) -> Option<PlannedEffect> {
     let (unlock, is_enrolled) = find_method(view)?;
-    (!is_enrolled || reboots_into(cx.cluster, view, wanted)).then(|| prepare(view, unlock, &wanted.path))?
+    (!is_enrolled || needs_reboot(cx.cluster, view, wanted)).then(|| prepare(view, unlock, &wanted.path))?
 }
 
 /// The first step of a reboot. A Tang server that is down, or a TPM that was cleared, is noticed while the machine still runs.

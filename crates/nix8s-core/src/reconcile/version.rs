@@ -19,13 +19,13 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         else {
             continue;
         };
-        if Rule::CopyBeforeDrain.allows(super::system::copied(cx, view, wanted, out)) {
+        if Rule::CopyBeforeDrain.allows(super::system::plan_copy_if_missing(cx, view, wanted, out)) {
             if view.is_control_plane_node()
-                && wanted.version.as_ref().is_some_and(|to| super::backup::comes_before_upgrade(cx, to, out))
+                && wanted.version.as_ref().is_some_and(|to| super::backup::plan_before_upgrade(cx, to, out))
             {
                 continue;
             }
-            super::rollout::roll(cx, view, wanted, Class::Drain, out);
+            super::rollout::plan_update(cx, view, wanted, Class::Drain, out);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! worker: joins workers in parallel, after cleaning leftovers of earlier memberships.
 
 use super::assessment::context::PlanContext;
-use super::assessment::failure::blocked;
+use super::assessment::failure::find_blocker;
 use super::assessment::joining;
 use super::assessment::situation::Situation;
 use super::assessment::view::MachineView;
@@ -72,7 +72,7 @@ fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
         return out.wait(Some(name), Reason::RunsOtherCluster { name: name.clone() });
     }
     // A join whose result is unknown may still be in progress.
-    if let Some(refusal) = blocked(cx, Some(name), EffectKind::Join) {
+    if let Some(refusal) = find_blocker(cx, Some(name), EffectKind::Join) {
         return out.refuse(Some(name), refusal);
     }
     let affected = &cx.seen.history.affected;
@@ -87,7 +87,7 @@ fn clean(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_,
 
 fn join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, '_>) {
     let name = view.name;
-    if !joining::is_current(view) || joining::awaits_secret_files(cx, view) {
+    if !joining::is_ready_to_join(view) || joining::awaits_secret_files(cx, view) {
         return;
     }
     if !cx.is_named(name) {
@@ -99,7 +99,7 @@ fn join(cx: &PlanContext<'_>, view: &MachineView<'_>, out: &mut PlanBuilder<'_, 
     let in_doubt = Rule::Order.refuses(cx.control_plane_in_doubt());
     let doubt =
         in_doubt.map(|who| Reason::JoinsWhenVersionIsCertain { name: name.clone(), other: who.clone() });
-    if let Some(reason) = joining::too_new(cx, view).or(doubt) {
+    if let Some(reason) = joining::check_version_too_new(cx, view).or(doubt) {
         return out.wait(Some(name), reason);
     }
     let reason = Purpose::WorkerJoins { via: via.name.clone() };

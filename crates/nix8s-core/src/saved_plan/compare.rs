@@ -7,8 +7,8 @@ use super::record::ObjectSources;
 use super::record::SavedCluster;
 use super::record::find_installation;
 use super::record::find_running_system;
+use super::record::format_object_name;
 use super::record::identify_step;
-use super::record::name_object;
 use crate::approval::Risk;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
@@ -255,7 +255,7 @@ fn compare_objects(saved: &SavedCluster, effect: &Effect) -> Vec<Difference> {
     };
     let is_unseen = |change: &&ObjectChange| {
         let Some(shown) = saved.changes.get(set) else { return false };
-        match (change.does, shown.get(&name_object(&change.object))) {
+        match (change.does, shown.get(&format_object_name(&change.object))) {
             (ObjectAction::Create | ObjectAction::Keep, _) | (_, Some(None)) => false,
             (ObjectAction::Change, Some(Some(paths))) => {
                 change.fields.iter().any(|field| !paths.contains(&field.path))
@@ -264,8 +264,8 @@ fn compare_objects(saved: &SavedCluster, effect: &Effect) -> Vec<Difference> {
         }
     };
     let drift = changes.iter().filter(is_unseen);
-    let drift =
-        drift.map(|change| Difference::Drift { set: set.clone(), object: name_object(&change.object) });
-    let deletions = deletions.iter().map(name_object).filter(|name| !saved.leftovers.contains(name));
+    let drift = drift
+        .map(|change| Difference::Drift { set: set.clone(), object: format_object_name(&change.object) });
+    let deletions = deletions.iter().map(format_object_name).filter(|name| !saved.leftovers.contains(name));
     drift.chain(deletions.map(Difference::Deletion)).collect()
 }

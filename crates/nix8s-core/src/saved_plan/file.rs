@@ -68,7 +68,7 @@ impl SavedPlan {
     /// # Errors
     /// If the file is no intact plan of this format version.
     pub fn decode(bytes: &[u8]) -> Result<Self, PlanFileError> {
-        let text = text::decode_all(bytes);
+        let text = text::decode_lossy(bytes);
         if text::is_blank(&text) {
             return Err(PlanFileError::Empty);
         }
@@ -91,7 +91,7 @@ impl SavedPlan {
 
     /// Whether a file is a saved plan, even a damaged plan.
     pub fn is_plan_file(bytes: &[u8]) -> bool {
-        let text = text::decode_all(bytes);
+        let text = text::decode_lossy(bytes);
         text.trim_start().starts_with('{') && text.contains(&format!("\"{FORMAT}\""))
     }
 }

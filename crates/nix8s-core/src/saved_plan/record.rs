@@ -101,7 +101,7 @@ impl SavedCluster {
             machines,
             sources,
             changes: sets().filter_map(|(name, set)| Some((name.clone(), record_changes(set)?))).collect(),
-            leftovers: sets().flat_map(|(_, set)| &set.gone).map(name_object).collect(),
+            leftovers: sets().flat_map(|(_, set)| &set.gone).map(format_object_name).collect(),
             // The first run generates the salt, which changes all of these digests.
             secret_files: seen.secret_files.values().filter(|_| has_salt(seen)).cloned().collect(),
         }
@@ -136,7 +136,7 @@ fn record_changes(set: &SetSeen) -> Option<BTreeMap<String, ChangedFields>> {
     let changes = set.changes.iter().map(|change| {
         let is_whole = matches!(change.does, ObjectAction::Create | ObjectAction::Replace);
         let paths = change.fields.iter().map(|field| field.path.clone());
-        (name_object(&change.object), (!is_whole).then(|| paths.collect()))
+        (format_object_name(&change.object), (!is_whole).then(|| paths.collect()))
     });
     is_complete.then(|| changes.collect())
 }
@@ -149,7 +149,7 @@ pub(super) fn find_installation<'s>(seen: &'s Observed, name: &MachineName) -> O
     Some(&seen.history.machines.get(name)?.provisioned.as_ref()?.installation)
 }
 
-pub(super) fn name_object(id: &ObjectId) -> String {
+pub(super) fn format_object_name(id: &ObjectId) -> String {
     match id.kind.group() {
         "" => id.to_string(),
         group => format!("{id} ({group})"),

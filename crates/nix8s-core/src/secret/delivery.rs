@@ -56,7 +56,7 @@ impl File {
 ///
 /// # Errors
 /// If a secret that the machine needs does not exist: a machine gets all of its files or none.
-pub fn files(
+pub fn collect_files(
     cluster: &Cluster,
     machine: &Machine,
     kept: &ClusterSecrets,
@@ -101,7 +101,7 @@ fn tokens(cluster: &Cluster, machine: &Machine) -> Vec<Secret> {
 }
 
 /// Whether a machine has a file that contains this secret, or its public key.
-pub fn has(cluster: &Cluster, machine: &Machine, secret: &Secret) -> bool {
+pub fn has_secret(cluster: &Cluster, machine: &Machine, secret: &Secret) -> bool {
     match secret {
         Secret::DeployKey => true,
         Secret::RecoveryKey(_) => false,
@@ -112,7 +112,7 @@ pub fn has(cluster: &Cluster, machine: &Machine, secret: &Secret) -> bool {
 }
 
 /// Keys to log in with: the deploy key, and the previous one as long as some machines may only accept that.
-pub fn login_keys(kept: &ClusterSecrets) -> Vec<Redacted> {
+pub fn list_login_keys(kept: &ClusterSecrets) -> Vec<Redacted> {
     let value = kept.values.get(&Secret::DeployKey);
     value.into_iter().flat_map(|value| [Some(value.text.clone()), value.before.clone()]).flatten().collect()
 }

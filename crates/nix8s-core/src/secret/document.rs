@@ -11,7 +11,7 @@ use super::ClusterSecrets;
 use super::FormerToken;
 use super::Value;
 use super::is_key;
-use super::key_text;
+use super::normalize_private_key;
 use crate::model::ClusterName;
 use crate::model::MachineName;
 use crate::redacted::Redacted;
@@ -37,7 +37,7 @@ pub struct Wrong {
 }
 
 /// Writes the document with a cluster's secrets.
-pub fn write(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted {
+pub fn render_secrets(cluster: &ClusterName, kept: &ClusterSecrets) -> Redacted {
     let mut out = Zeroizing::new(String::with_capacity(1024 + 1024 * kept.values.len()));
     let _ = writeln!(
         out,
@@ -124,9 +124,9 @@ fn text(out: &mut String, indent: &str, key: &str, text: &Redacted) {
 ///
 /// # Errors
 /// If it is invalid: every problem in it.
-pub fn read(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSecrets, Vec<Wrong>> {
+pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSecrets, Vec<Wrong>> {
     let mut report = Report::on(vec![Some("secrets".to_owned())]);
-    let tree = parse::parse(0, text.expose().as_bytes(), &mut report);
+    let tree = parse::parse_source(0, text.expose().as_bytes(), &mut report);
     let problems = report.into_diagnostics();
     let Some(tree) = tree.filter(|_| problems.is_empty()) else {
         // The message may quote the document; the title does not.
@@ -250,7 +250,7 @@ impl Reader {
 
     fn value(&mut self, secret: &Secret, tree: &Tree) -> Option<Redacted> {
         let text = match &tree.value {
-            tree::Value::Text(text) if is_key(secret) => Some(Redacted::new(key_text(text))),
+            tree::Value::Text(text) if is_key(secret) => Some(Redacted::new(normalize_private_key(text))),
             tree::Value::Text(text) => Some(Redacted::new(&**text)),
             tree::Value::Null
             | tree::Value::Bool(_)
@@ -263,7 +263,7 @@ impl Reader {
             (None, _) => Some(format!("{secret} is not a string; put a number in quotes")),
             (Some(text), true) => (!is_private_key(text.expose()))
                 .then(|| format!("{secret} is not a private key in OpenSSH format")),
-            (Some(text), false) => token_problem(text.expose()).map(|what| format!("{secret} {what}")),
+            (Some(text), false) => check_token(text.expose()).map(|what| format!("{secret} {what}")),
         };
         match what {
             None => text,
@@ -282,7 +282,7 @@ fn is_private_key(text: &str) -> bool {
 
 /// Why k3s would interpret this text as something else than a password. The full form of a token pins a
 /// certificate authority, and is not for servers.
-pub fn token_problem(text: &str) -> Option<&'static str> {
+pub fn check_token(text: &str) -> Option<&'static str> {
     if text.is_empty() {
         Some("is empty")
     } else if text.contains(':') {
@@ -319,25 +319,25 @@ mod tests {
 
     #[test]
     fn a_document_is_read_as_it_was_written() {
-        let written = write(&prod(), &kept());
+        let written = render_secrets(&prod(), &kept());
         assert_snapshot!(written.expose());
-        assert_eq!(read(&prod(), &written), Ok(kept()));
+        assert_eq!(parse_secrets(&prod(), &written), Ok(kept()));
     }
 
     #[test]
     fn a_value_without_metadata_is_accepted() {
-        let read = read(&prod(), &"version: 1\ncluster: prod\ntoken: abc\n".into()).unwrap();
+        let read = parse_secrets(&prod(), &"version: 1\ncluster: prod\ntoken: abc\n".into()).unwrap();
         assert_eq!(read.values[&Secret::Token], Value { text: "abc".into(), made: None, before: None });
     }
 
     /// `|-` in YAML drops the last line end, and editors on Windows write other ones.
     #[test]
     fn a_key_is_kept_as_openssh_reads_it() {
-        let written = write(&prod(), &kept());
+        let written = render_secrets(&prod(), &kept());
         let short = written.expose().replace("|\n", "|-\n");
         assert_ne!(short, written.expose());
         for edited in [short, written.expose().replace('\n', "\r\n")] {
-            assert_eq!(read(&prod(), &edited.into()), Ok(kept()));
+            assert_eq!(parse_secrets(&prod(), &edited.into()), Ok(kept()));
         }
     }
 
@@ -346,10 +346,10 @@ mod tests {
     #[test]
     fn a_document_of_an_earlier_version_opens_and_is_written_unchanged() {
         const BEFORE: &str = include_str!("../../tests/secrets/document-v1.yaml");
-        let kept = read(&prod(), &BEFORE.into()).unwrap();
+        let kept = parse_secrets(&prod(), &BEFORE.into()).unwrap();
         assert_eq!(kept.values.len(), 4);
         assert_eq!(kept.values[&Secret::Token].before.as_ref().map(Redacted::expose), Some("1234"));
-        assert_eq!(write(&prod(), &kept).expose(), BEFORE);
+        assert_eq!(render_secrets(&prod(), &kept).expose(), BEFORE);
     }
 
     /// Each case has the secret word where an error message might quote it.
@@ -376,12 +376,12 @@ mod tests {
             "formerTokens: [{ value: hunter2, until: hunter2 }]",
             "formerTokens: [{ value: hunter2 hunter2, until: 2026-01-31T12:00:00Z }]",
         ] {
-            let wrong = read(&prod(), &format!("{head}{body}\n").into()).unwrap_err();
+            let wrong = parse_secrets(&prod(), &format!("{head}{body}\n").into()).unwrap_err();
             let messages: Vec<String> = wrong.iter().map(ToString::to_string).collect();
             let _ = writeln!(all, "{}", messages.join("; "));
         }
         for whole in ["", "hunter2", "version: 2\ncluster: hunter2\n"] {
-            let wrong = read(&prod(), &whole.into()).unwrap_err();
+            let wrong = parse_secrets(&prod(), &whole.into()).unwrap_err();
             let messages: Vec<String> = wrong.iter().map(ToString::to_string).collect();
             let _ = writeln!(all, "{}", messages.join("; "));
         }
@@ -394,7 +394,7 @@ mod tests {
         fn every_value_of_a_user_is_read_as_it_was_written(value in "([^\0]|[ \n#:-]){1,12}|([ -~]{0,4}\n){1,3}") {
             let (cluster, user) = ("prod".parse().unwrap(), [("no".to_owned(), value.into())].into());
             let secrets = ClusterSecrets { user, ..kept() };
-            proptest::prop_assert_eq!(read(&cluster, &write(&cluster, &secrets)).unwrap(), secrets);
+            proptest::prop_assert_eq!(parse_secrets(&cluster, &render_secrets(&cluster, &secrets)).unwrap(), secrets);
         }
     }
 }

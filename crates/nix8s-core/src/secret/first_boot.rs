@@ -9,7 +9,7 @@ use crate::redacted::Redacted;
 
 /// The seed of the host key that a machine shows before it has its own. It says nothing about that one, because
 /// every user who can read the settings of a virtual machine can read this key.
-pub fn seed(host_key: &Redacted) -> [u8; 32] {
+pub fn derive_host_key_seed(host_key: &Redacted) -> [u8; 32] {
     let mut digest = Sha256::new();
     digest.update(b"nix8s first boot\0");
     digest.update(host_key.expose().as_bytes());
@@ -17,7 +17,7 @@ pub fn seed(host_key: &Redacted) -> [u8; 32] {
 }
 
 /// cloud-init's user data. `keys`: the public keys that may log in as root.
-pub fn user_data(keys: &[String], private: &Redacted, public: &str) -> Redacted {
+pub fn render_user_data(keys: &[String], private: &Redacted, public: &str) -> Redacted {
     // JSON is YAML.
     let config = json!({
         "disable_root": false,

@@ -17,32 +17,32 @@ const MARK: &str = "nix8s:";
 const INSTALLER: &str = "nix8s-installer:";
 
 /// The file with the host key of a machine's installer, which replaces that of an earlier one.
-pub fn booted(existing: &str, machine: &Machine, key: &str) -> String {
+pub fn add_installer_key(existing: &str, machine: &Machine, key: &str) -> String {
     format!(
         "{}{} {key} {INSTALLER}{}\n",
-        distrusted(existing, machine),
+        remove_installer_key(existing, machine),
         names(machine).join(","),
         machine.name
     )
 }
 
 /// The file without the host key of a machine's installer.
-pub fn distrusted(existing: &str, machine: &Machine) -> String {
+pub fn remove_installer_key(existing: &str, machine: &Machine) -> String {
     let managed = format!("{INSTALLER}{}", machine.name);
     let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
     kept.flat_map(|line| [line, "\n"]).collect()
 }
 
 /// The file with the host key of a virtual machine that was just created, in place of the key of the one before.
-pub fn created(existing: &str, machine: &Machine, key: &str) -> String {
+pub fn replace_vm_key(existing: &str, machine: &Machine, key: &str) -> String {
     let managed = format!("{MARK}{}", machine.name);
     let kept = existing.lines().filter(|line| line.split_whitespace().next_back() != Some(&*managed));
-    booted(&kept.map(|line| format!("{line}\n")).collect::<String>(), machine, key)
+    add_installer_key(&kept.map(|line| format!("{line}\n")).collect::<String>(), machine, key)
 }
 
 /// The file without the keys that were accepted for a machine before it had one that nix8s generated: that of
 /// its installer.
-pub fn settled(existing: &str, machine: &Machine) -> String {
+pub fn remove_provisional_keys(existing: &str, machine: &Machine) -> String {
     let managed = format!("{MARK}{}", machine.name);
     let is_managed = |line: &str| line.split_whitespace().next_back() == Some(&*managed);
     let names = names(machine);
@@ -87,7 +87,7 @@ fn list_host_patterns(name: &MachineName, ssh: &Ssh) -> Vec<String> {
 
 /// The file with the current names of machines in the lines of nix8s: a machine with a changed address is
 /// still the same one.
-pub fn renamed(existing: &str, cluster: &Cluster) -> String {
+pub fn update_host_names(existing: &str, cluster: &Cluster) -> String {
     let line = |line: &str| {
         let name = line.split_whitespace().next_back()?.strip_prefix(MARK)?;
         let machine = cluster.machines.values().find(|machine| machine.name.as_str() == name)?;
@@ -103,7 +103,12 @@ pub fn renamed(existing: &str, cluster: &Cluster) -> String {
 ///
 /// Each machine is listed by address and by name. After a rotation both keys are listed, because the machine
 /// uses the new one as soon as it has it.
-pub fn merge(existing: &str, cluster: &Cluster, publics: &Publics, given: Option<&MachineName>) -> String {
+pub fn merge_generated_keys(
+    existing: &str,
+    cluster: &Cluster,
+    publics: &Publics,
+    given: Option<&MachineName>,
+) -> String {
     let owner = |line: &str| line.split_whitespace().next_back()?.strip_prefix(MARK).map(str::to_owned);
     let managed: BTreeSet<String> =
         existing.lines().filter_map(owner).chain(given.map(ToString::to_string)).collect();

@@ -27,12 +27,12 @@ use crate::model::Machine;
 use crate::model::Unlock;
 
 /// The secrets that a cluster needs.
-pub fn wanted(cluster: &Cluster) -> BTreeSet<Secret> {
-    each_wanted(cluster).collect()
+pub fn list_wanted(cluster: &Cluster) -> BTreeSet<Secret> {
+    iter_wanted(cluster).collect()
 }
 
 /// The secrets that a cluster needs, without collecting them.
-pub(crate) fn each_wanted(cluster: &Cluster) -> impl Iterator<Item = Secret> {
+pub(crate) fn iter_wanted(cluster: &Cluster) -> impl Iterator<Item = Secret> {
     let tokens = cluster.distribution.row().has_tokens;
     let tokens = tokens.then_some([Secret::Token, Secret::AgentToken]).into_iter().flatten();
     let needs_key = |machine: &&Arc<Machine>| !machine.skip && !cluster.keeps_host_key(machine);
@@ -48,7 +48,7 @@ pub(crate) fn each_wanted(cluster: &Cluster) -> impl Iterator<Item = Secret> {
 
 /// A private key in the format of ssh-keygen. OpenSSH does not accept other line ends, or a missing one at
 /// the end, and an SSH server with such a host key refuses every connection.
-pub fn key_text(written: &str) -> String {
+pub fn normalize_private_key(written: &str) -> String {
     let lines = written.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
     lines.filter(|line| !line.is_empty()).map(|line| format!("{line}\n")).collect()
 }
@@ -73,7 +73,7 @@ mod tests {
         for saved in
             [key, key.trim_end(), &windows, &indented, &key.replace('\n', "\r"), &format!("\n{key}\n")]
         {
-            assert_eq!(key_text(saved), key, "{saved:?}");
+            assert_eq!(normalize_private_key(saved), key, "{saved:?}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::delivery::has;
+use super::delivery::has_secret;
 use super::is_key;
 use crate::model::Cluster;
 use crate::model::List;
@@ -25,17 +25,19 @@ pub struct Follow {
 }
 
 /// Everything that follows if these secrets get new values, in order. Skipped machines get nothing.
-pub fn follows(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<Follow> {
+pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<Follow> {
     let those = |is_one: &dyn Fn(&Machine) -> bool| -> Vec<MachineName> {
         let all = cluster.machines.values().filter(|machine| !machine.skip && is_one(machine));
         all.map(|machine| machine.name.clone()).collect()
     };
     let gets = |machine: &Machine| -> Vec<&Secret> {
-        changed.iter().filter(|secret| has(cluster, machine, secret)).collect()
+        changed.iter().filter(|secret| has_secret(cluster, machine, secret)).collect()
     };
     let tokens: BTreeSet<&Secret> = changed.iter().filter(|secret| !is_key(secret)).collect();
     let restarts = |role: Role| {
-        those(&|machine| machine.role == role && tokens.iter().any(|secret| has(cluster, machine, secret)))
+        those(&|machine| {
+            machine.role == role && tokens.iter().any(|secret| has_secret(cluster, machine, secret))
+        })
     };
     let mut all = Vec::new();
     let mut follow = |machines: Vec<MachineName>, does: String| {

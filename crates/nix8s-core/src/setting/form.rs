@@ -62,10 +62,10 @@ forms! {
     /// An address with its prefix length.
     ADDRESS = "an address with its prefix length such as 10.0.30.10/24", |t| only(t.parse::<IpNet>().is_ok());
     /// A range of addresses.
-    IP_RANGE = "a range of addresses such as 192.168.1.100-192.168.1.200", |t| only(range(t).is_some());
+    IP_RANGE = "a range of addresses such as 192.168.1.100-192.168.1.200", |t| only(parse_address_range(t).is_some());
     /// A range or a network.
     IP_POOL = "a network such as 10.0.9.0/24 or a range such as 10.0.9.1-10.0.9.9",
-        |t| only(range(t).is_some() || cidr(t).is_ok());
+        |t| only(parse_address_range(t).is_some() || cidr(t).is_ok());
     /// A name in the IANA database.
     TIME_ZONE = "a time zone such as Europe/Berlin or UTC", |t| only(jiff::tz::TimeZone::get(t).is_ok_and(|zone| !zone.is_unknown()));
     /// Hours and minutes.
@@ -91,7 +91,7 @@ forms! {
     /// May be zero, at most a year.
     PAUSE = "a duration such as 0s, 90s or 5m", |t| duration(t, Duration::ZERO, "s");
     /// A percentage of machines.
-    PERCENTAGE = "a percentage such as 25%", |t| only(percentage(t).is_some());
+    PERCENTAGE = "a percentage such as 25%", |t| only(parse_percentage(t).is_some());
     /// A number of bytes, greater than zero.
     SIZE = "a size such as 512M or 16G", |t| only(parse_size(t).is_ok_and(|bytes| bytes > 0));
     /// The memory or disk of a virtual machine. A number without a unit means bytes.
@@ -187,7 +187,7 @@ fn only(good: bool) -> Result<(), Option<String>> {
 }
 
 /// The number of a percentage from 1% to 100%.
-pub fn percentage(text: &str) -> Option<u32> {
+pub fn parse_percentage(text: &str) -> Option<u32> {
     let number = text.strip_suffix('%')?;
     let is_plain = number.bytes().all(|byte| byte.is_ascii_digit());
     number.parse().ok().filter(|percent| is_plain && (1..=100).contains(percent))
@@ -240,7 +240,7 @@ fn cidrs(text: &str) -> Result<(), Option<String>> {
 }
 
 /// The first and the last address of a range.
-pub fn range(text: &str) -> Option<(IpAddr, IpAddr)> {
+pub fn parse_address_range(text: &str) -> Option<(IpAddr, IpAddr)> {
     let (from, to) = text.split_once('-')?;
     let (from, to): (IpAddr, IpAddr) = (from.trim().parse().ok()?, to.trim().parse().ok()?);
     (from.is_ipv4() == to.is_ipv4() && from <= to).then_some((from, to))

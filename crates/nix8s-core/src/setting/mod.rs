@@ -69,12 +69,12 @@ pub const fn key_or(name: &'static str, kind: Kind, default: &'static str, about
 }
 
 /// A deprecated spelling of the key `now`, which has the description.
-pub const fn older(name: &'static str, kind: Kind, now: &'static str) -> Key {
+pub const fn deprecated_key(name: &'static str, kind: Kind, now: &'static str) -> Key {
     Key { name, kind, default: None, about: "", note: Note::Older(now) }
 }
 
 /// A key whose value is never shown.
-pub const fn secret(name: &'static str, kind: Kind, about: &'static str) -> Key {
+pub const fn secret_key(name: &'static str, kind: Kind, about: &'static str) -> Key {
     Key { name, kind, default: None, about, note: Note::Secret }
 }
 

@@ -16,7 +16,7 @@ pub fn is_control(c: char) -> bool {
 
 /// Escapes such characters in JSON, which does not change its value: JSON writers escape the first 32 only. Line breaks
 /// between values are kept.
-pub fn printable(json: &str) -> Cow<'_, str> {
+pub fn escape_control_characters(json: &str) -> Cow<'_, str> {
     let is_raw = |c: char| c != '\n' && is_control(c);
     if !json.contains(is_raw) {
         return Cow::Borrowed(json);
@@ -33,7 +33,7 @@ pub fn printable(json: &str) -> Cow<'_, str> {
 }
 
 /// Writes a tree with sorted keys, so that equal settings give equal strings.
-pub fn canonical(tree: &Tree, out: &mut String) {
+pub fn write_canonical(tree: &Tree, out: &mut String) {
     match &tree.value {
         Value::Null => out.push_str("null"),
         Value::Bool(truth) => out.push_str(if *truth { "true" } else { "false" }),
@@ -45,7 +45,7 @@ pub fn canonical(tree: &Tree, out: &mut String) {
         Value::List(items) => {
             out.push('[');
             for item in items {
-                canonical(item, out);
+                write_canonical(item, out);
                 out.push(',');
             }
             out.push(']');
@@ -56,7 +56,7 @@ pub fn canonical(tree: &Tree, out: &mut String) {
             out.push('{');
             for entry in sorted {
                 write!(out, "{:?}:", entry.key).expect("writing to a String");
-                canonical(&entry.tree, out);
+                write_canonical(&entry.tree, out);
                 out.push(',');
             }
             out.push('}');
@@ -65,12 +65,12 @@ pub fn canonical(tree: &Tree, out: &mut String) {
 }
 
 /// The tree as a JSON value; entries with `null` are left out, because they mean absence.
-pub fn value(tree: &Tree) -> serde_json::Value {
+pub fn convert_without_nulls(tree: &Tree) -> serde_json::Value {
     json(tree, |entry| entry.tree.value != Value::Null)
 }
 
 /// The tree for a program in which `null` has a meaning: Helm removes a default with it.
-pub fn verbatim(tree: &Tree) -> serde_json::Value {
+pub fn convert_with_nulls(tree: &Tree) -> serde_json::Value {
     json(tree, |_| true)
 }
 
@@ -94,11 +94,11 @@ fn json(tree: &Tree, is_kept: fn(&Entry) -> bool) -> serde_json::Value {
 
 /// Merges a value into another: maps key by key, anything else replaces. `null` is kept, because in Helm's values it
 /// removes a default of the chart.
-pub fn lay(into: &mut serde_json::Value, over: serde_json::Value) {
+pub fn merge_into(into: &mut serde_json::Value, over: serde_json::Value) {
     match (into, over) {
         (serde_json::Value::Object(into), serde_json::Value::Object(over)) => {
             for (key, over) in over {
-                lay(into.entry(key).or_insert(serde_json::Value::Null), over);
+                merge_into(into.entry(key).or_insert(serde_json::Value::Null), over);
             }
         }
         (into, over) => *into = over,

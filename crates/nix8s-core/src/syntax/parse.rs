@@ -20,7 +20,7 @@ use super::code;
 use super::report::Path;
 use super::report::Problem;
 use super::report::Report;
-use super::report::quoted;
+use super::report::quote_for_message;
 use super::text;
 use super::tree::Entry;
 use super::tree::Span;
@@ -43,15 +43,15 @@ const COPIED_BYTES_MAX: usize = 32 << 20;
 const INTERNED_MAX: usize = 4096;
 
 /// Reads one source. `None` when it cannot be read at all; the reason is in the report.
-pub fn parse(file: u16, bytes: &[u8], report: &mut Report) -> Option<Tree> {
+pub fn parse_source(file: u16, bytes: &[u8], report: &mut Report) -> Option<Tree> {
     let text = &*text_of(file, bytes, report)?;
-    if size::is_over(text, VALUES_MAX) {
+    if size::has_more_values_than(text, VALUES_MAX) {
         let (span, path) = (Span { file, line: 1, column: 1 }, &Path::Root);
         let message = format!("holds more than {VALUES_MAX} values");
         report.error(Problem { code: code::TOO_MANY_VALUES, span, path, message, help: None });
         return None;
     }
-    report.odd(cause::odd(file, text));
+    report.odd(cause::list_typographic_characters(file, text));
     let mut options =
         granit_parser::options! { flow_nesting_limit: DEPTH_MAX, block_nesting_limit: DEPTH_MAX };
     options.set_emit_comments(false);
@@ -272,12 +272,12 @@ impl<'r> Builder<'r> {
             return Some(());
         }
         let value = match tag {
-            None if style == ScalarStyle::Plain => scalar::plain(text, &mut self.interner),
+            None if style == ScalarStyle::Plain => scalar::parse_unquoted(text, &mut self.interner),
             None => Value::Text(self.interner.intern(text)),
             Some(tag) if tag.is_yaml_core_schema() && tag.suffix() == "str" => {
                 Value::Text(self.interner.intern(text))
             }
-            Some(tag) if tag.is_yaml_core_schema() => scalar::plain(text, &mut self.interner),
+            Some(tag) if tag.is_yaml_core_schema() => scalar::parse_unquoted(text, &mut self.interner),
             Some(tag) => return self.unknown_tag(tag, at),
         };
         let tree = Tree { value, span: at };
@@ -364,8 +364,11 @@ impl<'r> Builder<'r> {
             let (first, second) = (&entries[pair[0]], &entries[pair[1]]);
             if first.key == second.key {
                 twice.insert(pair[1]);
-                let message =
-                    format!("{} is given twice, first in line {}", quoted(&second.key), first.key_span.line);
+                let message = format!(
+                    "{} is given twice, first in line {}",
+                    quote_for_message(&second.key),
+                    first.key_span.line
+                );
                 let (span, key) = (second.key_span, Arc::clone(&second.key));
                 self.on_path(|report, path| {
                     let path = &path.key(&key);
@@ -391,7 +394,7 @@ impl<'r> Builder<'r> {
     }
 
     fn unknown_tag(&mut self, tag: &Tag, at: Span) -> Option<()> {
-        let message = format!("the tag {} is not supported", quoted(tag.suffix()));
+        let message = format!("the tag {} is not supported", quote_for_message(tag.suffix()));
         self.refuse(code::UNKNOWN_TAG, at, message, Some("quote the value if it begins with !".to_owned()))
     }
 

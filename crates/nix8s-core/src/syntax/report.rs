@@ -118,7 +118,7 @@ impl fmt::Display for Path<'_> {
                 if !key.is_empty() && key.len() <= 80 && key.bytes().all(plain) {
                     f.write_str(key)
                 } else {
-                    write!(f, "{}", quoted(key))
+                    write!(f, "{}", quote_for_message(key))
                 }
             }
             Path::Item(parent, index) => {
@@ -130,7 +130,7 @@ impl fmt::Display for Path<'_> {
 }
 
 /// A string from the user for messages: quoted, control characters escaped, cut after 80 characters.
-pub fn quoted(text: &str) -> String {
+pub fn quote_for_message(text: &str) -> String {
     match text.char_indices().nth(80) {
         Some((cut, _)) => format!("{:?}…", &text[..cut]),
         None => format!("{text:?}"),

@@ -39,7 +39,7 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Undecoded> {
 }
 
 /// Decodes a file that other programs accept in any encoding: invalid bytes become U+FFFD.
-pub fn decode_all(bytes: &[u8]) -> Cow<'_, str> {
+pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
     decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes))
 }
 
@@ -75,6 +75,6 @@ mod tests {
         let cut = Undecoded { encoding: "UTF-16", line: 1, column: 17 };
         assert_eq!(decode(&le[..le.len() - 1]), Err(cut));
         assert_eq!(decode(b"a\nb\xff"), Err(Undecoded { encoding: "UTF-8", line: 2, column: 2 }));
-        assert_eq!((&*decode_all(b"a\xffb"), &*decode_all(&le)), ("a\u{fffd}b", text));
+        assert_eq!((&*decode_lossy(b"a\xffb"), &*decode_lossy(&le)), ("a\u{fffd}b", text));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Command;
 use super::SHORT;
-use super::backup::kubectl;
+use super::backup::build_kubectl_argv;
 use super::k0s;
 use super::k3s;
 use super::kubeadm;
@@ -13,9 +13,9 @@ use crate::model::Machine;
 /// Prints the certificates of the CAs that a machine trusts.
 pub fn print_trusted(machine: &Machine, distribution: Distribution) -> Command {
     match distribution {
-        Distribution::K3s => k3s::authorities(machine),
-        Distribution::Kubeadm => kubeadm::authorities(machine),
-        Distribution::K0s => k0s::authorities(machine),
+        Distribution::K3s => k3s::print_authorities(machine),
+        Distribution::Kubeadm => kubeadm::print_authorities(machine),
+        Distribution::K0s => k0s::print_authorities(machine),
     }
 }
 
@@ -23,7 +23,7 @@ pub fn print_trusted(machine: &Machine, distribution: Distribution) -> Command {
 pub fn create_next(machine: &Machine, distribution: Distribution, goal: Goal) -> Command {
     match distribution {
         Distribution::K3s => k3s::change_authorities(machine, goal),
-        Distribution::Kubeadm => kubeadm::next_authorities(machine, goal),
+        Distribution::Kubeadm => kubeadm::create_next_authorities(machine, goal),
         Distribution::K0s => k0s::make_authorities(machine),
     }
 }
@@ -53,5 +53,5 @@ pub fn delete_staged(machine: &Machine, file: &str) -> Command {
 /// Restarts the pod network, DNS and kube-proxy of k0s, which read the CA only once.
 pub fn restart_system_pods(via: &Machine) -> Command {
     let words = ["--namespace=kube-system", "rollout", "restart", "daemonsets,deployments"];
-    Command::on(via, kubectl(Distribution::K0s, &words), SHORT)
+    Command::on(via, build_kubectl_argv(Distribution::K0s, &words), SHORT)
 }

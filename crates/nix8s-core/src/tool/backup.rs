@@ -24,15 +24,15 @@ use crate::redacted::Redacted;
 const LONG: Duration = Duration::from_secs(3600);
 
 /// Backs up a control plane and copies the backup to its destinations.
-pub fn now(cluster: &ClusterName, via: &MachineName) -> Command {
+pub fn create_backup(cluster: &ClusterName, via: &MachineName) -> Command {
     Command::here(["nix8s", "-o", "json", "backup", "now", cluster.as_str(), "--from", via.as_str()], LONG)
 }
 
-/// Reads what [`now`] printed.
+/// Reads what [`create_backup`] printed.
 ///
 /// # Errors
 /// If it has another format.
-pub fn made(stdout: &str) -> Result<LastBackup, NotUnderstood> {
+pub fn parse_created_backup(stdout: &str) -> Result<LastBackup, NotUnderstood> {
     json("nix8s backup now", stdout)
 }
 
@@ -45,7 +45,7 @@ pub fn check_newest(cluster: &ClusterName) -> Command {
 ///
 /// # Errors
 /// If it has another format.
-pub fn checked(stdout: &str) -> Result<BackupCheck, NotUnderstood> {
+pub fn parse_backup_check(stdout: &str) -> Result<BackupCheck, NotUnderstood> {
     json("nix8s backup check", stdout)
 }
 
@@ -65,8 +65,8 @@ pub struct BackupRequest {
 }
 
 /// Writes an encrypted backup into a file on this computer. Its SHA-256 and the cluster's UID are lines of stderr:
-/// [`digest`] and [`uid`] read them.
-pub fn take(machine: &Machine, wanted: &BackupRequest, into: &str) -> Command {
+/// [`parse_digest`] and [`parse_uid`] read them.
+pub fn download_backup(machine: &Machine, wanted: &BackupRequest, into: &str) -> Command {
     let wanted = serde_json::to_string(wanted).expect("plain data");
     let command = Command::on(machine, ["nix8s", "on-node", "back-up"], LONG).reading(wanted);
     Command { saves: Some(into.to_owned()), ..command }
@@ -75,16 +75,16 @@ pub fn take(machine: &Machine, wanted: &BackupRequest, into: &str) -> Command {
 /// The prefix of the digest.
 pub const DIGEST: &str = "sha256:";
 
-/// The digest of what [`take`] printed.
-pub fn digest(stderr: &str) -> Option<&str> {
+/// The digest of what [`download_backup`] printed.
+pub fn parse_digest(stderr: &str) -> Option<&str> {
     stderr.lines().rev().find_map(|line| line.strip_prefix(DIGEST)).map(str::trim)
 }
 
 /// The prefix of the cluster's UID.
 pub const UID: &str = "uid:";
 
-/// The UID of the cluster that [`take`] has backed up, if its API server answered.
-pub fn uid(stderr: &str) -> Option<&str> {
+/// The UID of the cluster that [`download_backup`] has backed up, if its API server answered.
+pub fn parse_uid(stderr: &str) -> Option<&str> {
     stderr.lines().rev().find_map(|line| line.strip_prefix(UID)).map(str::trim)
 }
 
@@ -92,7 +92,7 @@ pub fn uid(stderr: &str) -> Option<&str> {
 pub fn print_uid(distribution: Distribution) -> Vec<String> {
     let words =
         ["get", "namespace", "kube-system", "--output=jsonpath={.metadata.uid}", "--request-timeout=10s"];
-    kubectl(distribution, &words)
+    build_kubectl_argv(distribution, &words)
 }
 
 /// The file on a machine from which a backup is restored: decrypted, readable only by root.
@@ -106,13 +106,13 @@ pub fn send_archive(machine: &Machine, content: Arc<Vec<u8>>) -> Command {
     }
 }
 
-/// Reads the number of keys from the output of [`check`]; `None` if the backup has no keys.
+/// Reads the number of keys from the output of [`check_archive`]; `None` if the backup has no keys.
 pub fn count_restored_keys(stdout: &str) -> Option<u64> {
     serde_json::from_str::<serde_json::Value>(stdout).ok()?["totalKey"].as_u64().filter(|keys| *keys > 0)
 }
 
 /// Restores the cluster on this control plane from [`ARCHIVE`].
-pub fn restore(machine: &Machine, distribution: Distribution) -> Command {
+pub fn restore_cluster(machine: &Machine, distribution: Distribution) -> Command {
     Command::on(
         machine,
         ["nix8s", "on-node", "restore", &distribution.to_string(), machine.name.as_str()],
@@ -121,20 +121,24 @@ pub fn restore(machine: &Machine, distribution: Distribution) -> Command {
 }
 
 /// Deletes the Nodes of machines that joined another time since a backup, through the control plane that was restored from it.
-pub fn forget(via: &Machine, distribution: Distribution, nodes: &[&MachineName]) -> Command {
+pub fn delete_nodes(via: &Machine, distribution: Distribution, nodes: &[&MachineName]) -> Command {
     let words = ["delete", "node", "--ignore-not-found", "--wait=false"];
     let words: Vec<&str> = words.into_iter().chain(nodes.iter().map(|name| name.as_str())).collect();
-    Command::on(via, kubectl(distribution, &words), SHORT)
+    Command::on(via, build_kubectl_argv(distribution, &words), SHORT)
 }
 
 /// Prints the addresses of a control plane's own Node.
-pub fn addresses(machine: &Machine, distribution: Distribution) -> Command {
+pub fn list_node_addresses(machine: &Machine, distribution: Distribution) -> Command {
     let output = "--output=jsonpath={.status.addresses[*].address}";
-    Command::on(machine, kubectl(distribution, &["get", "node", machine.name.as_str(), output]), SHORT)
+    Command::on(
+        machine,
+        build_kubectl_argv(distribution, &["get", "node", machine.name.as_str(), output]),
+        SHORT,
+    )
 }
 
 /// Restores [`ARCHIVE`] into a temporary directory, and prints how many keys it contains.
-pub fn check(machine: &Machine) -> Command {
+pub fn check_archive(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "check-backup"], LONG)
 }
 
@@ -150,12 +154,12 @@ pub fn put_keys(machine: &Machine, files: Redacted) -> Command {
 }
 
 /// The end of the log of this machine's etcd; `null` if it has none, or is a learner.
-pub fn etcd_end(machine: &Machine) -> Command {
+pub fn read_etcd_log_end(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "etcd-end"], SHORT)
 }
 
 /// Restarts etcd with this machine as its only member, keeping all data.
-pub fn go_on_alone(machine: &Machine, distribution: Distribution) -> Command {
+pub fn restart_as_only_member(machine: &Machine, distribution: Distribution) -> Command {
     Command::on(
         machine,
         ["nix8s", "on-node", "go-on-alone", &distribution.to_string(), machine.name.as_str()],
@@ -164,18 +168,18 @@ pub fn go_on_alone(machine: &Machine, distribution: Distribution) -> Command {
 }
 
 /// Stops a control plane, and leaves its files as they are.
-pub fn stop(machine: &Machine, distribution: Distribution) -> Command {
+pub fn stop_control_plane(machine: &Machine, distribution: Distribution) -> Command {
     Command::on(machine, ["nix8s", "on-node", "stop", &distribution.to_string()], LONG)
 }
 
 /// Stops a control plane and removes its state; its etcd data is moved to [`REPLACED`].
-pub fn set_aside(machine: &Machine, distribution: Distribution) -> Command {
+pub fn set_state_aside(machine: &Machine, distribution: Distribution) -> Command {
     Command::on(machine, ["nix8s", "on-node", "clean", "--keep-data", &distribution.to_string()], LONG)
 }
 
 /// Runs kubectl on a control plane, with administrator rights. k3s includes kubectl, even if the machine has
 /// another one as well.
-pub fn kubectl(distribution: Distribution, words: &[&str]) -> Vec<String> {
+pub fn build_kubectl_argv(distribution: Distribution, words: &[&str]) -> Vec<String> {
     const SCRIPT: &str =
         r#"command -v kubectl >/dev/null || kubectl() { k3s kubectl "$@"; }; kubectl --kubeconfig "$@""#;
     let kubeconfig = distribution.row().kubeconfig;

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::Command;
 use super::FILES;
 use super::NotUnderstood;
-use super::curl::quoted;
+use super::curl::quote_value;
 use crate::model::Bmc;
 use crate::model::MacAddr;
 use crate::redacted::Redacted;
@@ -105,15 +105,17 @@ pub fn request_redfish(
     let mut lines = vec![
         "silent\nshow-error\ngloboff\nnoproxy = \"*\"".to_owned(),
         format!("max-time = {}", TIME_LIMIT.as_secs()),
-        format!("write-out = {}", quoted("\n%{http_code} %header{etag}")),
-        format!("url = {}\nrequest = {method}\nuser = {}", quoted(&url), quoted(user.expose())),
+        format!("write-out = {}", quote_value("\n%{http_code} %header{etag}")),
+        format!("url = {}\nrequest = {method}\nuser = {}", quote_value(&url), quote_value(user.expose())),
     ];
     lines.extend(body.map(|body| {
-        format!("header = \"Content-Type: application/json\"\ndata = {}", quoted(&body.to_string()))
+        format!("header = \"Content-Type: application/json\"\ndata = {}", quote_value(&body.to_string()))
     }));
     // Some BMCs refuse a PATCH that does not name the version which it changes.
-    lines.extend((!etag.is_empty()).then(|| format!("header = {}", quoted(&format!("If-Match: {etag}")))));
-    lines.extend(bmc.ca.as_ref().map(|ca| format!("cacert = {}", quoted(ca))));
+    lines.extend(
+        (!etag.is_empty()).then(|| format!("header = {}", quote_value(&format!("If-Match: {etag}")))),
+    );
+    lines.extend(bmc.ca.as_ref().map(|ca| format!("cacert = {}", quote_value(ca))));
     lines.extend(bmc.insecure.then(|| "insecure".to_owned()));
     Command::here(["curl", "--disable", "--config", "-"], TIME_LIMIT * 2).reading(lines.join("\n"))
 }
@@ -200,7 +202,7 @@ pub fn is_same_uuid(of_bmc: [u8; 16], of_machine: [u8; 16]) -> bool {
 }
 
 /// Sends a Wake-on-LAN packet from this computer.
-pub fn wake(mac: MacAddr, broadcast: &str) -> Command {
+pub fn send_wake_on_lan(mac: MacAddr, broadcast: &str) -> Command {
     Command::here(["nix8s", "on-node", "wake", &mac.to_string(), broadcast], TIME_LIMIT)
 }
 

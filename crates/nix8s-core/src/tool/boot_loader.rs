@@ -22,7 +22,7 @@ pub const FIRMWARE_DEFAULTS: [(&str, &str); 2] = [
 
 /// Decodes a string in a firmware variable, as efivarfs returns it: four bytes of attributes, then UTF-16
 /// that ends with a zero.
-pub fn firmware_text(bytes: &[u8]) -> String {
+pub fn decode_firmware_variable(bytes: &[u8]) -> String {
     let units =
         bytes.get(4..).unwrap_or_default().chunks_exact(2).map(|two| u16::from_le_bytes([two[0], two[1]]));
     char::decode_utf16(units.take_while(|unit| *unit != 0))
@@ -47,7 +47,7 @@ fn starts(words: &str, system: &StorePath) -> bool {
 
 /// The id of the systemd-boot entry in this file, if it boots this system: the file name without the counters
 /// that boot counting may have added (`nixos-generation-7+2-1.conf`).
-pub fn entry(file: &str, text: &str, system: &StorePath) -> Option<String> {
+pub fn find_systemd_boot_entry(file: &str, text: &str, system: &StorePath) -> Option<String> {
     let options = text.lines().find_map(|line| line.trim_start().strip_prefix("options"))?;
     let name = file.strip_suffix(".conf").filter(|_| starts(options, system))?;
     let is_tries = |end: &str| end.bytes().all(|b| b.is_ascii_digit() || b == b'-');
@@ -56,7 +56,7 @@ pub fn entry(file: &str, text: &str, system: &StorePath) -> Option<String> {
 }
 
 /// The entry in GRUB's menu that boots this system, as indices from the outermost menu inwards: `1>0`.
-pub fn menu_entry(menu: &str, system: &StorePath) -> Option<String> {
+pub fn find_grub_entry(menu: &str, system: &StorePath) -> Option<String> {
     // With a password, GRUB would wait for input at the console.
     if menu.lines().any(|line| line.trim_start().starts_with("set superusers=")) {
         return None;
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn ids_of_systemd_boot_entries_have_no_boot_counters() {
         let text = "title NixOS\nversion Generation 7\nlinux /EFI/nixos/k.efi\noptions init=/nix/store/b-nixos-system-w1/init quiet\n";
-        let of = |file: &str, name: &str| entry(file, text, &system(name));
+        let of = |file: &str, name: &str| find_systemd_boot_entry(file, text, &system(name));
         let id = Some("nixos-generation-7.conf".to_owned());
         assert_eq!(of("nixos-generation-7.conf", "b"), id);
         assert_eq!(of("nixos-generation-7+3.conf", "b"), id);
@@ -148,14 +148,14 @@ menuentry "NixOS - Configuration 2 (2026-11-01 - 26.05)" --class nixos {
 
     #[test]
     fn grub_finds_an_entry_by_its_numbers() {
-        let at = |name: &str| menu_entry(GRUB, &system(name));
+        let at = |name: &str| find_grub_entry(GRUB, &system(name));
         assert_eq!(at("a").as_deref(), Some("0"));
         assert_eq!(at("b").as_deref(), Some("1>1"));
         assert_eq!(at("c").as_deref(), Some("1>0>0"));
         assert_eq!(at("d").as_deref(), Some("1>0>1"));
         assert_eq!(at("e"), None);
         let locked = format!("set superusers=\"root\"\n{GRUB}");
-        assert_eq!(menu_entry(&locked, &system("a")), None);
+        assert_eq!(find_grub_entry(&locked, &system("a")), None);
     }
 
     #[test]

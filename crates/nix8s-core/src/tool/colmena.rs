@@ -8,12 +8,12 @@ use super::SHORT;
 use crate::model::Ssh;
 
 /// Asks for the version.
-pub fn version() -> Command {
+pub fn print_version() -> Command {
     Command::here(["colmena", "--version"], SHORT)
 }
 
-/// Builds or deploys the hive of a flake: `apply` with `args` of the user. `version` is the answer to [`version`].
-pub fn run(version: &str, flake: &str, verb: &str, machines: &[String], args: &[String]) -> Command {
+/// Builds or deploys the hive of a flake: `apply` with `args` of the user. `version` is the answer to [`print_version`].
+pub fn run_on_hive(version: &str, flake: &str, verb: &str, machines: &[String], args: &[String]) -> Command {
     // colmena reads a flake by a path outside of it, which Nix since 2.21 only allows with this flag (colmena#202).
     let mut argv = vec!["colmena".to_owned(), "--impure".to_owned()];
     // From 0.5 on, it looks for another output, which needs colmena itself as an input.
@@ -22,7 +22,7 @@ pub fn run(version: &str, flake: &str, verb: &str, machines: &[String], args: &[
     }
     argv.extend([verb.to_owned(), "--config".to_owned(), format!("{flake}/flake.nix")]);
     // A flake has the machines of all clusters.
-    if selected(args).is_none() {
+    if parse_selection(args).is_none() {
         argv.extend(["--on".to_owned(), machines.join(",")]);
     }
     argv.extend(args.iter().cloned());
@@ -30,13 +30,13 @@ pub fn run(version: &str, flake: &str, verb: &str, machines: &[String], args: &[
 }
 
 /// What `--on` selects in the arguments of the user: names, patterns or tags.
-pub fn selected(args: &[String]) -> Option<Vec<&str>> {
+pub fn parse_selection(args: &[String]) -> Option<Vec<&str>> {
     let at = args.iter().position(|arg| arg == "--on" || arg.starts_with("--on="))?;
     let list = args[at].strip_prefix("--on=").or(args.get(at + 1).map(String::as_str));
     Some(list.unwrap_or_default().split(',').collect())
 }
 
-/// The variable that names the file of [`ssh_config`].
+/// The variable that names the file of [`render_ssh_config`].
 pub const SSH_CONFIG: &str = "SSH_CONFIG_FILE";
 
 /// How colmena's ssh reaches a machine.
@@ -51,14 +51,14 @@ pub struct Login<'a> {
 }
 
 /// A configuration of OpenSSH with which colmena logs in as nix8s does. The user's own applies to everything else.
-pub fn ssh_config(logins: &[Login<'_>], project: &str) -> String {
+pub fn render_ssh_config(logins: &[Login<'_>], project: &str) -> String {
     let whole =
         |key: &String| if key.starts_with(['/', '~']) { key.clone() } else { format!("{project}/{key}") };
     let mut lines = Vec::new();
     for Login { ssh, files, agent } in logins {
         let Some(host) = &ssh.host else { continue };
         lines.push(format!("Host {host}"));
-        lines.extend(super::ssh::options(ssh).iter().map(|option| option.replace(FILES, files)));
+        lines.extend(super::ssh::list_options(ssh).iter().map(|option| option.replace(FILES, files)));
         lines.extend(ssh.key_file.iter().map(|key| format!("IdentityFile=\"{}\"", whole(key))));
         lines.extend(agent.iter().map(|socket| format!("IdentityAgent=\"{socket}\"")));
     }
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn machines_are_selected_in_either_form() {
         let of = |args: &str| {
-            selected(&args.split(' ').map(str::to_owned).collect::<Vec<_>>()).map(|all| all.join(" "))
+            parse_selection(&args.split(' ').map(str::to_owned).collect::<Vec<_>>()).map(|all| all.join(" "))
         };
         assert_eq!(of("--reboot --on a,b boot").as_deref(), Some("a b"));
         assert_eq!(of("--on=@web").as_deref(), Some("@web"));
@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn each_version_gets_the_flags_that_it_needs() {
-        let argv = |version: &str| run(version, "/f", "apply", &["a".to_owned(), "b".to_owned()], &[]).argv;
+        let argv =
+            |version: &str| run_on_hive(version, "/f", "apply", &["a".to_owned(), "b".to_owned()], &[]).argv;
         let old = argv("Colmena 0.4.0\n");
         assert_eq!(old, ["colmena", "--impure", "apply", "--config", "/f/flake.nix", "--on", "a,b"]);
         assert_eq!(argv("Colmena 0.5.0-pre\n")[2], "--legacy-flake-eval");

@@ -1,7 +1,7 @@
 //! curl(1): its configuration on standard input (`--config -`), which keeps URLs and passwords out of the process list.
 
 /// Quotes a value for the configuration.
-pub fn quoted(text: &str) -> String {
+pub fn quote_value(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {
         match c {

@@ -5,18 +5,18 @@ use super::SHORT;
 use crate::observed::Space;
 
 /// Asks for the space at a path on this computer.
-pub fn ask(path: &str) -> Command {
+pub fn measure_space(path: &str) -> Command {
     Command::here(["df", "-Pk", "--", path], SHORT)
 }
 
-/// Reads what [`ask`] printed about a path; `None` if it has another format.
-pub fn read(path: &str, stdout: &str) -> Option<Space> {
-    line(&format!("{path} {}", stdout.lines().nth(1)?))
+/// Reads what [`measure_space`] printed about a path; `None` if it has another format.
+pub fn parse_space(path: &str, stdout: &str) -> Option<Space> {
+    parse_line(&format!("{path} {}", stdout.lines().nth(1)?))
 }
 
 /// Reads a path that is followed by its line of the table. The name of a file system may contain spaces; the
 /// numbers are before the percentage.
-pub fn line(line: &str) -> Option<Space> {
+pub fn parse_line(line: &str) -> Option<Space> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let percent = words.iter().skip(5).position(|word| word.ends_with('%'))? + 5;
     let bytes = |at: usize| words[at].parse::<u64>().ok()?.checked_mul(1024);
@@ -33,9 +33,9 @@ mod tests {
         let table = "Filesystem     1024-blocks     Used Available Capacity Mounted on\n\
             /dev/vda         263174212 52736552  42000000      56% /\n";
         let space = Space { path: "/nix".to_owned(), free: 42_000_000 << 10, size: 263_174_212 << 10 };
-        assert_eq!(read("/nix", table), Some(space));
+        assert_eq!(parse_space("/nix", table), Some(space));
         for wrong in ["", "df: /nix: No such file or directory\n", "a\n/dev/vda - - - - /\n", "a\n5%\n"] {
-            assert_eq!(read("/nix", wrong), None, "{wrong}");
+            assert_eq!(parse_space("/nix", wrong), None, "{wrong}");
         }
     }
 }

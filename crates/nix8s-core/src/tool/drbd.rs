@@ -44,7 +44,7 @@ struct Peer {
 ///
 /// # Errors
 /// If the output has another format.
-pub fn volumes(stdout: &str) -> Result<Vec<Volume>, NotUnderstood> {
+pub fn parse_volumes(stdout: &str) -> Result<Vec<Volume>, NotUnderstood> {
     let resources: Vec<Resource> = serde_json::from_str(stdout)
         .map_err(|error| NotUnderstood { program: "drbdsetup", why: error.to_string() })?;
     let is_here = |resource: &Resource| {
@@ -95,7 +95,7 @@ mod tests {
     }
 
     fn read(resources: &[String]) -> Vec<Volume> {
-        volumes(&format!("[\n{}\n]\n", resources.join(",\n"))).unwrap()
+        parse_volumes(&format!("[\n{}\n]\n", resources.join(",\n"))).unwrap()
     }
 
     #[test]
@@ -125,6 +125,6 @@ mod tests {
             assert_eq!(read(&[resource("pvc-1", disk, &w2)]), []);
         }
         assert_eq!(read(&[]), []);
-        assert!(volumes("# No currently configured DRBD found.").is_err());
+        assert!(parse_volumes("# No currently configured DRBD found.").is_err());
     }
 }

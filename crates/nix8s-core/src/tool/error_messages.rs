@@ -13,7 +13,7 @@ use super::on_node;
 use super::secrets;
 use super::terraform;
 /// The known message that matches this failure.
-pub fn known(command: &Command, output: &Output) -> Option<&'static ErrorMessage> {
+pub fn find_known_message(command: &Command, output: &Output) -> Option<&'static ErrorMessage> {
     // `env` sets variables for the program that follows.
     let program = command.argv.iter().find(|word| *word != "env" && !word.contains('='));
     let lists: [&[ErrorMessage]; 3] = match program.map(String::as_str) {
@@ -40,7 +40,7 @@ mod tests {
     fn of(argv: &[&str], stderr: &str) -> Option<FailureClass> {
         let command = Command::here(argv.iter().copied(), Duration::from_secs(1));
         let output = Output { status: 1, stdout: String::new(), stderr: stderr.to_owned() };
-        known(&command, &output).map(|known| known.class)
+        find_known_message(&command, &output).map(|known| known.class)
     }
 
     #[test]

@@ -23,12 +23,12 @@ pub fn remove_member(via: &Machine, member_id: &str) -> Command {
 
 /// Reports the state of this member's database. `--cluster` would fail if one member is away, and ask the local one each time with k0s,
 /// whose members all advertise 127.0.0.1.
-pub fn status(machine: &Machine) -> Command {
+pub fn print_status(machine: &Machine) -> Command {
     etcdctl(machine, ["endpoint", "status", "--write-out=json"])
 }
 
 /// Removes all revisions up to this one, and waits until their space is free. It fails if they were removed before.
-pub fn compact(via: &Machine, revision: u64) -> Command {
+pub fn compact_revisions(via: &Machine, revision: u64) -> Command {
     let revision = revision.to_string();
     Command { timeout: LONG, ..etcdctl(via, ["--command-timeout=5m", "compact", "--physical", &revision]) }
 }
@@ -39,11 +39,11 @@ pub fn defragment(machine: &Machine) -> Command {
 }
 
 /// Clears all alarms of etcd. If there is still no space, etcd raises them again.
-pub fn disarm(machine: &Machine) -> Command {
+pub fn disarm_alarms(machine: &Machine) -> Command {
     etcdctl(machine, ["alarm", "disarm"])
 }
 
-/// What [`status`] reports.
+/// What [`print_status`] reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Databases {
     /// The newest revision.
@@ -55,15 +55,15 @@ pub struct Databases {
 }
 
 /// Whether a database has enough unused space that defragmenting helps a full one.
-pub fn gains(size: u64, used: u64) -> bool {
+pub fn is_worth_defragmenting(size: u64, used: u64) -> bool {
     size.saturating_sub(used) >= size / 8
 }
 
-/// Reads the output of [`status`].
+/// Reads the output of [`print_status`].
 ///
 /// # Errors
 /// If it has another format.
-pub fn databases(stdout: &str) -> Result<Databases, NotUnderstood> {
+pub fn parse_status(stdout: &str) -> Result<Databases, NotUnderstood> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Member {
@@ -87,7 +87,7 @@ pub fn databases(stdout: &str) -> Result<Databases, NotUnderstood> {
     Ok(Databases {
         revision: all().map(|status| status.header.revision).max().unwrap_or_default(),
         is_full: all().any(|status| status.errors.iter().any(|error| error.contains("NOSPACE"))),
-        is_fragmented: all().any(|status| gains(status.db_size, status.db_size_in_use)),
+        is_fragmented: all().any(|status| is_worth_defragmenting(status.db_size, status.db_size_in_use)),
     })
 }
 
@@ -103,7 +103,7 @@ mod tests {
                 r#"{{"Endpoint":"127.0.0.1:2379","Status":{{"header":{{"member_id":10276657743932975437,"revision":15}},"dbSize":{size},"dbSizeInUse":{used}{errors}}}}}"#
             )
         };
-        let of = |members: &[String]| databases(&format!("[{}]", members.join(","))).unwrap();
+        let of = |members: &[String]| parse_status(&format!("[{}]", members.join(","))).unwrap();
         let full =
             member(16_240_640, 14_442_496, r#","errors":["memberID:10276657743932975437 alarm:NOSPACE "]"#);
         let small = member(921_600, 917_504, "");
@@ -112,6 +112,6 @@ mod tests {
         let fragmented = member(16_240_640, 917_504, "");
         assert!(of(&[small.clone(), fragmented]).is_fragmented);
         assert_eq!(of(&[small]), Databases { is_full: false, ..expected });
-        assert!(databases("{}").is_err());
+        assert!(parse_status("{}").is_err());
     }
 }

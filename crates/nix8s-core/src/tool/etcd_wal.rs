@@ -26,7 +26,7 @@ const STATE: u64 = 3;
 const SNAPSHOT: u64 = 5;
 
 /// The end of the log in this file; `None` if it has no entry.
-pub fn end(file: &[u8]) -> Option<LogEnd> {
+pub fn find_log_end(file: &[u8]) -> Option<LogEnd> {
     let mut last = None;
     for (kind, data) in records(file) {
         // Both contain two numbers, in different fields: an entry its term and index, a snapshot its index and term.
@@ -171,12 +171,12 @@ mod tests {
     fn the_last_complete_entry_counts() {
         let metadata = frame(&[8, 1, 16, 9, 26, 2, 8, 1]);
         let whole = [metadata.clone(), entry(2, 7), entry(3, 8), vec![0; 64]].concat();
-        assert_eq!(end(&whole), Some(LogEnd { term: 3, index: 8 }));
+        assert_eq!(find_log_end(&whole), Some(LogEnd { term: 3, index: 8 }));
         let torn = [metadata.clone(), entry(2, 7), entry(3, 8)[..12].to_vec()].concat();
-        assert_eq!(end(&torn), Some(LogEnd { term: 2, index: 7 }));
-        assert_eq!(end(&metadata), None);
+        assert_eq!(find_log_end(&torn), Some(LogEnd { term: 2, index: 7 }));
+        assert_eq!(find_log_end(&metadata), None);
         let snapshot = frame(&[8, 5, 16, 9, 26, 4, 8, 100, 16, 4]);
-        assert_eq!(end(&snapshot), Some(LogEnd { term: 4, index: 100 }));
+        assert_eq!(find_log_end(&snapshot), Some(LogEnd { term: 4, index: 100 }));
     }
 
     #[test]
@@ -203,7 +203,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn any_bytes_are_read_without_a_panic(bytes in proptest::collection::vec(proptest::num::u8::ANY, 0..256)) {
-            let _ = (end(&bytes), is_learner([bytes]));
+            let _ = (find_log_end(&bytes), is_learner([bytes]));
         }
     }
 }

@@ -21,7 +21,7 @@ use crate::model::Machine;
 pub const DIRECTORY: &str = "hardware";
 
 /// The directory according to `hardwareConfig`; `None` if hardware files are disabled.
-pub fn directory(flag: Option<bool>, text: Option<&str>) -> Option<String> {
+pub fn resolve_directory(flag: Option<bool>, text: Option<&str>) -> Option<String> {
     match (flag, text) {
         (Some(false), _) => None,
         (None, Some(directory)) => Some(directory.trim_end_matches('/').to_owned()),
@@ -41,7 +41,7 @@ fn lays_out(machine: &Machine) -> bool {
 }
 
 /// Asks the machine for its drivers: prints a NixOS module.
-pub fn scan(machine: &Machine) -> Command {
+pub fn scan_drivers(machine: &Machine) -> Command {
     Command::on(machine, ["nixos-generate-config", "--show-hardware-config", "--no-filesystems"], TIMEOUT)
 }
 
@@ -67,7 +67,7 @@ esac
 "#;
 
 /// Asks the machine for its mounts and its boot loader; `None` if nix8s decides both.
-pub fn around(machine: &Machine) -> Option<Command> {
+pub fn scan_mounts_and_bootloader(machine: &Machine) -> Option<Command> {
     (!lays_out(machine)).then(|| Command::on(machine, ["sh", "-c", AROUND], TIMEOUT))
 }
 
@@ -80,8 +80,13 @@ pub struct Description {
     pub undetermined: Vec<(&'static str, &'static str)>,
 }
 
-/// Writes the file of a machine from the output of [`scan`] and [`around`].
-pub fn describe(machine: &Machine, cluster: &Cluster, scanned: &str, around: Option<&str>) -> Description {
+/// Writes the file of a machine from the output of [`scan_drivers`] and [`scan_mounts_and_bootloader`].
+pub fn render_hardware_file(
+    machine: &Machine,
+    cluster: &Cluster,
+    scanned: &str,
+    around: Option<&str>,
+) -> Description {
     let mut text = format!(
         "{HEADER} {}`, which overwrites it. Settings of your own belong under `nixos`.\n{{\n  imports = [\n    (\n",
         machine.name
@@ -126,7 +131,7 @@ impl Entry {
 
     /// Its options, preceded by these keys.
     fn value(&self, keys: &[(&str, &str)]) -> String {
-        let assignments = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quoted(value)));
+        let assignments = keys.iter().map(|(key, value)| format!("{key} = {};", nix::quote_string(value)));
         let options: Vec<&str> =
             self.options.iter().map(String::as_str).filter(|option| !NOT_KEPT.contains(option)).collect();
         let options = (!options.is_empty()).then(|| format!("options = {};", list(&options)));
@@ -197,7 +202,7 @@ fn all(blocks: &[Block]) -> Vec<&Block> {
 }
 
 fn list<T: AsRef<str>>(words: &[T]) -> String {
-    let words: Vec<String> = words.iter().map(|word| nix::quoted(word.as_ref())).collect();
+    let words: Vec<String> = words.iter().map(|word| nix::quote_string(word.as_ref())).collect();
     format!("[ {} ]", words.join(" "))
 }
 
@@ -261,11 +266,11 @@ impl<'t> Around<'t> {
         encrypted.retain(|name, _| !late.iter().any(|line| line.split_whitespace().next() == Some(name)));
         if !late.is_empty() {
             let text = late.iter().map(|line| format!("{line}\n")).collect::<String>();
-            settings.push(format!("environment.etc.crypttab.text = {}", nix::quoted(&text)));
+            settings.push(format!("environment.etc.crypttab.text = {}", nix::quote_string(&text)));
         }
         for (name, uuid) in &encrypted {
-            let device = nix::quoted(&format!("/dev/disk/by-uuid/{uuid}"));
-            settings.push(format!("boot.initrd.luks.devices.{}.device = {device}", nix::quoted(name)));
+            let device = nix::quote_string(&format!("/dev/disk/by-uuid/{uuid}"));
+            settings.push(format!("boot.initrd.luks.devices.{}.device = {device}", nix::quote_string(name)));
         }
         if !encrypted.is_empty() {
             undetermined
@@ -280,7 +285,7 @@ impl<'t> Around<'t> {
 
         for entry in self.entries.iter().filter(|entry| entry.kind != "swap") {
             let value = entry.value(&[("device", &entry.device), ("fsType", &entry.kind)]);
-            settings.push(format!("fileSystems.{} = {value}", nix::quoted(&entry.place)));
+            settings.push(format!("fileSystems.{} = {value}", nix::quote_string(&entry.place)));
         }
         // Swap that is encrypted with a new key at each boot is on a device that only its own settings
         // create.
@@ -304,7 +309,7 @@ impl<'t> Around<'t> {
         }
         if let (false, Some(id)) = (pools.is_empty(), self.all("host-id").first()) {
             // A machine imports a pool only if it has the pool's host id.
-            settings.push(format!("networking.hostId = {}", nix::quoted(id)));
+            settings.push(format!("networking.hostId = {}", nix::quote_string(id)));
         }
         let is_named = |pool: &&str| {
             self.entries
@@ -330,10 +335,13 @@ impl<'t> Around<'t> {
         if let Some((esp, boot)) = places.filter(|(esp, boot)| !esp.is_empty() && !boot.is_empty()) {
             let mut settings = vec!["boot.loader.systemd-boot.enable = true".to_owned()];
             if esp != "/boot" {
-                settings.push(format!("boot.loader.efi.efiSysMountPoint = {}", nix::quoted(esp)));
+                settings.push(format!("boot.loader.efi.efiSysMountPoint = {}", nix::quote_string(esp)));
             }
             if boot != esp {
-                settings.push(format!("boot.loader.systemd-boot.xbootldrMountPoint = {}", nix::quoted(boot)));
+                settings.push(format!(
+                    "boot.loader.systemd-boot.xbootldrMountPoint = {}",
+                    nix::quote_string(boot)
+                ));
             }
             return settings;
         }
@@ -343,12 +351,12 @@ impl<'t> Around<'t> {
             let [path, efi, devices, esp, ..] = line.split('|').collect::<Vec<_>>()[..] else { continue };
             let mut place = format!(
                 "path = {}; devices = {};",
-                nix::quoted(path),
+                nix::quote_string(path),
                 list(&devices.split(',').collect::<Vec<_>>())
             );
             if efi != "no" {
                 starts_by_uefi = true;
-                let _ = write!(place, " efiSysMountPoint = {};", nix::quoted(esp));
+                let _ = write!(place, " efiSysMountPoint = {};", nix::quote_string(esp));
             }
             places.push(format!("{{ {place} }}"));
         }

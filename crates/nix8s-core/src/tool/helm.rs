@@ -49,7 +49,7 @@ impl<'c> Remote<'c> {
 }
 
 /// Downloads one version of a chart into a directory, as an archive.
-pub fn pull(remote: &Remote<'_>, version: &str, into: &str) -> Command {
+pub fn pull_chart(remote: &Remote<'_>, version: &str, into: &str) -> Command {
     let mut argv = match remote {
         Remote::Repository { url, name } => vec!["helm", "pull", name, "--repo", url],
         Remote::Address(address) => vec!["helm", "pull", address],
@@ -72,7 +72,7 @@ pub fn split_login(url: &str) -> (String, Option<[String; 2]>) {
     split().unwrap_or_else(|| (url.to_owned(), None))
 }
 
-/// Like [`pull`], with the repository's URL and login in a private file. The first command downloads the index into `cache`.
+/// Like [`pull_chart`], with the repository's URL and login in a private file. The first command downloads the index into `cache`.
 pub fn pull_from_private_repository(
     url: &Redacted,
     name: &str,
@@ -88,7 +88,7 @@ pub fn pull_from_private_repository(
         _ => json!({ "name": "private", "url": url.expose() }),
     };
     let update = Command::here(["helm", "repo", "update"], FETCH);
-    [update, pull(&Remote::Address(format!("private/{name}")), version, into)].map(|mut command| {
+    [update, pull_chart(&Remote::Address(format!("private/{name}")), version, into)].map(|mut command| {
         command.argv.extend([
             format!("--repository-config={FILES}/repositories.yaml"),
             format!("--repository-cache={cache}"),
@@ -101,7 +101,7 @@ pub fn pull_from_private_repository(
     })
 }
 
-/// Like [`pull`], with the login of an OCI registry in a private file.
+/// Like [`pull_chart`], with the login of an OCI registry in a private file.
 pub fn pull_from_private_registry(address: &Redacted, version: &str, into: &str) -> Command {
     let (address, login) = split_login(address.expose());
     let host = match address.split('/').nth(2).unwrap_or_default() {
@@ -111,7 +111,7 @@ pub fn pull_from_private_registry(address: &Redacted, version: &str, into: &str)
     };
     let logins =
         json!({ "auths": { host: { "auth": BASE64_STANDARD.encode(login.unwrap_or_default().join(":")) } } });
-    let mut command = pull(&Remote::Address(address), version, into);
+    let mut command = pull_chart(&Remote::Address(address), version, into);
     command.argv.push(format!("--registry-config={FILES}/registries.json"));
     command.files.insert("registries.json".to_owned(), File::private(logins.to_string()));
     command
@@ -174,7 +174,7 @@ mod tests {
     fn the_source_of_a_chart_is_recognised() {
         let argv = |chart: Chart| {
             let remote = Remote::of(&chart)?;
-            Some(pull(&remote, "1.2.3", "/cache").argv.join(" "))
+            Some(pull_chart(&remote, "1.2.3", "/cache").argv.join(" "))
         };
         let rest = "--version 1.2.3 --destination /cache";
         let found = argv(chart("example/web", Some("https://charts.example.com")));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Command;
 use super::nix::FLAKES;
-use super::nix::quoted;
+use super::nix::quote_string;
 use crate::digest;
 use crate::model::Machine;
 
@@ -12,7 +12,7 @@ use crate::model::Machine;
 pub const GENERIC: &str = "installer";
 
 /// The name under `nixosConfigurations` of the image of a machine or, without a machine, of its whole cluster (`nix/provisioners/iso.nix`).
-pub fn name_configuration(cluster: &str, machine: Option<&Machine>) -> String {
+pub fn format_configuration_name(cluster: &str, machine: Option<&Machine>) -> String {
     match machine {
         Some(machine) => format!("{cluster}-{}-iso", machine.member),
         None => format!("{cluster}-iso"),
@@ -28,7 +28,7 @@ pub fn build_image(flake: &str, configuration: &str, link: &str) -> Command {
 
 /// The `flake.nix` of the generic image, next to the Nix files of nix8s. It has the inputs of a project, so a project's lock file fits.
 pub fn render_generic_flake(nixpkgs: &str, system: &str, keys: &[String]) -> String {
-    let keys: Vec<String> = keys.iter().map(|key| quoted(key)).collect();
+    let keys: Vec<String> = keys.iter().map(|key| quote_string(key)).collect();
     format!(
         "{{
   inputs.nixpkgs.url = {};
@@ -44,8 +44,8 @@ pub fn render_generic_flake(nixpkgs: &str, system: &str, keys: &[String]) -> Str
   }};
 }}
 ",
-        quoted(&format!("github:NixOS/nixpkgs/{nixpkgs}")),
-        quoted(system),
+        quote_string(&format!("github:NixOS/nixpkgs/{nixpkgs}")),
+        quote_string(system),
         keys.join(" ")
     )
 }
@@ -70,7 +70,7 @@ fn label(whose: &str) -> String {
 ///
 /// # Errors
 /// A sentence that says what it is instead.
-pub fn is_of(begin: &[u8], whose: &str) -> Result<(), String> {
+pub fn ensure_image_belongs_to(begin: &[u8], whose: &str) -> Result<(), String> {
     let marked = begin.get(32_769..32_774).is_some_and(|mark| mark == b"CD001");
     let found = begin.get(HEADER..HEADER + LABEL).filter(|_| marked);
     let found = found.ok_or_else(|| "it is no ISO image".to_owned())?;
@@ -93,13 +93,13 @@ mod tests {
             bytes.extend(format!("{label:32}").bytes());
             bytes
         };
-        assert_eq!(is_of(&image("NIX8S-PROD-W1"), "prod-w1"), Ok(()));
-        let other = is_of(&image("NIXOS-ISO"), "prod-w1").unwrap_err();
+        assert_eq!(ensure_image_belongs_to(&image("NIX8S-PROD-W1"), "prod-w1"), Ok(()));
+        let other = ensure_image_belongs_to(&image("NIXOS-ISO"), "prod-w1").unwrap_err();
         assert_eq!(other, "its label is NIXOS-ISO, and that of prod-w1 is NIX8S-PROD-W1");
-        assert_eq!(is_of(b"PK", "prod-w1").unwrap_err(), "it is no ISO image");
+        assert_eq!(ensure_image_belongs_to(b"PK", "prod-w1").unwrap_err(), "it is no ISO image");
         let long = "a-rather-long-cluster-name-worker-12";
         let of_long = image("NIX8S-A-RATHER-LONG-CLU-022D0D95");
-        assert_eq!(is_of(&of_long, long), Ok(()));
-        assert!(is_of(&of_long, &long.replace("12", "13")).is_err());
+        assert_eq!(ensure_image_belongs_to(&of_long, long), Ok(()));
+        assert!(ensure_image_belongs_to(&of_long, &long.replace("12", "13")).is_err());
     }
 }

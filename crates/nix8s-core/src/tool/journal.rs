@@ -18,9 +18,9 @@ pub fn tail(machine: &Machine) -> Command {
     Command::on(machine, argv.into_iter().chain(units), SHORT)
 }
 
-/// Requests the log lines that show why k3s or k0s does not join, for [`refusal`]: they retry forever, with
+/// Requests the log lines that show why k3s or k0s does not join, for [`find_join_error`]: they retry forever, with
 /// the same message each time.
-pub fn joins(machine: &Machine) -> Command {
+pub fn read_join_log(machine: &Machine) -> Command {
     let argv = [
         "journalctl",
         "--no-pager",
@@ -42,7 +42,7 @@ const ENDS_WITH: &str = "Error: ";
 
 /// The last reason why a machine has not joined. k3s logs with logrus: either it exited with `level=fatal
 /// msg="…"`, or it was refused.
-pub fn refusal(journal: &str) -> Option<String> {
+pub fn find_join_error(journal: &str) -> Option<String> {
     let is_reason = |line: &&str| {
         line.contains("level=fatal") || line.contains(NOT_AUTHORIZED) || line.starts_with(ENDS_WITH)
     };
@@ -62,12 +62,12 @@ mod tests {
             time=\"2026-12-20T18:00:00Z\" level=fatal msg=\"starting kubernetes: first\"\n\
             time=\"2026-12-20T18:00:05Z\" level=info msg=\"Starting k3s\"\n\
             time=\"2026-12-20T18:00:06Z\" level=fatal msg=\"critical \\\"ClusterIPRange\\\" mismatch\"\nk3s.service: Failed\n";
-        assert_eq!(refusal(journal).as_deref(), Some("critical \"ClusterIPRange\" mismatch"));
-        assert_eq!(refusal("level=info msg=\"all is well\"\n"), None);
+        assert_eq!(find_join_error(journal).as_deref(), Some("critical \"ClusterIPRange\" mismatch"));
+        assert_eq!(find_join_error("level=info msg=\"all is well\"\n"), None);
         // Logged by a worker with k3s 1.35.12.
         let refused = "time=\"2026-12-20T18:47:32Z\" level=info msg=\"Waiting to retrieve agent configuration; server is not ready: \
                        failed to retrieve configuration from server: not authorized\"\n";
-        assert!(refusal(refused).unwrap().ends_with("from server: not authorized"));
+        assert!(find_join_error(refused).unwrap().ends_with("from server: not authorized"));
     }
 
     #[test]
@@ -75,6 +75,6 @@ mod tests {
         let journal = "time=\"2026-12-20 18:00:00\" level=info msg=\"Joining existing cluster via https://10.0.0.11:9443\"\n\
             Error: failed to join controller: failed to join existing cluster via https://10.0.0.11:9443: Unauthorized\n\
             k0s.service: Main process exited, code=exited, status=1/FAILURE\n";
-        assert!(refusal(journal).unwrap().ends_with("https://10.0.0.11:9443: Unauthorized"));
+        assert!(find_join_error(journal).unwrap().ends_with("https://10.0.0.11:9443: Unauthorized"));
     }
 }

@@ -16,18 +16,18 @@ pub const ROLE_FILE: &str = "/var/lib/nix8s/k0s";
 pub const TOKEN_FILE: &str = "/run/nix8s/k0s-token";
 
 /// Makes the first control plane initialise the cluster.
-pub fn begin(machine: &Machine) -> Command {
+pub fn init_cluster(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s", "begin"], super::SHORT)
 }
 
 /// Makes a machine join. The token is passed on stdin, so that it does not appear in the process list.
-pub fn join(machine: &Machine, token: Redacted) -> Command {
+pub fn join_cluster(machine: &Machine, token: Redacted) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s", "join"], super::SHORT).reading(token)
 }
 
 /// Writes the role file of a machine that is a member already, because the k0s of its next system waits for that
 /// file, too.
-pub fn stay(machine: &Machine) -> Command {
+pub fn write_member_role(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s", "stay"], super::SHORT)
 }
 
@@ -45,7 +45,7 @@ pub fn make_token(via: &Machine, role: Role) -> Command {
 /// # Errors
 /// If it is not a token, which is compressed and in Base64 (pkg/token/joinencode.go); the error does not
 /// quote it.
-pub fn token(stdout: &str) -> Result<Redacted, NotUnderstood> {
+pub fn parse_token(stdout: &str) -> Result<Redacted, NotUnderstood> {
     let token = stdout.trim();
     let is_plain = |b: u8| b.is_ascii_alphanumeric() || b"+/=".contains(&b);
     if token.starts_with("H4sI") && token.bytes().all(is_plain) {
@@ -68,7 +68,7 @@ pub fn log_in_again(machine: &Machine, token: Option<Redacted>) -> Command {
 }
 
 /// Prints the certificate of the authority that a machine uses: a control plane has it in a file, a worker in its kubeconfig.
-pub fn authorities(machine: &Machine) -> Command {
+pub fn print_authorities(machine: &Machine) -> Command {
     let script = match machine.role {
         Role::ControlPlane => "cat /var/lib/k0s/pki/ca.crt",
         Role::Worker | Role::None => {
@@ -87,16 +87,16 @@ pub fn make_authorities(via: &Machine) -> Command {
 }
 
 /// Stops k0s on a control plane, and puts [`NEXT_AUTHORITIES`] in place.
-pub fn take_authorities(machine: &Machine) -> Command {
+pub fn install_authorities(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k0s-authorities", "--take"], super::RESTART)
 }
 
 /// Starts k0s, waits until it has started, and fails if the API server does not accept its kubelet: its Node would still look Ready for a while.
-pub fn logs_in(machine: &Machine) -> Command {
+pub fn verify_kubelet_login(machine: &Machine) -> Command {
     Command::on(machine, ["sh", "-c", LOGS_IN], super::RESTART)
 }
 
-/// The script of [`logs_in`].
+/// The script of [`verify_kubelet_login`].
 pub const LOGS_IN: &str =
     "systemctl start k0s.service && k0s kubectl --kubeconfig=/var/lib/k0s/kubelet.conf auth whoami";
 
@@ -112,9 +112,12 @@ mod tests {
 
     #[test]
     fn a_token_is_distinguished_from_other_output() {
-        assert_eq!(token("H4sIAAAAAAAC/2yV0Y7iOhBE3+/a\n").unwrap().expose(), "H4sIAAAAAAAC/2yV0Y7iOhBE3+/a");
+        assert_eq!(
+            parse_token("H4sIAAAAAAAC/2yV0Y7iOhBE3+/a\n").unwrap().expose(),
+            "H4sIAAAAAAAC/2yV0Y7iOhBE3+/a"
+        );
         for other in ["", "Error: failed to get k0s status", "H4sI two"] {
-            assert!(token(other).is_err(), "{other}");
+            assert!(parse_token(other).is_err(), "{other}");
         }
     }
 

@@ -10,14 +10,14 @@ use crate::redacted::Redacted;
 pub const ROLE_FILE: &str = "/var/lib/nix8s/k3s.yaml";
 
 /// Makes the first server initialise the cluster.
-pub fn init(machine: &Machine) -> Command {
+pub fn init_cluster(machine: &Machine) -> Command {
     write_role(machine, "cluster-init: true")
 }
 
 /// Makes a machine join through the server at this URL. A server that has joined needs the URL again if it
 /// loses its data. With data it starts from that; with neither data nor a URL it creates another cluster,
 /// with the same name and authorities (k3s, pkg/etcd/etcd.go, Start; k3s-io/k3s#13623).
-pub fn join(machine: &Machine, server: &str) -> Command {
+pub fn join_cluster(machine: &Machine, server: &str) -> Command {
     write_role(machine, &format!("server: {server}"))
 }
 
@@ -33,8 +33,8 @@ umask 077
 grep -v ^node-label: "$0" >"$0.new" && sync "$0.new" && mv "$0.new" "$0""#;
 
 /// Gives a server that has joined the URL for joining again. Its Node has its labels already.
-pub fn rejoin(machine: &Machine, server: &str) -> Command {
-    super::on_node::write(machine, ROLE_FILE, format!("server: {server}\n"))
+pub fn write_server_url(machine: &Machine, server: &str) -> Command {
+    super::on_node::write_file(machine, ROLE_FILE, format!("server: {server}\n"))
 }
 
 /// The Node registers with the labels in this file. The labels are in no system, so a new label changes no system.
@@ -45,23 +45,23 @@ fn write_role(machine: &Machine, role: &str) -> Command {
     } else {
         format!("node-label: {}\n", serde_json::json!(labels))
     };
-    super::on_node::write(machine, ROLE_FILE, format!("{role}\n{labels}"))
+    super::on_node::write_file(machine, ROLE_FILE, format!("{role}\n{labels}"))
 }
 
 /// The URL of the server through which a machine with this role file joins.
-pub fn joins(role: &str) -> Option<&str> {
+pub fn parse_server_url(role: &str) -> Option<&str> {
     role.lines().find_map(|line| line.strip_prefix("server:")).map(str::trim)
 }
 
 /// Writes the role file of a machine that is a member already, because the k3s of its next system waits for that
 /// file, too. A server starts from its own datastore, and needs no URL; an agent needs one whenever it starts.
-pub fn stay(machine: &Machine, server: Option<&str>) -> Command {
+pub fn write_member_role(machine: &Machine, server: Option<&str>) -> Command {
     let text = match server {
         Some(server) => format!("server: {server}\n"),
         // This is the default of k3s: a file without settings might be mistaken for a truncated one.
         None => "write-kubeconfig-mode: \"0600\"\n".to_owned(),
     };
-    super::on_node::write(machine, ROLE_FILE, text)
+    super::on_node::write_file(machine, ROLE_FILE, text)
 }
 
 /// Restarts k3s. The unit of a server has `Type=notify`: systemctl waits until it has started.
@@ -70,7 +70,7 @@ pub fn restart(machine: &Machine) -> Command {
 }
 
 /// Renews all certificates of k3s. By itself, k3s renews at a start only those that expire within 90 days.
-pub fn renew(machine: &Machine) -> Command {
+pub fn renew_certificates(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "k3s-renew"], super::RESTART)
 }
 
@@ -84,7 +84,7 @@ pub fn change_authorities(machine: &Machine, goal: Goal) -> Command {
 }
 
 /// Prints the certificates of the authorities that k3s on this machine loaded when it started.
-pub fn authorities(machine: &Machine) -> Command {
+pub fn print_authorities(machine: &Machine) -> Command {
     Command::on(machine, ["cat", "/var/lib/rancher/k3s/agent/server-ca.crt"], super::SHORT)
 }
 
@@ -101,19 +101,19 @@ pub fn rotate_token(machine: &Machine, before: &Redacted, now: &Redacted) -> Com
 }
 
 fn put(now: &Redacted) -> String {
-    let body = serde_json::json!({ "newToken": password(now) }).to_string();
-    format!("request = \"PUT\"\ndata = {}\n", curl::quoted(&body))
+    let body = serde_json::json!({ "newToken": extract_password(now) }).to_string();
+    format!("request = \"PUT\"\ndata = {}\n", curl::quote_value(&body))
 }
 
 /// Asks this server whether it accepts a server token; [`is_accepted`] interprets the answer. Changing the
 /// token needs the role `k3s:server`, which is the only role of the user `server`; `/v1-k3s/config`, for
 /// example, needs `k3s:agent`. The request is a GET instead of a PUT, which k3s refuses only after it has
 /// accepted the token.
-pub fn accepts_token(machine: &Machine, token: &Redacted) -> Command {
+pub fn test_token(machine: &Machine, token: &Redacted) -> Command {
     ask(machine, token, "")
 }
 
-/// Interprets the HTTP status that [`accepts_token`] printed; `None` if it is unknown. k3s before the
+/// Interprets the HTTP status that [`test_token`] printed; `None` if it is unknown. k3s before the
 /// releases of January 2025 (1.29.13, 1.30.9, 1.31.5) answers 400 where later ones answer 405.
 pub fn is_accepted(status: &str) -> Option<bool> {
     match status {
@@ -129,7 +129,7 @@ fn ask(machine: &Machine, token: &Redacted, more: &str) -> Command {
 }
 
 fn request(token: &Redacted, more: &str) -> String {
-    let user = curl::quoted(&format!("server:{}", password(token)));
+    let user = curl::quote_value(&format!("server:{}", extract_password(token)));
     format!(
         "url = \"{SUPERVISOR}/token\"\nuser = {user}\ncacert = \"/var/lib/rancher/k3s/server/tls/server-ca.crt\"\n\
          noproxy = \"*\"\nsilent\nshow-error\noutput = \"/dev/stderr\"\nwrite-out = \"%{{http_code}}\"\n{more}"
@@ -140,7 +140,7 @@ fn request(token: &Redacted, more: &str) -> String {
 pub const SAVED_TOKEN: &str = "/var/lib/rancher/k3s/server/token";
 
 /// The password in a token, without user name and digest of the authority: `K10HASH::server:PASSWORD`.
-pub fn password(token: &Redacted) -> &str {
+pub fn extract_password(token: &Redacted) -> &str {
     let text = token.expose().trim();
     text.strip_prefix("K10")
         .and_then(|rest| rest.split_once("::server:"))
@@ -148,7 +148,7 @@ pub fn password(token: &Redacted) -> &str {
 }
 
 /// Prints `yes` if k3s on this machine was started with older tokens than those in its files.
-pub fn reads_older_tokens(machine: &Machine) -> Command {
+pub fn detect_stale_tokens(machine: &Machine) -> Command {
     const SCRIPT: &str = r#"export TZ=UTC
 case $(systemctl show --property=ActiveState --value k3s.service) in inactive) echo no; exit ;; esac
 began=$(date -d "$(systemctl show --property=ExecMainStartTimestamp --value k3s.service)" +%s) || exit

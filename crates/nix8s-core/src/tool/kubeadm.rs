@@ -70,7 +70,7 @@ exec kubeadm init phase upload-certs --upload-certs"#;
 ///
 /// # Errors
 /// If the last line is not 64 hexadecimal digits.
-pub fn certificate_key(stdout: &str) -> Result<String, NotUnderstood> {
+pub fn parse_certificate_key(stdout: &str) -> Result<String, NotUnderstood> {
     let key = stdout.lines().last().unwrap_or_default().trim();
     if key.len() == 64 && key.bytes().all(|b| b.is_ascii_hexdigit()) {
         Ok(key.to_owned())
@@ -89,7 +89,7 @@ pub fn make_token(via: &Machine) -> Command {
 ///
 /// # Errors
 /// If it is not a join command.
-pub fn join_arguments(stdout: &str) -> Result<Vec<String>, NotUnderstood> {
+pub fn parse_join_arguments(stdout: &str) -> Result<Vec<String>, NotUnderstood> {
     let line = stdout.lines().find_map(|l| l.trim().strip_prefix("kubeadm join "));
     let line = line.ok_or_else(|| NotUnderstood {
         program: "kubeadm token create",
@@ -124,7 +124,7 @@ pub fn join(
 ///
 /// # Errors
 /// If the arguments are not those of `kubeadm join`, or the base is not JSON.
-pub fn join_configuration(arguments: &[&str], base: Option<&str>) -> Result<String, NotUnderstood> {
+pub fn render_join_configuration(arguments: &[&str], base: Option<&str>) -> Result<String, NotUnderstood> {
     let wrong = |why: &str| NotUnderstood { program: "kubeadm token create", why: why.to_owned() };
     let (mut endpoint, mut token, mut hashes, mut key, mut control_plane) =
         (None, None, Vec::new(), None, false);
@@ -201,7 +201,7 @@ pub fn upgrade(machine: &Machine, system: &StorePath, version: &Version, apply: 
 
 /// Renews a control plane's certificates and restarts its static pods: nothing else renews them, except
 /// `kubeadm upgrade`.
-pub fn renew(machine: &Machine) -> Command {
+pub fn renew_certificates(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "kubeadm-renew"], LONG)
 }
 
@@ -214,13 +214,13 @@ pub const FORMER_AUTHORITY: &str = "/var/lib/nix8s/former-ca.crt";
 
 /// Prints the certificates of the authority that a machine uses. A control plane whose renewal was interrupted still counts as
 /// one with the former authority.
-pub fn authorities(machine: &Machine) -> Command {
+pub fn print_authorities(machine: &Machine) -> Command {
     let script = format!("cat {FORMER_AUTHORITY} 2>/dev/null || cat /etc/kubernetes/pki/ca.crt");
     Command::on(machine, ["sh", "-c", &script], super::SHORT)
 }
 
 /// Prints the authorities with which a goal is reached, with their keys.
-pub fn next_authorities(via: &Machine, goal: Goal) -> Command {
+pub fn create_next_authorities(via: &Machine, goal: Goal) -> Command {
     let more = match goal {
         Goal::New => None,
         Goal::NewAlone => Some("--alone"),
@@ -247,17 +247,17 @@ new=$(printf '%s
 }
 
 /// Restarts the kubelet.
-pub fn restart(machine: &Machine) -> Command {
+pub fn restart_kubelet(machine: &Machine) -> Command {
     Command::on(machine, ["systemctl", "restart", "kubelet.service"], super::RESTART)
 }
 
 /// Has a control plane make the certificate and the key with which the kubelet of `node` logs in, and prints them and the
 /// authorities.
-pub fn kubelet_certificate(via: &Machine, node: &MachineName) -> Command {
+pub fn issue_kubelet_certificate(via: &Machine, node: &MachineName) -> Command {
     Command::on(via, ["sh", "-c", KUBELET_CERTIFICATE, "sh", node.as_str()], super::SHORT)
 }
 
-/// The script of [`kubelet_certificate`].
+/// The script of [`issue_kubelet_certificate`].
 pub const KUBELET_CERTIFICATE: &str = r#"set -eu
 said=$(kubeadm kubeconfig user --config /etc/kubernetes/kubeadm.yaml --org system:nodes --client-name "system:node:$1")
 for part in certificate key; do
@@ -268,13 +268,13 @@ done
 cat /etc/kubernetes/pki/ca.crt
 echo '# end'"#;
 
-/// Gives the kubelet what [`kubelet_certificate`] printed, under a name as it chooses itself, and restarts it. The authorities stay
+/// Gives the kubelet what [`issue_kubelet_certificate`] printed, under a name as it chooses itself, and restarts it. The authorities stay
 /// in that file: the kubelet sends them with its certificate, so that an API server that only knows a former one accepts it.
-pub fn take_certificate(machine: &Machine, certificate: String) -> Command {
+pub fn install_kubelet_certificate(machine: &Machine, certificate: String) -> Command {
     Command::on(machine, ["sh", "-c", TAKE_CERTIFICATE], super::RESTART).reading(certificate)
 }
 
-/// The script of [`take_certificate`].
+/// The script of [`install_kubelet_certificate`].
 pub const TAKE_CERTIFICATE: &str = r#"set -eu
 umask 077
 cd /var/lib/kubelet/pki
@@ -336,7 +336,7 @@ mod tests {
         let hash = "sha256:abc";
         let line =
             ["10.0.0.10:6443", "--token", "abcdef.0123456789abcdef", "--discovery-token-ca-cert-hash", hash];
-        let worker = join_configuration(&line, None).unwrap();
+        let worker = render_join_configuration(&line, None).unwrap();
         let read = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
         let token = &read(&worker)["discovery"]["bootstrapToken"];
         assert_eq!(
@@ -347,19 +347,20 @@ mod tests {
 
         let more = [&line[..], &["--control-plane", "--certificate-key", "k"]].concat();
         assert_eq!(read(&worker)["apiVersion"], "kubeadm.k8s.io/v1beta4");
-        let earlier = join_configuration(&line, Some(r#"{"apiVersion":"kubeadm.k8s.io/v1beta3"}"#)).unwrap();
+        let earlier =
+            render_join_configuration(&line, Some(r#"{"apiVersion":"kubeadm.k8s.io/v1beta3"}"#)).unwrap();
         assert_eq!(read(&earlier)["apiVersion"], "kubeadm.k8s.io/v1beta3");
 
         let base =
             r#"{"nodeRegistration":{"name":"cp2"},"controlPlane":{"localAPIEndpoint":{"bindPort":6443}}}"#;
-        let second = read(&join_configuration(&more, Some(base)).unwrap());
+        let second = read(&render_join_configuration(&more, Some(base)).unwrap());
         assert_eq!(second["nodeRegistration"]["name"], "cp2");
         assert_eq!(second["controlPlane"]["certificateKey"], "k");
         assert_eq!(second["controlPlane"]["localAPIEndpoint"]["bindPort"], 6443);
 
         let labelled = ["x", "--token", "t", "--node-labels", "a=b,c=d"];
         let arguments = |base| {
-            read(&join_configuration(&labelled, base).unwrap())["nodeRegistration"]["kubeletExtraArgs"]
+            read(&render_join_configuration(&labelled, base).unwrap())["nodeRegistration"]["kubeletExtraArgs"]
                 .clone()
         };
         assert_eq!(arguments(None), serde_json::json!([{ "name": "node-labels", "value": "a=b,c=d" }]));
@@ -373,7 +374,7 @@ mod tests {
             &["10.0.0.10:6443"],
             &["x", "--token", "t", "--ignore-preflight-errors", "all"],
         ] {
-            assert!(join_configuration(wrong, None).is_err(), "{wrong:?}");
+            assert!(render_join_configuration(wrong, None).is_err(), "{wrong:?}");
         }
     }
 }

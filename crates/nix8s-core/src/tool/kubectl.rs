@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::Command;
 use super::SHORT;
-use super::backup::kubectl;
+use super::backup::build_kubectl_argv;
 use crate::model::Distribution;
 use crate::model::Machine;
 use crate::model::MachineName;
@@ -21,7 +21,7 @@ const NONE: &str = "<none>";
 fn list_columns(via: &Machine, distribution: Distribution, selection: &[&str], columns: &str) -> Command {
     let output = format!("--output=custom-columns={columns}");
     let flags = ["--all-namespaces", "--ignore-not-found", "--no-headers", "--request-timeout=10s", &output];
-    Command::on(via, kubectl(distribution, &[&["get"], selection, &flags].concat()), SHORT)
+    Command::on(via, build_kubectl_argv(distribution, &[&["get"], selection, &flags].concat()), SHORT)
 }
 
 /// Lists the creation times of objects in all namespaces. `selection` has the arguments of `kubectl get`.
@@ -62,7 +62,7 @@ pub fn sign_client_certificate(
             "usages": ["client auth", "digital signature"],
         },
     });
-    let run = |words: &[&str]| Command::on(via, kubectl(distribution, words), SHORT * 2);
+    let run = |words: &[&str]| Command::on(via, build_kubectl_argv(distribution, words), SHORT * 2);
     [
         run(&["create", "--filename=-"]).reading(object.to_string()),
         run(&["certificate", "approve", &name]),

@@ -66,8 +66,13 @@ impl Ports {
     }
 }
 
-/// Describes a machine to Lima. `first_boot`: the script from [`first_boot`].
-pub fn instance(name: &MachineName, settings: &VmSettings, ports: Ports, first_boot: &Redacted) -> Redacted {
+/// Describes a machine to Lima. `first_boot`: the script from [`render_first_boot_script`].
+pub fn render_instance(
+    name: &MachineName,
+    settings: &VmSettings,
+    ports: Ports,
+    first_boot: &Redacted,
+) -> Redacted {
     let text = |key: &str| settings.get(key).and_then(Value::as_str);
     let arch = text("system").and_then(|system| system.split('-').next()).unwrap_or("x86_64");
     let images: Vec<Value> = match text("image") {
@@ -126,8 +131,8 @@ pub fn has_other_size(created: &VmSettings, wanted: &VmSettings) -> bool {
 }
 
 /// Changes the size of a machine that is switched off. Lima only enlarges disks.
-pub fn resize(name: &MachineName, settings: &VmSettings) -> Command {
-    let sized = instance(name, settings, Ports { ssh: 0, api: 0 }, &"".into());
+pub fn resize_vm(name: &MachineName, settings: &VmSettings) -> Command {
+    let sized = render_instance(name, settings, Ports { ssh: 0, api: 0 }, &"".into());
     let sized: Value = serde_json::from_str(sized.expose()).expect("it was written as JSON");
     let set = SIZES.map(|key| format!(".{key} = {}", sized[key])).join(" | ");
     limactl(["edit", "--set", &set, name.as_str()], SHORT)
@@ -147,7 +152,7 @@ fn keep_host_key() -> String {
 
 /// The script that lets nix8s log in to a new machine, which then shows the host key that nix8s expects. It runs before
 /// sshd does.
-pub fn first_boot(keys: &[String], private: &Redacted, public: &str) -> Redacted {
+pub fn render_first_boot_script(keys: &[String], private: &Redacted, public: &str) -> Redacted {
     let keys = keys.join("\n");
     let private = private.expose().trim_end();
     // The commands of Lima that follow it run in the same shell.
@@ -168,12 +173,12 @@ fn limactl<const N: usize>(words: [&str; N], timeout: Duration) -> Command {
 }
 
 /// Lists the virtual machines.
-pub fn list() -> Command {
+pub fn list_vms() -> Command {
     limactl(["list", "--json"], SHORT)
 }
 
 /// Creates a machine.
-pub fn create(name: &MachineName, instance: Redacted) -> Command {
+pub fn create_vm(name: &MachineName, instance: Redacted) -> Command {
     let (named, file) = (format!("--name={name}"), format!("{FILES}/{INSTANCE}"));
     let mut command = limactl(["create", &named, &file], START);
     command.files.insert(INSTANCE.to_owned(), File::private(instance));
@@ -184,22 +189,22 @@ pub fn create(name: &MachineName, instance: Redacted) -> Command {
 pub const INSTANCE: &str = "lima.yaml";
 
 /// Starts a machine, and waits until it answers.
-pub fn start(name: &MachineName) -> Command {
+pub fn start_vm(name: &MachineName) -> Command {
     limactl(["start", "--timeout=25m", name.as_str()], START)
 }
 
 /// Shuts a machine down. Its disks stay.
-pub fn stop(name: &MachineName) -> Command {
+pub fn stop_vm(name: &MachineName) -> Command {
     limactl(["stop", name.as_str()], STOP)
 }
 
 /// Destroys a machine, with its disks.
-pub fn delete(name: &MachineName) -> Command {
+pub fn delete_vm(name: &MachineName) -> Command {
     limactl(["delete", "--force", name.as_str()], STOP)
 }
 
 /// Makes the API server of a running machine answer at its port here. A restart of the machine ends that.
-pub fn forward(name: &MachineName, port: u16) -> Command {
+pub fn forward_api_port(name: &MachineName, port: u16) -> Command {
     // Lima's own settings and its own connection, which ends with the machine.
     let script = "set -eu; config=${LIMA_HOME:-$HOME/.lima}/$1/ssh.config; \
                   ssh -F \"$config\" -O check \"lima-$1\" 2>/dev/null || ssh -F \"$config\" -fN \"lima-$1\"; \
@@ -208,11 +213,11 @@ pub fn forward(name: &MachineName, port: u16) -> Command {
     Command::here(["sh", "-c", script, "nix8s-forward", name.as_str(), &port.to_string()], SHORT)
 }
 
-/// The machines in the output of [`list`]: a JSON object on each line.
+/// The machines in the output of [`list_vms`]: a JSON object on each line.
 ///
 /// # Errors
 /// If it has another format.
-pub fn listed(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnderstood> {
+pub fn parse_vms(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnderstood> {
     #[derive(Deserialize)]
     struct Listed {
         name: String,
@@ -234,8 +239,8 @@ pub fn listed(stdout: &str) -> Result<BTreeMap<MachineName, VmState>, NotUnderst
     Ok(all)
 }
 
-/// The ports of a machine in the output of [`list`], for which there is no record any more.
-pub fn ports(stdout: &str, name: &MachineName) -> Option<Ports> {
+/// The ports of a machine in the output of [`list_vms`], for which there is no record any more.
+pub fn parse_ports(stdout: &str, name: &MachineName) -> Option<Ports> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Listed {
@@ -269,7 +274,7 @@ mod tests {
     fn machines_are_listed_a_line_each() {
         let stdout = "{\"name\":\"dev-server\",\"status\":\"Running\",\"cpus\":2}\n{\"name\":\"dev-agent\",\"status\":\"Stopped\"}\n\
                       {\"name\":\"My_VM\",\"status\":\"Running\"}\n{\"name\":\"b\",\"status\":\"Broken\"}\n";
-        let all = listed(stdout).unwrap();
+        let all = parse_vms(stdout).unwrap();
         let of = |name: &str| all.get(&name.parse::<MachineName>().unwrap()).copied();
         assert_eq!(of("dev-server"), Some(VmState::Runs));
         assert_eq!(of("dev-agent"), Some(VmState::Stopped));
@@ -277,17 +282,17 @@ mod tests {
         assert_eq!(all.len(), 3);
         let known = r#"{"name":"dev-server","status":"Running","sshLocalPort":20008}"#;
         let server = "dev-server".parse().unwrap();
-        assert_eq!(ports(known, &server), Some(Ports { ssh: 20008, api: 20009 }));
-        assert_eq!(ports(stdout, &server), None);
-        assert!(listed("").unwrap().is_empty());
-        assert!(listed("limactl: no").is_err());
+        assert_eq!(parse_ports(known, &server), Some(Ports { ssh: 20008, api: 20009 }));
+        assert_eq!(parse_ports(stdout, &server), None);
+        assert!(parse_vms("").unwrap().is_empty());
+        assert!(parse_vms("limactl: no").is_err());
     }
 
     #[test]
     fn a_machine_gets_its_new_size() {
         let of = |cpus: u32| VmSettings::from_iter([("cpus".to_owned(), json!(cpus))]);
         assert!(has_other_size(&of(2), &of(4)) && !has_other_size(&of(4), &of(4)));
-        let command = resize(&"dev-server".parse().unwrap(), &of(4));
+        let command = resize_vm(&"dev-server".parse().unwrap(), &of(4));
         assert_eq!(command.argv[4], r#".cpus = 4 | .memory = "4294967296" | .disk = "32212254720""#);
     }
 

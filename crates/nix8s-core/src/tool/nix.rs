@@ -94,7 +94,8 @@ impl Evaluates {
 
     /// The command that evaluates only these machines, in a separate evaluator.
     pub fn of(&self, machines: &[MachineName]) -> Command {
-        let names = machines.iter().map(|name| format!("{} ", quoted(name.as_str()))).collect::<String>();
+        let names =
+            machines.iter().map(|name| format!("{} ", quote_string(name.as_str()))).collect::<String>();
         self.command(&[
             "--option",
             "eval-cache",
@@ -134,7 +135,7 @@ pub fn list_clusters(flake: &str) -> Command {
 }
 
 /// Prints the source of a flake and its locked inputs.
-pub fn metadata(flake: &str) -> Command {
+pub fn print_flake_metadata(flake: &str) -> Command {
     let words = ["--json", "--no-write-lock-file", flake];
     Command::here(
         ["nix", "flake", "metadata"].into_iter().chain(FLAKES).chain(words),
@@ -146,7 +147,7 @@ pub fn metadata(flake: &str) -> Command {
 ///
 /// # Errors
 /// If it is not a map from machine to system.
-pub fn evaluated(stdout: &str) -> Result<BTreeMap<MachineName, System>, NotUnderstood> {
+pub fn parse_systems(stdout: &str) -> Result<BTreeMap<MachineName, System>, NotUnderstood> {
     json("nix eval", stdout)
 }
 
@@ -160,7 +161,7 @@ pub(super) const FLAKES: [&str; 2] = ["--extra-experimental-features", "nix-comm
 
 /// Prints the configuration in a flake, as JSON. `dir` is absolute. Inputs that are not locked yet are
 /// resolved without writing the lock file: reading changes nothing.
-pub fn document(dir: &str) -> Command {
+pub fn evaluate_document(dir: &str) -> Command {
     // Without the dot, Nix would prefer a package of that name.
     let attribute = format!("{dir}#.nix8s");
     let options = ["eval", "--json", "--no-write-lock-file", &attribute];
@@ -169,7 +170,7 @@ pub fn document(dir: &str) -> Command {
 
 /// Prints the inputs of a flake as JSON, from the text of its `flake.nix`. Those that only its outputs name are looked up by
 /// that name, as Nix does. The text cannot read any file.
-pub fn inputs(text: &str) -> Command {
+pub fn evaluate_inputs(text: &str) -> Command {
     let expression = format!(
         "let flake = ({text}\n); in builtins.mapAttrs (name: _: {{ url = name; }}) \
          (removeAttrs (builtins.functionArgs flake.outputs) [ \"self\" ]) // (flake.inputs or {{ }})"
@@ -179,19 +180,19 @@ pub fn inputs(text: &str) -> Command {
 }
 
 /// Locks the inputs of a flake that are not locked yet, and writes its `flake.lock`.
-pub fn lock(flake: &str) -> Command {
+pub fn lock_inputs(flake: &str) -> Command {
     Command::here(["nix", "flake", "lock"].into_iter().chain(FLAKES).chain([flake]), Duration::from_secs(600))
 }
 
 /// Updates all inputs of a flake in its `flake.lock`.
-pub fn update(flake: &str) -> Command {
+pub fn update_inputs(flake: &str) -> Command {
     let words = ["--flake", flake];
     Command::here(["nix", "flake", "update"].into_iter().chain(FLAKES).chain(words), Duration::from_secs(600))
 }
 
 /// The URL of a directory for Nix, which then reads all of it, whether or not Git tracks it. Special
 /// characters are escaped (RFC 3986).
-pub fn directory(path: &str) -> String {
+pub fn format_directory_url(path: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte);
     let escaped = path
         .bytes()
@@ -200,7 +201,7 @@ pub fn directory(path: &str) -> String {
 }
 
 /// The locked revision of an input and the day of its last change (`flake.lock`, version 7).
-pub fn locked(lock: &str, input: &str) -> Option<(String, jiff::Timestamp)> {
+pub fn find_locked_revision(lock: &str, input: &str) -> Option<(String, jiff::Timestamp)> {
     let all: serde_json::Value = serde_json::from_str(lock).ok()?;
     let locked = &all["nodes"][input]["locked"];
     let revision = locked["rev"].as_str().or_else(|| locked["narHash"].as_str())?.to_owned();
@@ -234,7 +235,7 @@ pub fn read_earlier(what: Earlier<'_>) -> Command {
         Earlier::File(file) => argv.extend(["--file", file]),
         Earlier::Flake(reference) => argv.push(reference),
         Earlier::Directory(path) => {
-            directory = format!("({}) {}", MACHINES, quoted(path));
+            directory = format!("({}) {}", MACHINES, quote_string(path));
             argv.extend(["--impure", "--expr", &directory]);
         }
     }
@@ -249,7 +250,7 @@ pub fn make_paths_relative(json: &str, directory: &str) -> String {
 }
 
 /// Quotes a string for Nix.
-pub fn quoted(text: &str) -> String {
+pub fn quote_string(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
     for (at, c) in text.char_indices() {
@@ -316,8 +317,8 @@ mod tests {
     #[test]
     fn only_the_error_of_a_trace_is_shown() {
         let stderr = "warning: x\nerror:\n       … while evaluating 'a'\n\n       error:\n       Failed assertions:\n       - no root\n";
-        assert_eq!(error(stderr), "Failed assertions: - no root");
-        assert_eq!(error("cannot run\n"), "cannot run");
+        assert_eq!(extract_error(stderr), "Failed assertions: - no root");
+        assert_eq!(extract_error("cannot run\n"), "cannot run");
     }
 
     #[test]
@@ -325,12 +326,15 @@ mod tests {
         let stderr = "error:\n       … while evaluating the option `x':\n\n       error: attribute 'disk' missing\n       \
                     at /nix/store/0a-source/lib/a.nix:14:12:\n           13|   }:\n           14|   pkgs.disk {\n";
         assert_eq!(
-            evaluation_error(stderr).as_deref(),
+            find_evaluation_error(stderr).as_deref(),
             Some("attribute 'disk' missing (/nix/store/0a-source/lib/a.nix:14:12)")
         );
-        assert_eq!(evaluation_error("error: builder for '/nix/store/a.drv' failed with exit code 1"), None);
+        assert_eq!(
+            find_evaluation_error("error: builder for '/nix/store/a.drv' failed with exit code 1"),
+            None
+        );
         let mounted = "error:\n … while evaluating x\n error: nothing is mounted at /boot here";
-        assert_eq!(evaluation_error(mounted).as_deref(), Some("nothing is mounted at /boot here"));
+        assert_eq!(find_evaluation_error(mounted).as_deref(), Some("nothing is mounted at /boot here"));
     }
 
     #[test]
@@ -349,28 +353,28 @@ mod tests {
 
     #[test]
     fn directories_are_urls() {
-        assert_eq!(directory("/a b/#c"), "path:/a%20b/%23c");
+        assert_eq!(format_directory_url("/a b/#c"), "path:/a%20b/%23c");
     }
 
     #[test]
     fn the_locked_revision_is_read() {
         let lock = r#"{"nodes":{"nixpkgs":{"locked":{"rev":"abc","lastModified":86400}}},"root":"root","version":7}"#;
-        assert_eq!(locked(lock, "nixpkgs").unwrap().1.to_string(), "1970-01-02T00:00:00Z");
-        assert_eq!(locked(lock, "disko"), None);
-        assert_eq!(locked("{}", "disko"), None);
+        assert_eq!(find_locked_revision(lock, "nixpkgs").unwrap().1.to_string(), "1970-01-02T00:00:00Z");
+        assert_eq!(find_locked_revision(lock, "disko"), None);
+        assert_eq!(find_locked_revision("{}", "disko"), None);
     }
 
     #[test]
     fn strings_cannot_escape_their_quotes_in_nix() {
-        assert_eq!(quoted("a\"; b"), r#""a\"; b""#);
-        assert_eq!(quoted(r"a\"), r#""a\\""#);
-        assert_eq!(quoted("${builtins.abort x} $$ $"), r#""\${builtins.abort x} $$ $""#);
-        assert_eq!(quoted("$${x}"), r#""$\${x}""#);
+        assert_eq!(quote_string("a\"; b"), r#""a\"; b""#);
+        assert_eq!(quote_string(r"a\"), r#""a\\""#);
+        assert_eq!(quote_string("${builtins.abort x} $$ $"), r#""\${builtins.abort x} $$ $""#);
+        assert_eq!(quote_string("$${x}"), r#""$\${x}""#);
     }
 
     #[test]
     fn a_flakes_document_is_read_and_nothing_is_written() {
-        let command = document("/srv/my clusters");
+        let command = evaluate_document("/srv/my clusters");
         let expected = [
             "nix",
             "--extra-experimental-features",
@@ -405,7 +409,7 @@ mod tests {
         ];
         for (stderr, expected) in cases {
             let output = Output { status: 1, stdout: String::new(), stderr: stderr.to_owned() };
-            assert_eq!(refusal(&output), expected, "{stderr}");
+            assert_eq!(classify_failure(&output), expected, "{stderr}");
         }
         assert!(is_json("{}").is_ok() && is_json("<html>").is_err());
     }

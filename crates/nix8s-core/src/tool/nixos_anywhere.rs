@@ -61,7 +61,7 @@ pub enum System<'a> {
 /// Systems that were built on this computer are passed as store paths, because nixos-anywhere can only read
 /// `nixosConfigurations` from a flake, which has one system for each machine and not for each version.
 /// `--phases` and `--build-on` are always set, so that a change of nixos-anywhere's defaults changes nothing.
-/// It disables host key checks before any `--ssh-option` is read; so the `ssh` in its PATH is [`wrapper`].
+/// It disables host key checks before any `--ssh-option` is read; so the `ssh` in its PATH is [`render_ssh_wrapper`].
 /// The machine keeps its host key, unless nix8s has generated one for it.
 pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) -> Command {
     let anywhere = &cluster.anywhere;
@@ -108,15 +108,15 @@ pub fn install(machine: &Machine, cluster: &Cluster, given: InstallRequest<'_>) 
 const RUNS_ALREADY: &str = "an-installer-runs-already";
 
 /// Boots an installer from the running system, and does nothing else: no disk is touched.
-pub fn kexec(machine: &Machine, cluster: &Cluster, system: System<'_>) -> Command {
+pub fn boot_installer(machine: &Machine, cluster: &Cluster, system: System<'_>) -> Command {
     let mut argv = reaching(machine, cluster, system, cluster.anywhere.image.as_deref());
     argv.extend(["--phases", InstallPhase::Kexec.as_str()].map(str::to_owned));
     called(machine, argv)
 }
 
-/// How to connect to a machine after [`kexec`] has booted an installer: as root, with the keys that were
+/// How to connect to a machine after [`boot_installer`] has booted an installer: as root, with the keys that were
 /// accepted before, at the port that nixos-anywhere uses.
-pub fn installer(machine: &Machine, anywhere: &Anywhere) -> Machine {
+pub fn derive_installer_login(machine: &Machine, anywhere: &Anywhere) -> Machine {
     let mut machine = machine.clone();
     machine.ssh.user = "root".to_owned();
     machine.ssh.sudo = Sudo::None;
@@ -134,9 +134,9 @@ fn forwarded(machine: &Machine) -> Option<u16> {
     machine.vm.as_ref()?.port
 }
 
-/// Makes an installer that was booted by [`kexec`] listen on another port as well. nix8s looks for the
+/// Makes an installer that was booted by [`boot_installer`] listen on another port as well. nix8s looks for the
 /// machine there if the installation fails.
-pub fn answer_at(installer: &Machine, port: u16) -> Command {
+pub fn listen_on_port(installer: &Machine, port: u16) -> Command {
     let port = port.to_string();
     let sshd = ["systemd-run", "--quiet", "--collect", "--unit=nix8s-sshd", "sshd", "-D", "-p", &port];
     Command::on(installer, sshd, SHORT)
@@ -176,13 +176,13 @@ fn reaching(machine: &Machine, cluster: &Cluster, system: System<'_>, image: Opt
 
 fn called(machine: &Machine, argv: Vec<String>) -> Command {
     let mut command = Command::here(argv, Duration::from_secs(3600)).reaching(machine);
-    command.files.insert(format!("{PROGRAMS}/ssh"), wrapper(&machine.ssh));
+    command.files.insert(format!("{PROGRAMS}/ssh"), render_ssh_wrapper(&machine.ssh));
     command.log = Some(machine.name.clone());
     command
 }
 
 /// The attributes of the script that partitions a machine's disks, and of its system.
-pub fn attributes(anywhere: &Anywhere) -> [&'static str; 2] {
+pub fn list_build_attributes(anywhere: &Anywhere) -> [&'static str; 2] {
     let bare = anywhere.extra_flags.iter().any(|flag| flag == "--no-disko-deps");
     [if bare { "diskoScriptNoDeps" } else { "diskoScript" }, "toplevel"]
 }
@@ -192,11 +192,11 @@ pub fn attributes(anywhere: &Anywhere) -> [&'static str; 2] {
 ///
 /// The wrapper also names `ssh.keyFile`. With its own `-i`, nixos-anywhere would open the key, and wait for a passphrase
 /// even if the agent has the key.
-pub fn wrapper(ssh: &Ssh) -> File {
-    let options = super::ssh::options(ssh);
+pub fn render_ssh_wrapper(ssh: &Ssh) -> File {
+    let options = super::ssh::list_options(ssh);
     let others = options.iter().filter(|option| !option.starts_with("UserKnownHostsFile="));
     let key = ssh.key_file.iter().flat_map(|key| ["-i", key]);
-    let words = super::ssh::shell(others.flat_map(|option| ["-o", option]).chain(key));
+    let words = super::ssh::format_shell_line(others.flat_map(|option| ["-o", option]).chain(key));
     let text = format!(
         "#!/bin/sh\nown=${{0%/*}}\nrest=\nIFS=:\nfor folder in $PATH; do [ \"$folder\" = \"$own\" ] || rest=$rest:$folder; done\n\
          unset IFS\nPATH=${{rest#:}}\nexec ssh -o \"UserKnownHostsFile=\\\"${{own%/*}}/{KNOWN_HOSTS}\\\"\" {words} \"$@\"\n"
@@ -270,7 +270,7 @@ const RESERVED_FLAGS: &[(&str, &str)] = &[
 ];
 
 /// Looks up who may set a flag.
-pub fn flag(word: &str) -> Flag {
+pub fn classify_flag(word: &str) -> Flag {
     let managed =
         RESERVED_FLAGS.iter().find(|(flag, _)| *flag == word).map(|(_, instead)| Flag::Managed(instead));
     let takes = || TAKES.iter().find(|(flag, _)| *flag == word).map(|(_, count)| Flag::Takes(*count));
@@ -399,11 +399,11 @@ mod tests {
         let machine = cluster.machines.values().next().expect("there is one");
         let (disko, path) = (StorePath::new("/nix/store/d"), StorePath::new("/nix/store/s"));
         let system = System::Here { disko: &disko, path: &path };
-        let command = kexec(machine, cluster, system);
+        let command = boot_installer(machine, cluster, system);
         assert_snapshot!(command.argv.join(" "), @"nixos-anywhere --store-paths /nix/store/d /nix/store/s --target-host me@10.0.0.1 --ssh-port 2200 --post-kexec-ssh-port 2222 --build-on local --phases kexec");
         assert_eq!(command.files.keys().collect::<Vec<_>>(), ["bin/ssh"], "nothing secret is needed yet");
         let reached = |anywhere: &Anywhere| {
-            let ssh = installer(machine, anywhere).ssh;
+            let ssh = derive_installer_login(machine, anywhere).ssh;
             (ssh.user, ssh.port)
         };
         assert_eq!(reached(&cluster.anywhere), ("root".to_owned(), 2222));
@@ -416,9 +416,9 @@ mod tests {
         // The port of a virtual machine leads to any system on it.
         let vm = Arc::new(Vm { port: Some(20_008), ..Vm::default() });
         let vm = Machine { vm: Some(vm), ..machine.as_ref().clone() };
-        assert_eq!(installer(&vm, &usual).ssh.port, 20_008);
+        assert_eq!(derive_installer_login(&vm, &usual).ssh.port, 20_008);
         let cluster = Cluster { anywhere: usual, ..cluster.as_ref().clone() };
-        let line = kexec(&vm, &cluster, system).argv.join(" ");
+        let line = boot_installer(&vm, &cluster, system).argv.join(" ");
         assert!(line.contains(" --post-kexec-ssh-port 20008 "), "{line}");
     }
 
@@ -430,7 +430,7 @@ mod tests {
             .filter(|flag| RESERVED_FLAGS.iter().any(|(managed, _)| managed == flag))
             .collect();
         assert_eq!(twice, Vec::<&str>::new());
-        assert_eq!(flag("StrictHostKeyChecking=no"), Flag::Unknown);
+        assert_eq!(classify_flag("StrictHostKeyChecking=no"), Flag::Unknown);
     }
 
     /// nixos-anywhere sets `StrictHostKeyChecking=no` before any option that it is given, and the first value

@@ -21,7 +21,7 @@ const LONG: Duration = Duration::from_secs(600);
 pub type KnownCharts = BTreeSet<(String, String)>;
 
 /// Prints all objects of a cluster. For a known chart, only the chart's input is printed.
-pub fn print(cluster: &ClusterName, known: &KnownCharts) -> Command {
+pub fn print_objects(cluster: &ClusterName, known: &KnownCharts) -> Command {
     let mut command = Command::here(["nix8s", "-o", "json", "objects", cluster.as_str(), "--reveal"], LONG);
     if known.is_empty() {
         return command;
@@ -31,7 +31,7 @@ pub fn print(cluster: &ClusterName, known: &KnownCharts) -> Command {
     command.reading(json!(known).to_string())
 }
 
-/// The output of [`print`].
+/// The output of `nix8s objects`.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ObjectsOutput")]
 pub struct Printed {
@@ -80,11 +80,11 @@ pub struct ChartInput {
     pub prerequisites: Vec<Value>,
 }
 
-/// Reads what [`print`] printed.
+/// Reads what [`print_objects`] printed.
 ///
 /// # Errors
 /// If it has another format; the error does not quote it, because it may contain secrets.
-pub fn printed(stdout: &str) -> Result<Printed, NotUnderstood> {
+pub fn parse_objects(stdout: &str) -> Result<Printed, NotUnderstood> {
     let wrong = |_| NotUnderstood { program: "nix8s objects", why: "it is not a list of objects".to_owned() };
     serde_json::from_str(stdout).map_err(wrong)
 }

@@ -12,10 +12,10 @@ use crate::model::PromqlGate;
 const NODE: &str = "$NODE";
 
 /// Asks a query about a machine, on this computer.
-pub fn ask(gate: &PromqlGate, machine: &MachineName) -> Command {
+pub fn run_query(gate: &PromqlGate, machine: &MachineName) -> Command {
     let query = gate.query.replace(NODE, machine.as_str());
-    let url = curl::quoted(&format!("{}/api/v1/query", gate.url.trim_end_matches('/')));
-    let query = curl::quoted(&format!("query={query}"));
+    let url = curl::quote_value(&format!("{}/api/v1/query", gate.url.trim_end_matches('/')));
+    let query = curl::quote_value(&format!("query={query}"));
     let request = format!("url = {url}\nget\ndata-urlencode = {query}\nsilent\nshow-error\nmax-time = 30\n");
     Command::here(["curl", "--config", "-"], SHORT).reading(request)
 }
@@ -24,7 +24,7 @@ pub fn ask(gate: &PromqlGate, machine: &MachineName) -> Command {
 ///
 /// # Errors
 /// If there is none, or more than one.
-pub fn number(stdout: &str) -> Result<f64, String> {
+pub fn parse_number(stdout: &str) -> Result<f64, String> {
     #[derive(Deserialize)]
     struct Answer {
         #[serde(default)]
@@ -64,7 +64,7 @@ pub fn number(stdout: &str) -> Result<f64, String> {
 }
 
 /// Why a number is not within the limits. Nothing is within limits if it is not a number.
-pub fn wrong(gate: &PromqlGate, number: f64) -> Option<String> {
+pub fn check_limits(gate: &PromqlGate, number: f64) -> Option<String> {
     if let Some(limit) = gate.below {
         return if number < limit { None } else { Some(format!("{number} is not below {limit}")) };
     }
@@ -82,27 +82,29 @@ mod tests {
             format!(r#"{{"status":"success","data":{{"resultType":"vector","result":[{samples}]}}}}"#)
         };
         let sample = r#"{"metric":{"instance":"w1"},"value":[1766000000.1,"0.25"]}"#;
-        assert_eq!(number(&vector(sample)), Ok(0.25));
+        assert_eq!(parse_number(&vector(sample)), Ok(0.25));
         assert_eq!(
-            number(r#"{"status":"success","data":{"resultType":"scalar","result":[1766000000.1,"3"]}}"#),
+            parse_number(
+                r#"{"status":"success","data":{"resultType":"scalar","result":[1766000000.1,"3"]}}"#
+            ),
             Ok(3.0)
         );
-        assert_eq!(number(&vector("")), Err("the query has no result".to_owned()));
-        assert!(number(&vector(&format!("{sample},{sample}"))).unwrap_err().contains("has 2 results"));
+        assert_eq!(parse_number(&vector("")), Err("the query has no result".to_owned()));
+        assert!(parse_number(&vector(&format!("{sample},{sample}"))).unwrap_err().contains("has 2 results"));
         let refused = r#"{"status":"error","errorType":"bad_data","error":"1:4: parse error: unexpected end of input"}"#;
-        assert!(number(refused).unwrap_err().contains("parse error"));
-        assert!(number("<html>").is_err());
+        assert!(parse_number(refused).unwrap_err().contains("parse error"));
+        assert!(parse_number("<html>").is_err());
         let range = r#"{"status":"success","data":{"resultType":"matrix","result":[{"metric":{},"values":[[1,"2"]]}]}}"#;
-        assert!(number(range).is_err());
+        assert!(parse_number(range).is_err());
     }
 
     #[test]
     fn limits_are_kept_and_no_number_is_within_them() {
         let gate = |below, above| PromqlGate { url: String::new(), query: String::new(), below, above };
-        assert_eq!(wrong(&gate(Some(1.0), None), 0.5), None);
-        assert_eq!(wrong(&gate(Some(1.0), None), 1.0), Some("1 is not below 1".to_owned()));
-        assert_eq!(wrong(&gate(None, Some(1.0)), 1.5), None);
-        assert!(wrong(&gate(None, Some(1.0)), f64::NAN).is_some());
-        assert!(wrong(&gate(Some(1.0), None), f64::NAN).is_some());
+        assert_eq!(check_limits(&gate(Some(1.0), None), 0.5), None);
+        assert_eq!(check_limits(&gate(Some(1.0), None), 1.0), Some("1 is not below 1".to_owned()));
+        assert_eq!(check_limits(&gate(None, Some(1.0)), 1.5), None);
+        assert!(check_limits(&gate(None, Some(1.0)), f64::NAN).is_some());
+        assert!(check_limits(&gate(Some(1.0), None), f64::NAN).is_some());
     }
 }

@@ -44,15 +44,15 @@ pub enum PortState {
 }
 
 /// Runs the checks.
-pub fn ask(knocks: &Knocks) -> Command {
+pub fn try_endpoints(knocks: &Knocks) -> Command {
     let text = serde_json::to_string(knocks).expect("two lists of strings");
     Command::here(["nix8s", "-o", "json", "doctor", "--knock"], SHORT).reading(text)
 }
 
-/// Reads what [`ask`] printed.
+/// Reads what [`try_endpoints`] printed.
 ///
 /// # Errors
 /// If it has another format.
-pub fn answered(stdout: &str) -> Result<Reachability, NotUnderstood> {
+pub fn parse_reachability(stdout: &str) -> Result<Reachability, NotUnderstood> {
     json("nix8s doctor --knock", stdout)
 }

@@ -66,7 +66,7 @@ pub fn run(script: &Script, about: ScriptContext<'_>) -> Option<Command> {
 }
 
 /// Runs a condition in the place where it belongs.
-pub fn condition(
+pub fn run_condition(
     script: &Script,
     condition: &Body,
     place: RunsOn,
@@ -77,13 +77,13 @@ pub fn condition(
 }
 
 /// Runs a health check of the user; `None` as in [`run`].
-pub fn health_check(gate: &ScriptGate, timeout: Duration, about: ScriptContext<'_>) -> Option<Command> {
+pub fn run_health_check(gate: &ScriptGate, timeout: Duration, about: ScriptContext<'_>) -> Option<Command> {
     let named = [(HEALTH_CHECK, "1".to_owned()), ("NIX8S_WHEN", "check-gates".to_owned())];
     command(&gate.run, gate.place, about, named, timeout)
 }
 
 /// Runs a user's reconciler on this computer, either once or until it is stopped.
-pub fn reconciler(name: &str, argv: &[String], interval: Duration, about: ScriptContext<'_>) -> Command {
+pub fn run_reconciler(name: &str, argv: &[String], interval: Duration, about: ScriptContext<'_>) -> Command {
     let interval = ("RECONCILE_INTERVAL", interval.as_secs().to_string());
     let named = [(RECONCILER, name.to_owned()), interval];
     let body = Body::Run(argv.to_vec());
@@ -141,7 +141,7 @@ fn environment(place: RunsOn, about: ScriptContext<'_>) -> Vec<(&'static str, St
 }
 
 /// Whether a command is a user's own: it is never run in a simulated world.
-pub fn is_users(command: &Command) -> bool {
+pub fn is_user_command(command: &Command) -> bool {
     let first = command.argv.get(1).map(String::as_str).unwrap_or_default();
     let mut names = [SCRIPT, CONDITION_OF, RECONCILER, HEALTH_CHECK].into_iter();
     command.argv.first().is_some_and(|program| program == "env")

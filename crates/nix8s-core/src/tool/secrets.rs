@@ -27,21 +27,21 @@ use crate::secret::delivery::File;
 use crate::secret::delivery::HOST_KEY;
 
 /// Lists the secrets and whether they exist.
-pub fn check(cluster: &ClusterName) -> Command {
+pub fn list_secrets(cluster: &ClusterName) -> Command {
     Command::here(["nix8s", "-o", "json", "secrets", "check", cluster.as_str()], SHORT)
 }
 
 /// Prints the public key of a private one.
-pub fn public_key(file: &str) -> Command {
+pub fn derive_public_key(file: &str) -> Command {
     Command::here(["ssh-keygen", "-y", "-P", "", "-f", file], SHORT)
 }
 
 /// Prints the public host key of a machine.
-pub fn host_key(machine: &Machine) -> Command {
+pub fn read_host_key(machine: &Machine) -> Command {
     Command::on(machine, ["cat".to_owned(), format!("/{HOST_KEY}.pub")], SHORT)
 }
 
-/// What [`check`] prints.
+/// The output of `nix8s secrets check`.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SecretsCheckOutput")]
 pub struct Checked {
@@ -58,11 +58,11 @@ pub struct Checked {
 /// The state of a secret that does not exist.
 pub const MISSING: &str = "missing";
 
-/// The secrets that exist, according to the output of [`check`].
+/// The secrets that exist, according to the output of [`list_secrets`].
 ///
 /// # Errors
 /// If it has another format.
-pub fn checked(stdout: &str) -> Result<BTreeSet<Secret>, NotUnderstood> {
+pub fn parse_existing_secrets(stdout: &str) -> Result<BTreeSet<Secret>, NotUnderstood> {
     const PROGRAM: &str = "nix8s secrets check";
     let Checked { secrets, .. } = json(PROGRAM, stdout)?;
     let there = secrets.iter().filter(|(name, state)| *state != MISSING && !name.starts_with(USER_PREFIX));
@@ -81,14 +81,14 @@ pub fn generate(cluster: &ClusterName, missing: &BTreeSet<Secret>) -> Command {
 }
 
 /// Prints the files of a machine that contain secrets, for the program that copies them. The host key of its
-/// `installer` stays valid until [`settled`].
-pub fn files(cluster: &ClusterName, machine: &MachineName, installer: Option<&PublicKey>) -> Command {
+/// `installer` stays valid until [`forget_provisional_keys`].
+pub fn ask_files(cluster: &ClusterName, machine: &MachineName, installer: Option<&PublicKey>) -> Command {
     let mut argv = vec!["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str()];
     argv.extend(installer.into_iter().flat_map(|key| ["--installer-key", key.as_str()]));
     Command::here(argv, SHORT)
 }
 
-/// Prints the keys that unlock a machine's disks, in the format of [`files`].
+/// Prints the keys that unlock a machine's disks, in the format of [`ask_files`].
 pub fn ask_unlock_keys(cluster: &ClusterName, machine: &MachineName) -> Command {
     Command::here(
         ["nix8s", "-o", "json", "secrets", "files", cluster.as_str(), machine.as_str(), "--unlock"],
@@ -96,25 +96,25 @@ pub fn ask_unlock_keys(cluster: &ClusterName, machine: &MachineName) -> Command 
     )
 }
 
-/// A file as [`files`] prints it.
+/// A file as [`ask_files`] prints it.
 #[derive(Serialize, Deserialize)]
 struct Printed {
     mode: u32,
     text: String,
 }
 
-/// The output of [`files`].
+/// The output of [`ask_files`].
 pub fn print_files(files: &BTreeMap<String, File>) -> Redacted {
     let to_printed = |file: &File| Printed { mode: file.mode, text: file.text.expose().to_owned() };
     let all: BTreeMap<&String, Printed> = files.iter().map(|(path, file)| (path, to_printed(file))).collect();
     serde_json::to_string(&all).expect("strings and numbers").into()
 }
 
-/// Parses the output of [`files`].
+/// Parses the output of [`ask_files`].
 ///
 /// # Errors
 /// If it has another format; the error does not quote it, because it may contain secrets.
-pub fn files_printed(stdout: &Redacted) -> Result<BTreeMap<String, File>, NotUnderstood> {
+pub fn parse_files(stdout: &Redacted) -> Result<BTreeMap<String, File>, NotUnderstood> {
     let wrong =
         |_| NotUnderstood { program: "nix8s secrets files", why: "it is not a list of files".to_owned() };
     let all: BTreeMap<String, Printed> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
@@ -158,26 +158,26 @@ pub fn parse_user_values(stdout: &Redacted) -> Result<UserValues, NotUnderstood>
 }
 
 /// Forgets the host keys that were accepted for a machine before it got its own.
-pub fn settled(cluster: &ClusterName, machine: &MachineName) -> Command {
+pub fn forget_provisional_keys(cluster: &ClusterName, machine: &MachineName) -> Command {
     Command::here(["nix8s", "secrets", "settled", cluster.as_str(), machine.as_str()], SHORT)
 }
 
 /// Prints the keys to log in with, for the ssh-agent of a run.
-pub fn logins(cluster: &ClusterName) -> Command {
+pub fn ask_logins(cluster: &ClusterName) -> Command {
     Command::here(["nix8s", "-o", "json", "secrets", "logins", cluster.as_str()], SHORT)
 }
 
-/// The output of [`logins`].
+/// The output of [`ask_logins`].
 pub fn print_logins(keys: &[Redacted]) -> Redacted {
     let all: Vec<&str> = keys.iter().map(Redacted::expose).collect();
     serde_json::to_string(&all).expect("strings").into()
 }
 
-/// Parses the output of [`logins`].
+/// Parses the output of [`ask_logins`].
 ///
 /// # Errors
 /// If it has another format; the error does not quote it, because it may contain secrets.
-pub fn logins_printed(stdout: &Redacted) -> Result<Vec<Redacted>, NotUnderstood> {
+pub fn parse_logins(stdout: &Redacted) -> Result<Vec<Redacted>, NotUnderstood> {
     let wrong =
         |_| NotUnderstood { program: "nix8s secrets logins", why: "it is not a list of keys".to_owned() };
     let all: Vec<String> = serde_json::from_str(stdout.expose()).map_err(wrong)?;
@@ -185,30 +185,30 @@ pub fn logins_printed(stdout: &Redacted) -> Result<Vec<Redacted>, NotUnderstood>
 }
 
 /// Prints what cloud-init does on new virtual machines, so that nix8s can log in and knows their host key.
-pub fn first_boot(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
+pub fn ask_first_boot(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
     let machines = serde_json::to_string(machines).expect("a list of names");
     let argv = ["nix8s", "-o", "json", "secrets", "first-boot", cluster.as_str()];
     Command::here(argv, SHORT).reading(machines)
 }
 
-/// Accepts the host keys that [`first_boot`] gave to virtual machines which have just been created.
-pub fn created(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
+/// Accepts the host keys that [`ask_first_boot`] gave to virtual machines which have just been created.
+pub fn accept_first_boot_keys(cluster: &ClusterName, machines: &BTreeSet<&MachineName>) -> Command {
     let machines = serde_json::to_string(machines).expect("a list of names");
     let argv = ["nix8s", "-o", "json", "secrets", "first-boot", cluster.as_str(), "--created"];
     Command::here(argv, SHORT).reading(machines)
 }
 
-/// The output of [`first_boot`].
+/// The output of [`ask_first_boot`].
 pub fn print_first_boot(texts: &BTreeMap<MachineName, Redacted>) -> Redacted {
     let all: BTreeMap<&MachineName, &str> = texts.iter().map(|(name, text)| (name, text.expose())).collect();
     serde_json::to_string(&all).expect("strings").into()
 }
 
-/// Parses the output of [`first_boot`].
+/// Parses the output of [`ask_first_boot`].
 ///
 /// # Errors
 /// If it has another format; the error does not quote it, because it contains secrets.
-pub fn first_boot_printed(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redacted>, NotUnderstood> {
+pub fn parse_first_boot(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redacted>, NotUnderstood> {
     let wrong = |_| NotUnderstood {
         program: "nix8s secrets first-boot",
         why: "it is not a map of strings".to_owned(),
@@ -232,6 +232,6 @@ pub fn check_kubeconfig(cluster: &ClusterName) -> Command {
 ///
 /// # Errors
 /// If it is none of `missing`, `stale`, `works`.
-pub fn kubeconfig_checked(stdout: &str) -> Result<crate::observed::KubeconfigSeen, NotUnderstood> {
+pub fn parse_kubeconfig_check(stdout: &str) -> Result<crate::observed::KubeconfigSeen, NotUnderstood> {
     json("nix8s kubeconfig --check", stdout)
 }

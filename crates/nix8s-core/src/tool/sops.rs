@@ -76,7 +76,7 @@ pub enum Why {
 }
 
 /// Interprets an exit status; 127 comes from `env`.
-pub fn why(output: &Output) -> Why {
+pub fn classify_failure(output: &Output) -> Why {
     match output.status {
         127 => Why::NotInstalled,
         128 => Why::NoIdentity,
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn exit_statuses_have_advice() {
         let output = |status| Output { status, stdout: String::new(), stderr: String::new() };
-        let all = [127, 128, 25, 61, 1].map(|status| why(&output(status)));
+        let all = [127, 128, 25, 61, 1].map(|status| classify_failure(&output(status)));
         assert_eq!(all, [Why::NotInstalled, Why::NoIdentity, Why::Changed, Why::NoRecipients, Why::Other]);
     }
 

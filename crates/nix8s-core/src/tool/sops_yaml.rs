@@ -2,7 +2,7 @@
 
 use regex_lite::Regex;
 
-use crate::syntax::parse::parse;
+use crate::syntax::parse::parse_source;
 use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
@@ -32,9 +32,9 @@ pub enum Unusable {
 ///
 /// # Errors
 /// If there is no such rule, or it has other recipients than age keys.
-pub fn recipients(text: &[u8], file: &str) -> Result<Vec<String>, Unusable> {
+pub fn parse_recipients(text: &[u8], file: &str) -> Result<Vec<String>, Unusable> {
     let mut report = Report::on(vec![Some("it".to_owned())]);
-    let Some(tree) = parse(0, text, &mut report) else {
+    let Some(tree) = parse_source(0, text, &mut report) else {
         let first = report.into_diagnostics().into_iter().next();
         let line = first.as_ref().and_then(|first| first.place.as_ref()).map_or(1, |place| place.line);
         let why =
@@ -92,35 +92,35 @@ mod tests {
     #[test]
     fn the_first_rule_that_matches_counts() {
         assert_eq!(
-            recipients(TEXT.as_bytes(), "secrets/prod.yaml"),
+            parse_recipients(TEXT.as_bytes(), "secrets/prod.yaml"),
             Ok(vec!["age1a".to_owned(), "age1b".to_owned()])
         );
-        assert_eq!(recipients(TEXT.as_bytes(), "secrets/other.yaml"), Ok(vec!["age1c".to_owned()]));
-        assert_eq!(recipients(TEXT.as_bytes(), "elsewhere.yaml"), Err(Unusable::NoRule));
+        assert_eq!(parse_recipients(TEXT.as_bytes(), "secrets/other.yaml"), Ok(vec!["age1c".to_owned()]));
+        assert_eq!(parse_recipients(TEXT.as_bytes(), "elsewhere.yaml"), Err(Unusable::NoRule));
         assert_eq!(
-            recipients(b"creation_rules: [{ path_regex: '(', age: x }]", "a"),
+            parse_recipients(b"creation_rules: [{ path_regex: '(', age: x }]", "a"),
             Err(Unusable::Pattern("(".to_owned()))
         );
     }
 
     #[test]
     fn what_cannot_be_read_is_named_with_its_line() {
-        let tab = recipients(b"creation_rules:\n\t- age: a\n", "x");
+        let tab = parse_recipients(b"creation_rules:\n\t- age: a\n", "x");
         assert_eq!(tab, Err(Unusable::NotYaml("line 2: there is a tab in the indentation".to_owned())));
-        assert_eq!(recipients(b"", "x"), Err(Unusable::NotYaml("it is empty".to_owned())));
+        assert_eq!(parse_recipients(b"", "x"), Err(Unusable::NotYaml("it is empty".to_owned())));
     }
 
     #[test]
     fn what_only_sops_can_honour_is_refused() {
         let team = b"creation_rules: [{ key_groups: [{ age: [age1a], pgp: [ABCD] }] }]";
         assert_eq!(
-            recipients(team, "a"),
+            parse_recipients(team, "a"),
             Err(Unusable::OnlySops { feature: "`pgp`".to_owned(), age: vec!["age1a".to_owned()] })
         );
-        assert!(matches!(recipients(TEXT.as_bytes(), "pgp.yaml"), Err(Unusable::OnlySops { .. })));
+        assert!(matches!(parse_recipients(TEXT.as_bytes(), "pgp.yaml"), Err(Unusable::OnlySops { .. })));
         let shamir = "creation_rules: [{ key_groups: [{ age: [a] }, { age: [b] }] }]";
         assert_eq!(
-            recipients(shamir.as_bytes(), "x"),
+            parse_recipients(shamir.as_bytes(), "x"),
             Err(Unusable::OnlySops { feature: "several key groups".to_owned(), age: Vec::new() })
         );
     }

@@ -40,7 +40,7 @@ use crate::setting::form;
 pub use cloud::CLOUDS;
 pub use cloud::Cloud;
 pub use cloud::RESERVED;
-pub use cloud::cloud;
+pub use cloud::find_cloud;
 pub use cloud::is_private_server;
 
 /// Where Terraform works.
@@ -148,7 +148,7 @@ fn document(stdout: &str) -> &str {
 ///
 /// # Errors
 /// If it has another format.
-pub fn shown(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Result<Shown, NotUnderstood> {
+pub fn parse_plan(stdout: &str, is_machine: impl Fn(&MachineName) -> bool) -> Result<Shown, NotUnderstood> {
     #[derive(Deserialize)]
     struct Plan {
         #[serde(default)]
@@ -200,7 +200,7 @@ fn keys(address: &str) -> impl Iterator<Item = MachineName> {
 }
 
 /// The variable without which no machine can be used, if the user's files do not declare it. Terraform only warns of that.
-pub fn undeclared(planned: &str) -> Option<&'static str> {
+pub fn find_undeclared_variable(planned: &str) -> Option<&'static str> {
     let text = planned.split_whitespace().collect::<Vec<_>>().join(" ");
     ["machines", "user_data"]
         .into_iter()
@@ -211,7 +211,7 @@ pub fn undeclared(planned: &str) -> Option<&'static str> {
 ///
 /// # Errors
 /// If it has another format.
-pub fn addresses(stdout: &str) -> Result<BTreeMap<MachineName, CreatedMachine>, NotUnderstood> {
+pub fn parse_addresses(stdout: &str) -> Result<BTreeMap<MachineName, CreatedMachine>, NotUnderstood> {
     const PROGRAM: &str = "terraform output machines";
     let Value::Object(places) = super::json(PROGRAM, document(stdout))? else {
         let why = "the output must be a map from machine names to addresses: `{ for name, vm in … : name => vm.ip }`";
@@ -242,7 +242,7 @@ fn parse_address(place: &Value) -> Option<CreatedMachine> {
 }
 
 /// The first error in what Terraform wrote, as one line.
-pub fn error(stderr: &str) -> Option<String> {
+pub fn find_first_error(stderr: &str) -> Option<String> {
     let lines = stderr.lines().map(|line| line.trim_start_matches(['│', '╷', '╵', ' ']).trim_end());
     let from = lines.skip_while(|line| !line.starts_with("Error: "));
     let first = from.enumerate().take_while(|(at, line)| *at == 0 || !line.starts_with("Error: "));
@@ -252,7 +252,7 @@ pub fn error(stderr: &str) -> Option<String> {
 }
 
 /// The command that releases the lock on the state, if this one failed because another process holds it.
-pub fn unlock(command: &Command, stderr: &str) -> Option<String> {
+pub fn suggest_unlock_command(command: &Command, stderr: &str) -> Option<String> {
     let mut lines = stderr.lines().map(|line| line.trim_start_matches(['│', ' ']));
     let id = lines.by_ref().find(|line| line.starts_with("Lock Info")).and_then(|_| lines.next())?;
     let id = id.strip_prefix("ID:")?.trim();
@@ -316,7 +316,7 @@ mod tests {
             { "address": "data.image.debian", "mode": "data", "change": { "actions": ["read"] } },
         ] });
         let is_machine = |machine: &MachineName| machine.as_str().starts_with("c-");
-        let Shown { changes, known } = shown(&stdout.to_string(), is_machine).unwrap();
+        let Shown { changes, known } = parse_plan(&stdout.to_string(), is_machine).unwrap();
         let change = |address: &str, machine: Option<&str>, does| ResourceChange {
             address: address.to_owned(),
             machine: machine.map(name),
@@ -333,23 +333,26 @@ mod tests {
             ]
         );
         assert_eq!(known.into_iter().collect::<Vec<_>>(), [name("c-w1"), name("c-w2")]);
-        assert_eq!(shown("{}", |_| true).unwrap(), Shown::default());
-        assert!(shown("no", |_| true).is_err());
+        assert_eq!(parse_plan("{}", |_| true).unwrap(), Shown::default());
+        assert!(parse_plan("no", |_| true).is_err());
     }
 
     #[test]
     fn the_lock_is_released_in_the_directory_of_the_state() {
         let at = At { program: TerraformProgram::Tofu, dir: "infra".to_owned(), plan: "plan".to_owned() };
         let stderr = "╷\n│ Error: Error acquiring the state lock\n│ \n│ Error message: HTTP remote state already locked\n│ Lock Info:\n│   ID:        5c0a62c6-07\n│   Path:      \n╵\n";
-        assert_eq!(unlock(&at.show(), stderr).as_deref(), Some("tofu -chdir=infra force-unlock 5c0a62c6-07"));
-        assert_eq!(unlock(&at.show(), "Error: Unsupported argument"), None);
+        assert_eq!(
+            suggest_unlock_command(&at.show(), stderr).as_deref(),
+            Some("tofu -chdir=infra force-unlock 5c0a62c6-07")
+        );
+        assert_eq!(suggest_unlock_command(&at.show(), "Error: Unsupported argument"), None);
     }
 
     #[test]
     fn addresses_are_strings_or_objects() {
         let stdout =
             r#"{"a":"192.0.2.1","b":{"ip":"192.0.2.2/24","host":"gate","port":2222},"c":"","d":null}"#;
-        let found = addresses(stdout).unwrap();
+        let found = parse_addresses(stdout).unwrap();
         let created = |ip: Option<&str>, host, port| CreatedMachine {
             ip: ip.map(|ip| ip.parse().unwrap()),
             host,
@@ -361,38 +364,42 @@ mod tests {
         assert_eq!(found[&name("c")].ip, None, "it has no address yet");
         assert_eq!(found[&name("d")].ip, None, "it has no address yet");
         let warned = "\nWarning: Unable to open CLI configuration file\n\nThe CLI configuration file at \"x\" does not exist.\n";
-        assert_eq!(addresses(&format!("{warned}{stdout}")).unwrap(), found);
+        assert_eq!(parse_addresses(&format!("{warned}{stdout}")).unwrap(), found);
         for wrong in ["[]", warned, ""] {
-            assert!(addresses(wrong).is_err());
+            assert!(parse_addresses(wrong).is_err());
         }
     }
 
     #[test]
     fn files_without_a_variable_are_noticed() {
         let planned = "Warning: Value for undeclared variable\n\nThe root module does not declare a variable named\n\"user_data\" but a value";
-        assert_eq!(undeclared(planned), Some("user_data"));
-        assert_eq!(undeclared(&planned.replace("user_data", "cluster")), None, "that one is optional");
+        assert_eq!(find_undeclared_variable(planned), Some("user_data"));
+        assert_eq!(
+            find_undeclared_variable(&planned.replace("user_data", "cluster")),
+            None,
+            "that one is optional"
+        );
     }
 
     #[test]
     fn the_first_error_is_one_line() {
         let stderr = "\nError: Error acquiring the state lock\n\nError message: resource busy\nLock Info:\n  ID: 1\n\nError: Second\n";
         assert_eq!(
-            error(stderr).as_deref(),
+            find_first_error(stderr).as_deref(),
             Some("Error acquiring the state lock Error message: resource busy Lock Info: ID: 1")
         );
-        assert_eq!(error("╷\n│ Error: No\n│ \n│ really\n╵\n").as_deref(), Some("No really"));
-        assert_eq!(error("all is well"), None);
+        assert_eq!(find_first_error("╷\n│ Error: No\n│ \n│ really\n╵\n").as_deref(), Some("No really"));
+        assert_eq!(find_first_error("all is well"), None);
     }
 
     #[test]
     fn an_unusual_output_is_understood_or_explained() {
         let (_, machine) =
-            addresses(r#"{"w1": {"ip": "10.0.0.5\n", "port": "2222"}}"#).unwrap().pop_first().unwrap();
+            parse_addresses(r#"{"w1": {"ip": "10.0.0.5\n", "port": "2222"}}"#).unwrap().pop_first().unwrap();
         assert_eq!((machine.ip, machine.port), (Some([10, 0, 0, 5].into()), Some(2222)));
-        assert!(addresses(r#"["10.0.0.5"]"#).unwrap_err().why.contains("must be a map"));
+        assert!(parse_addresses(r#"["10.0.0.5"]"#).unwrap_err().why.contains("must be a map"));
         assert!(
-            addresses(r#"{"w1": "w1.example.com"}"#)
+            parse_addresses(r#"{"w1": "w1.example.com"}"#)
                 .unwrap_err()
                 .why
                 .contains(r#""w1" is "w1.example.com"; expected"#)

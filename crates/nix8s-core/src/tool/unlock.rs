@@ -69,7 +69,7 @@ fn connect_to_initrd(machine: &Machine, keys: &UnlockKeys, request: &str) -> Opt
         "RemoteCommand=none",
     ];
     let way = Ssh { password_file: None, ..machine.ssh.clone() };
-    let options = own.map(str::to_owned).into_iter().chain(ssh::options(&way));
+    let options = own.map(str::to_owned).into_iter().chain(ssh::list_options(&way));
     let mut argv = vec!["ssh".to_owned()];
     argv.extend(options.flat_map(|option| ["-o".to_owned(), option]));
     let rest = [

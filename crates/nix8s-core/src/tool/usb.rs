@@ -7,7 +7,7 @@ use super::NotUnderstood;
 use super::SHORT;
 
 /// Asks about a device, and all that is on it.
-pub fn inspect(device: &str) -> Command {
+pub fn inspect_device(device: &str) -> Command {
     let columns = "PATH,TYPE,SIZE,MODEL,RO,RM,HOTPLUG,TRAN,MOUNTPOINTS";
     Command::here(["lsblk", "--json", "--bytes", "--output", columns, "--", device], SHORT)
 }
@@ -39,11 +39,11 @@ pub struct Device {
     children: Vec<Self>,
 }
 
-/// The device in the output of [`inspect`].
+/// The device in the output of [`inspect_device`].
 ///
 /// # Errors
 /// If it has another format.
-pub fn seen(stdout: &str) -> Result<Device, NotUnderstood> {
+pub fn parse_device(stdout: &str) -> Result<Device, NotUnderstood> {
     #[derive(Deserialize)]
     struct Listed {
         blockdevices: Vec<Device>,
@@ -132,7 +132,7 @@ mod tests {
             "path": "/dev/sdb", "type": kind, "size": size, "model": "SanDisk Ultra ", "ro": false,
             "mountpoints": [null], "children": children,
         }] });
-        seen(&listed.to_string()).unwrap()
+        parse_device(&listed.to_string()).unwrap()
     }
 
     fn on(place: &str) -> serde_json::Value {
@@ -168,6 +168,6 @@ mod tests {
             refusal_of(device("disk", GB, &json!([]))),
             "/dev/sdb holds 1000 MB, and the image has 2000 MB: use a larger one"
         );
-        assert!(seen("{\"blockdevices\":[]}").is_err());
+        assert!(parse_device("{\"blockdevices\":[]}").is_err());
     }
 }

@@ -16,13 +16,13 @@ impl std::fmt::Display for Number {
 }
 
 /// Asks a program for its version.
-pub fn ask(argv: &[&str]) -> Command {
+pub fn print_version(argv: &[&str]) -> Command {
     Command::here(argv.iter().copied(), SHORT)
 }
 
 /// The first version number in the output of a program, on stdout or, for ssh, on stderr: `nix (Nix) 2.24.9`,
 /// `OpenSSH_9.2p1 Debian-2, OpenSSL 3.0.9`, `git version 2.39.5`.
-pub fn read(output: &Output) -> Option<Number> {
+pub fn parse_version(output: &Output) -> Option<Number> {
     [&output.stdout, &output.stderr].into_iter().find_map(|text| first(text))
 }
 
@@ -60,7 +60,7 @@ mod tests {
     fn versions_are_found_in_the_output_of_each_program() {
         let version_in = |stdout: &str, stderr: &str| {
             let output = Output { status: 0, stdout: stdout.to_owned(), stderr: stderr.to_owned() };
-            read(&output).map(|number| number.to_string())
+            parse_version(&output).map(|number| number.to_string())
         };
         for (text, version) in [
             ("nix (Nix) 2.24.9\n", "2.24.9"),

@@ -8,8 +8,8 @@ mod networks;
 pub mod size;
 mod version;
 
-pub use age::age;
-pub use age::age_of;
+pub use age::format_age;
+pub use age::format_seconds;
 pub use destination::*;
 pub use list::List;
 pub use name::*;

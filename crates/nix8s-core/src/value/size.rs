@@ -48,7 +48,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, NotAnAmount> {
 }
 
 /// Formats a duration so that [`parse_duration`] can read it, in the largest units.
-pub fn show_duration(duration: Duration) -> String {
+pub fn format_duration(duration: Duration) -> String {
     let mut ms = duration.as_millis();
     if ms == 0 {
         return "0s".to_owned();
@@ -77,7 +77,7 @@ pub mod duration {
     /// # Errors
     /// If the serializer returns an error.
     pub fn serialize<S: Serializer>(duration: &Duration, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&super::show_duration(*duration))
+        to.serialize_str(&super::format_duration(*duration))
     }
 
     /// Reads a duration.
@@ -124,7 +124,7 @@ mod tests {
     fn durations_with_two_units_are_their_sum() {
         assert_eq!(parse_duration("5m30s"), Ok(Duration::from_secs(330)));
         assert_eq!(parse_duration("1h"), Ok(Duration::from_secs(3600)));
-        assert_eq!(show_duration(Duration::from_secs(5400)), "1h30m");
+        assert_eq!(format_duration(Duration::from_secs(5400)), "1h30m");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use insta::assert_snapshot;
 use jiff::SignedDuration;
 use nix8s_core::backup::Manifest;
-use nix8s_core::backup::refusal;
+use nix8s_core::backup::check_restorable;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::history::Occurrences;
 use nix8s_core::model::Backup;
@@ -152,7 +152,7 @@ fn a_backup_that_does_not_fit_is_refused_with_the_reason() {
         machine: "prod-cp1".parse().unwrap(),
     };
     let installed = "v1.34.3".parse().unwrap();
-    let why = |manifest: &Manifest| refusal(manifest, &cluster, &installed).unwrap_or_default();
+    let why = |manifest: &Manifest| check_restorable(manifest, &cluster, &installed).unwrap_or_default();
     assert_eq!(why(&fits), "");
     let of_another = Manifest { cluster: "test".parse().unwrap(), ..fits.clone() };
     assert_eq!(why(&of_another), "it is a backup of test, not of prod");

@@ -174,7 +174,7 @@ fn kubeadm_upgrades_a_worker_before_its_kubelet() {
 fn two_minor_releases_are_two_steps() {
     let mut world = cluster(K3s);
     world.cluster.version = "1.36".parse().unwrap();
-    assert_eq!(reconcile::next_version(&world.cluster, &world.seen.api).to_string(), "1.35");
+    assert_eq!(reconcile::choose_next_version(&world.cluster, &world.seen.api).to_string(), "1.35");
     world.evaluate("a");
     world.copy_all();
     let versions: Vec<String> =
@@ -190,8 +190,9 @@ fn a_skipped_machine_limits_the_next_version_of_the_cluster() {
     for n in ["cp2", "cp3", "w1"] {
         world.node(n).version = "v1.35.1".parse().unwrap();
     }
-    let step =
-        |world: &World| nix8s_core::reconcile::next_version(&world.cluster, &world.seen.api).to_string();
+    let step = |world: &World| {
+        nix8s_core::reconcile::choose_next_version(&world.cluster, &world.seen.api).to_string()
+    };
     assert_eq!(step(&world), "1.35", "cp1 still runs 1.34");
     world.node("cp1").version = "v1.35.1".parse().unwrap();
     assert_eq!(step(&world), "1.36");
@@ -357,7 +358,8 @@ fn with_the_parallel_strategy_workers_do_not_wait_for_each_other() {
 #[test]
 fn retrying_any_machine_also_retries_failed_steps_of_the_cluster() {
     let mut world = cluster(K3s);
-    world.cluster.platform = Some(nix8s_core::platform::installer(&nix8s_core::platform::RELEASES[0], None));
+    world.cluster.platform =
+        Some(nix8s_core::platform::build_installer(&nix8s_core::platform::RELEASES[0], None));
     let last = world.now;
     let (class, message) = (FailureClass::Permanent, "no such release".to_owned());
     let failures = Failures { count: 1, last, class, message };
@@ -375,7 +377,7 @@ fn retrying_any_machine_also_retries_failed_steps_of_the_cluster() {
 #[test]
 fn a_platform_is_upgraded_when_its_packages_are_ready() {
     let mut world = cluster(K3s);
-    let platform = nix8s_core::platform::installer(&nix8s_core::platform::RELEASES[0], None);
+    let platform = nix8s_core::platform::build_installer(&nix8s_core::platform::RELEASES[0], None);
     let Known::Known(api) = &mut world.seen.api else { unreachable!() };
     api.platforms.insert(platform.name.clone(), "1.0.0".to_owned());
     api.unready_packages = Some("Package a: it is being installed".to_owned());

@@ -27,7 +27,7 @@ use nix8s_core::model::VmSettings;
 use nix8s_core::observed::EtcdData;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::Os;
-use nix8s_core::plan::check;
+use nix8s_core::plan::list_violations;
 
 use crate::world::World;
 use crate::world::blank;
@@ -148,7 +148,7 @@ fn no_control_plane_is_busy_while_terraform_changes_another() {
     answer(&mut world, &[("vm.m[\"cp1\"]", ResourceAction::Update)], &["cp1", "w1", "w2"]);
     let plan = world.planned();
     assert!(plan.contains("apply-machines") && !plan.contains("defragment"), "{plan}");
-    assert_eq!(check(&world.cluster, &world.seen, &world.plan(), &world.approval), []);
+    assert_eq!(list_violations(&world.cluster, &world.seen, &world.plan(), &world.approval), []);
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn a_machine_whose_creation_failed_is_replaced_without_a_question() {
     assert!(about(&world).contains("approve it with `--erase w1`"), "it is whole: {}", about(&world));
     world.seen.created.planned.as_mut().unwrap().changes[0].tainted = true;
     assert!(about(&world).contains("apply-machines: "), "{}", about(&world));
-    assert_eq!(check(&world.cluster, &world.seen, &world.plan(), &world.approval), []);
+    assert_eq!(list_violations(&world.cluster, &world.seen, &world.plan(), &world.approval), []);
 }
 
 #[test]

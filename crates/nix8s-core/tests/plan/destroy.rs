@@ -3,7 +3,7 @@
 use insta::assert_snapshot;
 use nix8s_core::model::Distribution::K3s;
 use nix8s_core::observed::Known;
-use nix8s_core::plan::check;
+use nix8s_core::plan::list_violations;
 
 use crate::world::*;
 
@@ -44,7 +44,7 @@ fn machines_of_other_clusters_are_not_touched() {
     let plan = world.plan();
     world.probe("w1").mark.as_mut().unwrap().cluster = "other".to_owned();
     assert!(!world.planned().contains("w1"), "{}", world.planned());
-    let broken = check(&world.cluster, &world.seen, &plan, &world.approval);
+    let broken = list_violations(&world.cluster, &world.seen, &plan, &world.approval);
     assert_eq!(broken.len(), 1, "the check would notice: {broken:?}");
 }
 
@@ -53,10 +53,10 @@ fn the_check_requires_the_right_order_and_approval() {
     let mut world = taken_down(&["cp1", "w1"]);
     let mut plan = world.plan();
     plan.steps.iter_mut().for_each(|step| step.after.clear());
-    assert_eq!(check(&world.cluster, &world.seen, &plan, &world.approval).len(), 1);
+    assert_eq!(list_violations(&world.cluster, &world.seen, &plan, &world.approval).len(), 1);
     world.approval.destroy = false;
     assert!(
-        !check(&world.cluster, &world.seen, &plan, &world.approval).is_empty(),
+        !list_violations(&world.cluster, &world.seen, &plan, &world.approval).is_empty(),
         "without that word it is not done"
     );
 }

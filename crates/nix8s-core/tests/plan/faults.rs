@@ -61,9 +61,11 @@ fn a_lost_probe_changes_nothing_that_is_remembered() {
 fn no_step_contains_a_join_token_or_certificate() {
     let world = blank(Kubeadm, &["cp1", "cp2", "w1"]);
     let plan = world.plan();
-    let all =
-        [plan.steps.clone(), reconcile::forecast(&world.cluster, world.seen.clone(), &plan, &world.approval)]
-            .concat();
+    let all = [
+        plan.steps.clone(),
+        reconcile::forecast_steps(&world.cluster, world.seen.clone(), &plan, &world.approval),
+    ]
+    .concat();
     let text = serde_json::to_string(&all).unwrap();
     assert!(all.iter().any(|s| s.effect.kind() == EffectKind::Join));
     assert!(!text.contains("token\":") && !text.contains("certificate"), "{text}");

@@ -14,7 +14,7 @@ use nix8s_core::model::Distribution::Kubeadm;
 use nix8s_core::model::EraseScope;
 use nix8s_core::observed::Known;
 use nix8s_core::observed::Os;
-use nix8s_core::plan::check;
+use nix8s_core::plan::list_violations;
 use nix8s_core::plan::rule::Rule;
 
 use crate::world::*;
@@ -334,7 +334,10 @@ fn rule_19_the_check_refuses_an_installation_that_does_not_fit() {
         configure(&mut world, "network: { interface: enp2s0 }");
         let needs = with_initrd(&["ahci", "sd_mod"], |modules| modules.blacklisted.push("tg3".to_owned()));
         evaluate(&mut world, Needs { interfaces: Some(set(&["enp2s0"])), ..needs });
-        check(&world.cluster, &world.seen, &plan, &world.approval).iter().map(|found| found.rule).collect()
+        list_violations(&world.cluster, &world.seen, &plan, &world.approval)
+            .iter()
+            .map(|found| found.rule)
+            .collect()
     };
     assert_eq!(broken(|_| {}), []);
     for change in changes {

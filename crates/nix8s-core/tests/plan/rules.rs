@@ -1,4 +1,4 @@
-//! Tests each [P] rule: `plan::check` refuses a plan that was made to break it.
+//! Tests each [P] rule: `plan::list_violations` refuses a plan that was made to break it.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use nix8s_core::plan::Plan;
 use nix8s_core::plan::Purpose;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
-use nix8s_core::plan::check;
+use nix8s_core::plan::list_violations;
 use nix8s_core::plan::rule::EnforcedBy;
 use nix8s_core::plan::rule::RULES;
 use nix8s_core::plan::rule::Rule;
@@ -43,8 +43,10 @@ fn broken(world: &World, effects: Vec<Effect>) -> Vec<Rule> {
     };
     let steps = effects.into_iter().map(step).collect();
     let plan = Plan { cluster: world.cluster.name.clone(), at: now(), steps, waits: Vec::new() };
-    let mut rules: Vec<Rule> =
-        check(&world.cluster, &world.seen, &plan, &world.approval).into_iter().map(|v| v.rule).collect();
+    let mut rules: Vec<Rule> = list_violations(&world.cluster, &world.seen, &plan, &world.approval)
+        .into_iter()
+        .map(|v| v.rule)
+        .collect();
     rules.dedup();
     rules
 }

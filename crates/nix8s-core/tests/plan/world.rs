@@ -170,7 +170,7 @@ fn node(n: &str, control_plane: bool, version: &Version) -> NodeSeen {
 impl World {
     /// Evaluates every machine's system; `content` represents everything except Kubernetes.
     pub fn evaluate(&mut self, content: &str) {
-        let version = reconcile::next_version(&self.cluster, &self.seen.api);
+        let version = reconcile::choose_next_version(&self.cluster, &self.seen.api);
         let full =
             if version.patch.is_some() { version.clone() } else { format!("v{version}.1").parse().unwrap() };
         let systems = self.cluster.machines.values().map(|m| {
@@ -271,7 +271,7 @@ impl World {
     /// The plan, after checking that it breaks no rule.
     pub fn plan(&self) -> Plan {
         let plan = reconcile::plan(&self.cluster, &self.seen, self.now, &self.approval);
-        let broken = check(&self.cluster, &self.seen, &plan, &self.approval);
+        let broken = list_violations(&self.cluster, &self.seen, &plan, &self.approval);
         assert!(broken.is_empty(), "{broken:#?}\n{}", show(&plan));
         plan
     }
@@ -284,7 +284,7 @@ impl World {
     /// The forecast after the plan, as step ids.
     pub fn foreseen(&self) -> Vec<String> {
         let plan = self.plan();
-        let steps = reconcile::forecast(&self.cluster, self.seen.clone(), &plan, &self.approval);
+        let steps = reconcile::forecast_steps(&self.cluster, self.seen.clone(), &plan, &self.approval);
         steps.into_iter().map(|s| s.id).collect()
     }
 }

@@ -29,7 +29,7 @@ use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
-use nix8s_core::plan::check;
+use nix8s_core::plan::list_violations;
 use nix8s_core::reconcile;
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -360,7 +360,7 @@ impl<'a> Run<'a> {
 
     /// Ends the run if the plan breaks a safety rule, or goes beyond the saved plan.
     async fn check_plan(&self, seen: &Observed, plan: &Plan) -> Option<Ending> {
-        let violations = check(&self.world.cluster, seen, plan, &self.world.approval);
+        let violations = list_violations(&self.world.cluster, seen, plan, &self.world.approval);
         if !violations.is_empty() {
             return Some(Ending::Bug { violations });
         }
@@ -381,7 +381,8 @@ impl<'a> Run<'a> {
         if let Some(covered) = self.covered.filter(|covered| risk_now <= *covered && !is_shown_first) {
             return Ok(covered);
         }
-        let forecast = reconcile::forecast(&self.world.cluster, seen.clone(), plan, &self.world.approval);
+        let forecast =
+            reconcile::forecast_steps(&self.world.cluster, seen.clone(), plan, &self.world.approval);
         let risk = forecast.iter().map(|step| step.risk).max().unwrap_or(Risk::None).max(risk_now);
         let systems = describe_system_changes(&self.world, seen, plan, &forecast).await;
         match approver.ask(plan, &forecast, &systems, risk).await {

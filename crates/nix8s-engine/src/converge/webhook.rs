@@ -10,7 +10,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::plan::Wait;
 use nix8s_core::redacted::reference::resolve_text;
 use nix8s_core::tool::Command;
-use nix8s_core::tool::curl::quoted;
+use nix8s_core::tool::curl::quote_value;
 use serde_json::json;
 use tokio::sync::mpsc;
 
@@ -118,8 +118,8 @@ async fn post(world: &World, url: &str, event: &str, text: &str) -> Result<(), S
     let config = format!(
         "silent\nfail\ngloboff\nproto = \"=http,https\"\nmax-time = {}\nheader = \"Content-Type: application/json\"\nurl = {}\ndata = {}\n",
         TIME_LIMIT.as_secs(),
-        quoted(url.expose().trim()),
-        quoted(&body.to_string())
+        quote_value(url.expose().trim()),
+        quote_value(&body.to_string())
     );
     let command = Command::here(["curl", "--config", "-"], TIME_LIMIT * 2).reading(config);
     // curl's own message may quote the URL, which is often the only credential of a webhook.

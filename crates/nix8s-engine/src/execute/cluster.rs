@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use nix8s_core::backup::LastBackup;
-use nix8s_core::backup::with_checked;
-use nix8s_core::backup::with_made;
+use nix8s_core::backup::record_backup;
+use nix8s_core::backup::record_check;
 use nix8s_core::effect::MetadataPatch;
 use nix8s_core::model::Distribution;
 use nix8s_core::model::MachineName;
@@ -42,7 +42,8 @@ pub async fn write_membership(
     if membership.digest != digest {
         return Err(transient("the membership data has changed since the plan was made"));
     }
-    let command = on_node::write(machine(world, name)?, on_node::MEMBERSHIP_FILE, membership.content.clone());
+    let command =
+        on_node::write_file(machine(world, name)?, on_node::MEMBERSHIP_FILE, membership.content.clone());
     run(world, "writing membership data", &command).await?;
     if let Some(server) = server {
         rejoins(world, name, server).await?;
@@ -63,9 +64,10 @@ pub async fn set_metadata(world: &World, name: &MachineName, patch: &MetadataPat
 
 /// Makes a backup, and notes that there is one.
 pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
-    let output = run(world, "backing up the cluster", &backup::now(&world.cluster.name, via)).await?;
-    let made = backup::made(&output.stdout).map_err(|error| transient(error.to_string()))?;
-    let last = with_made(observe::last_backup(world), made);
+    let output =
+        run(world, "backing up the cluster", &backup::create_backup(&world.cluster.name, via)).await?;
+    let made = backup::parse_created_backup(&output.stdout).map_err(|error| transient(error.to_string()))?;
+    let last = record_backup(observe::last_backup(world), made);
     note(world, &last)
         .map_err(|error| transient(format!("it was made, but could not be recorded: {error}")))?;
     Ok(Some(format!("{} in {}", last.name, last.places.join(" and "))))
@@ -74,9 +76,9 @@ pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
 /// Checks the newest backup, and records that it is good.
 pub async fn check_backup(world: &World) -> StepResult {
     let output = run(world, "checking the newest backup", &backup::check_newest(&world.cluster.name)).await?;
-    let checked = backup::checked(&output.stdout).map_err(|error| transient(error.to_string()))?;
+    let checked = backup::parse_backup_check(&output.stdout).map_err(|error| transient(error.to_string()))?;
     let message = format!("{} can be restored: {} keys", checked.name, checked.keys);
-    let last = with_checked(observe::last_backup(world), checked);
+    let last = record_check(observe::last_backup(world), checked);
     let noted = last.map_or(Ok(()), |last| note(world, &last));
     noted.map_err(|error| transient(format!("it is good, but that could not be recorded: {error}")))?;
     Ok(Some(message))

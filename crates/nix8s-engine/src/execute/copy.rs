@@ -41,7 +41,7 @@ pub async fn copy_system(
         }),
         None => None,
     };
-    run(world, "copying its system", &nix::copy(receiver, system)).await?;
+    run(world, "copying its system", &nix::copy_system(receiver, system)).await?;
     Ok(note)
 }
 

@@ -15,12 +15,12 @@ use nix8s_core::provision::terraform::find_backend_variable;
 use nix8s_core::redacted::reference;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::error_messages::known;
+use nix8s_core::tool::error_messages::find_known_message;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::terraform;
 use nix8s_core::tool::terraform::At;
 use nix8s_core::tool::terraform::CHANGES;
-use nix8s_core::tool::terraform::cloud;
+use nix8s_core::tool::terraform::find_cloud;
 
 use super::StepResult;
 use super::failure::hint;
@@ -45,13 +45,12 @@ pub async fn plan(world: &World, digest: &str, machines: &BTreeMap<MachineName, 
     let machines = described(world, terraform, machines)?;
     let names: BTreeSet<&MachineName> = machines.keys().collect();
     ran(world, "preparing Terraform", &at.init(), &[0]).await?;
-    let command = secrets::first_boot(&world.cluster.name, &names);
+    let command = secrets::ask_first_boot(&world.cluster.name, &names);
     let output = run(world, "making the keys of new machines", &command).await?;
-    let user_data =
-        secrets::first_boot_printed(&output.stdout.into()).map_err(|e| transient(e.to_string()))?;
+    let user_data = secrets::parse_first_boot(&output.stdout.into()).map_err(|e| transient(e.to_string()))?;
     let planning = at.plan(&world.cluster.name, &machines, &user_data);
     let planned = ran(world, "planning with Terraform", &planning, &[0, CHANGES]).await?;
-    if let Some(variable) = terraform::undeclared(&planned.stdout) {
+    if let Some(variable) = terraform::find_undeclared_variable(&planned.stdout) {
         let message = format!(
             "the Terraform files do not declare the variable {variable}, without which nix8s cannot log in to the machines"
         );
@@ -62,7 +61,7 @@ pub async fn plan(world: &World, digest: &str, machines: &BTreeMap<MachineName, 
         let shown = ran(world, "reading Terraform's plan", &at.show(), &[0]).await?;
         let known = recorded(world)?.machines;
         let is_machine = |name: &MachineName| machines.contains_key(name) || known.contains_key(name);
-        let shown = terraform::shown(&shown.stdout, is_machine).map_err(|e| permanent(e.to_string()))?;
+        let shown = terraform::parse_plan(&shown.stdout, is_machine).map_err(|e| permanent(e.to_string()))?;
         let (changes, known) = (shown.changes, shown.known);
         if !machines.is_empty() && known.is_empty() && changes.iter().all(|change| change.machine.is_none()) {
             let message = format!(
@@ -109,7 +108,7 @@ async fn record_outputs(
     machines: &BTreeMap<MachineName, VmSettings>,
 ) -> Result<(), Failure> {
     let output = ran(world, "reading Terraform's outputs", &at.output(), &[0]).await?;
-    let places = terraform::addresses(&output.stdout).map_err(|e| permanent(e.to_string()))?;
+    let places = terraform::parse_addresses(&output.stdout).map_err(|e| permanent(e.to_string()))?;
     change(world, |record| {
         // Those of Lima have a port on this computer.
         let before = std::mem::take(&mut record.machines);
@@ -136,8 +135,12 @@ pub(super) async fn accept(world: &World) -> Result<(), Failure> {
     if there.is_empty() {
         return Ok(());
     }
-    run(world, "accepting the host keys of new machines", &secrets::created(&world.cluster.name, &there))
-        .await?;
+    run(
+        world,
+        "accepting the host keys of new machines",
+        &secrets::accept_first_boot_keys(&world.cluster.name, &there),
+    )
+    .await?;
     change(world, |record| record.ordered.retain(|name| !there.contains(name)))
 }
 
@@ -174,8 +177,8 @@ fn described(
             .map(|(name, settings)| (name.clone(), about(world, name, settings)))
             .collect());
     };
-    let cloud =
-        cloud(provider).ok_or_else(|| permanent(format!("there are no Terraform files for {provider}")))?;
+    let cloud = find_cloud(provider)
+        .ok_or_else(|| permanent(format!("there are no Terraform files for {provider}")))?;
     let machines: BTreeMap<_, _> =
         machines.iter().map(|(name, settings)| (name.clone(), cloud.settings(settings))).collect();
     written(layout::TERRAFORM_FILE, cloud.file(backend.as_ref(), machines.values()).as_bytes())?;
@@ -234,13 +237,13 @@ async fn ran(world: &World, doing: &str, command: &Command, good: &[i32]) -> Res
     if good.contains(&output.status) {
         return Ok(output);
     }
-    let failure = match terraform::error(&output.stderr) {
+    let failure = match terraform::find_first_error(&output.stderr) {
         Some(error) => transient(format!("{doing}: {error}")),
         None => unknown_output(doing, &output),
     };
-    Err(match known(command, &output) {
+    Err(match find_known_message(command, &output) {
         Some(known) => {
-            let unlock = terraform::unlock(command, &output.stderr);
+            let unlock = terraform::suggest_unlock_command(command, &output.stderr);
             let advice = unlock.map(|unlock| format!("{}: if none does now, run `{unlock}`", known.hint));
             Failure { class: known.class, ..hint(failure, advice.as_deref().unwrap_or(known.hint)) }
         }

@@ -5,7 +5,7 @@ use nix8s_core::event::Failure;
 use nix8s_core::model::StorePath;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::error_messages::known;
+use nix8s_core::tool::error_messages::find_known_message;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::nix;
 
@@ -47,7 +47,7 @@ pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
             "compare it with what the machine's console shows; then run again with `--accept-host-key NODE=FINGERPRINT`",
         ),
         ExecError::Denied { message: ssh_message } => {
-            hint(permanent(message), nix8s_core::tool::ssh::denied_advice(ssh_message))
+            hint(permanent(message), nix8s_core::tool::ssh::choose_denied_hint(ssh_message))
         }
         ExecError::Refused
         | ExecError::TimedOut
@@ -77,11 +77,11 @@ pub fn from_kube(doing: &str, error: &KubeError) -> Failure {
 
 /// A command that failed: its last lines, and advice if they are a known error.
 pub fn from_output(doing: &str, command: &Command, output: &Output) -> Failure {
-    let failure = match nix::evaluation_error(&output.stderr) {
+    let failure = match nix::find_evaluation_error(&output.stderr) {
         Some(error) => transient(format!("{doing}: {error}")),
         None => unknown_output(doing, output),
     };
-    match known(command, output) {
+    match find_known_message(command, output) {
         Some(known) => Failure { class: known.class, ..hint(failure, known.hint) },
         None if nix::is_refused(&output.stderr) => {
             let failure = Failure { class: FailureClass::Permanent, ..failure };

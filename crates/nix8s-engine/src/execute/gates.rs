@@ -183,9 +183,10 @@ async fn on_machine(world: &World, machine: &Machine) -> Result<BTreeMap<String,
             user_secrets::resolve_with(world, &http.url, reference::resolve_url).await?.expose().to_owned();
         written.insert(url.clone(), std::mem::replace(&mut http.url, url));
     }
-    match world.exec(&on_node::gates(machine, &gates)).await {
+    match world.exec(&on_node::run_health_checks(machine, &gates)).await {
         Ok(output) if output.status == 0 => {
-            let failed = on_node::gates_failed(&output.stdout).map_err(|error| error.to_string())?;
+            let failed =
+                on_node::parse_failed_health_checks(&output.stdout).map_err(|error| error.to_string())?;
             Ok(failed.into_iter().map(|(gate, why)| (written.remove(&gate).unwrap_or(gate), why)).collect())
         }
         Ok(output) => Err(format!("exit code {}: {}", output.status, output.stderr.trim())),
@@ -205,7 +206,7 @@ async fn ready(world: &World, machine: &Machine) -> Answer {
 async fn probe(world: &World, machine: &Machine) -> Result<Probe, String> {
     match world.exec(&on_node::probe(machine)).await {
         Ok(output) if output.status == 0 => {
-            on_node::probed(&output.stdout).map_err(|error| error.to_string())
+            on_node::parse_probe(&output.stdout).map_err(|error| error.to_string())
         }
         Ok(output) => Err(format!("exit code {}: {}", output.status, output.stderr.trim())),
         Err(error) => Err(error.to_string()),
@@ -216,7 +217,7 @@ async fn probe(world: &World, machine: &Machine) -> Result<Probe, String> {
 /// (node-monitor-grace-period), and the next control plane is taken down as soon as this one has passed. A k3s server
 /// with SQLite has no vote.
 fn votes(probe: &Probe, name: &MachineName) -> Answer {
-    let votes = || probe.etcd.as_ref().is_some_and(|members| observed::votes(members, name));
+    let votes = || probe.etcd.as_ref().is_some_and(|members| observed::is_healthy_voter(members, name));
     if !probe.kubelet {
         Answer::No("its kubelet is not running".to_owned())
     } else if probe.datastore && !probe.sqlite && !votes() {

@@ -113,8 +113,12 @@ pub async fn install(world: &World, name: &MachineName, install: Install<'_>) ->
     if !world.cluster.anywhere.has(InstallPhase::Reboot) {
         return Ok(None);
     }
-    let settled =
-        run(world, "forgetting the installer's host key", &secrets::settled(&world.cluster.name, name)).await;
+    let settled = run(
+        world,
+        "forgetting the installer's host key",
+        &secrets::forget_provisional_keys(&world.cluster.name, name),
+    )
+    .await;
     Ok(settled.err().map(|failure| failure.message))
 }
 
@@ -138,17 +142,18 @@ async fn boot_installer(
     // The deploy key is in a separate file, which an installer does not read.
     if let Some(keys) = keys {
         let keys = BTreeMap::from([(INSTALLER_KEYS.to_owned(), keys.clone())]);
-        run(world, "adding SSH keys to the installer", &on_node::deliver(&machine, &keys)).await?;
+        run(world, "adding SSH keys to the installer", &on_node::deliver_secrets(&machine, &keys)).await?;
     }
-    let command = nixos_anywhere::kexec(&machine, &world.cluster, system);
+    let command = nixos_anywhere::boot_installer(&machine, &world.cluster, system);
     run(world, "booting an installer with nixos-anywhere", &command)
         .await
         .map_err(|failure| logged(world, &machine.name, failure))?;
-    let installer = nixos_anywhere::installer(&machine, &world.cluster.anywhere);
+    let installer = nixos_anywhere::derive_installer_login(&machine, &world.cluster.anywhere);
     if installer.ssh.port != machine.ssh.port {
         // The installation continues without it.
-        let _ =
-            world.exec(&nixos_anywhere::answer_at(&installer, machine.ssh.port).over_new_connection()).await;
+        let _ = world
+            .exec(&nixos_anywhere::listen_on_port(&installer, machine.ssh.port).over_new_connection())
+            .await;
     }
     Ok(installer)
 }
@@ -163,7 +168,7 @@ async fn ensure_system_fits(
 ) -> Result<(), Failure> {
     let command = on_node::probe(installer).over_new_connection();
     let output = run(world, "reading the hardware in the installer", &command).await?;
-    let probe = on_node::probed(&output.stdout).map_err(|error| transient(error.to_string()))?;
+    let probe = on_node::parse_probe(&output.stdout).map_err(|error| transient(error.to_string()))?;
     let misfits = find_misfits(&world.cluster, machine, needs, &probe).blocking;
     if misfits.is_empty() {
         return Ok(());
@@ -183,14 +188,14 @@ async fn built(
     let (cluster, version) = (&world.cluster, install.version);
     if install.remote {
         // The installer builds whatever the flake describes by then, and only after it has erased the disks.
-        let command = nix::instantiate(&world.flake, &cluster.name, name, &cluster.version);
+        let command = nix::instantiate_system(&world.flake, &cluster.name, name, &cluster.version);
         let output = run(world, "evaluating its system", &command).await?;
         let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
         ensure_planned_system(world, name, install.system, &derivation.system)?;
         return Ok(None);
     }
     let mut paths = Vec::new();
-    for part in nixos_anywhere::attributes(&cluster.anywhere) {
+    for part in nixos_anywhere::list_build_attributes(&cluster.anywhere) {
         let derivation =
             if part == "toplevel" { find_derivation(world, name, install.system).await } else { None };
         let command = match derivation {
@@ -199,7 +204,7 @@ async fn built(
         };
         let doing = if part == "toplevel" { "building its system" } else { "building its disk layout" };
         let output = run(world, doing, &command).await?;
-        paths.push(nix::built(&output.stdout).map_err(|e| permanent(e.to_string()))?);
+        paths.push(nix::parse_built_path(&output.stdout).map_err(|e| permanent(e.to_string()))?);
     }
     let paths: [StorePath; 2] = paths.try_into().expect("there are two parts");
     ensure_planned_system(world, name, install.system, &paths[1])?;
@@ -212,9 +217,9 @@ async fn secrets_of(
     name: &MachineName,
     installer: Option<PublicKey>,
 ) -> Result<BTreeMap<String, File>, Failure> {
-    let command = secrets::files(&world.cluster.name, name, installer.as_ref());
+    let command = secrets::ask_files(&world.cluster.name, name, installer.as_ref());
     let output = run(world, "reading its secrets", &command).await?;
-    secrets::files_printed(&output.stdout.into()).map_err(|e| transient(e.to_string()))
+    secrets::parse_files(&output.stdout.into()).map_err(|e| transient(e.to_string()))
 }
 
 /// Adds the path of the installation's log to a failure.
@@ -242,7 +247,7 @@ async fn confirm(world: &World, machine: &Machine, install: &Install<'_>) -> Res
     };
     let doing = "confirming that it is the planned machine";
     // The previous system stopped when the installer booted, and its shared connection with it.
-    let command = on_node::confirm(machine, &expected);
+    let command = on_node::confirm_identity(machine, &expected);
     let command = if install.kexec { command.over_new_connection() } else { command };
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => Ok(output.stdout.trim().to_owned()),
@@ -274,7 +279,7 @@ pub async fn adopt(world: &World, name: &MachineName, installation: &str, hardwa
         any_mark: false,
     };
     let doing = "confirming that it is the planned machine";
-    match world.exec(&on_node::confirm(machine, &expected)).await {
+    match world.exec(&on_node::confirm_identity(machine, &expected)).await {
         Ok(output) if output.status == 0 => {}
         Ok(output) if output.status == on_node::NOT_CONFIRMED => {
             return Err(permanent(unknown_output(doing, &output).message));
@@ -285,8 +290,8 @@ pub async fn adopt(world: &World, name: &MachineName, installation: &str, hardwa
     // The mark says that the machine has everything it needs, so it is written last.
     let secrets = secrets_of(world, name, None).await?;
     join::stay(world, machine, secrets.get(&format!("{SECRETS}/{}", Secret::Token))).await?;
-    run(world, "writing its secrets", &on_node::deliver(machine, &secrets)).await?;
-    run(world, "writing the identity mark", &on_node::adopt(machine, &mark)).await?;
+    run(world, "writing its secrets", &on_node::deliver_secrets(machine, &secrets)).await?;
+    run(world, "writing the identity mark", &on_node::write_mark(machine, &mark)).await?;
     Ok(None)
 }
 

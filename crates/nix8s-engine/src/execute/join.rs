@@ -48,14 +48,14 @@ pub async fn init(world: &World, name: &MachineName) -> StepResult {
     ensure_images_are_reachable(world, machine).await?;
     match world.cluster.distribution {
         Distribution::K3s => {
-            run(world, "telling k3s to initialise the cluster", &k3s::init(machine)).await?;
+            run(world, "telling k3s to initialise the cluster", &k3s::init_cluster(machine)).await?;
         }
         Distribution::Kubeadm => {
             prepare_kubeadm_keys(world, machine).await?;
             run(world, "kubeadm init", &kubeadm::init(machine)).await?;
         }
         Distribution::K0s => {
-            run(world, "telling k0s to initialise the cluster", &k0s::begin(machine)).await?;
+            run(world, "telling k0s to initialise the cluster", &k0s::init_cluster(machine)).await?;
         }
     }
     appears(world, name, Some(name)).await
@@ -71,7 +71,8 @@ async fn ensure_images_are_reachable(world: &World, machine: &Machine) -> Result
         .await?;
     run(world, "recording the restart", &on_node::forget_stale_units(machine)).await?;
     let output = run(world, "checking its registries and proxy", &on_node::check_settings(machine)).await?;
-    let failed = on_node::gates_failed(&output.stdout).map_err(|error| transient(error.to_string()))?;
+    let failed =
+        on_node::parse_failed_health_checks(&output.stdout).map_err(|error| transient(error.to_string()))?;
     failed.into_values().next().map_or(Ok(()), |cause| Err(transient(cause)))
 }
 
@@ -99,7 +100,7 @@ async fn prepare_kubeadm_keys(world: &World, machine: &Machine) -> Result<(), Fa
 
 async fn probed(world: &World, machine: &Machine, doing: &str) -> Result<Probe, Failure> {
     let asked = run(world, doing, &on_node::probe(machine)).await?;
-    on_node::probed(&asked.stdout).map_err(|e| transient(e.to_string()))
+    on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))
 }
 
 /// Keeps the Kubernetes that runs on a machine when nix8s takes it over: our system's unit of k3s or k0s does not start
@@ -122,7 +123,8 @@ pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Res
         Distribution::K0s => {
             let probe = probed(world, machine, "checking whether it runs k0s").await?;
             if probe.kubelet {
-                run(world, "configuring its k0s to stay in the cluster", &k0s::stay(machine)).await?;
+                run(world, "configuring its k0s to stay in the cluster", &k0s::write_member_role(machine))
+                    .await?;
             }
             Ok(())
         }
@@ -131,7 +133,7 @@ pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Res
 
 async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> Result<(), Failure> {
     let probe = probed(world, machine, "checking whether it runs k3s").await?;
-    let role = world.exec(&on_node::read(machine, k3s::ROLE_FILE)).await;
+    let role = world.exec(&on_node::read_file(machine, k3s::ROLE_FILE)).await;
     // Without the role file, the user's own k3s would never start again, even if it is only restarting now.
     let has_data = probe.datastore || probe.distribution_state;
     let is_member = probe.kubelet || world.cluster.has_own_kubernetes() && has_data;
@@ -146,7 +148,7 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
         ));
     }
     if let Some(token) = token.filter(|_| !world.cluster.has_own_kubernetes())
-        && let Ok(answer) = world.exec(&k3s::accepts_token(machine, &token.text)).await
+        && let Ok(answer) = world.exec(&k3s::test_token(machine, &token.text)).await
         && k3s::is_accepted(answer.stdout.trim()) == Some(false)
     {
         let message = "the token of the running cluster is not the one in its secrets";
@@ -161,7 +163,12 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
         Role::Worker => Some(api(first)?),
         Role::ControlPlane | Role::None => None,
     };
-    run(world, "configuring its k3s to stay in the cluster", &k3s::stay(machine, server.as_deref())).await?;
+    run(
+        world,
+        "configuring its k3s to stay in the cluster",
+        &k3s::write_member_role(machine, server.as_deref()),
+    )
+    .await?;
     Ok(())
 }
 
@@ -174,7 +181,7 @@ pub async fn join(world: &World, name: &MachineName, role: Role, via: &MachineNa
     }
     match world.cluster.distribution {
         Distribution::K3s => {
-            let command = k3s::join(machine, &api(via)?);
+            let command = k3s::join_cluster(machine, &api(via)?);
             run(world, "telling k3s which server to join", &command).await?;
         }
         Distribution::Kubeadm => join_kubeadm(world, machine, role, via).await?,
@@ -189,7 +196,7 @@ fn api(server: &Machine) -> Result<String, Failure> {
 
 /// Tells a k3s server that has joined which server to join again if it loses its data.
 pub async fn rejoins(world: &World, name: &MachineName, server: &MachineName) -> Result<(), Failure> {
-    let command = k3s::rejoin(machine(world, name)?, &api(machine(world, server)?)?);
+    let command = k3s::write_server_url(machine(world, name)?, &api(machine(world, server)?)?);
     run(world, "telling k3s which server to join if it loses its data", &command).await?;
     Ok(())
 }
@@ -201,18 +208,19 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
             remove_unstarted_members(world, via).await?;
             if world.cluster.secrets.encryption_at_rest {
                 let doing = format!("copying the key that encrypts Secrets from {}", via.name);
-                let keys = run(world, &doing, &on_node::read(via, kubeadm::ENCRYPTION_FILE)).await?.stdout;
-                run(world, &doing, &on_node::write(machine, kubeadm::ENCRYPTION_FILE, keys)).await?;
+                let keys =
+                    run(world, &doing, &on_node::read_file(via, kubeadm::ENCRYPTION_FILE)).await?.stdout;
+                run(world, &doing, &on_node::write_file(machine, kubeadm::ENCRYPTION_FILE, keys)).await?;
             }
             let doing = format!("making a certificate key on {}", via.name);
             let output = run(world, &doing, &kubeadm::upload_certs(via)).await?;
-            Some(kubeadm::certificate_key(&output.stdout).map_err(not_understood)?)
+            Some(kubeadm::parse_certificate_key(&output.stdout).map_err(not_understood)?)
         }
         Role::Worker | Role::None => None,
     };
     let doing = format!("making a join token on {}", via.name);
     let output = run(world, &doing, &kubeadm::make_token(via)).await?;
-    let arguments = kubeadm::join_arguments(&output.stdout).map_err(not_understood)?;
+    let arguments = kubeadm::parse_join_arguments(&output.stdout).map_err(not_understood)?;
     run(world, "kubeadm join", &kubeadm::join(machine, role, arguments, key.as_deref())).await?;
     Ok(())
 }
@@ -234,7 +242,7 @@ async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -
         remove_unstarted_members(world, via).await?;
     }
     let token = token_of_k0s(world, via, role).await?;
-    run(world, "telling k0s to join", &k0s::join(machine, token)).await?;
+    run(world, "telling k0s to join", &k0s::join_cluster(machine, token)).await?;
     Ok(())
 }
 
@@ -242,15 +250,15 @@ async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -
 pub async fn token_of_k0s(world: &World, via: &Machine, role: Role) -> Result<Redacted, Failure> {
     let doing = format!("making a join token on {}", via.name);
     let output = run(world, &doing, &k0s::make_token(via, role)).await?;
-    k0s::token(&output.stdout).map_err(|error| transient(error.to_string()))
+    k0s::parse_token(&output.stdout).map_err(|error| transient(error.to_string()))
 }
 
 /// Why k3s or k0s on a machine does not join, if it reports a reason.
 async fn refusal(world: &World, name: &MachineName) -> Option<String> {
     let says = world.cluster.distribution.row().is_one_program;
     let machine = world.cluster.machines.get(name).filter(|_| says)?;
-    let journal = world.exec(&journal::joins(machine)).await.ok()?;
-    journal::refusal(&journal.stdout)
+    let journal = world.exec(&journal::read_join_log(machine)).await.ok()?;
+    journal::find_join_error(&journal.stdout)
 }
 
 fn advice(world: &World, name: &MachineName, refusal: &str) -> String {

@@ -40,7 +40,7 @@ pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
 pub async fn fetched_kubeconfig(world: &World, via: &MachineName) -> Result<String, Failure> {
     let via = machine(world, via)?;
     let path = world.cluster.distribution.row().kubeconfig;
-    let output = run(world, "reading the admin kubeconfig", &on_node::read(via, path)).await?;
+    let output = run(world, "reading the admin kubeconfig", &on_node::read_file(via, path)).await?;
     let server = kubeconfig::server(&world.cluster, via);
     let server = server.ok_or_else(|| transient("the API server has no address yet"))?;
     let prepared = kubeconfig::prepared(&output.stdout, &server, world.cluster.name.as_str());

@@ -23,9 +23,9 @@ pub async fn renew_certificate(world: &World, machine: &Machine) -> Result<(), F
         transient("no control plane with an etcd quorum can make a certificate for its kubelet");
     for via in signers {
         let doing = format!("making a certificate for its kubelet on {}", via.name);
-        match run(world, &doing, &kubeadm::kubelet_certificate(via, &machine.name)).await {
+        match run(world, &doing, &kubeadm::issue_kubelet_certificate(via, &machine.name)).await {
             Ok(made) => {
-                let take = kubeadm::take_certificate(machine, made.stdout);
+                let take = kubeadm::install_kubelet_certificate(machine, made.stdout);
                 return run(world, "giving its kubelet a new certificate", &take).await.map(drop);
             }
             Err(why) => failure = why,

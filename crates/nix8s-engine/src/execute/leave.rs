@@ -27,7 +27,8 @@ pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, th
     match world.cluster.distribution {
         Distribution::K3s => {
             if there {
-                run(world, "telling k3s not to rejoin", &on_node::stay_out(machine(world, name)?)).await?;
+                run(world, "telling k3s not to rejoin", &on_node::prevent_k3s_restart(machine(world, name)?))
+                    .await?;
             }
             let result = world.kube(LEAVES, world.ports.kube.remove_etcd_member(name)).await;
             result.map_err(|e| from_kube("removing it from etcd", &e))?;
@@ -40,7 +41,7 @@ pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, th
 async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) -> StepResult {
     let via = machine(world, via)?;
     let asked = run(world, &format!("asking {} for etcd's members", via.name), &on_node::probe(via)).await?;
-    let probe = on_node::probed(&asked.stdout).map_err(|e| transient(e.to_string()))?;
+    let probe = on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))?;
     let Some(members) = probe.etcd else {
         return Err(transient(format!("etcd on {} does not list its members", via.name)));
     };
@@ -54,7 +55,7 @@ async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) 
 
 /// Stops the distribution and removes its state; data disks are untouched.
 pub async fn clean(world: &World, name: &MachineName) -> StepResult {
-    let command = on_node::clean(machine(world, name)?, world.cluster.distribution);
+    let command = on_node::remove_kubernetes_state(machine(world, name)?, world.cluster.distribution);
     run(world, "removing the distribution's state", &command).await?;
     Ok(None)
 }

@@ -22,24 +22,24 @@ use crate::world::World;
 
 /// Creates a machine, or starts it.
 pub async fn start(world: &World, name: &MachineName, settings: &VmSettings) -> StepResult {
-    let listed = run(world, "asking Lima for its machines", &lima::list()).await?;
-    let all = lima::listed(&listed.stdout).map_err(|error| transient(error.to_string()))?;
+    let listed = run(world, "asking Lima for its machines", &lima::list_vms()).await?;
+    let all = lima::parse_vms(&listed.stdout).map_err(|error| transient(error.to_string()))?;
     if !all.contains_key(name) {
         create(world, name, settings).await?;
     } else if !recorded(world)?.machines.contains_key(name) {
-        let ports = lima::ports(&listed.stdout, name);
+        let ports = lima::parse_ports(&listed.stdout, name);
         let ports = ports.ok_or_else(|| permanent(format!("Lima names no port of SSH for {name}")))?;
         change(world, |record| drop(record.machines.insert(name.clone(), machine(ports, settings))))?;
     }
     let known = recorded(world)?.machines.remove(name).unwrap_or_default().settings;
     if all.get(name) == Some(&VmState::Stopped) && lima::has_other_size(&known, settings) {
-        run(world, "changing its size with Lima", &lima::resize(name, settings)).await?;
+        run(world, "changing its size with Lima", &lima::resize_vm(name, settings)).await?;
         change(world, |record| {
             record.machines.entry(name.clone()).and_modify(|machine| machine.settings = settings.clone());
         })?;
     }
     if all.get(name) != Some(&VmState::Runs) {
-        run(world, "starting it with Lima", &lima::start(name)).await?;
+        run(world, "starting it with Lima", &lima::start_vm(name)).await?;
     }
     accept(world).await?;
     Ok(None)
@@ -57,27 +57,27 @@ fn machine(ports: Ports, settings: &VmSettings) -> CreatedMachine {
 }
 
 async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Result<(), Failure> {
-    let command = secrets::first_boot(&world.cluster.name, &BTreeSet::from([name]));
+    let command = secrets::ask_first_boot(&world.cluster.name, &BTreeSet::from([name]));
     let output = run(world, "making its first host key", &command).await?;
     let mut scripts =
-        secrets::first_boot_printed(&output.stdout.into()).map_err(|error| transient(error.to_string()))?;
+        secrets::parse_first_boot(&output.stdout.into()).map_err(|error| transient(error.to_string()))?;
     let record = recorded(world)?;
     let is_used = |port: u16| record.machines.values().any(|machine| machine.port == Some(port));
     let ports = Ports::free(name, is_used);
-    let instance = lima::instance(name, settings, ports, &scripts.remove(name).unwrap_or_default());
+    let instance = lima::render_instance(name, settings, ports, &scripts.remove(name).unwrap_or_default());
     // On record before it exists: one that is not would count as another user's.
     let machine = CreatedMachine { is_managed: true, ..machine(ports, settings) };
     change(world, |record| {
         record.ordered.insert(name.clone());
         record.machines.insert(name.clone(), machine);
     })?;
-    run(world, "creating it with Lima", &lima::create(name, instance)).await?;
+    run(world, "creating it with Lima", &lima::create_vm(name, instance)).await?;
     Ok(())
 }
 
 /// Destroys a machine, with its disks.
 pub async fn delete(world: &World, name: &MachineName) -> StepResult {
-    run(world, "destroying it with Lima", &lima::delete(name)).await?;
+    run(world, "destroying it with Lima", &lima::delete_vm(name)).await?;
     change(world, |record| drop(record.machines.remove(name)))?;
     Ok(None)
 }

@@ -26,11 +26,11 @@ use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::Stage;
+use nix8s_core::objects::check_readiness;
+use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::objects::has_failed;
-use nix8s_core::objects::owned;
-use nix8s_core::objects::taken_over;
 use nix8s_core::objects::transfer_to_helm;
-use nix8s_core::objects::why_not_ready;
+use nix8s_core::objects::transfer_to_nix8s;
 use serde_json::Value;
 
 use super::StepResult;
@@ -328,7 +328,8 @@ impl Apply<'_> {
         let live = self.world.kube(REQUEST, self.world.ports.kube.objects().get(id)).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
         let is_over = |live: &Value| {
-            has_failed(id, live) || (change.does == ObjectAction::Change && why_not_ready(id, live).is_none())
+            has_failed(id, live)
+                || (change.does == ObjectAction::Change && check_readiness(id, live).is_none())
         };
         match live.filter(is_over) {
             Some(live) => replace(self.world, id, &live).await,
@@ -362,13 +363,14 @@ impl Apply<'_> {
         let takes_over = takes_over.unwrap_or(Ok(self.settings.force_conflicts)).map_err(transient)?;
         let how = ApplyOptions { is_dry_run: false, takes_over, manager: self.set.choose_manager(wanted) };
         if let Some(live) = &live
-            && let Some(owners) = if wanted.is_in_release { transfer_to_helm(live) } else { taken_over(live) }
+            && let Some(owners) =
+                if wanted.is_in_release { transfer_to_helm(live) } else { transfer_to_nix8s(live) }
         {
             world.kube(REQUEST, objects.set_owners(id, live, &owners)).await.map_err(doing)?;
         }
         let object = wanted.fit_to(live.as_ref());
         let after = world.kube(REQUEST, objects.apply(&object, how)).await.map_err(doing)?;
-        Ok((id.clone(), (wanted.digest.clone(), owned(&after).unwrap_or_default())))
+        Ok((id.clone(), (wanted.digest.clone(), digest_owned_fields(&after).unwrap_or_default())))
     }
 }
 

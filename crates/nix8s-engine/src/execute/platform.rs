@@ -6,7 +6,7 @@ use nix8s_core::objects::FieldManager;
 use nix8s_core::platform::Releases;
 use nix8s_core::platform::build_cilium_node;
 use nix8s_core::platform::operator_id;
-use nix8s_core::platform::version;
+use nix8s_core::platform::read_operator_version;
 
 use super::StepResult;
 use super::failure::from_kube;
@@ -28,7 +28,7 @@ pub async fn install(world: &World, name: &str, wanted: &str) -> StepResult {
     let doing = |error: KubeError| from_kube(&format!("installing {name} {wanted}"), &error);
     let objects = world.ports.kube.objects();
     let running = world.kube(REQUEST, objects.get(&operator_id())).await.map_err(doing)?;
-    if running.as_ref().and_then(version).is_some_and(|running| running != wanted)
+    if running.as_ref().and_then(read_operator_version).is_some_and(|running| running != wanted)
         && let Some(why) = unready(world, Releases::All).await
     {
         return Err(transient(format!("its packages are no longer ready: {why}")));

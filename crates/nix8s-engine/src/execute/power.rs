@@ -106,7 +106,7 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
     let bmc = match (machine.power.as_deref(), machine.mac) {
         (Some(Power::Bmc(bmc)), _) => bmc,
         (Some(Power::WakeOnLan { address }), Some(mac)) => {
-            return run(world, "sending the Wake-on-LAN packet", &bmc::wake(mac, address))
+            return run(world, "sending the Wake-on-LAN packet", &bmc::send_wake_on_lan(mac, address))
                 .await
                 .map(|_| None);
         }

@@ -82,7 +82,7 @@ async fn refuses(
     about: ScriptContext<'_>,
     what: &str,
 ) -> Result<Option<i32>, Failure> {
-    let command = script::condition(script, body, place, about).ok_or_else(|| nowhere(script))?;
+    let command = script::run_condition(script, body, place, about).ok_or_else(|| nowhere(script))?;
     match world.exec(&command).await {
         Ok(output) => Ok(Some(output.status).filter(|status| *status != 0)),
         Err(error) => Err(for_good(no_end(what, &command, &error))),

@@ -16,8 +16,8 @@ use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::observed::EtcdMember;
 use nix8s_core::observed::Probe;
-use nix8s_core::observed::is_needed;
-use nix8s_core::observed::votes;
+use nix8s_core::observed::is_healthy_voter;
+use nix8s_core::observed::is_needed_for_quorum;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::tool::etcd;
 use nix8s_core::tool::k0s;
@@ -52,10 +52,10 @@ pub(super) const COMES_BACK: Duration = Duration::from_secs(1800);
 pub async fn build(world: &World, name: &MachineName, system: &StorePath, version: &Version) -> StepResult {
     let command = match find_derivation(world, name, system).await {
         Some(derivation) => nix::build_derivation(&derivation),
-        None => nix::build(&world.flake, &world.cluster.name, name, version),
+        None => nix::build_system(&world.flake, &world.cluster.name, name, version),
     };
     let output = run(world, "building its system", &command).await?;
-    let built = nix::built(&output.stdout).map_err(|e| permanent(e.to_string()))?;
+    let built = nix::parse_built_path(&output.stdout).map_err(|e| permanent(e.to_string()))?;
     ensure_planned_system(world, name, system, &built)?;
     Ok(None)
 }
@@ -72,7 +72,7 @@ pub async fn build_on_machine(
     let derivation = match find_derivation(world, name, system).await {
         Some(derivation) => derivation,
         None => {
-            let command = nix::instantiate(&world.flake, &world.cluster.name, name, version);
+            let command = nix::instantiate_system(&world.flake, &world.cluster.name, name, version);
             let output = run(world, "evaluating its system", &command).await?;
             let derivation = nix::parse_derivation(&output.stdout).map_err(|e| permanent(e.to_string()))?;
             ensure_planned_system(world, name, system, &derivation.system)?;
@@ -120,7 +120,7 @@ pub async fn switch(
 ) -> StepResult {
     let machine = machine(world, name)?;
     let nonce = world.ports.rng.next();
-    match world.exec(&on_node::switch(machine, system, reboot, action, nonce)).await {
+    match world.exec(&on_node::switch_system(machine, system, reboot, action, nonce)).await {
         Ok(output) if output.status == 0 => {}
         Ok(output) if output.status == on_node::ROLLED_BACK => {
             return Err(rolled_back(system, &output.stderr));
@@ -187,13 +187,13 @@ async fn confirm(world: &World, machine: &Machine, system: &StorePath, nonce: u6
 fn rolled_back(system: &StorePath, stderr: &str) -> Failure {
     bad_system(
         system,
-        format!("the machine rolled back to the previous system: {}", on_node::went_back(stderr)),
+        format!("the machine rolled back to the previous system: {}", on_node::parse_rollback_reason(stderr)),
     )
 }
 
 /// Rolls back to a system that worked.
 pub async fn rollback(world: &World, name: &MachineName, to: &StorePath) -> StepResult {
-    run(world, "going back", &on_node::rollback(machine(world, name)?, to)).await?;
+    run(world, "going back", &on_node::roll_back(machine(world, name)?, to)).await?;
     Ok(None)
 }
 
@@ -228,7 +228,7 @@ pub(super) async fn check_restart(
     voted: bool,
 ) -> Result<(Probe, Option<String>), Failure> {
     let asked = run(world, "checking its etcd", &on_node::probe(machine)).await?;
-    let probe = on_node::probed(&asked.stdout).map_err(|e| transient(e.to_string()))?;
+    let probe = on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))?;
     let why = if probe.datastore && !probe.sqlite {
         why_not(world, &machine.name, voted, probe.etcd.clone()).await
     } else {
@@ -241,10 +241,12 @@ pub(super) async fn check_restart(
 pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe, renew: bool) -> StepResult {
     let is_expired = probe.kubelet_end.is_some_and(|end| end <= world.ports.clock.now());
     let command = match world.cluster.distribution {
-        Distribution::K3s if renew => k3s::renew(machine),
+        Distribution::K3s if renew => k3s::renew_certificates(machine),
         Distribution::K3s => k3s::restart(machine),
-        Distribution::Kubeadm if renew && machine.role == Role::ControlPlane => kubeadm::renew(machine),
-        Distribution::Kubeadm => kubeadm::restart(machine),
+        Distribution::Kubeadm if renew && machine.role == Role::ControlPlane => {
+            kubeadm::renew_certificates(machine)
+        }
+        Distribution::Kubeadm => kubeadm::restart_kubelet(machine),
         Distribution::K0s if machine.role == Role::Worker && (is_expired || renew) => {
             k0s::log_in_again(machine, Some(worker_token(world).await?))
         }
@@ -277,19 +279,20 @@ async fn worker_token(world: &World) -> Result<Redacted, Failure> {
 pub async fn defragment(world: &World, name: &MachineName) -> StepResult {
     let machine = machine(world, name)?;
     let databases = async || {
-        let status = run(world, "asking etcd for the size of its databases", &etcd::status(machine)).await?;
-        etcd::databases(&status.stdout).map_err(|error| transient(error.to_string()))
+        let status =
+            run(world, "asking etcd for the size of its databases", &etcd::print_status(machine)).await?;
+        etcd::parse_status(&status.stdout).map_err(|error| transient(error.to_string()))
     };
     let before = databases().await?;
     if before.is_full {
         // It fails if there is nothing to remove.
-        let _ = world.exec(&etcd::compact(machine, before.revision)).await;
+        let _ = world.exec(&etcd::compact_revisions(machine, before.revision)).await;
     }
     run(world, "defragmenting etcd", &etcd::defragment(machine)).await?;
     if !before.is_full || is_another_fragmented(world, name).await {
         return Ok(None);
     }
-    run(world, "letting etcd accept writes again", &etcd::disarm(machine)).await?;
+    run(world, "letting etcd accept writes again", &etcd::disarm_alarms(machine)).await?;
     if databases().await?.is_full {
         let settings = world.cluster.distribution.row().etcd_arguments;
         return Err(transient(format!(
@@ -303,8 +306,8 @@ pub async fn defragment(world: &World, name: &MachineName) -> StepResult {
 /// Whether another member that answers would gain room by being defragmented.
 async fn is_another_fragmented(world: &World, name: &MachineName) -> bool {
     for other in world.cluster.managed_control_planes().filter(|other| other.name != *name) {
-        let status = world.exec(&etcd::status(other)).await;
-        if status.is_ok_and(|status| etcd::databases(&status.stdout).is_ok_and(|it| it.is_fragmented)) {
+        let status = world.exec(&etcd::print_status(other)).await;
+        if status.is_ok_and(|status| etcd::parse_status(&status.stdout).is_ok_and(|it| it.is_fragmented)) {
             return true;
         }
     }
@@ -318,7 +321,7 @@ async fn why_not(
     voted: bool,
     own: Option<Vec<EtcdMember>>,
 ) -> Option<&'static str> {
-    if !voted && own.as_ref().is_some_and(|members| votes(members, name)) {
+    if !voted && own.as_ref().is_some_and(|members| is_healthy_voter(members, name)) {
         return Some("its etcd works again");
     }
     let members = match own {
@@ -326,7 +329,7 @@ async fn why_not(
         own => own,
     };
     match members {
-        Some(members) if is_needed(&members, name) => Some("its vote in etcd is needed"),
+        Some(members) if is_needed_for_quorum(&members, name) => Some("its vote in etcd is needed"),
         // The plan was made when the state of etcd was known. If it was unknown, the restart was planned for that
         // reason.
         None if voted => {

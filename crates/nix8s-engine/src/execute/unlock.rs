@@ -29,7 +29,7 @@ pub async fn enrol_disks(world: &World, name: &MachineName, system: &StorePath, 
     // The boot loader copies this key into the initrd.
     keys.retain(|path, _| path.starts_with(INITRD_KEY));
     if !keys.is_empty() {
-        run(world, "writing the key of the initrd", &on_node::deliver(machine, &keys)).await?;
+        run(world, "writing the key of the initrd", &on_node::deliver_secrets(machine, &keys)).await?;
     }
     let output = run(world, "enrolling the disk keys", &enrol).await?;
     Ok(Some(last_lines(&output.stdout)).filter(|note| !note.is_empty()))

@@ -13,14 +13,14 @@ use nix8s_core::objects::During;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::Renderings;
-use nix8s_core::objects::as_applied;
+use nix8s_core::objects::extract_applied_fields;
+use nix8s_core::objects::is_deleted_when_finished;
 use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::objects::release::ReleaseNeed;
 use nix8s_core::objects::release::Revision;
 use nix8s_core::objects::release::assess_release;
 use nix8s_core::objects::release::runs_at;
 use nix8s_core::objects::restore_generated_values;
-use nix8s_core::objects::vanishes;
 use nix8s_core::redacted::redactor::redact_strings_of;
 use nix8s_core::syntax::parse::kubernetes::ParseError;
 use nix8s_core::tool::helm::release::extract_error;
@@ -425,11 +425,11 @@ impl ChartSet<'_> {
                 live.is_none() && !wanted.generated.is_empty() && !Hook::is(&wanted.object)
             });
             let object = live.and_then(|live| {
-                unchanged.map(|wanted| wanted.fit_to(Some(&live))).or_else(|| as_applied(&live))
+                unchanged.map(|wanted| wanted.fit_to(Some(&live))).or_else(|| extract_applied_fields(&live))
             });
             let object = object.or_else(|| {
                 unchanged
-                    .filter(|wanted| wanted.generated.is_empty() && !vanishes(&wanted.object))
+                    .filter(|wanted| wanted.generated.is_empty() && !is_deleted_when_finished(&wanted.object))
                     .map(|wanted| wanted.object.clone())
             });
             objects.extend(object.filter(|object| !Hook::is(object)));

@@ -21,17 +21,17 @@ use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKey;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::SetSeen;
-use nix8s_core::objects::defined_kinds;
 use nix8s_core::objects::diff_release_object;
-use nix8s_core::objects::fields;
+use nix8s_core::objects::find_release;
 use nix8s_core::objects::hide_values;
 use nix8s_core::objects::is_applied_by_nix8s;
 use nix8s_core::objects::is_client_side_applied;
+use nix8s_core::objects::is_deleted_when_finished;
 use nix8s_core::objects::is_immutable;
-use nix8s_core::objects::is_passing;
+use nix8s_core::objects::is_transient;
 use nix8s_core::objects::is_untried;
-use nix8s_core::objects::release_of;
-use nix8s_core::objects::vanishes;
+use nix8s_core::objects::list_defined_kinds;
+use nix8s_core::objects::list_field_changes;
 use serde_json::Value;
 
 use super::AT_ONCE;
@@ -87,7 +87,7 @@ impl Comparison<'_> {
                     false
                 }
                 Some(now) => now == managed,
-                None => vanishes(&wanted.object),
+                None => is_deleted_when_finished(&wanted.object),
             };
             let is_not_for_now = Hook::of(&wanted.object, self.inventory.during()) == Some(Hook::Never);
             is_not_for_now
@@ -228,7 +228,7 @@ impl Comparison<'_> {
         object: &Value,
     ) -> Vec<FieldChange> {
         let Some(release) = self.set.release.as_ref().filter(|_| wanted.is_in_release) else {
-            return fields(live, after, object);
+            return list_field_changes(live, after, object);
         };
         let deployed = release.deployed.iter().find(|deployed| deployed.id.is_same(&wanted.id));
         diff_release_object(
@@ -245,8 +245,11 @@ impl Comparison<'_> {
             return false;
         }
         // A hook may delete an immutable object first, and the chart may bring a new schema, a service account or a working webhook.
-        let has_own_kind =
-            self.set.objects.iter().any(|own| defined_kinds(&own.id, &own.object).contains(&wanted.id.kind));
+        let has_own_kind = self
+            .set
+            .objects
+            .iter()
+            .any(|own| list_defined_kinds(&own.id, &own.object).contains(&wanted.id.kind));
         match is_immutable(message) {
             true => {
                 !self.settings.replace
@@ -255,7 +258,7 @@ impl Comparison<'_> {
             }
             false => {
                 has_own_kind
-                    || is_passing(message)
+                    || is_transient(message)
                     || message.contains("not found")
                     || self.set.method == ApplyMethod::Foundation
                     || live.is_some_and(is_client_side_applied)
@@ -281,7 +284,7 @@ impl Comparison<'_> {
         let id = &wanted.id;
         let is_untried = is_untried(message) || self.is_dry_run_inconclusive(wanted, live, message);
         let Some(live) = live.filter(|_| is_immutable(message) || is_untried) else {
-            return match (is_untried, is_passing(message)) {
+            return match (is_untried, is_transient(message)) {
                 (true, _) => created(id),
                 (false, true) => Found::Lacks(format!("{id}: {message}")),
                 (false, false) => {
@@ -324,7 +327,7 @@ pub fn is_taken_over(
     }
     let namespace = settings.namespace.as_deref().unwrap_or("default");
     let own = settings.as_chart().map(|chart| (namespace, chart.release.as_str()));
-    match release_of(live) {
+    match find_release(live) {
         release @ Some(_) if release == own => Ok(true),
         Some((namespace, name)) => Err(format!(
             "{id} belongs to the Helm release {name} in {namespace}; `forceConflicts: true` takes it over"

@@ -6,7 +6,7 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
-use nix8s_core::objects::release_of;
+use nix8s_core::objects::find_release;
 use serde_json::Value;
 
 use super::live::Live;
@@ -49,7 +49,7 @@ async fn has_volumes(world: &World, release: &str, ids: &[&ObjectId]) -> Result<
     let kind = ObjectKind::new("v1", "PersistentVolumeClaim");
     for namespace in ids.iter().filter_map(|id| id.namespace.as_deref()).collect::<BTreeSet<_>>() {
         let claims = world.kube(REQUEST, world.ports.kube.objects().list(&kind, Some(namespace), "")).await?;
-        if claims.iter().any(|claim| release_of(claim).is_none_or(|(_, name)| name == release)) {
+        if claims.iter().any(|claim| find_release(claim).is_none_or(|(_, name)| name == release)) {
             return Ok(true);
         }
     }

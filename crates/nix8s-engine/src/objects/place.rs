@@ -8,9 +8,9 @@ use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
-use nix8s_core::objects::defined_kinds;
+use nix8s_core::objects::annotate_empty_object;
 use nix8s_core::objects::find_unquoted_value;
-use nix8s_core::objects::give_a_field;
+use nix8s_core::objects::list_defined_kinds;
 use nix8s_core::tool::objects::PrintedSet;
 use serde_json::Map;
 use serde_json::Value;
@@ -29,7 +29,7 @@ pub fn collect_defined_kinds<'o>(objects: impl Iterator<Item = &'o Value>) -> De
     let list_kinds = |object: &Value| {
         let scope = if object["spec"]["scope"] == "Cluster" { Scope::Cluster } else { Scope::Namespaced };
         ObjectId::of(object)
-            .map(|id| defined_kinds(&id, object))
+            .map(|id| list_defined_kinds(&id, object))
             .unwrap_or_default()
             .into_iter()
             .map(move |kind| (kind, scope))
@@ -123,7 +123,7 @@ fn place(mut object: Value, scope: Scope, namespace: Option<&str>) -> Value {
     if object["kind"] == "Secret" && object["apiVersion"] == "v1" {
         encode(&mut object);
     }
-    give_a_field(&mut object);
+    annotate_empty_object(&mut object);
     object
 }
 

@@ -40,13 +40,15 @@ pub async fn print_sets(world: &World, intact: &Outlines<'_>) -> Result<PrintedS
     };
     let rendered = earlier.sets.iter().filter_map(|set| identify_chart(set));
     known.extend(rendered.filter(|chart| find_rendering(chart).is_some()));
-    let output =
-        world.exec(&objects::print(&world.cluster.name, &known)).await.map_err(|error| error.to_string())?;
+    let output = world
+        .exec(&objects::print_objects(&world.cluster.name, &known))
+        .await
+        .map_err(|error| error.to_string())?;
     if output.status != 0 {
         return Err(last_lines(&output.stderr));
     }
     let mut rendered = PrintedSets { at: now, sets: Vec::new(), skipped: BTreeSet::new() };
-    for set in objects::printed(&output.stdout).map_err(|error| error.to_string())?.sets {
+    for set in objects::parse_objects(&output.stdout).map_err(|error| error.to_string())?.sets {
         let chart = identify_chart(&set).filter(|chart| known.contains(chart));
         let rendering = chart.as_ref().and_then(find_rendering);
         rendered.skipped.extend(chart.filter(|_| rendering.is_none()));

@@ -28,11 +28,11 @@ use crate::world::World;
 /// Prepares Helm's commands for a release.
 pub async fn open_helm(world: &World, release: &ReleaseId) -> Result<Helm, String> {
     let output = world
-        .exec(&version::ask(&["helm", "version", "--short"]))
+        .exec(&version::print_version(&["helm", "version", "--short"]))
         .await
         .map_err(|error| error.to_string())?;
 
-    let version = version::read(&output).filter(is_supported);
+    let version = version::parse_version(&output).filter(is_supported);
     let version = version.ok_or_else(|| {
         format!(
             "charts need Helm 4.1.1 or later, or Helm 3 from 3.17 on, and `helm version` printed {:?}",

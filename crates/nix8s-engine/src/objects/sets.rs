@@ -10,7 +10,7 @@ use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::SetSeen;
-use nix8s_core::objects::defined_kinds;
+use nix8s_core::objects::list_defined_kinds;
 
 use super::compare::Comparison;
 use super::leftover::list_kept_objects;
@@ -31,7 +31,7 @@ pub async fn compare_sets(
         providers.extend(
             set.objects
                 .iter()
-                .flat_map(|wanted| defined_kinds(&wanted.id, &wanted.object))
+                .flat_map(|wanted| list_defined_kinds(&wanted.id, &wanted.object))
                 .map(|kind| (kind, &set.name)),
         );
     }

@@ -2,9 +2,9 @@
 
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
-use nix8s_core::objects::labels_of_pods;
-use nix8s_core::objects::why_not_ready;
-use nix8s_core::objects::why_pods_do_not_run;
+use nix8s_core::objects::check_readiness;
+use nix8s_core::objects::find_pod_problem;
+use nix8s_core::objects::format_pod_selector;
 use serde_json::Value;
 
 use crate::world::REQUEST;
@@ -12,8 +12,8 @@ use crate::world::World;
 
 /// Why an object is not ready, with its name; `None` if it is ready.
 pub async fn explain(world: &World, id: &ObjectId, live: &Value) -> Option<String> {
-    let why = why_not_ready(id, live)?;
-    let pods = match labels_of_pods(live) {
+    let why = check_readiness(id, live)?;
+    let pods = match format_pod_selector(live) {
         Some(labels) => {
             let kind = ObjectKind::new("v1", "Pod");
             let pods = world.ports.kube.objects().list(&kind, id.namespace.as_deref(), &labels);
@@ -23,7 +23,7 @@ pub async fn explain(world: &World, id: &ObjectId, live: &Value) -> Option<Strin
         None if id.kind.is("", "Pod") => vec![live.clone()],
         None => Vec::new(),
     };
-    Some(match why_pods_do_not_run(&pods) {
+    Some(match find_pod_problem(&pods) {
         Some(cause) => format!("{id}: {why}; {cause}"),
         None => format!("{id}: {why}"),
     })

@@ -14,7 +14,7 @@ use nix8s_core::observed::Observed;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
 use nix8s_core::observed::Reach;
-use nix8s_core::observed::votes;
+use nix8s_core::observed::is_healthy_voter;
 
 use crate::world::World;
 
@@ -165,7 +165,7 @@ fn readiness(
 ) {
     // The API server's status of a node can be up to 40 seconds old (node-monitor-grace-period). So only the machine
     // itself can show that a restart is over, and an etcd member that it votes again.
-    let voting = |probe: &Probe| probe.etcd.as_ref().is_some_and(|members| votes(members, name));
+    let voting = |probe: &Probe| probe.etcd.as_ref().is_some_and(|members| is_healthy_voter(members, name));
     let is_back = |probe: &Probe| probe.kubelet && (!probe.datastore || probe.sqlite || voting(probe));
     let runs = || seen.machines.get(name).and_then(|machine| machine.probe.as_ref()).is_some_and(is_back);
     match (node.ready && !seen.has_lost_data(name), history.not_ready_since) {

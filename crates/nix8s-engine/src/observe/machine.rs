@@ -22,7 +22,7 @@ pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSe
         return nothing(Reach::Unknown, Some("it is not known how to reach it".to_owned()));
     };
     let reach = match world.exec(&on_node::probe(machine)).await {
-        Ok(output) if output.status == 0 => match on_node::probed(&output.stdout) {
+        Ok(output) if output.status == 0 => match on_node::parse_probe(&output.stdout) {
             Ok(mut probe) => {
                 machine.disks.rule.iter().for_each(|rule| rule.mark_selected_disk(&mut probe.hardware.disks));
                 return (MachineSeen { reach: Reach::Answered, probe: Some(probe) }, None);

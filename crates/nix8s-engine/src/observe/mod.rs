@@ -143,8 +143,8 @@ async fn inspect_and_report(
             (api, systems, objects)
         }),
         join(
-            asked(world, secrets::check(&cluster.name), secrets::checked),
-            asked(world, secrets::check_kubeconfig(&cluster.name), secrets::kubeconfig_checked),
+            asked(world, secrets::list_secrets(&cluster.name), secrets::parse_existing_secrets),
+            asked(world, secrets::check_kubeconfig(&cluster.name), secrets::parse_kubeconfig_check),
         ),
         build_platforms::inspect(world),
     )
@@ -178,7 +178,7 @@ async fn inspect_and_report(
 async fn inspect_for_task(world: &World, history: &History, watching: Watching<'_>) -> Observed {
     let at = world.ports.clock.now();
     let kubeconfig =
-        asked(world, secrets::check_kubeconfig(&world.cluster.name), secrets::kubeconfig_checked);
+        asked(world, secrets::check_kubeconfig(&world.cluster.name), secrets::parse_kubeconfig_check);
     let (machines, mut api, kubeconfig) =
         join3(probe_machines(world, history, watching), api(world), kubeconfig).await;
     if let Known::Known(api) = &mut api {
@@ -194,7 +194,7 @@ async fn lima(world: &World, warnings: &mut Vec<String>) -> Option<BTreeMap<Mach
     if !world.cluster.machines.values().any(|machine| machine.provisioner == Provisioner::Lima) {
         return None;
     }
-    let listed = asked(world, lima::list(), lima::listed).await;
+    let listed = asked(world, lima::list_vms(), lima::parse_vms).await;
     listed.map_err(|error| warnings.push(error)).ok()
 }
 
@@ -216,7 +216,7 @@ pub async fn recall(
     }
     let known = observed_machines(&world.cluster, history);
     machines.retain(|name, _| known.contains(name));
-    let secrets = asked(world, secrets::check(&world.cluster.name), secrets::checked);
+    let secrets = asked(world, secrets::list_secrets(&world.cluster.name), secrets::parse_existing_secrets);
     // No machine is contacted, so no machine is asked for the record of its evaluation.
     let mut states = classify_machines(world, history, &machines);
     Arc::make_mut(&mut states).retain(|_, state| state.running().is_none());

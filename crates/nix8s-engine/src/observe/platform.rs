@@ -1,6 +1,6 @@
 //! Which release of Cozystack runs, and what of it is not ready.
 
-use nix8s_core::objects::why_not_ready;
+use nix8s_core::objects::check_readiness;
 use nix8s_core::observed::ApiSeen;
 use nix8s_core::platform;
 use nix8s_core::platform::Releases;
@@ -17,7 +17,7 @@ pub async fn inspect(world: &World, api: &mut ApiSeen) -> Result<(), KubeError> 
     let Some(operator) = world.kube(REQUEST, world.ports.kube.objects().get(&id)).await? else {
         return Ok(());
     };
-    let Some(running) = platform::version(&operator) else { return Ok(()) };
+    let Some(running) = platform::read_operator_version(&operator) else { return Ok(()) };
     api.unready_packages = if running != wanted.version {
         unready(world, Releases::All).await
     } else if let Some(why) = explain(world, &id, &operator).await {
@@ -25,7 +25,7 @@ pub async fn inspect(world: &World, api: &mut ApiSeen) -> Result<(), KubeError> 
     } else {
         let migrations =
             world.kube(REQUEST, world.ports.kube.objects().get(&platform::migrations_id())).await?;
-        let left = migrations.and_then(|migrations| platform::unmigrated(&running, &migrations));
+        let left = migrations.and_then(|migrations| platform::check_migrations(&running, &migrations));
         let all: Vec<String> =
             left.into_iter().chain(unready(world, Releases::OfThePlatform).await).collect();
         (!all.is_empty()).then(|| all.join("; "))
@@ -38,14 +38,14 @@ pub async fn inspect(world: &World, api: &mut ApiSeen) -> Result<(), KubeError> 
 pub async fn unready(world: &World, which: Releases) -> Option<String> {
     let (objects, id) = (world.ports.kube.objects(), platform::package_id());
     let package = match world.kube(REQUEST, objects.get(&id)).await {
-        Ok(package) => package.and_then(|live| why_not_ready(&id, &live)),
+        Ok(package) => package.and_then(|live| check_readiness(&id, &live)),
         Err(error) => Some(error.to_string()),
     };
     if let Some(why) = package {
         return Some(format!("{id}: {why}"));
     }
     match world.kube(REQUEST, objects.list(&platform::release_kind(), None, "")).await {
-        Ok(releases) => platform::unready(&releases, which),
+        Ok(releases) => platform::check_releases_ready(&releases, which),
         Err(error) => Some(format!("its releases are not known: {error}")),
     }
 }

@@ -52,7 +52,8 @@ pub(crate) async fn require_answer(
 }
 
 pub(crate) async fn probe_machine(world: &World, machine: &Machine) -> Result<Probe, String> {
-    on_node::probed(&read_stdout(world, &on_node::probe(machine)).await?).map_err(|error| error.to_string())
+    on_node::parse_probe(&read_stdout(world, &on_node::probe(machine)).await?)
+        .map_err(|error| error.to_string())
 }
 
 /// Probes the configured machines that `is_asked` selects.
@@ -88,7 +89,8 @@ pub async fn find_unfinished_procedure(world: &World) -> Option<ProcedureRecord>
 /// Adds the ends of the etcd logs. A member that does not say may have the newest data, so that is not the same as having no data.
 pub(crate) async fn add_log_ends(world: &World, survey: &mut Survey) -> Result<(), Refusal> {
     for present in survey.control_planes.iter_mut().filter(|present| present.probe.datastore) {
-        let stdout = require_answer(world, &present.machine, &backup::etcd_end(&present.machine)).await?;
+        let stdout =
+            require_answer(world, &present.machine, &backup::read_etcd_log_end(&present.machine)).await?;
         present.log_end = serde_json::from_str(&stdout).map_err(|error| Refusal::QuestionFailed {
             machine: present.machine.name.clone(),
             cause: format!("reading the end of the etcd log: {error}"),
@@ -125,8 +127,8 @@ pub(crate) async fn add_trust(world: &World, survey: &mut Survey) -> Result<(), 
 
 /// Whether a k3s server has saved this token as the token of its datastore.
 pub(crate) async fn has_saved_token(world: &World, machine: &Machine, token: &Redacted) -> bool {
-    let saved = read_stdout(world, &on_node::read(machine, k3s::SAVED_TOKEN)).await.map(Redacted::new);
-    saved.is_ok_and(|saved| k3s::password(&saved) == k3s::password(token))
+    let saved = read_stdout(world, &on_node::read_file(machine, k3s::SAVED_TOKEN)).await.map(Redacted::new);
+    saved.is_ok_and(|saved| k3s::extract_password(&saved) == k3s::extract_password(token))
 }
 
 /// The output of kubectl on the first control plane whose API server answers.

@@ -13,7 +13,7 @@ use nix8s_core::observed::Known;
 use nix8s_core::observed::MachineSeen;
 use nix8s_core::observed::Reach;
 use nix8s_core::observed::System;
-use nix8s_core::reconcile::next_version;
+use nix8s_core::reconcile::choose_next_version;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Evaluates;
@@ -96,7 +96,7 @@ pub async fn find_wanted_systems(
     machines: watch::Receiver<Option<MachineStates>>,
     watching: Watching<'_>,
 ) -> (Version, Result<Systems, Unevaluated>) {
-    let (version, end) = (next_version(&world.cluster, api), &world.cluster.version);
+    let (version, end) = (choose_next_version(&world.cluster, api), &world.cluster.version);
     if version.minor < end.minor
         && let Some(sample) = Evaluates::of_one_member(&world.flake, &world.cluster, end)
     {
@@ -110,7 +110,7 @@ pub async fn find_wanted_systems(
     let all = Evaluates::of_cluster(&world.flake, &world.cluster, &version);
     let stdout = request_systems(world, &all, &all.of_all(), machines, watching).await;
     let systems = stdout.and_then(|stdout| {
-        nix::evaluated(&stdout).map_err(|why| Unevaluated { error: why.to_string(), lasts: false })
+        nix::parse_systems(&stdout).map_err(|why| Unevaluated { error: why.to_string(), lasts: false })
     });
     let machines = systems.as_ref().map_or(0, |systems| all.machines.len().saturating_sub(systems.len()));
     if machines > 0 {
@@ -165,19 +165,20 @@ async fn request_systems(
         return Ok(output.stdout);
     }
     redact_in_place(&mut output.stderr);
-    if nix::refusal(&output) == nix::Refusal::NoOutput {
+    if nix::classify_failure(&output) == nix::Refusal::NoOutput {
         let error = format!(
             "the flake has no systems of {} with Kubernetes {}: correct `version`, or add the cluster to the flake. Nix says: {}",
             what.cluster,
             what.version,
-            nix::error(&output.stderr)
+            nix::extract_error(&output.stderr)
         );
         return Err(Unevaluated { error, lasts: true });
     }
     Err(match nix::explain_download_failure(&output.stderr) {
         Some(failure) => Unevaluated { error: failure.to_string(), lasts: failure.is_misconfigured },
         None => Unevaluated {
-            error: nix::evaluation_error(&output.stderr).unwrap_or_else(|| nix::error(&output.stderr)),
+            error: nix::find_evaluation_error(&output.stderr)
+                .unwrap_or_else(|| nix::extract_error(&output.stderr)),
             lasts: nix::is_refused(&output.stderr),
         },
     })

@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::ssh::Why;
-use nix8s_core::tool::ssh::denied_advice;
+use nix8s_core::tool::ssh::choose_denied_hint;
 
 use super::systems::SystemsRequest;
 
@@ -94,7 +94,7 @@ impl ExecError {
             Self::WrongKey { .. } => Why::WrongKey.advice(),
             Self::UnknownKey { .. } => Why::UnknownKey.advice(),
             Self::NotConnected { .. } | Self::Lost => Why::Closed.advice(),
-            Self::Denied { message } => denied_advice(message),
+            Self::Denied { message } => choose_denied_hint(message),
             Self::Missing { .. } => "`nix8s doctor` lists what is needed",
         };
         format!("{self}: {advice}")

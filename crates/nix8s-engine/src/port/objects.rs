@@ -7,7 +7,7 @@ use nix8s_core::objects::FieldManager;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ObjectKind;
 use nix8s_core::objects::Scope;
-use nix8s_core::objects::owned;
+use nix8s_core::objects::digest_owned_fields;
 use serde_json::Value;
 
 use super::KubeError;
@@ -19,14 +19,15 @@ pub trait Objects: Send + Sync {
     async fn scope(&self, kind: &ObjectKind) -> Result<Option<Scope>, KubeError>;
 
     /// The objects of a kind that nix8s has applied, by name, each with a digest of the fields that nix8s owns
-    /// ([`nix8s_core::objects::owned`]).
+    /// ([`nix8s_core::objects::digest_owned_fields`]).
     async fn owned(
         &self,
         kind: &ObjectKind,
         namespace: Option<&str>,
     ) -> Result<BTreeMap<String, String>, KubeError> {
-        let with_name =
-            |object: &Value| object["metadata"]["name"].as_str().map(str::to_owned).zip(owned(object));
+        let with_name = |object: &Value| {
+            object["metadata"]["name"].as_str().map(str::to_owned).zip(digest_owned_fields(object))
+        };
         match self.list_metadata(kind, namespace, "").await {
             Err(KubeError::NotFound { .. }) => Ok(BTreeMap::new()),
             listed => Ok(listed?.iter().filter_map(with_name).collect()),

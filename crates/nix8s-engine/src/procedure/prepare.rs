@@ -195,7 +195,8 @@ async fn survey_for_delivery(
     for machine in world.cluster.machines.values().filter(|machine| machine.skip) {
         let is_installed =
             history.machines.get(&machine.name).is_some_and(|history| history.provisioned.is_some());
-        if is_installed && changed.iter().any(|secret| delivery::has(&world.cluster, machine, secret)) {
+        if is_installed && changed.iter().any(|secret| delivery::has_secret(&world.cluster, machine, secret))
+        {
             survey.unavailable.insert(machine.name.clone(), "it is skipped".to_owned());
         }
     }
@@ -214,10 +215,10 @@ async fn is_of_another_cluster(world: &World, survey: &Survey, backup: &Decrypte
     let running =
         survey::ask_api(world, survey, |via| Command::on(via, print_uid(cluster.distribution), SHORT)).await;
     let last = last_backup(world);
-    let backed_up = last.as_ref().and_then(|last| backup::named(&cluster.name, &last.name)?.uid);
+    let backed_up = last.as_ref().and_then(|last| backup::parse_name(&cluster.name, &last.name)?.uid);
     let own: Vec<&str> = running.as_deref().into_iter().chain(backed_up).collect();
-    let in_name = || backup::named(&cluster.name, backup.name.rsplit('/').next()?)?.uid;
-    backup::is_of_another(backup.manifest.uid.as_deref().or_else(in_name), &own)
+    let in_name = || backup::parse_name(&cluster.name, backup.name.rsplit('/').next()?)?.uid;
+    backup::is_of_other_cluster(backup.manifest.uid.as_deref().or_else(in_name), &own)
 }
 
 async fn compare_tokens(world: &World, survey: &Survey, backup: &DecryptedBackup) -> BackupToken {
@@ -225,7 +226,7 @@ async fn compare_tokens(world: &World, survey: &Survey, backup: &DecryptedBackup
         world.supplies.secrets.as_ref().and_then(|secrets| secrets.values.values.get(&Secret::Token));
     let (Some(current), Some(former)) = (current, &backup.token) else { return BackupToken::Current };
     // During a delivery, the token files of the other control planes may be older than the backup.
-    if k3s::password(&current.text) == k3s::password(former) && current.before.is_none() {
+    if k3s::extract_password(&current.text) == k3s::extract_password(former) && current.before.is_none() {
         return BackupToken::Current;
     }
     match survey.find_unfinished(&world.cluster).and_then(|record| survey.find(&record.on)) {

@@ -50,7 +50,7 @@ impl Agent {
     pub async fn start(keys: Vec<Redacted>) -> Result<Self, AgentError> {
         let private = Private::new().map_err(AgentError::Start)?;
         let socket = private.path().join("agent");
-        let argv = ssh_agent::start(&socket.display().to_string());
+        let argv = ssh_agent::build_start_argv(&socket.display().to_string());
         let mut child = tokio::process::Command::new(&argv[0])
             .args(&argv[1..])
             .stdin(Stdio::piped())
@@ -79,7 +79,7 @@ impl Agent {
     }
 
     async fn add(&self, key: Redacted) -> Result<(), AgentError> {
-        let command = ssh_agent::add(&self.socket.display().to_string(), key);
+        let command = ssh_agent::add_key(&self.socket.display().to_string(), key);
         let directory = Processes::in_directory(".".into());
         let refused = |stderr: &str| AgentError::Refused(stderr.trim().to_owned());
         match tokio::time::timeout(command.timeout, directory.run(&command)).await {

@@ -26,7 +26,7 @@ use crate::port::ExecError;
 pub struct LoginCredentials {
     /// Compares an unknown host key with the project's secrets, so that a computer without state trusts the cluster's machines.
     pub accept_host_key: Option<AcceptHostKey>,
-    /// The command that prints the keys to log in with ([`secrets::logins`]).
+    /// The command that prints the keys to log in with ([`secrets::ask_logins`]).
     pub keys: Option<Command>,
     /// The password for sudo, if sudo needs one.
     pub password: Option<Redacted>,
@@ -136,7 +136,7 @@ async fn load(here: &Processes, command: &Command) -> DeployKey {
         Ok(Err(error)) => return DeployKey::Nothing(Some(error.to_string())),
         Err(_) => return DeployKey::Nothing(Some("reading the secrets takes too long".to_owned())),
     };
-    let keys = match secrets::logins_printed(&output.stdout.into()) {
+    let keys = match secrets::parse_logins(&output.stdout.into()) {
         Ok(keys) if keys.is_empty() => return DeployKey::Nothing(None),
         Ok(keys) => keys,
         Err(error) => return DeployKey::Nothing(Some(error.to_string())),

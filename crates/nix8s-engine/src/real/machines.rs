@@ -116,7 +116,7 @@ impl Machines {
         let (mut is_put, mut is_tried, link) = (false, false, self.connections.link(name));
         let mut is_key_compared = ssh.host_key.is_some();
         loop {
-            let remote = remote::remote(command, program, ssh.sudo, password);
+            let remote = remote::wrap_command(command, program, ssh.sudo, password);
             let outcome = self.connected(&target, command, &remote, &mut stop).await?;
             if let Err(ExecError::Denied { message }) = &outcome
                 && !is_tried
@@ -134,7 +134,11 @@ impl Machines {
             {
                 continue;
             }
-            let lacks = outcome.as_ref().ok().filter(|_| command.is_own()).and_then(remote::lacks);
+            let lacks = outcome
+                .as_ref()
+                .ok()
+                .filter(|_| command.is_own())
+                .and_then(remote::parse_missing_architecture);
             let (Some(architecture), false) = (lacks, is_put) else { return Some(outcome) };
             is_put = true;
             match self.put(&target, architecture, &mut stop).await? {
@@ -210,7 +214,8 @@ impl Machines {
             Err(error) => return Some(Ok(cannot("read its own program", &error))),
         };
         let password = self.login.sudo_password(target.name, target.ssh).ok().flatten();
-        let Remote { line, input } = remote::put(&own.name, &program.digest, target.ssh.sudo, password);
+        let Remote { line, input } =
+            remote::upload_nix8s(&own.name, &program.digest, target.ssh.sudo, password);
         let errand = Errand {
             connection: Connection::Shared,
             make: |argv: Vec<String>| {
@@ -236,7 +241,7 @@ impl Machines {
         let host = ssh.host.as_deref().ok_or(ExecError::NoAddress)?;
         let target = Target { name, ssh, host };
         let Remote { line, input } =
-            remote::send(path, digest, ssh.sudo, self.login.sudo_password(name, ssh)?);
+            remote::upload_file(path, digest, ssh.sudo, self.login.sudo_password(name, ssh)?);
         let errand = Errand {
             connection: Connection::Shared,
             make: |argv: Vec<String>| Command::here(argv.into_iter().chain([line.clone()]), SEND),
@@ -267,7 +272,7 @@ impl Machines {
         };
         let watched = Watched::new(self.connections.link(target.name));
         let outcome = self.reach(target, errand, stop).await?;
-        Some(match outcome.map(remote::ended) {
+        Some(match outcome.map(remote::parse_remote_output) {
             Ok(Ok(output)) => {
                 watched.trust();
                 Ok(output)

@@ -51,10 +51,15 @@ impl Passwords {
             let content = fs::read(self.place(file)).unwrap_or_default();
             self.write(
                 name,
-                &password::program(ssh, host, &self.place(file).display().to_string(), &content),
+                &password::render_askpass_script(
+                    ssh,
+                    host,
+                    &self.place(file).display().to_string(),
+                    &content,
+                ),
             )?;
         }
-        Ok(password::environment(&path.display().to_string()).into())
+        Ok(password::build_askpass_environment(&path.display().to_string()).into())
     }
 
     /// Notes that a machine refused its password: it is not tried again soon, because repeated failures lock accounts, unless

@@ -24,7 +24,7 @@ use nix8s_core::tool::Host;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::PROGRAMS;
 use nix8s_core::tool::SHORT;
-use nix8s_core::tool::script::is_users;
+use nix8s_core::tool::script::is_user_command;
 use tokio::io::AsyncBufReadExt;
 use tokio::io::AsyncRead;
 use tokio::io::AsyncReadExt;
@@ -293,7 +293,7 @@ impl Running {
     ) -> Option<io::Result<Ended>> {
         let answer = if saved.is_some() { 0 } else { answer_max(command) };
         let stdout_tail = Tail {
-            must_be_complete: saved.is_none() && !is_users(command),
+            must_be_complete: saved.is_none() && !is_user_command(command),
             ..Tail::new(answer, saved.or(log))
         };
         let complained = Tail::new(TAIL_MAX, log);
@@ -363,11 +363,11 @@ fn first_on_path(directory: &Path) -> OsString {
 /// Whether a program would run on for long if nix8s were killed. A command on a machine ends with its connection, whose
 /// other end this process holds.
 fn outlives_us(command: &Command) -> bool {
-    is_users(command) || (command.on == Host::Here && command.timeout > SHORT)
+    is_user_command(command) || (command.on == Host::Here && command.timeout > SHORT)
 }
 
 fn answer_max(command: &Command) -> usize {
-    if is_users(command) { TAIL_MAX } else { command.stdout_max }
+    if is_user_command(command) { TAIL_MAX } else { command.stdout_max }
 }
 
 /// The exit status as shells report it: 128 plus the signal that killed it.

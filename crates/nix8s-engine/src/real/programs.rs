@@ -91,7 +91,7 @@ impl Programs {
     /// If there is no such binary, with a message for the user.
     pub fn of(&self, architecture: &str) -> Result<&Program, String> {
         self.by_architecture.get(architecture).ok_or_else(|| {
-            let advice = node_program::advise(architecture, &self.prefix.display().to_string());
+            let advice = node_program::format_install_hint(architecture, &self.prefix.display().to_string());
             format!("{}. {advice}", node_program::describe_missing(architecture))
         })
     }

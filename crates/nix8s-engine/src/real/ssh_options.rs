@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Ssh;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 use nix8s_core::tool::Connection;
 use nix8s_core::tool::ssh;
 use nix8s_core::tool::ssh::Asks;
@@ -50,14 +50,14 @@ impl Ways {
             is_all: ssh.host_key.is_some(),
             sockets: sockets().map(|path| path.display().to_string()),
         };
-        Ok(ssh::connect(ssh, host, &kept, asks, connection))
+        Ok(ssh::build_argv(ssh, host, &kept, asks, connection))
     }
 
     /// The accepted host keys of a machine, as lines of a file: the configured one, or those that nix8s and its user
     /// know.
     pub fn host_keys(&self, ssh: &Ssh) -> io::Result<String> {
         if let Some(key) = &ssh.host_key {
-            return Ok(known_hosts::only(key));
+            return Ok(known_hosts::render_single_key_file(key));
         }
         let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default().join(".ssh");
         let users = ["known_hosts", "known_hosts2"].map(|name| home.join(name));
@@ -66,7 +66,7 @@ impl Ways {
         {
             match std::fs::read(&path) {
                 Ok(bytes) => {
-                    lines.push_str(&decode_all(&bytes));
+                    lines.push_str(&decode_lossy(&bytes));
                     lines.push('\n');
                 }
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -92,7 +92,7 @@ impl Ways {
         let directory = self.state.join(layout::HOST_KEYS);
         private(&directory)?;
         let path = directory.join(name.as_str());
-        let line = known_hosts::only(key);
+        let line = known_hosts::render_single_key_file(key);
         // Another command may be reading the file, whose content depends only on the configuration.
         if std::fs::read_to_string(&path).ok().as_ref() != Some(&line) {
             let new = directory.join(format!(".{name}.{}.tmp", std::process::id()));

@@ -56,7 +56,7 @@ pub async fn evaluate(command: &Command, exec: &dyn Exec) -> Result<String, Eval
         return Err(EvaluateError::TooLarge);
     }
     if output.status != 0 {
-        let why = nix::refusal(&output);
+        let why = nix::classify_failure(&output);
         return Err(EvaluateError::Refused { why, words: last_lines(&output.stderr) });
     }
     nix::is_json(&output.stdout).map_err(|error| EvaluateError::NotJson(error.why))?;
@@ -127,7 +127,7 @@ mod tests {
 
     #[tokio::test]
     async fn evaluations_have_limits_for_time_and_size() {
-        let command = nix::document("/x");
+        let command = nix::evaluate_document("/x");
         let to_message = |error: EvaluateError| error.to_string();
         let slow = evaluate(&command, &Odd(None)).await.map_err(to_message);
         assert_eq!(slow, Err("nix was not done after 30 minutes".to_owned()));

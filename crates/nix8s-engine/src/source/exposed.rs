@@ -8,7 +8,7 @@ use std::io::Read;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 
 /// The names of configuration keys for files with keys and passwords.
 const PRIVATE: [&str; 2] = ["keyFile", "passwordFile"];
@@ -82,7 +82,7 @@ fn search_below(flake: &Path, directory: &Path, found: &mut Vec<PathBuf>) {
         if !kind.is_file() || read(&mut bytes).is_err() {
             continue;
         }
-        let text = decode_all(&bytes);
+        let text = decode_lossy(&bytes);
         if path.extension().is_some_and(|end| end == "nix") {
             // `keyFile = "./keys/disk";`
             let after = |line| PRIVATE.iter().find_map(|key| Some(str::split_once(line, key)?.1));

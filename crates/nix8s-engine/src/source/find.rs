@@ -242,7 +242,7 @@ impl Found {
     fn read(&mut self, parts: Vec<Part>) -> Result<(), SourceError> {
         for Part { path, shown, at } in parts {
             let part = file(&path, &shown, at)?;
-            if manifest::is_one(&part) {
+            if manifest::is_kubernetes_manifest(&part) {
                 self.manifests.push(part.name);
                 continue;
             }
@@ -258,8 +258,9 @@ impl Found {
 
 /// Whether a directory has files for templates, clusters or top-level keys. Unreadable files count.
 fn has_parts(dir: &Path) -> bool {
-    let is_managed =
-        |part: Part| file(&part.path, &part.shown, part.at).map_or(true, |it| !manifest::is_one(&it));
+    let is_managed = |part: Part| {
+        file(&part.path, &part.shown, part.at).map_or(true, |it| !manifest::is_kubernetes_manifest(&it))
+    };
     parts(dir, dir).map_or(true, |parts| parts.into_iter().any(is_managed))
 }
 

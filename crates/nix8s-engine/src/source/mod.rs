@@ -179,7 +179,7 @@ async fn evaluated(flake: &Flake, exec: &dyn Exec) -> Result<Source, SourceError
     let fail = |source| SourceError::Flake { name: flake.name.clone(), source };
     let dir = flake.dir.to_str().filter(|dir| !dir.contains(['#', '?']));
     let dir = dir.ok_or_else(|| fail(EvaluateError::Name))?;
-    let text = evaluate::evaluate(&nix::document(dir), exec).await.map_err(fail)?;
+    let text = evaluate::evaluate(&nix::evaluate_document(dir), exec).await.map_err(fail)?;
     // Keys that only the evaluated configuration names.
     let document = serde_json::from_str(&text).unwrap_or_default();
     keep_private(&exposed::named(&flake.dir, exposed::key_files(&document)))?;

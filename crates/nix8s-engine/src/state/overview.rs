@@ -35,7 +35,7 @@ use nix8s_core::observed::Observed;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Reason;
 use nix8s_core::plan::Wait;
-use nix8s_core::reconcile::differences;
+use nix8s_core::reconcile::list_differences;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::Serialize;
@@ -305,7 +305,7 @@ fn overview(
     before: Option<&Overview>,
 ) -> Overview {
     let nodes = seen.api.known().map(|api| &api.nodes);
-    let machines = lifecycle::lives(cluster, seen, plan, approval).into_iter().map(|life| {
+    let machines = lifecycle::list_machine_stages(cluster, seen, plan, approval).into_iter().map(|life| {
         let (name, stage) = (life.machine, life.stage);
         let was = before.and_then(|overview| overview.machines.get(name)).filter(|was| was.stage == stage);
         let probe = seen.machines.get(name).and_then(|machine| machine.probe.as_ref());
@@ -331,7 +331,7 @@ fn overview(
             changes: probe
                 .and_then(|probe| probe.running.as_ref())
                 .zip(life.wanted)
-                .map(|(running, wanted)| differences(running, wanted).to_string())
+                .map(|(running, wanted)| list_differences(running, wanted).to_string())
                 .unwrap_or_default(),
             address: cluster.machines.get(name).and_then(|machine| machine.ssh.host.clone()),
             errors: history.map_or_else(Vec::new, errors),

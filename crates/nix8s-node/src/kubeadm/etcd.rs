@@ -5,8 +5,8 @@
 //! first member, whose id is the same again, would mix what it has written with the log of the others.
 //! `--initial-cluster-state=existing` makes it stop instead.
 
-use nix8s_core::syntax::json::verbatim;
-use nix8s_core::syntax::parse::parse;
+use nix8s_core::syntax::json::convert_with_nulls;
+use nix8s_core::syntax::parse::parse_source;
 use nix8s_core::syntax::report::Report;
 use serde_json::Value;
 use serde_json::json;
@@ -46,8 +46,8 @@ pub fn prepare_upgrade(machine: &Machine) -> Result<(), NodeError> {
 /// Parses a ClusterConfiguration. A YAML library for serde would make this program larger than its limit of 6 MB.
 fn parse_configuration(text: &str) -> Result<Value, NodeError> {
     let mut report = Report::on(vec![None]);
-    let tree = parse(0, text.as_bytes(), &mut report).filter(|_| report.is_clean());
-    tree.as_ref().map(verbatim).ok_or_else(|| {
+    let tree = parse_source(0, text.as_bytes(), &mut report).filter(|_| report.is_clean());
+    tree.as_ref().map(convert_with_nulls).ok_or_else(|| {
         let problems: Vec<String> =
             report.into_diagnostics().into_iter().map(|found| found.message).collect();
         failed(format!("the ConfigMap kubeadm-config has no ClusterConfiguration: {}", problems.join("; ")))

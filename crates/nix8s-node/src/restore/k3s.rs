@@ -39,7 +39,7 @@ pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), NodeError
         fs::read_to_string(directory.at(archive::FILES).join(k3s::SAVED_TOKEN.trim_start_matches('/')));
     let token = Redacted::new(token.map_err(cannot)?);
     machine.write(k3s::SAVED_TOKEN, token.expose().as_bytes()).map_err(cannot)?;
-    machine.write(TOKEN, k3s::password(&token).as_bytes()).map_err(cannot)?;
+    machine.write(TOKEN, k3s::extract_password(&token).as_bytes()).map_err(cannot)?;
     reset(machine, Some(&snapshot))
 }
 

@@ -71,7 +71,7 @@ fn restore_etcd(machine: &Machine, snapshot: &Path, into: &Path, member: &[Strin
     let status: Value = serde_json::from_str(&status(machine, snapshot)?).unwrap_or_default();
     let revision =
         status["revision"].as_i64().ok_or_else(|| failed("etcdutl reported no revision of the snapshot"))?;
-    let bump = nix8s_core::backup::revision_bump(revision, Timestamp::now()).to_string();
+    let bump = nix8s_core::backup::compute_revision_bump(revision, Timestamp::now()).to_string();
     let (from, into) = (snapshot.display().to_string(), into.display().to_string());
     // With the ID of the former cluster, members of that one could take part in this one when they return (etcd-io/etcd#9096).
     // k3s restores the data once more, without a token.
@@ -119,7 +119,7 @@ pub fn restore(machine: &Machine, distribution: Distribution, name: &str) -> Res
     forget_others(machine, distribution, name)?;
     // `apply` and `run` hold the Lease while they make a backup. Another computer would wait a minute for that run.
     let lease = ["--namespace=kube-system", "delete", "lease", "nix8s", "--ignore-not-found"];
-    machine.status(&words(&backup::kubectl(distribution, &lease))).map(drop)
+    machine.status(&words(&backup::build_kubectl_argv(distribution, &lease))).map(drop)
 }
 
 /// The mode of files that every user of a machine may read.
@@ -234,7 +234,7 @@ pub fn end(machine: &Machine) -> Result<(), NodeError> {
         .collect();
     // Their names are numbered.
     files.sort();
-    let end = files.iter().rev().find_map(|path| etcd_wal::end(&fs::read(path).ok()?));
+    let end = files.iter().rev().find_map(|path| etcd_wal::find_log_end(&fs::read(path).ok()?));
     let end = end.filter(|_| !etcd_wal::is_learner(files.iter().filter_map(|path| fs::read(path).ok())));
     println!("{}", serde_json::to_string(&end).expect("plain data"));
     Ok(())
@@ -263,7 +263,7 @@ const POLL: Duration = Duration::from_millis(500);
 
 /// Deletes the Nodes of all other control planes, which are no longer in etcd: they join again.
 fn forget_others(machine: &Machine, distribution: Distribution, own: &str) -> Result<(), NodeError> {
-    let kubectl = |words: &[&str]| backup::kubectl(distribution, words);
+    let kubectl = |words: &[&str]| backup::build_kubectl_argv(distribution, words);
     let nodes = ["get", "nodes", "--selector=node-role.kubernetes.io/control-plane", "--output=name"];
     let begun = Instant::now();
     let stdout = loop {

@@ -27,7 +27,7 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::Host;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::script::RECONCILER;
-use nix8s_core::tool::script::is_users;
+use nix8s_core::tool::script::is_user_command;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 
@@ -112,7 +112,7 @@ impl Exec for SimExec {
         let resolved = self.shared.with(|w| lima::resolved(w, command));
         let command = &*resolved;
         let result = match &command.on {
-            _ if is_users(command) => self.users(command).await,
+            _ if is_user_command(command) => self.users(command).await,
             Host::Here => self.here(command).await,
             Host::Machine { ssh, .. } => self.on_machine(ssh.host.as_deref(), command).await,
         };

@@ -14,7 +14,7 @@ use nix8s_core::observed::Mark;
 use nix8s_core::observed::Os;
 use nix8s_core::observed::Probe;
 use nix8s_core::observed::Space;
-use nix8s_core::observed::votes;
+use nix8s_core::observed::is_healthy_voter;
 use nix8s_core::procedure::RECORD_FILE;
 use nix8s_core::secret::Secret;
 use nix8s_core::shared_record::SHARED_FILE;
@@ -247,7 +247,7 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
     } else {
         world.check.reported_datastore.remove(name);
     }
-    if probe.etcd.as_ref().is_some_and(|members| votes(members, name)) {
+    if probe.etcd.as_ref().is_some_and(|members| is_healthy_voter(members, name)) {
         world.check.etcd_silent.remove(name);
     } else {
         world.check.etcd_silent.insert(name.clone());

@@ -84,7 +84,7 @@ fn settle_units(world: &mut World, name: &MachineName, forget: bool) -> Output {
 }
 
 fn write_files(world: &mut World, name: &MachineName, input: &str) -> Output {
-    let Ok(files) = secrets::files_printed(&input.into()) else {
+    let Ok(files) = secrets::parse_files(&input.into()) else {
         return complained(64, "error: not a list of files");
     };
     for file in files.values() {

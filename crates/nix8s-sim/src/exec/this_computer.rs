@@ -351,7 +351,8 @@ fn check_backup(world: &World, cluster: &str) -> Output {
         return complained(1, "error[N8S-0215]: no control plane could try to restore it");
     }
     let at = Timestamp::from_millisecond(world.now).expect("the present is a time");
-    let name = cluster.parse().map_or_else(|_| String::new(), |cluster| backup::name(&cluster, at, None));
+    let name =
+        cluster.parse().map_or_else(|_| String::new(), |cluster| backup::format_name(&cluster, at, None));
     // A world that was derived from real records has no backup of its own.
     let name = world.common.backups.last().map_or(name, |newest| newest.name.clone());
     prints(serde_json::to_string(&BackupCheck { at, name, keys: KEYS }).expect("plain data"))
@@ -374,7 +375,7 @@ fn files(world: &World, machine: &str) -> Output {
 /// A number within the limits of the health check that asks for it.
 fn within_limits(world: &World, command: &Command) -> f64 {
     let is_it = |check: &&PromqlGate| {
-        world.fleet.machines.keys().any(|name| prometheus::ask(check, name).stdin == command.stdin)
+        world.fleet.machines.keys().any(|name| prometheus::run_query(check, name).stdin == command.stdin)
     };
     let check = world.fleet.gates.promql.iter().find(is_it);
     check.map_or(0.0, |check| {

@@ -146,7 +146,7 @@ async fn rotate_authorities(life: &mut Life) -> Result<(), Problem> {
 }
 
 async fn deliver_secrets(life: &mut Life) -> Result<(), Problem> {
-    for secret in nix8s_core::secret::wanted(&life.fleet).iter().filter(|_| life.random.chance(600)) {
+    for secret in nix8s_core::secret::list_wanted(&life.fleet).iter().filter(|_| life.random.chance(600)) {
         life.sim
             .with(|world| world.rotate_secret(secret))
             .map_err(|why| Problem::NotConverged(vec![format!("{secret} {why}")]))?;

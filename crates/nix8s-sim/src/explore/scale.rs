@@ -7,7 +7,7 @@ use std::time::Instant;
 use nix8s_core::approval::Approval;
 use nix8s_core::approval::Risk;
 use nix8s_core::model::Distribution;
-use nix8s_core::plan::check;
+use nix8s_core::plan::list_violations;
 use nix8s_core::reconcile;
 use nix8s_engine::converge::PATIENCE;
 use nix8s_engine::converge::PreApproved;
@@ -80,7 +80,7 @@ pub fn replan(clusters: u32, machines: u32) -> std::io::Result<Replanned> {
             let seen = observe(&mut world.clone(), &mut journal, &mut sharing, &mut Silent).await?;
             let began = Instant::now();
             let plan = reconcile::plan(&world.cluster, &seen, ports.clock.now(), &world.approval);
-            let broken = check(&world.cluster, &seen, &plan, &world.approval);
+            let broken = list_violations(&world.cluster, &seen, &plan, &world.approval);
             took.plan += began.elapsed();
             assert!(plan.steps.is_empty() && broken.is_empty(), "a plan where nothing has changed is empty");
             Ok::<(), std::io::Error>(())

@@ -278,7 +278,7 @@ mod tests {
             .ports(Arc::new(Memory::new()));
         let lost: [MachineName; 2] = ["sim-w1", "sim-w2"].map(|name| name.parse().unwrap());
         let answer = ports.exec.run(&on_node::probe(&cluster.machines[&lost[0]])).await.unwrap();
-        let mut probe = on_node::probed(&answer.stdout).unwrap();
+        let mut probe = on_node::parse_probe(&answer.stdout).unwrap();
         probe.volumes = [
             ("both-lost", "sim-w2", CopyState::UpToDate),
             ("safe", "sim-w3", CopyState::UpToDate),

@@ -343,7 +343,7 @@ impl Maker<'_> {
         if self.history.initialized.is_some()
             || self.history.machines.values().any(|p| p.provisioned.is_some())
         {
-            self.world.add_secrets(nix8s_core::secret::wanted(self.cluster));
+            self.world.add_secrets(nix8s_core::secret::list_wanted(self.cluster));
             self.assume(None, "every secret exists");
             self.assume(None, "membership data on the machines is up to date");
             self.assume(None, "what runs on the cluster is not recorded: some pods with their budgets");

@@ -66,7 +66,7 @@ impl World {
             machine: via.clone(),
         };
         let backup = Backup {
-            name: backup::name(&self.fleet.name, at, None),
+            name: backup::format_name(&self.fleet.name, at, None),
             manifest,
             etcd,
             is_damaged: false,

@@ -74,7 +74,7 @@ impl World {
             .fleet
             .machines
             .values()
-            .filter(|machine| !machine.skip && delivery::has(&self.fleet, machine, secret));
+            .filter(|machine| !machine.skip && delivery::has_secret(&self.fleet, machine, secret));
         holders.map(|machine| machine.name.clone()).collect()
     }
 

@@ -18,7 +18,7 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
 use nix8s_core::model::StorePath;
 use nix8s_core::observed::*;
-use nix8s_core::plan::check;
+use nix8s_core::plan::list_violations;
 use nix8s_core::reconcile;
 use nix8s_sim::random::Random;
 use serde_json::Value;
@@ -52,8 +52,8 @@ impl Target for Corpus {
             let seen = observed(&mut random, cluster);
             let approval = Approval { erase_all_new: random.chance(500), ..Approval::default() };
             let plan = reconcile::plan(cluster, &seen, seen.at, &approval);
-            assert_eq!(check(cluster, &seen, &plan, &approval), []);
-            drop(reconcile::forecast(cluster, seen, &plan, &approval));
+            assert_eq!(list_violations(cluster, &seen, &plan, &approval), []);
+            drop(reconcile::forecast_steps(cluster, seen, &plan, &approval));
             self.planned.fetch_add(1, Ordering::Relaxed);
         }
     }

@@ -2,7 +2,7 @@
 //! problems.
 
 use nix8s_core::import::Design;
-use nix8s_core::import::import as imported;
+use nix8s_core::import::import_document;
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
 use nix8s_core::input::load_in_project;
@@ -30,7 +30,7 @@ impl Target for Import {
 
     fn check(&self, (design, document): &(Design, Value)) {
         let bytes = serde_json::to_vec(document).unwrap();
-        let Ok(made) = imported(*design, "earlier.json", &bytes) else { return };
+        let Ok(made) = import_document(*design, "earlier.json", &bytes) else { return };
         // The result has no problems except the reported ones.
         let text = serde_json::to_vec(&made.document).unwrap();
         let loaded = load_in_project(

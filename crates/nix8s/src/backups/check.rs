@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use nix8s_core::approval::Approval;
 use nix8s_core::backup::BackupCheck;
-use nix8s_core::backup::with_checked;
+use nix8s_core::backup::record_check;
 use nix8s_core::model::Cluster;
 use nix8s_core::tool::backup;
 use nix8s_engine::observe::survey::read_stdout;
@@ -29,7 +29,7 @@ pub fn check_backup(cx: &Cx<'_>, cluster: &Arc<Cluster>, from: &str) -> Result<B
         for machine in cluster.managed_control_planes() {
             let test = async {
                 read_stdout(&world, &backup::send_archive(machine, Arc::clone(&archive))).await?;
-                read_stdout(&world, &backup::check(machine)).await
+                read_stdout(&world, &backup::check_archive(machine)).await
             };
             match test.await {
                 Ok(stdout) => return Ok(stdout),
@@ -43,7 +43,7 @@ pub fn check_backup(cx: &Cx<'_>, cluster: &Arc<Cluster>, from: &str) -> Result<B
         CliError::new(ErrorKind::MachineFailed, format!("{name} contains no keys after a test restore"))
     })?;
     let checked = BackupCheck { at: record::read_clock(cx, cluster)?, name, keys };
-    if let Some(last) = with_checked(record::read_last_backup(cx, cluster)?, checked.clone()) {
+    if let Some(last) = record_check(record::read_last_backup(cx, cluster)?, checked.clone()) {
         record::save_last_backup(cx, cluster, &last)?;
     }
     Ok(checked)

@@ -16,12 +16,12 @@ use nix8s_core::backup::LastBackup;
 use nix8s_core::backup::retention;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::Machine;
-use nix8s_core::observed::votes;
+use nix8s_core::observed::is_healthy_voter;
 use nix8s_core::tool;
 use nix8s_core::tool::backup::BackupRequest;
-use nix8s_core::tool::backup::digest;
-use nix8s_core::tool::backup::take;
-use nix8s_core::tool::backup::uid;
+use nix8s_core::tool::backup::download_backup;
+use nix8s_core::tool::backup::parse_digest;
+use nix8s_core::tool::backup::parse_uid;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::on_node;
 use nix8s_engine::observe::survey::read_stdout;
@@ -91,7 +91,7 @@ pub fn create_backup(
     } else if vault.list_own_recipients()?.iter().any(|own| recipients.contains(own)) {
         find::read_archive(cx, &received)?;
     }
-    let name = backup::name(&cluster.name, at, uid.as_deref());
+    let name = backup::format_name(&cluster.name, at, uid.as_deref());
     let size = fs::metadata(&received).map_or(0, |file| file.len());
     let (mut there, mut missed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
     for (place, kept) in &places {
@@ -100,7 +100,7 @@ pub fn create_backup(
         failed.extend(stored.err());
     }
     let made = LastBackup { at, name, size, places: there, missed, last_complete: None, checked: None };
-    let last = backup::with_made(record::read_last_backup(cx, cluster)?, made);
+    let last = backup::record_backup(record::read_last_backup(cx, cluster)?, made);
     if !last.places.is_empty() {
         record::save_last_backup(cx, cluster, &last)?;
     }
@@ -129,8 +129,11 @@ fn create_simulated_backup(
     let made = environment::change_environment(cx, cluster, "backup now", async |environment| {
         for machine in candidates {
             let stdout =
-                read_stdout(&environment.world, &tool::backup::now(&cluster.name, &machine.name)).await;
-            if let Some(made) = stdout.ok().and_then(|stdout| tool::backup::made(&stdout).ok()) {
+                read_stdout(&environment.world, &tool::backup::create_backup(&cluster.name, &machine.name))
+                    .await;
+            if let Some(made) =
+                stdout.ok().and_then(|stdout| tool::backup::parse_created_backup(&stdout).ok())
+            {
                 return Ok(made);
             }
         }
@@ -138,7 +141,7 @@ fn create_simulated_backup(
             "A backup needs a running cluster with an etcd quorum. `nix8s plan` shows what is missing.",
         ))
     })?;
-    let last = backup::with_made(record::read_last_backup(cx, cluster)?, made);
+    let last = backup::record_backup(record::read_last_backup(cx, cluster)?, made);
     record::save_last_backup(cx, cluster, &last).map(|()| last)
 }
 
@@ -209,13 +212,13 @@ fn sort_by_health<'c>(
         return Ok(candidates);
     }
     let probe = async |machine: &&Machine| {
-        on_node::probed(&access::run_for_output(machines, &on_node::probe(machine)).await.ok()?.0).ok()
+        on_node::parse_probe(&access::run_for_output(machines, &on_node::probe(machine)).await.ok()?.0).ok()
     };
     let probes = real_time::block_on(join_all(candidates.iter().map(probe)))?;
     let mut all: Vec<_> = candidates.into_iter().zip(probes).collect();
     all.sort_by_key(|(machine, probe)| {
         let members = probe.as_ref().and_then(|probe| probe.etcd.as_deref());
-        !members.is_some_and(|members| votes(members, &machine.name))
+        !members.is_some_and(|members| is_healthy_voter(members, &machine.name))
     });
     Ok(all.into_iter().map(|(machine, _)| machine).collect())
 }
@@ -230,7 +233,7 @@ fn fetch_backup(
 ) -> Result<Option<String>, CliError> {
     let mut why = Vec::new();
     for machine in candidates {
-        let command = take(machine, &wanted(machine), &into.display().to_string());
+        let command = download_backup(machine, &wanted(machine), &into.display().to_string());
         let outcome = real_time::block_on(async {
             tokio::time::timeout(command.timeout, machines.run(&command)).await
         });
@@ -239,8 +242,8 @@ fn fetch_backup(
                 let arrived = archive::digest(into).map_err(|error| {
                     CliError::new(ErrorKind::File, "could not read the received backup").because(error)
                 })?;
-                if digest(&output.stderr) == Some(arrived.as_str()) {
-                    return Ok(uid(&output.stderr).map(str::to_owned));
+                if parse_digest(&output.stderr) == Some(arrived.as_str()) {
+                    return Ok(parse_uid(&output.stderr).map(str::to_owned));
                 }
                 "the backup arrived incomplete; is this computer's disk full?".to_owned()
             }
@@ -276,7 +279,7 @@ fn prune_backups(
     let names: BTreeSet<&str> =
         stored.iter().map(|stored| stored.name.as_str()).chain(marker.as_deref()).collect();
     let is_in_future = |name: &&str| {
-        backup::named(&cluster.name, name).is_some_and(|named| backup::is_in_future(named.at, new.at))
+        backup::parse_name(&cluster.name, name).is_some_and(|named| backup::is_in_future(named.at, new.at))
     };
     find::warn_about_future_dates(cx, names.iter().copied().filter(is_in_future));
     retention::select_files_to_prune(&cluster.name, &new.name, &names, cluster.backup.keep)

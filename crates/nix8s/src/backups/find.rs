@@ -61,7 +61,7 @@ pub fn list_backups(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<(Vec<Found>, 
             }
         };
         for place::Stored { name, size } in stored {
-            let Some(at) = backup::named(&cluster.name, &name).map(|named| named.at) else { continue };
+            let Some(at) = backup::parse_name(&cluster.name, &name).map(|named| named.at) else { continue };
             let one = found.entry((at, name.clone())).or_insert(Found { name, at, size, places: Vec::new() });
             one.places.push(place.clone());
         }
@@ -132,8 +132,8 @@ pub fn open_backup(
     let wanted = if from == NEWEST {
         let (last, all) = (last.map(|last| last.name.as_str()), found.iter().map(|one| one.name.as_str()));
         // The backups with a future date may be those of the cluster that the user means.
-        backup::newest(&cluster.name, last, all)
-            .and_then(|_| backup::newest(&cluster.name, last, names))
+        backup::find_newest(&cluster.name, last, all)
+            .and_then(|_| backup::find_newest(&cluster.name, last, names))
             .map_err(|newest| explain_several_clusters(cluster, &newest))?
     } else {
         Some(from)

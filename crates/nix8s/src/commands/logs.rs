@@ -59,7 +59,7 @@ pub fn run(cx: &Cx<'_>, args: &LogsArgs) -> Result<Exit, CliError> {
         // sudo asks for its password on a terminal.
         argv.insert(1, "-t".to_owned());
     }
-    argv.push(ssh::shell(ssh::as_root(sudo, journal)));
+    argv.push(ssh::format_shell_line(ssh::prepend_sudo(sudo, journal)));
     Err(access::become_program(&argv))
 }
 

@@ -36,10 +36,10 @@ enum What {
 /// Prints what is wanted.
 pub fn run(cx: &Cx<'_>, args: &MonitoringArgs) -> Result<Exit, CliError> {
     let value = match (args.what, args.resource) {
-        (What::Alerts, false) => monitoring::rules(),
-        (What::Alerts, true) => monitoring::rules_resource(),
-        (What::Dashboard, false) => monitoring::dashboard(),
-        (What::Dashboard, true) => monitoring::dashboard_resource(),
+        (What::Alerts, false) => monitoring::build_rules(),
+        (What::Alerts, true) => monitoring::build_rules_resource(),
+        (What::Dashboard, false) => monitoring::build_dashboard(),
+        (What::Dashboard, true) => monitoring::build_dashboard_resource(),
     };
     // Grafana imports JSON only.
     if cx.out.format == Format::Json || (args.what == What::Dashboard && !args.resource) {

@@ -44,7 +44,7 @@ pub fn run(cx: &Cx<'_>, args: &SshArgs) -> Result<Exit, CliError> {
         if std::io::stdin().is_terminal() && std::io::stdout().is_terminal() {
             argv.insert(1, "-t".to_owned());
         }
-        argv.push(ssh::shell(access::build_argv(command)));
+        argv.push(ssh::format_shell_line(access::build_argv(command)));
     }
     Err(access::become_program(&argv))
 }

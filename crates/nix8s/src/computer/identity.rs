@@ -13,7 +13,7 @@ use age::secrecy::ExposeSecret as _;
 use age::x25519;
 use jiff::Timestamp;
 use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -41,7 +41,7 @@ pub fn ensure_identity() -> Result<Identity, CliError> {
 pub fn ensure_identity_at(path: PathBuf) -> Result<Identity, CliError> {
     match std::fs::read(&path) {
         Ok(bytes) => {
-            let recipient = derive_recipient(&decode_all(&bytes)).ok_or_else(|| {
+            let recipient = derive_recipient(&decode_lossy(&bytes)).ok_or_else(|| {
                 let message =
                     format!("{} has no age identity from which a recipient can be derived", path.display());
                 let hint = format!(

@@ -29,8 +29,11 @@ pub fn diagnose_failure(stderr: &str) -> Option<CliError> {
 
 /// Refuses a Nix that is older than `oldest`.
 pub fn ensure_version(oldest: &[u32]) -> Result<(), CliError> {
-    let output = real_time::block_on(real_time::open_local_exec().run(&version::ask(&["nix", "--version"])))?;
-    let installed = output.ok().filter(|output| output.status == 0).and_then(|output| version::read(&output));
+    let output = real_time::block_on(
+        real_time::open_local_exec().run(&version::print_version(&["nix", "--version"])),
+    )?;
+    let installed =
+        output.ok().filter(|output| output.status == 0).and_then(|output| version::parse_version(&output));
     match installed {
         Some(installed) if installed < Number(oldest.to_vec()) => {
             let message = format!("Nix {installed} is too old for nix8s");

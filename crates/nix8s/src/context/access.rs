@@ -81,7 +81,7 @@ pub fn prepare_ssh_argv(cx: &Cx<'_>, found: &project::ConfiguredMachine) -> Resu
         real_time::block_on(machines.run(&build_user_command(machine, &["true".to_owned()], SHORT)))?;
     if let Err(ExecError::WrongKey { fingerprint }) = &outcome {
         let message = format!("the SSH host key of {} has changed to {fingerprint}", machine.name);
-        return Err(CliError::new(ErrorKind::HostKey, message).hint(known_hosts::if_it_changed(
+        return Err(CliError::new(ErrorKind::HostKey, message).hint(known_hosts::format_changed_key_hint(
             &machine.name,
             host,
             fingerprint,

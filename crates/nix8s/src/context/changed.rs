@@ -32,7 +32,7 @@ pub fn list_config_changes(
         return Ok(Vec::new());
     };
     // An older nix8s recognised fewer credentials when it wrote the file.
-    input::hide::hide(&mut before);
+    input::hide::redact_cluster(&mut before);
     input::hide::replace_credentials(&mut before, MARK);
     Ok(changed::lines(&before, &resolve_cluster_config(cx, cluster)?))
 }
@@ -65,7 +65,7 @@ fn resolve_document(sources: Vec<Source>) -> Arc<Value> {
     if let Some((_, document)) = last.as_ref().filter(|(of, _)| *of == sources) {
         return Arc::clone(document);
     }
-    let document = Arc::new(input::resolved_document(&sources).0.unwrap_or_default());
+    let document = Arc::new(input::load_resolved_document(&sources).0.unwrap_or_default());
     *last = Some((sources, Arc::clone(&document)));
     document
 }

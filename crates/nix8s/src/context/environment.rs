@@ -185,7 +185,7 @@ fn gather_credentials(cx: &Cx<'_>, cluster: &Cluster) -> LoginCredentials {
         vault::open_vault(cx, &Arc::new(cluster.clone())).ok().map(vault::supply::accept_generated_host_keys);
     LoginCredentials {
         accept_host_key,
-        keys: Some(secrets::logins(&cluster.name)),
+        keys: Some(secrets::ask_logins(&cluster.name)),
         password: askpass::get_sudo_password(),
     }
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use nix8s_core::model::Cluster;
 use nix8s_core::secret::known_hosts;
 use nix8s_core::syntax::text::decode;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use nix8s_engine::state::layout::KNOWN_HOSTS;
@@ -32,7 +32,7 @@ pub fn edit_known_hosts(state: &Path, change: impl Fn(&str) -> String) -> Result
 
 /// Updates the addresses of the host keys that nix8s generated to those in the configuration.
 pub fn update_addresses(state: &Path, cluster: &Cluster) -> Result<(), CliError> {
-    let rename = |existing: &str| known_hosts::renamed(existing, cluster);
+    let rename = |existing: &str| known_hosts::update_host_names(existing, cluster);
     let (existing, is_read_by_ssh) = read_known_hosts(state)?;
     if rename(&existing) == existing && is_read_by_ssh { Ok(()) } else { edit_known_hosts(state, rename) }
 }
@@ -43,7 +43,7 @@ fn read_known_hosts(state: &Path) -> Result<(String, bool), CliError> {
     let path = state.join(KNOWN_HOSTS);
     match std::fs::read(&path) {
         Ok(bytes) => {
-            let text = decode_all(&bytes);
+            let text = decode_lossy(&bytes);
             let is_marked = decode(&bytes).is_ok_and(|text| text.as_bytes() != bytes);
             Ok((text.into_owned(), !is_marked))
         }

@@ -40,6 +40,9 @@ impl ScratchFlake {
                 &flake,
             )?,
         }
-        Ok(Self { reference: nix::directory(&flake.display().to_string()), _directory: Some(directory) })
+        Ok(Self {
+            reference: nix::format_directory_url(&flake.display().to_string()),
+            _directory: Some(directory),
+        })
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
-use nix8s_core::input::written_document;
+use nix8s_core::input::load_written_document;
 use nix8s_engine::state::dir::StateKind;
 
 use crate::context::Cx;
@@ -26,7 +26,7 @@ pub fn add_simulated_members(cx: &Cx<'_>, mut sources: Vec<Source>) -> Result<Ve
     if !list_directory(&base).iter().any(|state| state.join(SIMULATED_MEMBERS).is_dir()) {
         return Ok(sources);
     }
-    let document = written_document(&sources).0.map(|written| written.document).unwrap_or_default();
+    let document = load_written_document(&sources).0.map(|written| written.document).unwrap_or_default();
     let clusters =
         document["clusters"].as_object().into_iter().flatten().filter_map(|(name, _)| name.parse().ok());
     let directories =

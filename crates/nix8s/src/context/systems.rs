@@ -18,7 +18,7 @@ use nix8s_core::project_flake::GIVES_SYSTEMS;
 use nix8s_core::project_flake::LOCK;
 use nix8s_core::project_flake::PROGRAMS;
 use nix8s_core::project_flake::PROJECT;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::nix;
 use nix8s_engine::observe::observed_machines;
@@ -111,7 +111,9 @@ fn explain_remote_flake(flake: &str) -> CliError {
 /// The flake reference for a cluster's systems.
 pub fn find_flake_reference(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
     if cluster.systems_from.is_some() {
-        return Ok(nix::directory(&locate_generated_flake(cx, &cluster.name)?.display().to_string()));
+        return Ok(nix::format_directory_url(
+            &locate_generated_flake(cx, &cluster.name)?.display().to_string(),
+        ));
     }
     if let Some(flake) = &cluster.flake {
         return resolve_configured_flake(cx, flake);
@@ -120,7 +122,9 @@ pub fn find_flake_reference(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, Cl
         .map_err(|error| explain_file_error("could not find the directory of the configuration", error))?;
     match users {
         Some(directory) => Ok(directory.display().to_string()),
-        None => Ok(nix::directory(&locate_generated_flake(cx, &cluster.name)?.display().to_string())),
+        None => {
+            Ok(nix::format_directory_url(&locate_generated_flake(cx, &cluster.name)?.display().to_string()))
+        }
     }
 }
 
@@ -159,7 +163,7 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
     {
         return Ok(());
     }
-    let lock_inputs = nix::lock(&nix::directory(&dir.display().to_string()));
+    let lock_inputs = nix::lock_inputs(&nix::format_directory_url(&dir.display().to_string()));
     run_nix(&lock_inputs, "could not look up the inputs of the systems").map_err(|error| {
         match error.kind {
             ErrorKind::NoProgram => {
@@ -180,7 +184,10 @@ pub fn prepare_flake(cx: &Cx<'_>, cluster: &Cluster, history: &History) -> Resul
 pub fn wrap_own_flake(cx: &Cx<'_>, cluster: &Cluster, dir: &Path) -> Result<(), CliError> {
     let project = require_project_directory(cx)?;
     ensure_keys_stay_private(cx, &project, cluster)?;
-    run_nix(&nix::lock(&project.display().to_string()), "could not lock the inputs of the project's flake")?;
+    run_nix(
+        &nix::lock_inputs(&project.display().to_string()),
+        "could not lock the inputs of the project's flake",
+    )?;
     let own = sources::derived::pin_flake(&project)?;
     let mut files: BTreeMap<_, _> =
         list_shipped_files().map(|(path, bytes)| (Path::new("nix").join(path), bytes.to_vec())).collect();
@@ -280,13 +287,13 @@ pub fn write_flake(
     dir: &Path,
 ) -> Result<(), CliError> {
     let sources = sources::read_sources(cx)?;
-    let document = nix8s_core::input::systems_document(&sources, cluster.name.as_str());
+    let document = nix8s_core::input::load_systems_document(&sources, cluster.name.as_str());
     let mut document = document.ok_or_else(|| {
         CliError::new(ErrorKind::Configuration, "the configuration has changed and now has errors")
             .hint("`nix8s validate` shows them.")
     })?;
     pin_state_versions(&mut document, history, dir)?;
-    let mut named = project_flake::named(&document).map_err(|module| {
+    let mut named = project_flake::list_project_entries(&document).map_err(|module| {
         let message = format!("the module {module} is not in the project directory, {}", project.display());
         CliError::new(ErrorKind::Configuration, message)
             .hint("Copy the file into the project directory, and use its relative path.")
@@ -294,9 +301,9 @@ pub fn write_flake(
     // Hardware files are modules too, if there are any.
     let hardware = cluster.machines.values().filter_map(|machine| machine.hardware.as_deref());
     let hardware = hardware.filter(|place| project.join(place).exists());
-    named.extend(hardware.filter_map(module::topmost).map(str::to_owned));
+    named.extend(hardware.filter_map(module::find_top_level_entry).map(str::to_owned));
     let mut files: BTreeMap<PathBuf, Vec<u8>> = BTreeMap::new();
-    for (name, text) in project_flake::files(&document) {
+    for (name, text) in project_flake::render_files(&document) {
         files.insert(name.into(), text.into_bytes());
     }
     for (path, bytes) in list_shipped_files() {
@@ -316,7 +323,7 @@ pub fn write_flake(
     let keys: Vec<PathBuf> = list_key_files(cluster).map(|key| Path::new(PROJECT).join(key)).collect();
     files.retain(|path, bytes| {
         let is_users = path.starts_with(PROJECT);
-        !(is_users && (keys.contains(path) || source::exposed::is_key(&decode_all(bytes))))
+        !(is_users && (keys.contains(path) || source::exposed::is_key(&decode_lossy(bytes))))
     });
     let named_files =
         files.iter().map(|(path, bytes)| (path.to_string_lossy().into_owned(), bytes.as_slice()));
@@ -378,7 +385,7 @@ fn pin_state_versions(
 /// The inputs in a lock file, as text.
 pub fn describe_lock(lock: &str) -> String {
     let input = |name| {
-        let (revision, at) = nix::locked(lock, name)?;
+        let (revision, at) = nix::find_locked_revision(lock, name)?;
         let day = at.strftime("%Y-%m-%d");
         Some(format!("{name} {} of {day}", revision.get(..12).unwrap_or(&revision)))
     };

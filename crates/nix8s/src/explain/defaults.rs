@@ -2,7 +2,7 @@
 
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
-use nix8s_core::input::resolved_document;
+use nix8s_core::input::load_resolved_document;
 use nix8s_core::setting::Key;
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ impl Defaults {
         Self(DOCUMENTS.map(|text| {
             let bytes = text.as_bytes().to_vec();
             let source = Source { name: "nix8s.yaml".to_owned(), at: At::Document, bytes };
-            let (document, problems) = resolved_document(&[source]);
+            let (document, problems) = load_resolved_document(&[source]);
             document.unwrap_or_else(|| panic!("{problems:#?}"))
         }))
     }

@@ -4,7 +4,7 @@ use nix8s_core::input::schema::keys;
 use nix8s_core::input::schema::keys::KeyAtPath;
 use nix8s_core::input::schema::validate;
 use nix8s_core::setting::Note;
-use nix8s_core::syntax::parse::parse;
+use nix8s_core::syntax::parse::parse_source;
 use nix8s_core::syntax::report::Report;
 use nix8s_core::syntax::tree::Tree;
 
@@ -29,9 +29,9 @@ const LINES_MAX: usize = 8;
 /// A page for each key.
 pub fn pages() -> Vec<Page> {
     let mut report = Report::on(vec![Some(String::new())]);
-    let tree = parse(0, EVERY_KEY.as_bytes(), &mut report);
+    let tree = parse_source(0, EVERY_KEY.as_bytes(), &mut report);
     let defaults = Defaults::resolved();
-    keys::all().into_iter().map(|known| page(&known, tree.as_ref(), &defaults)).collect()
+    keys::list_keys().into_iter().map(|known| page(&known, tree.as_ref(), &defaults)).collect()
 }
 
 /// The pages of keys whose path ends with this one; names that users choose match the schema's wildcards.
@@ -74,7 +74,7 @@ fn together(found: Vec<Page>) -> Vec<Page> {
 
 /// The last parts of each key's path, as many as the user typed.
 pub fn names(parts: usize) -> impl Iterator<Item = String> {
-    keys::all().into_iter().map(move |KeyAtPath { path, .. }| {
+    keys::list_keys().into_iter().map(move |KeyAtPath { path, .. }| {
         let all: Vec<&str> = path.split('.').collect();
         all[all.len().saturating_sub(parts)..].join(".")
     })
@@ -101,9 +101,9 @@ fn page(KeyAtPath { path, key, about }: &KeyAtPath, tree: Option<&Tree>, default
         Note::Secret => text.push("nix8s never prints this value or writes it to a file.".to_owned()),
         Note::Now => {}
     }
-    text.push(format!("Value: {}.", validate::describe(&key.kind)));
+    text.push(format!("Value: {}.", validate::describe_kind(&key.kind)));
     text.extend(defaults.of(path, key).map(|value| format!("{DEFAULT} {value}.")));
-    let keys = keys::keys_below(&key.kind);
+    let keys = keys::list_keys_below(&key.kind);
     if !keys.is_empty() {
         text.push(format!("Nested keys: {}.", keys.join(", ")));
     }

@@ -11,7 +11,7 @@ use nix8s_core::lifecycle::Stage;
 use nix8s_core::plan::rule::EnforcedBy;
 use nix8s_core::plan::rule::RULES;
 use nix8s_core::syntax::code;
-use nix8s_core::value::size::show_duration;
+use nix8s_core::value::size::format_duration;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -233,7 +233,7 @@ fn stages() -> Vec<Page> {
         let Section { title, mut text, example } = texts.get(*name).cloned().unwrap_or_default();
         let limit = stage.limit().filter(|limit| !limit.is_zero());
         text.extend(limit.map(|limit| {
-            format!("After {} in this stage, a machine is reported as stuck.", show_duration(limit))
+            format!("After {} in this stage, a machine is reported as stuck.", format_duration(limit))
         }));
         Page {
             kind: PageKind::Stage,

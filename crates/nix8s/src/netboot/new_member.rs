@@ -10,7 +10,7 @@ use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::discovery::Proposal;
 use nix8s_core::export::member::MemberFile;
 use nix8s_core::input::Source;
-use nix8s_core::input::written_document;
+use nix8s_core::input::load_written_document;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::DhcpMode;
@@ -19,7 +19,7 @@ use nix8s_core::model::MacAddr;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MemberName;
 use nix8s_core::model::Role;
-use nix8s_core::secret::known_hosts::booted;
+use nix8s_core::secret::known_hosts::add_installer_key;
 use nix8s_core::tool::on_node::discover::Discovered;
 use nix8s_core::tool::on_node::discover::Disk;
 use nix8s_engine::port::Store;
@@ -176,7 +176,7 @@ impl Draft {
         }
         let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(&self.cluster));
         let key = self.found.report.host_key.as_str();
-        known_hosts::edit_known_hosts(&state, |existing| booted(existing, &self.machine, key))
+        known_hosts::edit_known_hosts(&state, |existing| add_installer_key(existing, &self.machine, key))
     }
 }
 
@@ -212,7 +212,7 @@ fn choose_role(fleet: &Fleet) -> Role {
 
 /// The templates of a configuration.
 pub fn list_templates(sources: &[Source]) -> Vec<String> {
-    let written = written_document(sources).0;
+    let written = load_written_document(sources).0;
     let nodes = written.as_ref().and_then(|written| written.document["nodes"].as_object());
     nodes.map(|nodes| nodes.keys().cloned().collect()).unwrap_or_default()
 }

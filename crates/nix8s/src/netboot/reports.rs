@@ -20,8 +20,8 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::Fleet;
 use nix8s_core::model::MacAddr;
 use nix8s_core::model::Machine;
-use nix8s_core::secret::known_hosts::booted;
-use nix8s_core::secret::known_hosts::distrusted;
+use nix8s_core::secret::known_hosts::add_installer_key;
+use nix8s_core::secret::known_hosts::remove_installer_key;
 use nix8s_engine::state::created;
 use nix8s_engine::state::dir::StateKind;
 use nix8s_engine::state::file;
@@ -83,8 +83,8 @@ fn update_host_keys(
     }
     let change = |existing: &str| {
         keys.iter().fold(existing.to_owned(), |text, (machine, key)| match key {
-            Some(key) => booted(&text, machine, key),
-            None => distrusted(&text, machine),
+            Some(key) => add_installer_key(&text, machine, key),
+            None => remove_installer_key(&text, machine),
         })
     };
     known_hosts::edit_known_hosts(state, change).map_err(|error| io::Error::other(error.to_string()))
@@ -128,7 +128,7 @@ pub fn list_discovered(cx: &Cx<'_>, fleet: &Fleet) -> Result<Vec<AcceptedReport>
 
 /// The template that rules assign to a machine.
 pub fn match_template(fleet: &Fleet, found: &AcceptedReport) -> Result<Option<String>, CliError> {
-    let template = discovery::template(&fleet.pxe.discovery.rules, &found.report.hardware);
+    let template = discovery::find_template(&fleet.pxe.discovery.rules, &found.report.hardware);
     template.map(|template| template.map(str::to_owned)).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "a rule of provisioning.pxe.discovery.rules means nothing")
             .because(error)

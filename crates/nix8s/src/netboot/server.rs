@@ -92,7 +92,7 @@ pub fn lock_directory(directory: &Path) -> Result<LockedFile, CliError> {
 pub fn ensure_tls_identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, CliError> {
     let path = directory.join(IDENTITY);
     match std::fs::read(&path)
-        .and_then(|pem| Identity::of(&Redacted::new(text::decode_all(&pem).into_owned())))
+        .and_then(|pem| Identity::of(&Redacted::new(text::decode_lossy(&pem).into_owned())))
     {
         Ok(kept) => return Ok(kept),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}

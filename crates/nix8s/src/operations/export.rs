@@ -8,7 +8,7 @@ use nix8s_core::import::Note;
 use nix8s_core::import::Why;
 use nix8s_core::input;
 use nix8s_core::input::Source;
-use nix8s_core::syntax::json::printable;
+use nix8s_core::syntax::json::escape_control_characters;
 use serde_json::Value;
 
 use crate::context::Cx;
@@ -68,7 +68,7 @@ fn export_document(
     to: ExportFormat,
     is_printed: bool,
 ) -> Result<(Exported, Option<Value>), CliError> {
-    let (written, problems) = input::written_document(sources);
+    let (written, problems) = input::load_written_document(sources);
     let written = project::ensure_valid(cx, written, problems, sources)?;
     let mut document = written.document;
     if let Some(name) = cluster {
@@ -78,7 +78,7 @@ fn export_document(
     let text = match to {
         ExportFormat::Json => {
             let text = serde_json::to_string_pretty(&document).expect("documents have text keys");
-            format!("{}\n", printable(&text))
+            format!("{}\n", escape_control_characters(&text))
         }
         ExportFormat::Yaml | ExportFormat::ClusterNix | ExportFormat::Colmena => {
             yaml::render_document(&document)
@@ -126,12 +126,12 @@ fn export_cluster(
     withhold_credentials(&mut resolved, is_printed);
     let cluster = &resolved["clusters"][&name];
     let mut written =
-        input::written_document(sources).0.expect("a document that resolves has no errors").document;
+        input::load_written_document(sources).0.expect("a document that resolves has no errors").document;
     let withheld = withhold_credentials(&mut written, is_printed);
     let mut exported = match to {
-        ExportFormat::Colmena => export::colmena::export(&name, cluster, &written),
+        ExportFormat::Colmena => export::colmena::export_hive(&name, cluster, &written),
         ExportFormat::ClusterNix | ExportFormat::Yaml | ExportFormat::Json => {
-            export::cluster_nix::export(&name, cluster, &written)
+            export::cluster_nix::export_cluster(&name, cluster, &written)
         }
     };
     if exported.text.contains(NOT_EXPORTED) {

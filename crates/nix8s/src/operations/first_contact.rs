@@ -109,7 +109,7 @@ async fn probe_machines(exec: &Machines, machines: &[&Machine]) -> Vec<Option<Re
             Ok(output) => output,
             Err(error) => return Some(Err(error)),
         };
-        let mut probe = on_node::probed(&output.stdout).ok().filter(|_| output.status == 0)?;
+        let mut probe = on_node::parse_probe(&output.stdout).ok().filter(|_| output.status == 0)?;
         machine.disks.rule.iter().for_each(|rule| rule.mark_selected_disk(&mut probe.hardware.disks));
         Some(Ok(probe))
     };

@@ -39,9 +39,11 @@ pub fn write_hardware_module<'m>(
     let path = directory.join(place);
     refuse_user_file(&path)?;
     let machines = environment::connect_machines(cx, cluster)?;
-    let scanned = run_scan(&machines, &hardware::scan(machine))?;
-    let around = hardware::around(machine).map(|command| run_scan(&machines, &command)).transpose()?;
-    let description = hardware::describe(machine, cluster, &scanned, around.as_deref());
+    let scanned = run_scan(&machines, &hardware::scan_drivers(machine))?;
+    let around = hardware::scan_mounts_and_bootloader(machine)
+        .map(|command| run_scan(&machines, &command))
+        .transpose()?;
+    let description = hardware::render_hardware_file(machine, cluster, &scanned, around.as_deref());
     write_module(&path, &description.module)?;
     Ok((place, description))
 }

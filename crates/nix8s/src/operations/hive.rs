@@ -36,7 +36,7 @@ use crate::error::Exit;
 fn select_deployed_machines<'c>(cluster: &'c Cluster, args: &[String]) -> Vec<&'c Machine> {
     let all = || cluster.machines.values().map(AsRef::as_ref).filter(|machine: &&Machine| !machine.skip);
     let named = |name: &&str| all().find(|machine| machine.name.as_str() == *name);
-    let selected = colmena::selected(args).and_then(|names| names.iter().map(named).collect());
+    let selected = colmena::parse_selection(args).and_then(|names| names.iter().map(named).collect());
     selected.unwrap_or_else(|| all().collect())
 }
 
@@ -75,7 +75,7 @@ fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Resu
         agent,
     });
     let project = sources::find_project_directory(cx).map_err(cannot)?.display().to_string();
-    let config = File::private(colmena::ssh_config(&logins.collect::<Vec<_>>(), &project));
+    let config = File::private(colmena::render_ssh_config(&logins.collect::<Vec<_>>(), &project));
     private::write(&files.path().join(CONFIG), &config).map_err(cannot)?;
     Ok(files)
 }
@@ -123,10 +123,11 @@ pub fn run_colmena(
     if verb == "apply" {
         super::refusal::ensure_none_is_unfinished(cx, cluster)?;
     }
-    let version =
-        real_time::block_on(real_time::open_local_exec().run(&colmena::version()))?.map_err(missing)?.stdout;
+    let version = real_time::block_on(real_time::open_local_exec().run(&colmena::print_version()))?
+        .map_err(missing)?
+        .stdout;
     let flake = flake.display().to_string();
-    let command = colmena::run(&version, &flake, verb, &list_managed_machines(cluster)?, args);
+    let command = colmena::run_on_hive(&version, &flake, verb, &list_managed_machines(cluster)?, args);
     let (program, words) = command.argv.split_first().expect("it has a program");
     let mut colmena = Command::new(program);
     // The agent with the deploy key and the files exist until these are dropped.

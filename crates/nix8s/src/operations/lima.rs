@@ -11,7 +11,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Provisioner;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
-use nix8s_core::tool::error_messages::known;
+use nix8s_core::tool::error_messages::find_known_message;
 use nix8s_core::tool::lima;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::world::World;
@@ -32,7 +32,7 @@ pub fn stop_vms(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<usize, CliError> 
         for machine in
             list_lima_machines(cluster).filter(|machine| all.get(&machine.name) == Some(&VmState::Runs))
         {
-            run_limactl(&environment.world, &lima::stop(&machine.name)).await?;
+            run_limactl(&environment.world, &lima::stop_vm(&machine.name)).await?;
             cx.out.say(&format!("{} is shut down", machine.name));
             stopped += 1;
         }
@@ -59,8 +59,8 @@ pub fn list_lima_machines(cluster: &Cluster) -> impl Iterator<Item = &Arc<Machin
 }
 
 async fn list_vms(world: &World) -> Result<BTreeMap<MachineName, VmState>, CliError> {
-    let output = run_limactl(world, &lima::list()).await?;
-    lima::listed(&output.stdout)
+    let output = run_limactl(world, &lima::list_vms()).await?;
+    lima::parse_vms(&output.stdout)
         .map_err(|error| CliError::new(ErrorKind::ProgramFailed, "could not run limactl").because(error))
 }
 
@@ -72,7 +72,7 @@ async fn run_limactl(world: &World, command: &Command) -> Result<Output, CliErro
             let failed = wrong(&format!("Lima failed with exit code {}", output.status));
             // What it prints as root is a panic with its stack.
             let lines = output.stderr.lines().map(str::to_owned);
-            Err(match known(command, &output) {
+            Err(match find_known_message(command, &output) {
                 Some(known) => failed
                     .with_output(lines.filter(|line| line.contains(known.says)).take(1).collect())
                     .hint(format!("Try: {}.", known.hint)),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use nix8s_core::import::state::Migration;
-use nix8s_core::import::state::migrate;
+use nix8s_core::import::state::migrate_files;
 use nix8s_core::model::Cluster;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::journal::Journal;
@@ -48,7 +48,7 @@ pub fn read_migration(cluster: &Cluster, dir: &Path) -> Result<Migration, CliErr
         ));
     }
     let from = dir.canonicalize().unwrap_or_else(|_| dir.to_owned()).display().to_string();
-    let migration = migrate(cluster, &from, &files);
+    let migration = migrate_files(cluster, &from, &files);
     if migration.what.is_none() {
         let message = format!("{} has no record of an installed machine of {}", dir.display(), cluster.name);
         return Err(CliError::new(ErrorKind::State, message).hint(

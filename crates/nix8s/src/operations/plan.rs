@@ -255,13 +255,13 @@ fn plan_cluster(
         };
         let now = ports.clock.now();
         // Steps beyond the limit of policy are shown as well, because the user has to decide on them.
-        let over_limit = reconcile::over_limit(cluster, &seen, now, &world.approval);
+        let over_limit = reconcile::count_affected_over_limit(cluster, &seen, now, &world.approval);
         let approval =
             Approval { max_affected: over_limit.or(world.approval.max_affected), ..world.approval.clone() };
         let mut plan = reconcile::plan(cluster, &seen, now, &approval);
         // The forecast consumes its observation, and a copy of a large simulated fleet would be costly.
         let current = (asks_machines || is_saved).then(|| seen.clone());
-        let forecast = reconcile::forecast(cluster, seen, &plan, &approval);
+        let forecast = reconcile::forecast_steps(cluster, seen, &plan, &approval);
         let systems = match current.as_ref().filter(|_| asks_machines) {
             Some(seen) => describe_system_changes(&world, seen, &plan, &forecast).await,
             None => Vec::new(),

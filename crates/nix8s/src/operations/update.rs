@@ -37,7 +37,7 @@ pub fn update_lock(cx: &Cx<'_>) -> Result<(Option<String>, String), CliError> {
     let lock = project.join(LOCK);
     let before = fs::read_to_string(&lock).ok();
     systems::run_nix(
-        &nix::update(&nix::directory(&dir.display().to_string())),
+        &nix::update_inputs(&nix::format_directory_url(&dir.display().to_string())),
         "could not look up newer inputs",
     )?;
     let made = dir.join("flake.lock");

@@ -131,11 +131,13 @@ fn find_error(systems: &Evaluates, machines: &[MachineName]) -> Result<Option<St
         },
     )?;
     if output.status == 0 {
-        return Ok(nix::evaluated(&output.stdout).err().map(|error| error.to_string()));
+        return Ok(nix::parse_systems(&output.stdout).err().map(|error| error.to_string()));
     }
     match nix_failure::diagnose_failure(&output.stderr) {
         Some(error) => Err(error),
-        None => Ok(Some(nix::evaluation_error(&output.stderr).unwrap_or_else(|| nix::error(&output.stderr)))),
+        None => Ok(Some(
+            nix::find_evaluation_error(&output.stderr).unwrap_or_else(|| nix::extract_error(&output.stderr)),
+        )),
     }
 }
 

@@ -38,7 +38,7 @@ pub fn list_unused_approvals(
 ) -> Result<BTreeMap<String, String>, CliError> {
     let kept = read_baselines(state);
     let mut now = kept.clone();
-    let open = annotation::unused(annotations, &mut now, history);
+    let open = annotation::remove_used_words(annotations, &mut now, history);
     if now != kept {
         let bytes = serde_json::to_vec(&now).expect("words and numbers");
         state.write(APPROVALS, &bytes).map_err(|error| state_dir::explain_io_error(state, error))?;
@@ -48,7 +48,7 @@ pub fn list_unused_approvals(
 
 /// Whether one of the approvals that [`list_unused_approvals`] returned was used since.
 pub fn has_used(state: &StateDir, history: &History, open: &BTreeMap<String, String>) -> bool {
-    annotation::unused(open, &mut read_baselines(state), history) != *open
+    annotation::remove_used_words(open, &mut read_baselines(state), history) != *open
 }
 
 /// Does what `nix8s node retry` does, for all machines, once for each value of the annotation.
@@ -82,7 +82,7 @@ pub fn build_approval(
     let flags = ApprovalArgs::default();
     let mut approval =
         flags.build_approval(cluster, history, list_denied_risks(cluster.policy, &flags, history))?;
-    let unknown = annotation::grant(&mut approval, annotations);
+    let unknown = annotation::grant_approvals(&mut approval, annotations);
     if let Some(unused) = order.unattended.as_ref().filter(|_| !order.is_leaving()) {
         annotation::grant_unattended(&mut approval, cluster, history, unused);
     }

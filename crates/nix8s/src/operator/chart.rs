@@ -28,7 +28,7 @@ pub fn render_chart_files() -> [(&'static str, String); 3] {
 }
 
 fn render_template() -> String {
-    let all = manifests::all(&Settings {
+    let all = manifests::build_objects(&Settings {
         namespace: "{{ $.Release.Namespace }}".to_owned(),
         image: "{{ $.Values.image }}".to_owned(),
         watched: vec![EACH.to_owned()],
@@ -115,7 +115,7 @@ mod tests {
             git_repo: None,
             unattended: false,
         };
-        let mut wanted = manifests::all(&settings);
+        let mut wanted = manifests::build_objects(&settings);
         wanted.retain(|object| object["kind"] != "Namespace");
         for object in &mut made {
             object["metadata"].as_object_mut().unwrap().remove("annotations");

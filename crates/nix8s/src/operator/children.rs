@@ -9,11 +9,11 @@ use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::ROLE_LABEL;
 use nix8s_core::operator::VERSION;
 use nix8s_core::operator::condition::Finding;
-use nix8s_core::operator::condition::update;
+use nix8s_core::operator::condition::update_conditions;
 use nix8s_core::operator::nixos_configuration::LocalRef;
 use nix8s_core::operator::nixos_configuration::NixosConfigurationSpec;
 use nix8s_core::operator::nixos_configuration::NixosConfigurationStatus;
-use nix8s_core::operator::status::configuration_name;
+use nix8s_core::operator::status::format_configuration_name;
 use serde_json::Value;
 use serde_json::json;
 
@@ -43,7 +43,7 @@ pub fn build_object(cluster: &KubernetesCluster, machine: &str, role: &str) -> V
         "apiVersion": format!("{}/{VERSION}", row.group),
         "kind": row.kind,
         "metadata": {
-            "name": configuration_name(&metadata.name, machine),
+            "name": format_configuration_name(&metadata.name, machine),
             "namespace": metadata.namespace,
             "labels": { CLUSTER_LABEL: metadata.name, ROLE_LABEL: role },
             "ownerReferences": [{
@@ -87,6 +87,6 @@ pub fn build_status(
         }
         None => Finding::new("Applied", false, "Changing", "The cluster's conditions show the progress."),
     };
-    status.conditions = update(&before.conditions, vec![finding], child.metadata.generation, now);
+    status.conditions = update_conditions(&before.conditions, vec![finding], child.metadata.generation, now);
     status
 }

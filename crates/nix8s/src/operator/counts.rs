@@ -7,7 +7,7 @@ use nix8s_core::effect::EffectKind;
 use nix8s_core::effect::FailureClass;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Metadata;
-use nix8s_core::operator::status::configuration_name;
+use nix8s_core::operator::status::format_configuration_name;
 use nix8s_engine::operator::requests::Requests;
 use nix8s_engine::progress::Progress;
 use prometheus_client::metrics::counter::Counter;
@@ -145,7 +145,7 @@ impl Counts {
         let Some(machine) = step.effect.machine().filter(|_| SYSTEMS.contains(&kind_of_step)) else { return };
         let machine = machine.to_string();
         let configuration = match kind {
-            Kind::KubernetesCluster => configuration_name(&owner.name, &machine),
+            Kind::KubernetesCluster => format_configuration_name(&owner.name, &machine),
             Kind::NixosConfiguration | Kind::Machine => owner.name.clone(),
         };
         let place = ("namespace", owner.namespace.as_str());

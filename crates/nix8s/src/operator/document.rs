@@ -13,7 +13,7 @@ use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::standalone;
 use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::json::lay;
+use nix8s_core::syntax::json::merge_into;
 use nix8s_engine::state::dir::Durability;
 use nix8s_engine::state::file;
 use serde_json::Value;
@@ -92,7 +92,7 @@ fn write_cluster_config(
         // It only exists if the cluster had a repository before.
         let _ = std::fs::remove_file(last);
     }
-    match convert::cluster(cluster, claim, machines, base) {
+    match convert::build_cluster_document(cluster, claim, machines, base) {
         Ok(document) => {
             workspace::write_project(
                 &written.place,
@@ -146,7 +146,7 @@ pub fn write_release_config(
     inject_files(workspace, order, (cluster, claim), &Checkout { repository, place: &place })?
         .map_err(|refusal| refuse(refusal.to_string()))?;
     let base = evaluate_repository(workspace, global, &place, workspace::read_repository_config)?;
-    let mut document = convert::cluster(cluster, claim, &order.machines, Some(base))
+    let mut document = convert::build_cluster_document(cluster, claim, &order.machines, Some(base))
         .map_err(|refusals| refuse(refusals.iter().map(|refusal| format!("{refusal}. ")).collect()))?;
     convert::release_members(&mut document, &cluster.metadata.name);
     workspace::write_project(
@@ -173,7 +173,7 @@ fn write_system_config(
             "no Git repository is set for its system, here or with the operator's --default-git-repo";
         return Ok(Err(vec![Refusal::own("spec.gitRepo", message)]));
     }
-    let output = standalone::output(configuration);
+    let output = standalone::find_flake_output(configuration);
     if let Some((repository, output)) = order.repository.as_ref().zip(output) {
         written = check_out(repository)?;
         let place = &written.place;
@@ -188,7 +188,7 @@ fn write_system_config(
         flake::lock_inputs(repository, place)?;
         base = Some(evaluate_repository(workspace, global, place, workspace::read_flake_output)?);
     }
-    match standalone::document(configuration, machines, base) {
+    match standalone::build_document(configuration, machines, base) {
         Ok(document) => {
             workspace::write_project(
                 &written.place,
@@ -216,7 +216,7 @@ fn add_secrets_settings(
         let given = document["clusters"][name]["secrets"]["recipients"].as_array().into_iter().flatten();
         let recipients: Vec<Value> = given.cloned().chain([recipient.into()]).collect();
         let secrets = json!({ "file": workspace.locate_secrets(name), "recipients": recipients });
-        lay(&mut document, json!({ "clusters": { name: { "secrets": secrets } } }));
+        merge_into(&mut document, json!({ "clusters": { name: { "secrets": secrets } } }));
     }
     Ok(document)
 }

@@ -34,7 +34,7 @@ pub fn wrap_flake(
         Some(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
         None => from.read_committed_file(place, FLAKE)?,
     };
-    let stdout = systems::run_nix(&nix::inputs(&own), "could not read the inputs of the flake")?;
+    let stdout = systems::run_nix(&nix::evaluate_inputs(&own), "could not read the inputs of the flake")?;
     let inputs = serde_json::from_str(&stdout).map_err(|error| {
         CliError::new(ErrorKind::Configuration, "the inputs of the flake are not plain values").because(error)
     })?;
@@ -43,9 +43,9 @@ pub fn wrap_flake(
         cluster: &configuration.metadata.name,
         machine: &configuration.spec.machine_ref.name,
         version: standalone::VERSION,
-        provisioner: standalone::provisioner(configuration),
+        provisioner: standalone::choose_provisioner(configuration),
     };
-    files.insert(FLAKE.to_owned(), project_flake::around(&inputs, wanted).into_bytes());
+    files.insert(FLAKE.to_owned(), project_flake::render_wrapper_flake(&inputs, wanted).into_bytes());
     files.insert(OWN.to_owned(), own.into_bytes());
     for (path, bytes) in flake_files::list_shipped_files() {
         files.insert(format!("{SHIPPED}/{}", path.display()), bytes.to_vec());
@@ -58,10 +58,13 @@ pub fn lock_inputs(from: &Repository, place: &Path) -> Result<(), CliError> {
     if !place.join(FLAKE).exists() {
         return Ok(());
     }
-    systems::run_nix(&nix::lock(&place.display().to_string()), "could not look up the inputs of the flake")?;
+    systems::run_nix(
+        &nix::lock_inputs(&place.display().to_string()),
+        "could not look up the inputs of the flake",
+    )?;
     // There is none for a flake without inputs.
     let lock = fs::read_to_string(place.join("flake.lock")).unwrap_or_default();
-    let local = project_flake::local_inputs(&lock);
+    let local = project_flake::list_local_inputs(&lock);
     if local.is_empty() {
         return Ok(());
     }

@@ -47,7 +47,7 @@ impl Checkout<'_> {
                 "could not read the vip in cluster.nix (set spec.configuration.cluster.ha.vip instead)";
             systems::run_nix(&nix::read_vip(&committed), doing)?.parse::<Ipv4Addr>().ok()
         };
-        Ok(convert::cluster_nix(cluster, claim, &order.machines, vip).into_bytes())
+        Ok(convert::render_cluster_nix(cluster, claim, &order.machines, vip).into_bytes())
     }
 
     /// The secrets that a Nix file in the flake's directory names. Nix copies them to its store, so other flakes get no secrets.

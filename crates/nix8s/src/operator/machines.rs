@@ -11,7 +11,7 @@ use nix8s_core::operator::CLAIMED;
 use nix8s_core::operator::Kind;
 use nix8s_core::operator::Machine;
 use nix8s_core::operator::condition::Finding;
-use nix8s_core::operator::condition::update;
+use nix8s_core::operator::condition::update_conditions;
 use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::machine::MachineStatus;
@@ -51,7 +51,7 @@ impl Operator {
                 machine.spec.ssh_key_secret_ref = Some(SecretRef::default());
             }
         }
-        let (document, mut left_out) = convert::inventory(&machines);
+        let (document, mut left_out) = convert::build_inventory(&machines);
         for (name, refusal) in missing {
             left_out.entry(name).or_default().push(refusal);
         }
@@ -81,7 +81,7 @@ impl Operator {
                 (None, Some(seen)) => self.build_probed_status(&name, &machine, owner.as_deref(), seen),
                 (None, None) => None,
             };
-            let after = after.unwrap_or_else(|| status::unchecked(&machine, Timestamp::now()));
+            let after = after.unwrap_or_else(|| status::build_unchecked_status(&machine, Timestamp::now()));
             let after = MachineStatus { claimed_by: owner, ..after };
             let is_held = machine.metadata.finalizers.iter().any(|finalizer| finalizer == CLAIMED);
             // None can be added to an object that is being deleted.
@@ -167,7 +167,7 @@ impl Operator {
         let report = |place: String| self.keepers.get(&(namespace.clone(), place)).map(Keeper::get_report);
         if let Some(cluster) = cluster {
             let report = report(cluster.to_owned()).unwrap_or_default();
-            return (Some(status::configuration_name(cluster, name)), report);
+            return (Some(status::format_configuration_name(cluster, name)), report);
         }
         let configurations =
             self.known.get(namespace).into_iter().flat_map(|known| &known.configurations.all);
@@ -217,12 +217,12 @@ impl Operator {
             is_installed,
             is_released,
         };
-        let mut after = status::machine(machine, &observation, Timestamp::now());
+        let mut after = status::build_machine_status(machine, &observation, Timestamp::now());
         let ready = configuration.filter(|_| report.stages.get(name) == Some(&Stage::Ready));
         if let Some(configuration) = ready {
             let commit = report.commit.as_ref().or_else(|| report.systems.get(name));
             let commit = commit.cloned().unwrap_or_default();
-            status::applied(&mut after, &configuration, &commit, Timestamp::now());
+            status::record_applied_configuration(&mut after, &configuration, &commit, Timestamp::now());
         } else if cluster.is_none() && !after.has_configuration {
             (after.applied_configuration, after.applied_commit, after.last_applied_time) = (None, None, None);
         }
@@ -234,6 +234,7 @@ fn build_refused_status(machine: &Machine, refusals: &[Refusal]) -> MachineStatu
     let all: Vec<String> = refusals.iter().map(ToString::to_string).collect();
     let finding = Finding::new(REACHABLE, false, "InvalidSpec", all.join("; "));
     let before = &machine.status;
-    let conditions = update(&before.conditions, vec![finding], machine.metadata.generation, Timestamp::now());
+    let conditions =
+        update_conditions(&before.conditions, vec![finding], machine.metadata.generation, Timestamp::now());
     MachineStatus { discoverable: false, conditions, ..before.clone() }
 }

@@ -59,7 +59,7 @@ impl Order {
     pub fn has_last_system(&self) -> bool {
         match &self.wanted {
             Wanted::Cluster(..) => false,
-            Wanted::System(configuration, _) => standalone::output(configuration).is_some(),
+            Wanted::System(configuration, _) => standalone::find_flake_output(configuration).is_some(),
         }
     }
 

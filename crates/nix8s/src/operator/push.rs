@@ -72,7 +72,7 @@ pub fn push_cluster(
     let sources = sources::read_sources(cx)?;
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, name)?;
-    let (written, problems) = input::written_document(&sources);
+    let (written, problems) = input::load_written_document(&sources);
     let written = project::ensure_valid(cx, written, problems, &sources)?;
     if repository.is_none() && systems::require_project_directory(cx)?.join("flake.nix").exists() {
         return Err(explain_unfit(Unfit::Files(vec!["flake.nix".to_owned()])));
@@ -80,7 +80,7 @@ pub fn push_cluster(
     let state = state_dir::open_to_plan(cx, &cluster.name, "state push")?;
     let host_keys = read_host_keys(cx, &cluster)?;
     let to = Destination { namespace, repository, host_keys: &host_keys };
-    let described = describe::resources(&written.document, &cluster, &to).map_err(explain_unfit)?;
+    let described = describe::build_resources(&written.document, &cluster, &to).map_err(explain_unfit)?;
     // No cluster has a dot in its name.
     let base = state.root().with_extension("push");
     let workspace = Workspace::new(&base, namespace, cluster.name.as_str());
@@ -118,7 +118,7 @@ fn read_host_keys(cx: &Cx<'_>, cluster: &Cluster) -> Result<BTreeMap<MachineName
     let mut keys = BTreeMap::new();
     for machine in cluster.machines.values().filter(|machine| machine.ssh.host_key.is_none() && !machine.skip)
     {
-        let shown = real_time::block_on(run_for_output(&machines, &secrets::host_key(machine)))?;
+        let shown = real_time::block_on(run_for_output(&machines, &secrets::read_host_key(machine)))?;
         let key = shown.and_then(|(stdout, _)| PublicKey::try_from(stdout));
         let key = key.map_err(|why| {
             CliError::new(
@@ -140,11 +140,14 @@ fn add_secrets(
     parcel: &mut Parcel,
 ) -> Result<(), CliError> {
     let kept = vault::open_vault(cx, cluster)?.read()?.all();
-    parcel.key =
-        kept.values.get(&Secret::DeployKey).map(|key| (describe::key_secret(cluster), key.text.clone()));
+    parcel.key = kept
+        .values
+        .get(&Secret::DeployKey)
+        .map(|key| (describe::format_key_secret_name(cluster), key.text.clone()));
     let identity = identity::ensure_identity_at(workspace.identity.clone())?;
     let recipients = vec![identity.recipient];
-    let plain = document::write(&cluster.name, &ClusterSecrets { recipients: recipients.clone(), ..kept });
+    let plain =
+        document::render_secrets(&cluster.name, &ClusterSecrets { recipients: recipients.clone(), ..kept });
     let text = age::encrypt_text(&plain, &recipients)?;
     parcel.roots.push(Root { name: "secrets", path: workspace.secrets.clone() });
     parcel.roots.push(Root { name: "identity", path: workspace.identity.clone() });

@@ -20,7 +20,7 @@ use nix8s_core::operator::Metadata;
 use nix8s_core::operator::NixosConfiguration;
 use nix8s_core::operator::annotation;
 use nix8s_core::operator::claim::Claim;
-use nix8s_core::operator::claim::assign;
+use nix8s_core::operator::claim::assign_machines;
 use nix8s_core::operator::convert;
 use nix8s_core::operator::convert::Refusal;
 use nix8s_core::operator::kubernetes_cluster::KubernetesClusterStatus;
@@ -120,7 +120,7 @@ impl Operator {
         let clusters: Vec<&KubernetesCluster> = known.clusters.all.values().collect();
         let configurations = known.configurations.all.values().filter(|it| is_standalone(it));
         let busy: BTreeSet<String> = configurations.map(|it| it.spec.machine_ref.name.clone()).collect();
-        let claims = assign(&clusters, &known.machines.all, &busy);
+        let claims = assign_machines(&clusters, &known.machines.all, &busy);
         let clusters: Vec<KubernetesCluster> = clusters.into_iter().cloned().collect();
         for cluster in clusters {
             let name = cluster.metadata.name.clone();
@@ -179,7 +179,8 @@ impl Operator {
         claim: Claim,
     ) -> Result<(), KubeError> {
         let key = (cluster.metadata.namespace.clone(), cluster.metadata.name.clone());
-        if let Some(word) = annotation::awaited(&cluster).filter(|_| self.is_unattended) {
+        if let Some(word) = annotation::find_missing_destroy_approval(&cluster).filter(|_| self.is_unattended)
+        {
             cluster
                 .metadata
                 .annotations
@@ -193,7 +194,7 @@ impl Operator {
         let mut seen = keeper.map(|keeper| keeper.describe_cluster(is_observed)).unwrap_or_default();
         seen.refusals.extend(self.find_name_conflicts(&cluster, &claim));
         seen.refusals.extend(self.check_credentials(&key.0, cluster.spec.credentials_ref.as_ref()).await);
-        let after = status::cluster(&cluster, &claim, &seen, Timestamp::now());
+        let after = status::build_cluster_status(&cluster, &claim, &seen, Timestamp::now());
         let metadata = cluster.metadata.clone();
         let about = About { kind: Kind::KubernetesCluster, metadata: &metadata };
         // Which machines it has is written before anything is done to them.
@@ -235,7 +236,7 @@ impl Operator {
             self.reconcile_children(&cluster, &claim, &report).await?;
         }
         let is_paused = cluster.spec.paused || cluster.is_paused();
-        if is_paused || !has_begun || annotation::awaited(&cluster).is_some() {
+        if is_paused || !has_begun || annotation::find_missing_destroy_approval(&cluster).is_some() {
             self.keepers.get(&key).into_iter().for_each(Keeper::stop);
             return Ok(());
         }
@@ -325,7 +326,7 @@ impl Operator {
             let (key, password) = (&spec.ssh_key_secret_ref, &spec.ssh_password_secret_ref);
             for (file, field, named, usual) in [
                 (name.clone(), "sshKeySecretRef", key, "ssh-privatekey"),
-                (convert::password(name), "sshPasswordSecretRef", password, "password"),
+                (convert::format_password_file_name(name), "sshPasswordSecretRef", password, "password"),
             ] {
                 let Some(SecretRef { name: secret, namespace: other, key }) = named else { continue };
                 let key = key.as_deref().unwrap_or(usual);
@@ -376,7 +377,7 @@ impl Operator {
         let Some(known) = self.known.get(namespace).filter(|_| !cluster.is_leaving()) else {
             return Vec::new();
         };
-        let names = claim.machines().map(|machine| status::configuration_name(owner, machine));
+        let names = claim.machines().map(|machine| status::format_configuration_name(owner, machine));
         let is_others = |name: &String| {
             known
                 .configurations
@@ -406,7 +407,7 @@ impl Operator {
         let there = &known.configurations.all;
         for (role, chosen) in [("control-plane", &claim.control_planes), ("worker", &claim.workers)] {
             for machine in &chosen.machines {
-                let name = status::configuration_name(owner, machine);
+                let name = status::format_configuration_name(owner, machine);
                 if there.get(&name).is_some_and(|child| !children::belongs_to_cluster(child, owner)) {
                     continue;
                 }

@@ -190,7 +190,7 @@ impl Worker {
             let history = state_dir::read_history(&state)?;
             let annotations =
                 approvals::list_unused_approvals(&state, &history, &order.metadata().annotations)?;
-            for name in annotation::lost(&annotations) {
+            for name in annotation::list_lost_machines(&annotations) {
                 if history.machines.get(&name).is_some_and(|history| !history.lost && !history.removed) {
                     marker::delete(&*state, &name, Leaving::Lost)
                         .map_err(|error| state_dir::explain_io_error(&state, error))?;

@@ -233,7 +233,7 @@ pub fn read_repository_config(cx: &Cx<'_>, place: &Path) -> Result<Value, CliErr
         // The resources complete this document.
         return Ok(serde_json::from_slice(bytes).unwrap_or_default());
     }
-    let (written, problems) = input::written_document(&sources);
+    let (written, problems) = input::load_written_document(&sources);
     project::ensure_valid(&cx, written, problems, &sources).map(|written| written.document)
 }
 

@@ -20,8 +20,8 @@ use clap::builder::styling::AnsiColor;
 use clap::builder::styling::Style;
 use indicatif::ProgressBar;
 use indicatif::WeakProgressBar;
+use nix8s_core::syntax::json::escape_control_characters;
 use nix8s_core::syntax::json::is_control;
-use nix8s_core::syntax::json::printable;
 use nix8s_engine::redaction::redact;
 use serde::Serialize;
 use serde_json::Value;
@@ -241,7 +241,7 @@ impl Output {
         } else {
             nix8s_engine::redaction::redact_json(text)
         };
-        self.write_stdout(&format!("{}\n", printable(&text)));
+        self.write_stdout(&format!("{}\n", escape_control_characters(&text)));
     }
 
     /// Prints a message that is not data. A failure is ignored, because there is nowhere left to report it.

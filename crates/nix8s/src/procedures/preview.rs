@@ -13,7 +13,7 @@ use nix8s_core::procedure_plan::Survey;
 use nix8s_core::procedure_plan::returns_to_earlier_release;
 use nix8s_core::tool::backup::REPLACED;
 use nix8s_core::value::List;
-use nix8s_core::value::age;
+use nix8s_core::value::format_age;
 use nix8s_engine::observe::survey::list_creation_times;
 use nix8s_engine::procedure::Prepared;
 use nix8s_engine::procedure::Request;
@@ -139,7 +139,7 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
         )];
     };
     let manifest = &backup.manifest;
-    let (made, age) = (date(manifest.at), age(survey.at, manifest.at));
+    let (made, age) = (date(manifest.at), format_age(survey.at, manifest.at));
     let mut lines = vec![format!(
         "{name} will be restored as of {made}, {age} ago (Kubernetes {}, from {}):",
         manifest.kubernetes, manifest.machine

@@ -79,8 +79,8 @@ pub fn page() -> String {
 fn rows() -> Vec<Row> {
     let mut seen = BTreeSet::new();
     let mut rows = Vec::new();
-    for known in keys::all() {
-        let name = keys::described_as(&known.path);
+    for known in keys::list_keys() {
+        let name = keys::resolve_documented_path(&known.path);
         let is_older = matches!(known.key.note, Note::Older(_));
         // Keys below an older spelling have a description only at their current path.
         if (is_older || known.about.is_some()) && seen.insert(name.clone()) {
@@ -100,7 +100,7 @@ fn part_of(parts: &[Part], name: &str) -> &'static str {
 }
 
 fn row(out: &mut String, name: &str, KeyAtPath { path, key, about }: &KeyAtPath, defaults: &Defaults) {
-    let kind = match validate::describe(&key.kind) {
+    let kind = match validate::describe_kind(&key.kind) {
         kind if kind.ends_with("and holds a map") => "a map by name".to_owned(),
         kind => kind,
     };

@@ -61,7 +61,7 @@ fn the_reference_of_json_output_is_that_of_the_code() {
 fn the_schema_that_nix_reads_is_that_of_the_code() {
     let path = root().join("nix/options/schema.json");
     let there = Data::read_from(&path, Some(DataFormat::Text)).raw();
-    let schema = serde_json::to_string_pretty(&nix8s_core::input::schema::json_schema::json_schema());
+    let schema = serde_json::to_string_pretty(&nix8s_core::input::schema::json_schema::build_json_schema());
     Assert::new().action_env(DEFAULT_ACTION_ENV).eq(schema.expect("it is JSON") + "\n", there);
 }
 

@@ -7,7 +7,7 @@ use nix8s_core::backup::LastBackup;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::MachineName;
 use nix8s_core::value::List;
-use nix8s_core::value::age;
+use nix8s_core::value::format_age;
 use nix8s_sim::rehearse::drill::Task;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -98,7 +98,7 @@ impl DrillReport {
                 format!("{number:>3}. {}\n       {}\n", step.instruction, step.command)
             });
         let heading = if self.steps.is_empty() { "" } else { "\nTo bring the cluster back:\n" };
-        let (lost, observed) = (List::of(&self.lost), age(self.at, self.observed));
+        let (lost, observed) = (List::of(&self.lost), format_age(self.at, self.observed));
         format!(
             "If {} loses {lost} (as observed {observed} ago):\n{damage}{heading}{}\n{}\n",
             self.cluster,
@@ -143,7 +143,9 @@ impl DrillReport {
             Some(backup) if backup.places.is_empty() => {
                 "the newest backup is stored only on the lost machines".to_owned()
             }
-            Some(backup) => format!("{} old, in {}", age(self.at, backup.at), List::of(&backup.places)),
+            Some(backup) => {
+                format!("{} old, in {}", format_age(self.at, backup.at), List::of(&backup.places))
+            }
         };
         [
             (

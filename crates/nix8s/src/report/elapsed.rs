@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nix8s_core::value::size::show_duration;
+use nix8s_core::value::size::format_duration;
 
 /// The time that something took, after a comma. Empty if it took none.
 pub fn format_elapsed_suffix(ms: u64) -> String {
@@ -14,6 +14,6 @@ pub fn format_elapsed(ms: u64) -> String {
     match ms {
         0..1_000 => format!("{ms}ms"),
         1_000..10_000 => format!("{}.{}s", ms / 1_000, ms % 1_000 / 100),
-        _ => show_duration(Duration::from_secs(ms / 1_000)),
+        _ => format_duration(Duration::from_secs(ms / 1_000)),
     }
 }

@@ -13,7 +13,7 @@ use nix8s_core::plan::Reason;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 use nix8s_core::procedure::ProcedureAction;
-use nix8s_core::value::size::show_duration;
+use nix8s_core::value::size::format_duration;
 use nix8s_engine::ending::Ending;
 use nix8s_engine::progress::Progress;
 
@@ -104,7 +104,7 @@ impl Lines {
             )),
             Progress::StepRunning { at, step, since } => (self.starts != Starts::None).then(|| {
                 let elapsed =
-                    show_duration(Duration::from_secs(at.duration_since(*since).as_secs().unsigned_abs()));
+                    format_duration(Duration::from_secs(at.duration_since(*since).as_secs().unsigned_abs()));
                 format!(
                     "{} {}    {}, for {elapsed} so far",
                     time(*at, paint),

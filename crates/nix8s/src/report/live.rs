@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::StepId;
-use nix8s_core::value::size::show_duration;
+use nix8s_core::value::size::format_duration;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::progress::StepPhase;
 use rustix::termios;
@@ -148,7 +148,7 @@ impl LiveState {
     fn format_lines(&self, now: Timestamp, (columns, rows): (usize, usize), paint: Paint) -> Vec<String> {
         let most = rows.saturating_sub(RESERVED_ROWS).max(1);
         let format_step = |(since, step, phase): &(Timestamp, Arc<Step>, StepPhase)| {
-            let elapsed = show_duration(Duration::from_secs(
+            let elapsed = format_duration(Duration::from_secs(
                 now.duration_since(*since).as_secs().try_into().unwrap_or(0),
             ));
             let machine = step.effect.machine().map(|name| format!("{name}: ")).unwrap_or_default();

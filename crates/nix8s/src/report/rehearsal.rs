@@ -350,5 +350,5 @@ fn left(out: &mut String, rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String,
 /// A time in the simulation, without milliseconds, which carry no information.
 fn time(ms: i64) -> String {
     let seconds = u64::try_from((ms + 500) / 1000).unwrap_or(0);
-    nix8s_core::value::size::show_duration(std::time::Duration::from_secs(seconds))
+    nix8s_core::value::size::format_duration(std::time::Duration::from_secs(seconds))
 }

@@ -14,7 +14,7 @@ use nix8s_core::end_of_support::Release;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Role;
-use nix8s_core::value::age;
+use nix8s_core::value::format_age;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 use nix8s_engine::state::overview::ScriptOverview;
@@ -103,9 +103,12 @@ fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
         format!(
             "{}: {} ago, in {}{missed}; {}",
             paint.bold("newest backup"),
-            age(now, last.at),
+            format_age(now, last.at),
             clean(&last.places.join(", ")),
-            checked.map_or("never checked".to_owned(), |check| format!("checked {} ago", age(now, check.at)))
+            checked.map_or("never checked".to_owned(), |check| format!(
+                "checked {} ago",
+                format_age(now, check.at)
+            ))
         )
     });
     let none = || format!("{}: see `nix8s backup list`", paint.red("this computer has made no backup yet"));
@@ -166,7 +169,7 @@ fn scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<Stri
             parts.push(paint.red(format_args!("failed{}", number(script.failed))));
         }
         let suffix = script.message.as_ref().map(|text| format!(": {}", clean(text))).unwrap_or_default();
-        let ago = age(now, script.last);
+        let ago = format_age(now, script.last);
         format!("{} ({}): {}, {ago} ago{suffix}", paint.bold(&script.name), script.when, parts.join(", "))
     };
     scripts.iter().map(line).collect()
@@ -175,7 +178,8 @@ fn scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<Stri
 /// The states of users' reconcilers.
 fn reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<String> {
     let line = |outcome: &ReconcilerStatus| {
-        let ended = outcome.ended.map(|at| format!(", ended {} ago", age(now, at))).unwrap_or_default();
+        let ended =
+            outcome.ended.map(|at| format!(", ended {} ago", format_age(now, at))).unwrap_or_default();
         let state = match outcome.state {
             State::Waiting => "waits for earlier ones".to_owned(),
             State::Running if outcome.starts > 1 => {
@@ -227,8 +231,9 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
         steps => format!(" {} were ready to run.", count(steps, "step")),
     };
     // An older observation may no longer be true, so its date is shown as well.
-    let ago =
-        now.filter(|now| *now > overview.at + OLD).map(|now| format!(", {} ago", age(now, overview.at)));
+    let ago = now
+        .filter(|now| *now > overview.at + OLD)
+        .map(|now| format!(", {} ago", format_age(now, overview.at)));
     format!(
         "{}: {} {}, {}: {}. As of {}{}.{todo}",
         paint.bold(&overview.cluster),
@@ -275,13 +280,13 @@ fn machines(shown: &[(&MachineName, &MachineOverview)], now: Timestamp, paint: P
         out.push(line);
         out.extend(machine.held.iter().map(|held| {
             let head = paint.yellow(format_args!("{} is held up", crate::report::words::verb(held.step)));
-            format!("    {head} for {}: {}", age(now, held.since), clean(&held.why))
+            format!("    {head} for {}: {}", format_age(now, held.since), clean(&held.why))
         }));
         out.extend(machine.errors.iter().map(|error| {
             let step = crate::report::words::verb(error.step);
             let times =
                 if error.count == 1 { String::new() } else { format!(" {} times, last", error.count) };
-            let ago = age(now, error.last);
+            let ago = format_age(now, error.last);
             let class = match error.class {
                 FailureClass::Transient => "",
                 FailureClass::Permanent => "; nix8s will not retry automatically",
@@ -333,7 +338,7 @@ pub fn leaves(machine: &MachineOverview) -> &'static str {
 pub fn since(machine: &MachineOverview, now: Timestamp) -> String {
     let passed = now.duration_since(machine.since);
     let stuck = machine.stage.limit().is_some_and(|limit| passed.unsigned_abs() > limit);
-    format!("{}{}", age(now, machine.since), if stuck { " (stuck)" } else { "" })
+    format!("{}{}", format_age(now, machine.since), if stuck { " (stuck)" } else { "" })
 }
 
 fn stage_paint(stage: Stage) -> fn(Paint, String) -> String {

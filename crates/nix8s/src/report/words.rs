@@ -18,7 +18,7 @@ use nix8s_core::plan::Step;
 use nix8s_core::procedure::ProcedureAction;
 use nix8s_core::procedure::ProcedureStage;
 use nix8s_core::secret::Secret;
-use nix8s_core::value::size::show_duration;
+use nix8s_core::value::size::format_duration;
 
 use crate::output::Detail;
 use crate::output::Paint;
@@ -108,7 +108,7 @@ pub fn effect(effect: &Effect) -> String {
         }
         Effect::Copy { .. } => "copy the system".to_owned(),
         Effect::Cordon { .. } => "cordon".to_owned(),
-        Effect::Drain { timeout, .. } => format!("drain, within {}", show_duration(*timeout)),
+        Effect::Drain { timeout, .. } => format!("drain, within {}", format_duration(*timeout)),
         Effect::UpgradeComponents { version, .. } => {
             format!("upgrade the components of kubeadm to {version}")
         }

@@ -10,7 +10,7 @@ use std::sync::PoisonError;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::model::List;
-use nix8s_core::secret::wanted;
+use nix8s_core::secret::list_wanted;
 use nix8s_engine::port::Store;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
@@ -149,7 +149,8 @@ fn validate_commit(cx: &Cx<'_>, clone: &UserClone, commit: &str, name: &ClusterN
     }
     // Secrets that nix8s generated here would exist only in this clone, and would block the next checkout.
     let existing = vault::open_vault(cx, cluster)?.read()?.all();
-    let missing = List::of(wanted(cluster).iter().filter(|secret| !existing.values.contains_key(secret)));
+    let missing =
+        List::of(list_wanted(cluster).iter().filter(|secret| !existing.values.contains_key(secret)));
     if !missing.is_empty() {
         return Err(invalid(format!("it lacks the secrets {missing}"))
             .hint("Run `nix8s secrets generate`, and commit the result."));

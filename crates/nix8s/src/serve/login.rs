@@ -52,7 +52,7 @@ impl Logins {
         let is_typed = |word: &str| {
             !word.is_empty() && !word.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER)
         };
-        let password = match std::fs::read(&place).map(|bytes| text::decode_all(&bytes).trim().to_owned()) {
+        let password = match std::fs::read(&place).map(|bytes| text::decode_lossy(&bytes).trim().to_owned()) {
             Ok(password) if is_typed(&password) => password,
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use nix8s_core::operator::KubernetesCluster;
 use nix8s_core::operator::Machine;
-use nix8s_core::operator::claim::assign;
+use nix8s_core::operator::claim::assign_machines;
 use nix8s_core::operator::convert;
 use serde_json::Value;
 use serde_json::json;
@@ -87,8 +87,8 @@ fn clusters_of_the_nico_operator_end_as_configured() {
     assert_eq!(clusters.len(), 3);
     for cluster in clusters {
         let cluster: KubernetesCluster = serde_json::from_value(cluster).unwrap();
-        let claim = &assign(&[&cluster], &machines, &BTreeSet::new())[&cluster.metadata.name];
-        let document = convert::cluster(&cluster, claim, &machines, None).unwrap();
+        let claim = &assign_machines(&[&cluster], &machines, &BTreeSet::new())[&cluster.metadata.name];
+        let document = convert::build_cluster_document(&cluster, claim, &machines, None).unwrap();
         converges(&Project::new(&document.to_string()), &cluster.metadata.name);
     }
 }

@@ -51,7 +51,7 @@ fn the_token_of_older_snapshots_is_kept_and_shown_on_request() {
         format!("token: {now}\n")
     );
     let check = desk.well(&["-o", "json", "secrets", "check"]);
-    assert!(nix8s_core::tool::secrets::checked(&check.stdout).is_ok());
+    assert!(nix8s_core::tool::secrets::parse_existing_secrets(&check.stdout).is_ok());
     let ran = desk.run(&["secrets", "show", "--only", "former-token/2020-01-01T00:00:00Z"]);
     assert!(ran.code == 64 && ran.stderr.contains(name), "{}", ran.all());
 }

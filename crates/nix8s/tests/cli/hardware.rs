@@ -115,7 +115,7 @@ fn a_member_on_a_vlan_is_reinstalled_from_an_installer_that_reaches_it() {
 fn probe(mut shell: Command, setup: &str, root: &Path) -> Equipment {
     let script = format!("set -e\n{setup}\nset +e\n{}", on_node::PROBE);
     let output = shell.args(["-c", &script, "probe"]).arg(root).output().unwrap();
-    let probe = on_node::probed(&String::from_utf8_lossy(&output.stdout));
+    let probe = on_node::parse_probe(&String::from_utf8_lossy(&output.stdout));
     (*probe.unwrap_or_else(|error| panic!("{error}: {output:?}")).equipment.unwrap()).clone()
 }
 

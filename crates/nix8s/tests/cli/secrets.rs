@@ -60,7 +60,7 @@ fn named_secrets_are_generated_and_listed_for_planning() {
     };
     assert_eq!(generate(r#"["token",{"host-key":"prod-w1"}]"#).code, 0);
     let check = desk.well(&["-o", "json", "secrets", "check", "prod"]);
-    let read = nix8s_core::tool::secrets::checked(&check.stdout).unwrap();
+    let read = nix8s_core::tool::secrets::parse_existing_secrets(&check.stdout).unwrap();
     let names: Vec<String> = read.iter().map(ToString::to_string).collect();
     assert_eq!(names, ["token", "host-key/prod-w1"]);
     assert_eq!(generate(r#"[{"host-key":"prod-w9"}]"#).code, 64);
@@ -465,7 +465,7 @@ fn a_machine_gets_its_own_files_and_a_worker_no_token_of_the_servers() {
     desk.well(&["secrets", "generate"]);
     let files = |machine: &str| {
         let ran = desk.well(&["-o", "json", "secrets", "files", "prod", machine]);
-        let files = nix8s_core::tool::secrets::files_printed(&ran.stdout.into()).unwrap();
+        let files = nix8s_core::tool::secrets::parse_files(&ran.stdout.into()).unwrap();
         let line =
             |(path, file): (&String, &nix8s_core::secret::delivery::File)| format!("{:o} {path}", file.mode);
         let keys = files["etc/ssh/nix8s_authorized_keys"].text.expose().lines().count();

@@ -270,8 +270,8 @@ fn rule_12_an_activation_that_fails_or_hangs_is_undone() {
     let case = Case::new(&lab, "w1", r#"{ "activation": "echo it fails >&2; exit 1" }"#);
     let stderr = exits(&case.switch("n1", LONG), 6);
     // The reason ends with the script's own message; the messages of the rollback are before it.
-    assert!(on_node::went_back(&stderr).starts_with("its activation script failed"), "{stderr}");
-    assert!(on_node::went_back(&stderr).contains("it fails"), "{stderr}");
+    assert!(on_node::parse_rollback_reason(&stderr).starts_with("its activation script failed"), "{stderr}");
+    assert!(on_node::parse_rollback_reason(&stderr).contains("it fails"), "{stderr}");
     case.is_back();
 
     let case = Case::new(&lab, "w2", r#"{ "exit": "1" }"#);

@@ -8,8 +8,8 @@ use std::process::Stdio;
 
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
-use nix8s_core::input::resolved_document;
-use nix8s_core::input::written_document;
+use nix8s_core::input::load_resolved_document;
+use nix8s_core::input::load_written_document;
 use nix8s_core::syntax::Severity;
 use serde_json::Value;
 use serde_json::json;
@@ -75,10 +75,10 @@ fn outputs_of_flakes_are_valid_configurations() {
 fn rust_and_nix_have_the_same_defaults() {
     let mut all = BTreeMap::new();
     let mut add = |name: String, sources: &[Source]| {
-        let (written, mut problems) = written_document(sources);
+        let (written, mut problems) = load_written_document(sources);
         problems.retain(|problem| problem.severity == Severity::Error);
         let Some(written) = written else { panic!("{name}: {problems:?}") };
-        let Some(resolved) = resolved_document(sources).0 else { panic!("{name}") };
+        let Some(resolved) = load_resolved_document(sources).0 else { panic!("{name}") };
         all.insert(name, json!({ "written": written.document, "resolved": without_redacted(resolved) }));
     };
     for entry in std::fs::read_dir(format!("{ROOT}/examples")).expect("it can be listed") {

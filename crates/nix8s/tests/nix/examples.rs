@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use nix8s_core::input::At;
 use nix8s_core::input::Source;
-use nix8s_core::input::systems_document;
+use nix8s_core::input::load_systems_document;
 use serde_json::Value;
 use serde_json::json;
 
@@ -75,7 +75,7 @@ fn documents(project: &Path) -> BTreeMap<String, Value> {
         let loaded = nix8s_core::input::load(std::slice::from_ref(&source));
         let mut whole: Option<Value> = None;
         for (cluster, fleet) in &loaded.fleet.expect("examples are valid").clusters {
-            let document = systems_document(std::slice::from_ref(&source), cluster.as_str());
+            let document = load_systems_document(std::slice::from_ref(&source), cluster.as_str());
             let mut document = document.expect("examples are valid");
             let members = &document["clusters"][cluster.as_str()]["members"];
             for machine in fleet.machines.values() {

@@ -127,7 +127,9 @@ fn kubeadm_accepts_what_it_is_given() {
         for (name, text) in files.as_object().expect("a map") {
             let text = text.as_str().expect("a string");
             let text = match name.as_str() {
-                "kubeadm-join.json" => kubeadm::join_configuration(&join, Some(text)).expect("it is JSON"),
+                "kubeadm-join.json" => {
+                    kubeadm::render_join_configuration(&join, Some(text)).expect("it is JSON")
+                }
                 // It is a part of kubeadm.yaml.
                 "kubelet.json" => continue,
                 _ => text.to_owned(),

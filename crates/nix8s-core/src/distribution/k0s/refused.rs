@@ -18,18 +18,18 @@ static REFUSED: LazyLock<Refused> = LazyLock::new(|| {
 });
 
 /// Why a flag is refused, if it is: for `--token-file`, with or without a value.
-pub fn flag(argument: &str) -> Option<&'static str> {
+pub fn check_flag(argument: &str) -> Option<&'static str> {
     let name = argument.split('=').next().unwrap_or_default();
     REFUSED.flags.get(name).map(String::as_str)
 }
 
 /// Refused settings, as dotted keys, with reasons.
-pub fn settings() -> impl Iterator<Item = (&'static str, &'static str)> {
+pub fn list_settings() -> impl Iterator<Item = (&'static str, &'static str)> {
     REFUSED.settings.iter().map(|(key, why)| (key.as_str(), why.as_str()))
 }
 
 /// Components of k0s that can be disabled.
-pub fn components() -> impl Iterator<Item = &'static str> + Clone {
+pub fn list_optional_components() -> impl Iterator<Item = &'static str> + Clone {
     REFUSED.components.iter().map(String::as_str)
 }
 
@@ -39,9 +39,9 @@ mod tests {
 
     #[test]
     fn a_flag_is_known_with_its_value_and_without() {
-        assert_eq!(flag("--token-file"), flag("--token-file=/x"));
-        assert!(flag("--single").is_some() && flag("--debug").is_none());
-        assert!(settings().any(|(key, _)| key == "network.podCIDR"));
-        assert!(components().any(|name| name == "metrics-server"));
+        assert_eq!(check_flag("--token-file"), check_flag("--token-file=/x"));
+        assert!(check_flag("--single").is_some() && check_flag("--debug").is_none());
+        assert!(list_settings().any(|(key, _)| key == "network.podCIDR"));
+        assert!(list_optional_components().any(|name| name == "metrics-server"));
     }
 }

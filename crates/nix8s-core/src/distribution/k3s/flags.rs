@@ -42,7 +42,7 @@ impl std::fmt::Display for Flag {
 
 /// The flags of a command line, and arguments that belong to none. A value follows `=` or is the next
 /// argument.
-pub fn read<'a>(arguments: impl IntoIterator<Item = &'a str>) -> (Vec<Flag>, Vec<&'a str>) {
+pub fn parse_arguments<'a>(arguments: impl IntoIterator<Item = &'a str>) -> (Vec<Flag>, Vec<&'a str>) {
     let (mut flags, mut others) = (Vec::<Flag>::new(), Vec::new());
     for argument in arguments {
         if let Some(flag) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')) {
@@ -50,7 +50,7 @@ pub fn read<'a>(arguments: impl IntoIterator<Item = &'a str>) -> (Vec<Flag>, Vec
                 Some((name, value)) => (name, Some(value.to_owned())),
                 None => (flag, None),
             };
-            flags.push(Flag { name: long(name).to_owned(), value });
+            flags.push(Flag { name: expand_short_name(name).to_owned(), value });
         } else if let Some(last) = flags.last_mut().filter(|last| last.value.is_none()) {
             last.value = Some(argument.to_owned());
         } else {
@@ -61,13 +61,13 @@ pub fn read<'a>(arguments: impl IntoIterator<Item = &'a str>) -> (Vec<Flag>, Vec
 }
 
 /// The long name of a flag.
-pub fn long(name: &str) -> &str {
+pub fn expand_short_name(name: &str) -> &str {
     KNOWN.short.get(name).map_or(name, String::as_str)
 }
 
 /// Why users may not set a flag, if they may not.
-pub fn refused(name: &str) -> Option<&'static str> {
-    KNOWN.refused.get(long(name)).map(String::as_str)
+pub fn find_refusal(name: &str) -> Option<&'static str> {
+    KNOWN.refused.get(expand_short_name(name)).map(String::as_str)
 }
 
 /// The flags of servers that an agent fetches when it starts.
@@ -93,13 +93,13 @@ mod tests {
     fn flags_are_read_as_k3s_reads_them() {
         let line =
             ["--disable", "traefik", "--node-ip=10.0.0.1", "-t", "x", "--cluster-init", "--v=2", "stray"];
-        let (flags, others) = read(line);
+        let (flags, others) = parse_arguments(line);
         let shown: Vec<String> = flags.iter().map(Flag::to_string).collect();
         assert_eq!(others, ["stray"]);
         assert_eq!(
             shown,
             ["--disable=traefik", "--node-ip=10.0.0.1", "--token=x", "--cluster-init", "--v=2"]
         );
-        assert!(refused("t").is_some() && refused("disable").is_none());
+        assert!(find_refusal("t").is_some() && find_refusal("disable").is_none());
     }
 }

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::super::note::Why;
 use super::super::source::Part;
-use super::super::source::mark;
+use super::super::source::read_mark;
 use super::Import;
 use super::Move;
 
@@ -39,7 +39,7 @@ const DISKO: &[Move] = &[
 ];
 
 /// Imports a node configuration.
-pub fn template(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
+pub fn import_template(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     let Some(name) = cx.templates.today(key).map(str::to_owned) else { return };
     let at = ["nodes", name.as_str()];
     cx.draft.put(&at, Value::Object(serde_json::Map::new()));
@@ -51,7 +51,7 @@ pub fn template(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
 }
 
 /// Imports a machine of a provisioner.
-pub fn member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import<'_>) {
+pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import<'_>) {
     let Some(name) = cx.machines.today(key).map(str::to_owned) else { return };
     if let Some(template) = part.text(&["configuration"]) {
         let today = cx.templates.today(&template).map(str::to_owned);
@@ -126,7 +126,7 @@ fn find_inherited<'a>(cx: &'a Import<'_>, member: &[&str], keys: &[&str]) -> Opt
 }
 
 /// Users other than root need sudo; cozystack-bootstrap had no setting for that.
-pub fn sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
+pub fn add_default_sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     let of = |key| cx.draft.get(&[at, &["ssh", key]].concat());
     if of("sudo").is_none() && of("user").is_some_and(|user| user != "root") {
         cx.draft.put(&[at, &["ssh", "sudo"]].concat(), "passwordless");
@@ -143,13 +143,13 @@ pub fn sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
 /// Imports the settings that templates and members share.
 fn settings(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     moved(part, MACHINE, at, cx);
-    sudo(part, at, cx);
+    add_default_sudo(part, at, cx);
     moved(&mut part.below(&["extensions"]), EXTENSIONS, at, cx);
     disko(&mut part.below(&["disko"]), at, cx);
     nixos(part, "nixos", at, cx);
     for (index, module) in part.items(&["modules"]).into_iter().enumerate() {
         let key = format!("modules[{index}]");
-        if module.text().is_some() || mark(&module).is_some() {
+        if module.text().is_some() || read_mark(&module).is_some() {
             if let Some(path) = part.carry(&[&key], &module) {
                 cx.draft.push(&[at, &["nixosModules"]].concat(), path);
             }

@@ -64,35 +64,35 @@ impl Import<'_> {
 }
 
 /// Imports a `clusterConfig`, or a document that contains one.
-pub fn import(source: &mut Source, draft: &mut Draft) {
+pub fn import_cluster_config(source: &mut Source, draft: &mut Draft) {
     let inside = source.all().peek(&["clusterConfig"]).is_some();
     let mut all = source.all();
     let mut part = all.below(if inside { &["clusterConfig"] } else { &[] });
     let cluster = name(&mut part);
-    let templates = names::of(&mut part, &["nodeConfigurations"]);
-    let machines = names::machines(&mut part);
-    let scripts = script::names(&part);
+    let templates = names::collect_key_names(&mut part, &["nodeConfigurations"]);
+    let machines = names::collect_machine_names(&mut part);
+    let scripts = script::list_script_names(&part);
     let mut cx = Import { draft, cluster, templates, machines, scripts, hooks: 0 };
     identity(&mut part, &mut cx);
     availability(&mut part, &mut cx);
     reconciler(&mut part, &mut cx);
     for key in part.below(&["nodeConfigurations"]).keys() {
-        machine::template(&mut part.below(&["nodeConfigurations", &key]), &key, &mut cx);
+        machine::import_template(&mut part.below(&["nodeConfigurations", &key]), &key, &mut cx);
     }
-    provisioner::all(&mut part, &mut cx);
-    options::all(&mut part, &mut cx);
+    provisioner::import_provisioners(&mut part, &mut cx);
+    options::import_options(&mut part, &mut cx);
     // cozystack-bootstrap has no keys for features such as the WireGuard mesh.
     if let Some(settings) = part.value(&["nix8s"]) {
         cx.put(&[], settings);
     }
-    script::hooks(&mut part, &mut cx);
-    script::bootstrap(&mut part, &mut cx);
+    script::import_hooks(&mut part, &mut cx);
+    script::import_bootstrap(&mut part, &mut cx);
 }
 
 fn name(part: &mut Part<'_>) -> String {
     match part.text(&["name"]) {
         Some(name) => {
-            let today = names::label(&name);
+            let today = names::to_dns_label(&name);
             if today != name {
                 let message = format!("{name:?} is no DNS label; the cluster is called {today}");
                 part.note(Why::Changed, &["name"], message, "to rename it, do so before the first apply");

@@ -21,7 +21,7 @@ impl Names {
     }
 
     fn add(&mut self, name: &str) -> &str {
-        let first = label(name);
+        let first = to_dns_label(name);
         let others = (2..).map(|number| format!("{first}-{number}"));
         let free = std::iter::once(first.clone())
             .chain(others)
@@ -34,7 +34,7 @@ impl Names {
 }
 
 /// The nearest DNS label to a name.
-pub fn label(name: &str) -> String {
+pub fn to_dns_label(name: &str) -> String {
     let plain = name.chars().map(|c| c.to_ascii_lowercase());
     let plain: String = plain.map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(60).collect();
     let plain = plain.trim_matches('-');
@@ -42,14 +42,14 @@ pub fn label(name: &str) -> String {
 }
 
 /// The names of a map's keys, with notes about those that change.
-pub fn of(part: &mut Part<'_>, path: &[&str]) -> Names {
+pub fn collect_key_names(part: &mut Part<'_>, path: &[&str]) -> Names {
     let mut names = Names::default();
     add(part, path, &mut names);
     names
 }
 
 /// The names of all machines.
-pub fn machines(part: &mut Part<'_>) -> Names {
+pub fn collect_machine_names(part: &mut Part<'_>) -> Names {
     let mut names = Names::default();
     for kind in part.below(&["provisioners"]).keys() {
         add(part, &["provisioners", &kind, "nodes"], &mut names);

@@ -10,7 +10,7 @@ use super::script;
 use super::seconds;
 
 /// Imports `provisioning` and `cozystack.provisioning`.
-pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
+pub fn import_options(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for at in [&["provisioning"][..], &["cozystack", "provisioning"]] {
         let mut own = part.below(at);
         if own.peek(&[]).is_some() {
@@ -24,7 +24,7 @@ fn one(part: &mut Part<'_>, cx: &mut Import<'_>) {
         cx.put(&["provisioner"], method);
     }
     for kind in ["nixos-anywhere", "pxe", "nixos-rebuild", "manual"] {
-        provisioner::settings(&mut part.below(&[kind]), kind, cx);
+        provisioner::import_settings(&mut part.below(&[kind]), kind, cx);
     }
     if let Some(enable) = part.flag(&["healthcheck", "enable"]) {
         cx.put(&["gates", "ready"], enable);
@@ -37,7 +37,7 @@ fn one(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
     parallel(part, cx);
     for (key, when) in [("pre", "pre-provision"), ("post", "post-provision"), ("onError", "on-error")] {
-        script::hook(part, &["hooks", key], when, &script::Of::Cluster, cx);
+        script::import_hook(part, &["hooks", key], when, &script::Of::Cluster, cx);
     }
     for key in part.below(&["perNode"]).keys() {
         machine(&mut part.below(&["perNode", &key]), &key, cx);
@@ -92,6 +92,6 @@ fn machine(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
         None => {}
     }
     for (key, when) in [("pre", "pre-provision"), ("post", "post-provision")] {
-        script::hook(part, &["hooks", key], when, &script::Of::Machine(&name), cx);
+        script::import_hook(part, &["hooks", key], when, &script::Of::Machine(&name), cx);
     }
 }

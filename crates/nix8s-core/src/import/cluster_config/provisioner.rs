@@ -41,7 +41,7 @@ const SETTINGS: &[(&str, &[Move])] = &[
 ];
 
 /// Imports every provisioner with its machines.
-pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
+pub fn import_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
     let mut seen: Vec<String> = Vec::new();
     import_other_provisioners(part, cx);
     for kind in KINDS {
@@ -50,8 +50,8 @@ pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
             continue;
         }
         cx.draft.put(&["provisioning", kind], Value::Object(serde_json::Map::new()));
-        settings(&mut own, kind, cx);
-        settings(&mut own.below(&["defaults"]), kind, cx);
+        import_settings(&mut own, kind, cx);
+        import_settings(&mut own.below(&["defaults"]), kind, cx);
         if *kind == "terraform" {
             let mut defaults = own.below(&["defaults"]);
             for key in defaults.keys() {
@@ -67,7 +67,7 @@ pub fn all(part: &mut Part<'_>, cx: &mut Import<'_>) {
                 own.leave(&["nodes", &key], message, help);
                 continue;
             }
-            machine::member(&mut own.below(&["nodes", &key]), kind, &key, cx);
+            machine::import_member(&mut own.below(&["nodes", &key]), kind, &key, cx);
             seen.push(key);
         }
     }
@@ -87,7 +87,7 @@ fn import_other_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
                 let Some(name) = cx.machines.today(&key).map(str::to_owned) else { continue };
                 cx.member(&name, &["external", "run"], run.clone());
                 login.iter().for_each(|login| cx.member(&name, &["ssh"], login.clone()));
-                machine::member(&mut own.below(&["nodes", &key]), "external", &key, cx);
+                machine::import_member(&mut own.below(&["nodes", &key]), "external", &key, cx);
             }
             continue;
         }
@@ -102,7 +102,7 @@ fn import_other_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
 }
 
 /// Imports settings at a provisioner's top level, below its `defaults`, or in its module's options.
-pub fn settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
+pub fn import_settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
     for key in SSH {
         if let Some(value) = part.value(&["ssh", key]) {
             cx.draft.put(&["provisioning", kind, "ssh", key], value);
@@ -120,7 +120,7 @@ pub fn settings(part: &mut Part<'_>, kind: &str, cx: &mut Import<'_>) {
         "nixos-rebuild" => nixos_rebuild(part, cx),
         _ => {}
     }
-    machine::sudo(part, &["provisioning", kind], cx);
+    machine::add_default_sudo(part, &["provisioning", kind], cx);
 }
 
 fn nixos_anywhere(part: &mut Part<'_>, cx: &mut Import<'_>) {

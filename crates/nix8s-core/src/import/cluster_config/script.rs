@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::super::note::Why;
 use super::super::source::Part;
-use super::super::source::mark;
+use super::super::source::read_mark;
 use super::Import;
 use super::seconds;
 use crate::model::EXTENSION;
@@ -57,7 +57,7 @@ pub enum Of<'n> {
 }
 
 /// The names of every script in phases, and of those that run after all phases.
-pub fn names(part: &Part<'_>) -> Vec<String> {
+pub fn list_script_names(part: &Part<'_>) -> Vec<String> {
     let keys = |tree: Option<&Tree>| -> Vec<String> {
         let entries = tree.map(Tree::entries).unwrap_or_default();
         entries.iter().map(|entry| entry.key.to_string()).collect()
@@ -70,10 +70,10 @@ pub fn names(part: &Part<'_>) -> Vec<String> {
 }
 
 /// Imports `reconciler.hooks`.
-pub fn hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
+pub fn import_hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for (key, when) in HOOKS {
         let (path, before) = (["reconciler", "hooks", key], cx.hooks);
-        hook(part, &path, when, &Of::Cluster, cx);
+        import_hook(part, &path, when, &Of::Cluster, cx);
         if cx.hooks > before {
             let message = "these run once for the cluster, on this computer";
             part.note(
@@ -87,7 +87,7 @@ pub fn hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
 }
 
 /// Imports the commands of one hook; each becomes a script with a name.
-pub fn hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, cx: &mut Import<'_>) {
+pub fn import_hook(part: &mut Part<'_>, path: &[&str], when: &str, of: &Of<'_>, cx: &mut Import<'_>) {
     let items = match part.peek(path) {
         None => return,
         Some(tree) if !matches!(tree.value, crate::syntax::tree::Value::List(_)) => {
@@ -117,7 +117,7 @@ fn body(part: &mut Part<'_>, path: &[&str], index: usize, item: &Tree) -> Option
     let (last, above) = path.split_last()?;
     let key = format!("{last}[{index}]");
     let key: &str = &key;
-    if let Some(what) = mark(item) {
+    if let Some(what) = read_mark(item) {
         let message = format!("is {what}, which YAML cannot represent");
         let help = "write the program and its arguments as a list, or a script for bash";
         part.note(Why::Left, &[above, &[key]].concat(), message, help);
@@ -137,7 +137,7 @@ fn body(part: &mut Part<'_>, path: &[&str], index: usize, item: &Tree) -> Option
 }
 
 /// Imports `bootstrap`.
-pub fn bootstrap(part: &mut Part<'_>, cx: &mut Import<'_>) {
+pub fn import_bootstrap(part: &mut Part<'_>, cx: &mut Import<'_>) {
     for phase in part.below(&["bootstrap", "phases"]).keys() {
         let mut own = part.below(&["bootstrap", "phases", &phase]);
         for key in ["order", "condition"] {

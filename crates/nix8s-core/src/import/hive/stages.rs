@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::import::Why;
 use crate::import::draft::Draft;
 use crate::import::source::Part;
-use crate::import::source::mark;
+use crate::import::source::read_mark;
 use crate::syntax::tree::Tree;
 
 const KEYS: [&str; 3] = ["openssh", "authorizedKeys", "keys"];
@@ -56,7 +56,7 @@ pub fn copy_network(part: &Part<'_>, own: &[&str], (interface, length): (&str, i
 }
 
 /// Names the disks that an installation erases. The layout stays in the machine's file.
-pub fn name_disks(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
+pub fn copy_disk_devices(part: &mut Part<'_>, own: &[&str], draft: &mut Draft) {
     for name in part.below(&["disko", "devices", "disk"]).keys() {
         let path = ["disko", "devices", "disk", &name, "device"];
         if let Some(device) = part.value(&path) {
@@ -75,7 +75,7 @@ pub fn note_unknown_role(part: &mut Part<'_>) -> bool {
         &["services", "k3s", "role"],
     ];
     let is_off = part.peek(PATHS[3]).and_then(Tree::truth) == Some(false);
-    let unknown = PATHS.into_iter().find(|path| !is_off && part.peek(path).and_then(mark).is_some());
+    let unknown = PATHS.into_iter().find(|path| !is_off && part.peek(path).and_then(read_mark).is_some());
     if let Some(path) = unknown.filter(|path| !path.is_empty()) {
         let message = "is not a plain value, so the machine's role is not known";
         part.note(Why::Missing, path, message, "write a plain value, or set the member's role");

@@ -55,7 +55,7 @@ use crate::model::Version;
 use crate::platform;
 use crate::redacted::Redacted;
 use crate::redacted::reference::list_names;
-use crate::setting::form::percentage;
+use crate::setting::form::parse_percentage;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
@@ -75,33 +75,33 @@ pub fn build_cluster(
     let name: ClusterName = entry.key.parse().ok()?;
     let distribution = read_distribution(tree);
     let version = read_version(tree, distribution, entry, path, report);
-    let addresses = network::read(tree, distribution);
+    let addresses = network::read_cluster_network(tree, distribution);
     let cluster = check::context::CheckContext { tree, entry, path, distribution, network: &addresses };
     let mut members = Members::build(cx, &cluster, &name, &version, report);
     let ha = read_ha(tree, distribution, &name, &members.all);
-    check::cluster::check(&cluster, &ha, &members.all, report);
-    check::address::check(&cluster, &ha, &members.all, cx.document, report);
-    check::exposure::check(&cluster, cx.document, &members.all, report);
+    check::cluster::check_cluster(&cluster, &ha, &members.all, report);
+    check::address::check_addresses(&cluster, &ha, &members.all, cx.document, report);
+    check::exposure::check_tunnel_exposure(&cluster, cx.document, &members.all, report);
     check::cloud::check_cloud_servers(&cluster, cx.document, &ha, &members.all, report);
-    check::size::check(&cluster, &version, &members.all, report);
-    check::pool::check(&cluster, &ha, &members.all, report);
-    check::identity::check(&cluster, &members.all, &cx.macs, names, report);
-    check::script::check(cx.document, &cluster, &members.all, report);
+    check::size::check_network_sizes(&cluster, &version, &members.all, report);
+    check::pool::check_pools(&cluster, &ha, &members.all, report);
+    check::identity::check_names_and_macs(&cluster, &members.all, &cx.macs, names, report);
+    check::script::check_scripts(cx.document, &cluster, &members.all, report);
     let machines: Vec<&Machine> = members.all.iter().map(|member| &member.machine).collect();
     let facts = cni::Facts::of(tree, distribution, &addresses, &ha, &machines);
-    check::cni::check(&cluster, &facts, report);
+    check::cni::check_pod_network(&cluster, &facts, report);
     check::cozystack::check_requirements(&cluster, &facts, &ha, report);
     let files = read_secret_files(tree, distribution, &machines, path, report);
-    let mut objects = objects::read(tree, cni::chart(tree, distribution, &facts));
-    objects.extend(metallb::read(tree, &objects));
-    objects.extend(linstor::read(tree, &members.all, &objects));
-    objects.extend(local_storage::read(tree, distribution));
-    objects.extend(monitoring::read(tree, &objects));
-    objects.extend(cozystack::package(tree, &facts));
-    objects.extend(gpu::plugin(&mut members.all));
+    let mut objects = objects::read_object_sets(tree, cni::build_chart(tree, distribution, &facts));
+    objects.extend(metallb::build_objects(tree, &objects));
+    objects.extend(linstor::build_objects(tree, &members.all, &objects));
+    objects.extend(local_storage::build_objects(tree, distribution));
+    objects.extend(monitoring::build_objects(tree, &objects));
+    objects.extend(cozystack::build_package(tree, &facts));
+    objects.extend(gpu::add_device_plugin(&mut members.all));
     let gates = table::read(tree.get("gates"), &schema::GATES);
     let platform = read_platform(tree, &facts, &version, path, report);
-    let bootstrap = script::read(cx.document, tree, path, &members.all, &ha.first_server, report);
+    let bootstrap = script::read_bootstrap(cx.document, tree, path, &members.all, &ha.first_server, report);
     let kinds: BTreeSet<Provisioner> = members.all.iter().map(|member| member.machine.provisioner).collect();
     let flake = kinds.contains(&Provisioner::NixosRebuild).then(|| read_flake_ref(cx.document)).flatten();
     let outputs = [
@@ -135,10 +135,10 @@ pub fn build_cluster(
         platform,
         objects,
         build: anywhere::read_build(tree),
-        anywhere: anywhere::read(cx.document, tree),
+        anywhere: anywhere::read_settings(cx.document, tree),
         flake,
         systems_from,
-        terraform: terraform::read(cx.document),
+        terraform: terraform::read_settings(cx.document),
         bootstrap,
         machines: collect_machines(members.all, has_cozystack),
         reconciler: cx.reconciler.clone(),
@@ -151,7 +151,7 @@ pub fn build_cluster(
 fn collect_machines(members: Vec<Member<'_>>, has_cozystack: bool) -> BTreeMap<MachineName, Arc<Machine>> {
     let machines = members.into_iter().map(|member| member.machine).map(|mut machine| {
         if has_cozystack && machine.role == Role::ControlPlane {
-            cozystack::label(&mut machine);
+            cozystack::add_control_plane_label(&mut machine);
         }
         (machine.name.clone(), Arc::new(machine))
     });
@@ -188,7 +188,7 @@ fn read_version(
         report.warning(Problem { code: code::NO_VERSION, span: entry.key_span, path, message, help });
         return default();
     };
-    match check::version::read(&written.text().unwrap_or_default(), distribution) {
+    match check::version::parse_version(&written.text().unwrap_or_default(), distribution) {
         Ok(version) => {
             if !check::version::is_offered(&version, distribution) {
                 let (oldest, newest) = distribution.row().offered;
@@ -268,13 +268,13 @@ fn choose_first_server(tree: &Tree, cluster: &ClusterName, members: &[Member<'_>
 }
 
 fn read_upgrade(tree: &Tree, members: &[Member]) -> Upgrade {
-    let mut configured = table::filled(tree.get("upgrade"), &schema::UPGRADE);
+    let mut configured = table::fill_defaults(tree.get("upgrade"), &schema::UPGRADE);
     // A percentage of the workers, rounded down as in Kubernetes, but at least one: with zero, nothing would ever be updated.
-    if let Some(percent) = configured["maxUnavailable"].as_str().and_then(percentage) {
+    if let Some(percent) = configured["maxUnavailable"].as_str().and_then(parse_percentage) {
         let workers = members.iter().filter(|member| member.machine.role == Role::Worker).count();
         configured["maxUnavailable"] = (workers * percent as usize / 100).max(1).into();
     }
-    table::model(configured)
+    table::convert_to_model(configured)
 }
 
 fn read_backup(tree: &Tree) -> Backup {
@@ -323,7 +323,7 @@ fn read_platform(
     let span = cozystack.get("version").map_or(cozystack.span, |tree| tree.span);
     let path = path.key("cozystack");
     let path = &path.key("version");
-    let Some(release) = platform::release(&written) else {
+    let Some(release) = platform::find_release(&written) else {
         let known: Vec<&str> = platform::RELEASES.iter().map(|release| release.version).collect();
         let message = format!("Cozystack {written} is not known to this nix8s");
         let help = Some(format!("there are: {}, or latest", known.join(", ")));
@@ -336,5 +336,5 @@ fn read_platform(
         let help = Some("write a newer version for the cluster".to_owned());
         report.warning(Problem { code: code::UNFIT, span, path, message, help });
     }
-    cozystack::is_installed(tree).then(|| platform::installer(release, facts.endpoint))
+    cozystack::is_installed(tree).then(|| platform::build_installer(release, facts.endpoint))
 }

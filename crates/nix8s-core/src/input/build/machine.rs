@@ -19,7 +19,7 @@ use crate::input::get;
 use crate::input::get::Table;
 use crate::input::schema::cluster::MEMBER;
 use crate::input::schema::matching::is_extension;
-use crate::input::schema::validate::one_of;
+use crate::input::schema::validate::format_alternatives;
 use crate::model::Action;
 use crate::model::Architecture;
 use crate::model::ByHand;
@@ -93,7 +93,7 @@ impl<'d> Members<'d> {
         let ssh = ROWS.iter().map(|row| (row.provisioner, SshSettings::read(configured(row, "ssh"))));
         let hardware = ROWS.iter().filter_map(|row| {
             let configured = configured(row, "hardwareConfig");
-            let directory = hardware::directory(
+            let directory = hardware::resolve_directory(
                 configured.and_then(Tree::truth),
                 configured.and_then(Tree::text).as_deref(),
             );
@@ -211,7 +211,7 @@ impl<'d> Common<'_, 'd> {
         let static_ip = entry.tree.get("ip").filter(|_| settings.has_static_address).and_then(join_texts);
         let parts = self.parts(&settings, role, static_ip.as_deref());
         let none = SshSettings::default();
-        let vm = terraform::vm(self.cx.document, provisioner, &settings.tree);
+        let vm = terraform::read_vm_settings(self.cx.document, provisioner, &settings.tree);
         let vm =
             vm.map(|vm| Arc::new(Vm { settings: vm, ip, host: settings.ssh.named_host(), ..Vm::default() }));
         let hardware = self.hardware.get(&provisioner).map(|directory| format!("{directory}/{name}.nix"));
@@ -246,7 +246,7 @@ impl<'d> Common<'_, 'd> {
             vm,
         };
         let member = Member { entry, machine, settings };
-        check::machine::check(self.cluster, &member, path, report);
+        check::machine::check_machine(self.cluster, &member, path, report);
         check::login::check_login([self.cx.document, self.cluster.tree], &member, path, report);
         Some(member)
     }
@@ -268,7 +268,7 @@ impl<'d> Common<'_, 'd> {
         if let Some(known) = self.shared.get(&key).filter(|_| is_shared) {
             return Arc::clone(known);
         }
-        let parts = Arc::new(parts::of(settings, &self.parts, role, address));
+        let parts = Arc::new(parts::digest_settings(settings, &self.parts, role, address));
         if is_shared {
             self.shared.insert(key, Arc::clone(&parts));
         }
@@ -315,7 +315,7 @@ fn read_role(
 ) -> Option<Role> {
     let own = entry.tree.get("role");
     if own.is_some() {
-        return settings::role(&entry.tree);
+        return settings::read_role(&entry.tree);
     }
     let settings = settings?;
     let role = settings.role;
@@ -349,7 +349,8 @@ fn read_ip(
     if !assigns && written.text().as_deref() == Some("auto") {
         let able: Vec<&str> =
             ROWS.iter().rev().filter(|row| row.learns_address).map(|row| row.name).collect();
-        let message = format!("ip: auto needs a provisioner that learns addresses: {}", one_of(&able));
+        let message =
+            format!("ip: auto needs a provisioner that learns addresses: {}", format_alternatives(&able));
         report.error(Problem {
             code: code::NO_IP,
             span: written.span,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::content::needs;
+use super::content::check_required_key;
 use super::context::CheckContext;
 use super::passed_keys::check_audit_rules;
 use crate::images::split_server;
@@ -17,10 +17,10 @@ use crate::syntax::tree::Tree;
 /// Checks how machines reach registries, and how people reach the API server.
 pub fn check_access(cx: &CheckContext<'_>, report: &mut Report) {
     let (proxy, path) = (cx.tree.get("proxy"), &cx.path.key("proxy"));
-    needs(proxy, "url", path, report);
+    check_required_key(proxy, "url", path, report);
     require_whole_login(proxy, path, report);
     for key in ["issuer", "clientId"] {
-        needs(cx.tree.get("oidc"), key, &cx.path.key("oidc"), report);
+        check_required_key(cx.tree.get("oidc"), key, &cx.path.key("oidc"), report);
     }
     check_audit_rules(cx.tree, cx.path, report);
     check_registries(cx, report);
@@ -28,7 +28,7 @@ pub fn check_access(cx: &CheckContext<'_>, report: &mut Report) {
 
 fn require_whole_login(settings: Option<&Tree>, path: &Path<'_>, report: &mut Report) {
     for (key, other) in [("username", "password"), ("password", "username")] {
-        needs(settings.filter(|settings| settings.get(key).is_some()), other, path, report);
+        check_required_key(settings.filter(|settings| settings.get(key).is_some()), other, path, report);
     }
 }
 
@@ -39,7 +39,7 @@ fn check_registries(cx: &CheckContext<'_>, report: &mut Report) {
         let (tree, path) = (&entry.tree, &above.key(&entry.key));
         require_whole_login(Some(tree), path, report);
         if &*entry.key == "*" || ["username", "password", "ca"].iter().all(|key| tree.get(key).is_none()) {
-            needs(Some(tree), "mirror", path, report);
+            check_required_key(Some(tree), "mirror", path, report);
         }
         let mirror = get::text(tree, &["mirror"]);
         let host = mirror.as_deref().map_or(&*entry.key, |mirror| split_server(mirror).0).to_owned();

@@ -17,7 +17,7 @@ const OF_THE_SYSTEM: &[&str] =
     &["", "/boot", "/etc", "/home", "/nix", "/run", "/tmp", "/usr", "/var", "/var/lib", "/var/log"];
 
 /// Checks the add-ons of a cluster.
-pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+pub fn check_addons(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let mut unfit = |at: &[&str], message: &str, help: &str| {
         refuse_setting(cx, at, code::UNFIT, message.to_owned(), help, report);
     };

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::super::fleet::cozystack::join_network;
+use super::super::fleet::cozystack::read_join_cidr;
 use super::super::fleet::distribution_setting;
 use super::super::fleet::distribution_setting::DistributionSetting;
 use super::super::fleet::member::Member;
@@ -26,7 +26,13 @@ use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 
 /// Checks the addresses of a cluster.
-pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &Tree, report: &mut Report) {
+pub fn check_addresses(
+    cx: &CheckContext<'_>,
+    ha: &Ha,
+    members: &[Member<'_>],
+    document: &Tree,
+    report: &mut Report,
+) {
     let networks = networks(cx);
     overlaps(cx, &networks, report);
     dns(cx, report);
@@ -37,7 +43,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &
         let is_one = check_host_address(vip, None, span, path, report);
         inside(vip, span, path, &networks, report);
         if is_one && !networks.iter().any(|net| net.net.contains(&vip)) {
-            super::vip::check(cx, ha.mode, vip, members, report);
+            super::vip::check_vip(cx, ha.mode, vip, members, report);
             super::vip::check_interface(cx, ha, members, report);
         }
     }
@@ -57,7 +63,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], document: &
             let (span, path) = (cx.span(&["ha", "vip"]), &high.key("vip"));
             report.error(Problem { code: code::VIP_IS_MACHINE, span, path, message, help });
         }
-        route::check(member, ip, is_one, &path, report);
+        route::check_machine_network(member, ip, is_one, &path, report);
         if let Some(first) = seen.insert(ip, &member.entry.key) {
             let message = format!("{ip} is also the address of {first}");
             report.error(Problem {
@@ -84,7 +90,7 @@ fn aside<'m>(
         let path = above.key(&member.entry.key);
         let owner = member.owner(&path, &["network"]);
         let owner = owner.as_path();
-        let links = route::links(&member.settings.tree).flat_map(route::addresses);
+        let links = route::list_links(&member.settings.tree).flat_map(route::list_static_addresses);
         let links = links.map(|(ip, written)| (ip, written.span, owner.key("network")));
         let second = read_addresses(&member.entry.tree).skip(1);
         let second = second.filter_map(|ip| Some((ip, member.entry.tree.get("ip")?.span, path.key("ip"))));
@@ -231,7 +237,7 @@ fn networks(cx: &CheckContext<'_>) -> Vec<Net> {
     let cozystack = cx.tree.get("cozystack").filter(|cozystack| is_asked_for(cozystack));
     if let Some(cozystack) = cozystack {
         let path = ["cozystack", "network", "joinCidr"];
-        let net = join_network(cozystack);
+        let net = read_join_cidr(cozystack);
         all.push(Net { name: path.join("."), net, span: cx.span(&path) });
     }
     let chart = cx.tree.at(&["helm", "charts", "kube-ovn"]);

@@ -5,15 +5,15 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Span;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 use crate::tool::nixos_anywhere::Flag;
-use crate::tool::nixos_anywhere::flag;
+use crate::tool::nixos_anywhere::classify_flag;
 
 /// Checks the settings.
-pub fn check(document: &Tree, report: &mut Report) {
+pub fn check_anywhere_settings(document: &Tree, report: &mut Report) {
     let Some(anywhere) = document.at(&["provisioning", "nixos-anywhere"]) else { return };
     let root = Path::Root;
     let path = root.key("provisioning");
@@ -58,18 +58,20 @@ fn flags(anywhere: &Tree, path: &Path<'_>, report: &mut Report) {
     let mut items = tree.items().iter().enumerate();
     while let Some((index, item)) = items.next() {
         let Some(text) = item.text() else { continue };
-        let (message, help) = match flag(&text) {
+        let (message, help) = match classify_flag(&text) {
             Flag::Takes(arguments) => {
                 let given = items.by_ref().take(arguments).count();
                 if given == arguments {
                     continue;
                 }
-                let message = format!("{} needs {arguments} more argument(s)", quoted(&text));
+                let message = format!("{} needs {arguments} more argument(s)", quote_for_message(&text));
                 (message, "write each argument as a separate item".to_owned())
             }
-            Flag::Managed(instead) => (format!("{} is set by nix8s", quoted(&text)), instead.to_owned()),
+            Flag::Managed(instead) => {
+                (format!("{} is set by nix8s", quote_for_message(&text)), instead.to_owned())
+            }
             Flag::Unknown => (
-                format!("{} is not a flag of nixos-anywhere that nix8s knows", quoted(&text)),
+                format!("{} is not a flag of nixos-anywhere that nix8s knows", quote_for_message(&text)),
                 "write the flag and each of its arguments as separate items".to_owned(),
             ),
         };

@@ -18,14 +18,14 @@ const OTHERS: &[&str] =
     &["balancer", "cilium", "cloud-controller", "cloud-provider", "kube-vip", "loxilb", "openelb", "purelb"];
 
 /// Checks the load balancers of a cluster.
-pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
+pub fn check_load_balancers(cx: &CheckContext<'_>, report: &mut Report) {
     let asks = |key: &str| cx.tree.get(key).is_some_and(is_asked_for);
     // `metallb` switches off the one of k3s, and Cozystack has its own. kubeadm and k0s never had one.
     if asks("cozystack") || asks("metallb") || cx.distribution != Distribution::K3s {
         return;
     }
-    let sets = objects::read(cx.tree, None);
-    let brought = sets.iter().find(|set| metallb::brings(set));
+    let sets = objects::read_object_sets(cx.tree, None);
+    let brought = sets.iter().find(|set| metallb::is_installed_by(set));
     let is_off = get::texts(cx.tree, &["k3s", "disable"]).iter().any(|word| word == OF_K3S);
     let has_other = get::text(cx.tree, &["network", "cni"]).is_some_and(|cni| OTHERS.contains(&cni.as_str()))
         || sets.iter().any(|set| OTHERS.iter().any(|name| set.name.contains(name)));

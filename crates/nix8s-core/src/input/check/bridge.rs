@@ -36,7 +36,7 @@ pub fn check_stacked_links(member: &Member<'_>, path: &Path<'_>, report: &mut Re
         report.warning(Problem { code: code::NO_EFFECT, span, path, message, help: Some(help) });
     }
     if let Some(vpn) = get::text(network, &["interface"]).filter(|name| is_vpn_interface(name))
-        && route::links(settings).next().is_none()
+        && route::list_links(settings).next().is_none()
     {
         let message = format!(
             "{vpn} belongs to a VPN, and no network card is configured: the installed machine would have no network"
@@ -52,7 +52,7 @@ fn list_entries<'t>(network: &'t Tree, key: &str) -> &'t [Entry] {
 }
 
 fn find_link<'t>(settings: &'t Tree, name: &str) -> Option<&'t Entry> {
-    route::links(settings).find(|link| *link.key == *name)
+    route::list_links(settings).find(|link| *link.key == *name)
 }
 
 fn find_bond<'t>(network: &'t Tree, card: &str) -> Option<&'t Entry> {

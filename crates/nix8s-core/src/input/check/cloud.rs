@@ -23,7 +23,7 @@ pub fn check_cloud_servers(
     report: &mut Report,
 ) {
     let provider = get::text(document, &["provisioning", "terraform", "provider"]);
-    let Some(cloud) = provider.and_then(|name| terraform::cloud(&name)) else { return };
+    let Some(cloud) = provider.and_then(|name| terraform::find_cloud(&name)) else { return };
     let servers = || members.iter().filter(|member| member.machine.provisioner == Provisioner::Terraform);
     let above = cx.path.key("members");
     for member in servers() {

@@ -3,7 +3,7 @@
 use super::super::fleet::member::Member;
 use super::super::get;
 use super::super::get::is_asked_for;
-use super::super::resolve::suggest;
+use super::super::resolve::suggest_name;
 use super::context::CheckContext;
 use crate::distribution::DistributionRow;
 use crate::distribution::ROWS;
@@ -18,12 +18,12 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 use crate::tool::lima::NETWORKS;
 
 /// Checks a cluster as a whole.
-pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+pub fn check_cluster(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
     control_planes(cx, ha, members, report);
     pods(cx, members, report);
     high_availability(cx, ha, members, report);
@@ -35,14 +35,14 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
         .into_iter()
         .filter_map(|key| cx.tree.entry(key))
     {
-        super::machine::empty(feature, cx.path, report);
+        super::machine::warn_about_empty_feature(feature, cx.path, report);
     }
-    super::content::check(cx, report);
-    super::addon::check(cx, members, report);
-    super::balancer::check(cx, report);
-    super::linstor::check(cx, members, report);
-    super::merge::check(cx, report);
-    super::distribution::check(cx, ha, report);
+    super::content::check_feature_settings(cx, report);
+    super::addon::check_addons(cx, members, report);
+    super::balancer::check_load_balancers(cx, report);
+    super::linstor::check_linstor(cx, members, report);
+    super::merge::check_server_side_apply(cx, report);
+    super::distribution::check_distribution(cx, ha, report);
     super::passed_flags::check_flags(cx, members, report);
     super::access::check_access(cx, report);
     super::nat::check_public_addresses(cx, ha, members, report);
@@ -167,15 +167,15 @@ fn first_server(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Repo
     let (span, path) = (named.span, &above.key("firstServer"));
     let control_planes =
         members.iter().filter(|m| m.machine.role == Role::ControlPlane).map(|m| &*m.entry.key);
-    let help = suggest(&name, control_planes);
+    let help = suggest_name(&name, control_planes);
     match members.iter().find(is_it) {
         Some(member) if member.machine.role == Role::ControlPlane => {}
         Some(_) => {
-            let message = format!("{} is not a control plane", quoted(&name));
+            let message = format!("{} is not a control plane", quote_for_message(&name));
             report.error(Problem { code: code::FIRST_SERVER, span, path, message, help });
         }
         None => {
-            let message = format!("{} is not a member of this cluster", quoted(&name));
+            let message = format!("{} is not a member of this cluster", quote_for_message(&name));
             report.error(Problem { code: code::FIRST_SERVER, span, path, message, help });
         }
     }
@@ -197,7 +197,7 @@ fn tests(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
 
 fn inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
     for (key, other) in [("accessKey", "secretKey"), ("secretKey", "accessKey")] {
-        super::content::needs(
+        super::content::check_required_key(
             cx.tree.get("backup").filter(|backup| backup.get(key).is_some()),
             other,
             &cx.path.key("backup"),
@@ -211,7 +211,7 @@ fn inline_secrets(cx: &CheckContext<'_>, report: &mut Report) {
         .tree
         .at(&["etcd", "snapshot", "s3"])
         .filter(|bucket| bucket.get("secretKey").as_ref().is_some_and(refers));
-    super::content::needs(
+    super::content::check_required_key(
         bucket,
         "accessKey",
         &Path::Printed(&format!("{}.etcd.snapshot.s3", cx.path)),

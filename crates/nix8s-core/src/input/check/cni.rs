@@ -1,7 +1,7 @@
 //! Checks `network.cni`: the pod network must suit the cluster, and be the only one.
 
 use super::super::fleet::cni::Facts;
-use super::super::fleet::cni::row;
+use super::super::fleet::cni::find_pod_network;
 use super::super::fleet::distribution_setting::FLANNEL;
 use super::super::get;
 use super::super::get::is_asked_for;
@@ -15,7 +15,7 @@ use crate::syntax::report::Report;
 const AT: &[&str] = &["network", "cni"];
 
 /// Checks the pod network of a cluster.
-pub fn check(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
+pub fn check_pod_network(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
     let Some(cni) = get::text(cx.tree, AT) else { return };
     let mut unfit = |message: String, help: &str| refuse_setting(cx, AT, code::UNFIT, message, help, report);
     if cx.tree.get("cozystack").is_some_and(is_asked_for) {
@@ -24,7 +24,7 @@ pub fn check(cx: &CheckContext<'_>, facts: &Facts<'_>, report: &mut Report) {
     if let Some(other) = configured_otherwise(cx, &cni) {
         return unfit(format!("it is {cni}, and {other}"), "keep one of the two");
     }
-    let Some(row) = row(cx.tree, cx.distribution) else { return };
+    let Some(row) = find_pod_network(cx.tree, cx.distribution) else { return };
     if !facts.has_kube_proxy && !row.replaces_kube_proxy {
         let message = format!("{cni} needs kube-proxy, which is switched off");
         return unfit(message, "leave kube-proxy on, or use cilium or calico, which do not need it");

@@ -4,7 +4,7 @@ use super::super::fleet::cni;
 use super::super::fleet::objects;
 use super::super::get;
 use super::super::get::is_asked_for;
-use super::super::resolve::suggest;
+use super::super::resolve::suggest_name;
 use super::context::CheckContext;
 use crate::syntax::code;
 use crate::syntax::report::Path;
@@ -13,7 +13,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks that each feature has the settings that it needs.
-pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
+pub fn check_feature_settings(cx: &CheckContext<'_>, report: &mut Report) {
     gates(cx, report);
     charts(cx, report);
     manifests(cx, report);
@@ -22,12 +22,12 @@ pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
     if cx.tree.at(&["etcd", "snapshot", "s3"]).is_some() {
         let above = cx.path.key("etcd");
         let above = above.key("snapshot");
-        needs(cx.tree.at(&["etcd", "snapshot", "s3"]), "bucket", &above.key("s3"), report);
+        check_required_key(cx.tree.at(&["etcd", "snapshot", "s3"]), "bucket", &above.key("s3"), report);
     }
 }
 
 /// Reports a missing key that a map requires.
-pub fn needs(tree: Option<&Tree>, key: &str, path: &Path<'_>, report: &mut Report) {
+pub fn check_required_key(tree: Option<&Tree>, key: &str, path: &Path<'_>, report: &mut Report) {
     let Some(tree) = tree.filter(|tree| matches!(tree.value, crate::syntax::tree::Value::Map(_))) else {
         return;
     };
@@ -38,7 +38,7 @@ pub fn needs(tree: Option<&Tree>, key: &str, path: &Path<'_>, report: &mut Repor
 }
 
 /// Reports a command that names no program: it would do nothing, successfully.
-pub fn runs_something(tree: &Tree, key: &str, path: &Path<'_>, report: &mut Report) {
+pub fn check_command_not_empty(tree: &Tree, key: &str, path: &Path<'_>, report: &mut Report) {
     let Some(command) = tree.get(key) else { return };
     let first = match &command.value {
         crate::syntax::tree::Value::List(items) => items.first().and_then(Tree::text),
@@ -51,7 +51,7 @@ pub fn runs_something(tree: &Tree, key: &str, path: &Path<'_>, report: &mut Repo
 }
 
 /// Reports an error unless exactly one of these keys is given.
-pub fn exactly_one(tree: &Tree, keys: &[&str], path: &Path<'_>, report: &mut Report) {
+pub fn check_exactly_one_key(tree: &Tree, keys: &[&str], path: &Path<'_>, report: &mut Report) {
     let given: Vec<&str> = keys.iter().copied().filter(|key| tree.get(key).is_some()).collect();
     if given.len() == 1 || !matches!(tree.value, crate::syntax::tree::Value::Map(_)) {
         return;
@@ -71,20 +71,20 @@ fn items<'t>(tree: &'t Tree, path: &[&str]) -> &'t [Tree] {
 fn gates(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("gates");
     for (index, gate) in items(cx.tree, &["gates", "http"]).iter().enumerate() {
-        needs(Some(gate), "url", &above.key("http").item(index), report);
+        check_required_key(Some(gate), "url", &above.key("http").item(index), report);
     }
     for (index, gate) in items(cx.tree, &["gates", "script"]).iter().enumerate() {
         let above = above.key("script");
         let path = &above.item(index);
-        needs(Some(gate), "run", path, report);
-        runs_something(gate, "run", path, report);
+        check_required_key(Some(gate), "run", path, report);
+        check_command_not_empty(gate, "run", path, report);
     }
     for (index, gate) in items(cx.tree, &["gates", "promql"]).iter().enumerate() {
         let above = above.key("promql");
         let path = &above.item(index);
-        needs(Some(gate), "url", path, report);
-        needs(Some(gate), "query", path, report);
-        exactly_one(gate, &["below", "above"], path, report);
+        check_required_key(Some(gate), "url", path, report);
+        check_required_key(Some(gate), "query", path, report);
+        check_exactly_one_key(gate, &["below", "above"], path, report);
     }
 }
 
@@ -92,10 +92,10 @@ fn charts(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("helm");
     let charts = cx.tree.at(&["helm", "charts"]).map(Tree::entries).unwrap_or_default();
     // nix8s knows the charts of the pod network and of other features.
-    let mut known: Vec<&str> = objects::of_features(cx.tree).iter().map(|own| own.row.name).collect();
-    known.extend(cni::row(cx.tree, cx.distribution).map(|row| row.chart.name));
+    let mut known: Vec<&str> = objects::list_feature_charts(cx.tree).iter().map(|own| own.row.name).collect();
+    known.extend(cni::find_pod_network(cx.tree, cx.distribution).map(|row| row.chart.name));
     for entry in charts.iter().filter(|entry| !known.contains(&&*entry.key)) {
-        needs(Some(&entry.tree), "chart", &above.key("charts").key(&entry.key), report);
+        check_required_key(Some(&entry.tree), "chart", &above.key("charts").key(&entry.key), report);
     }
     for entry in charts {
         check_ignored_fields(&entry.tree, &above.key("charts").key(&entry.key), report);
@@ -111,10 +111,10 @@ fn manifests(cx: &CheckContext<'_>, report: &mut Report) {
         let kinds = ["file", "dir", "url", "content", "kustomize"];
         let resources = above.key("resources");
         let path = &resources.key(&entry.key);
-        exactly_one(&entry.tree, &kinds, path, report);
+        check_exactly_one_key(&entry.tree, &kinds, path, report);
         check_ignored_fields(&entry.tree, path, report);
         if entry.tree.get("sha256").is_some() {
-            needs(Some(&entry.tree), "url", path, report);
+            check_required_key(Some(&entry.tree), "url", path, report);
         }
     }
     let names: Vec<&str> = resources.iter().map(|entry| &*entry.key).collect();
@@ -124,7 +124,7 @@ fn manifests(cx: &CheckContext<'_>, report: &mut Report) {
 fn check_ignored_fields(set: &Tree, path: &Path<'_>, report: &mut Report) {
     for (index, entry) in items(set, &["ignoreFields"]).iter().enumerate() {
         for key in ["kind", "paths"] {
-            needs(Some(entry), key, &path.key("ignoreFields").item(index), report);
+            check_required_key(Some(entry), key, &path.key("ignoreFields").item(index), report);
         }
     }
 }
@@ -132,8 +132,8 @@ fn check_ignored_fields(set: &Tree, path: &Path<'_>, report: &mut Report) {
 fn ordered(order: &[Tree], names: &[&str], path: &Path<'_>, report: &mut Report) {
     for (index, item) in order.iter().enumerate() {
         let Some(name) = item.text().filter(|name| !names.contains(&&**name)) else { continue };
-        let message = format!("there is no {}", crate::syntax::report::quoted(&name));
-        let help = suggest(&name, names.iter().copied());
+        let message = format!("there is no {}", crate::syntax::report::quote_for_message(&name));
+        let help = suggest_name(&name, names.iter().copied());
         let path = &path.item(index);
         report.error(Problem { code: code::UNKNOWN_NAME, span: item.span, path, message, help });
     }
@@ -144,9 +144,9 @@ fn metallb(cx: &CheckContext<'_>, report: &mut Report) {
         return;
     };
     let path = &cx.path.key("metallb");
-    needs(Some(metallb), "addresses", path, report);
+    check_required_key(Some(metallb), "addresses", path, report);
     if get::text(metallb, &["mode"]).as_deref() == Some("bgp") {
-        needs(Some(metallb), "peers", path, report);
+        check_required_key(Some(metallb), "peers", path, report);
     }
 }
 

@@ -17,13 +17,15 @@ use crate::syntax::tree::Tree;
 
 /// The first and the last address, if the boot server assigns addresses at all.
 fn read_range(document: &Tree) -> Option<(IpAddr, IpAddr)> {
-    let dhcp = pxe::read(document).dhcp;
+    let dhcp = pxe::read_settings(document).dhcp;
     dhcp.range.filter(|_| dhcp.mode == DhcpMode::Full)
 }
 
 /// Warns if the range leaves its subnet. Only the boot server refuses such a range, so other commands keep working.
 pub fn check_range_in_subnet(document: &Tree, report: &mut Report) {
-    let (Some((first, last)), Some(subnet)) = (read_range(document), pxe::read(document).dhcp.subnet) else {
+    let (Some((first, last)), Some(subnet)) =
+        (read_range(document), pxe::read_settings(document).dhcp.subnet)
+    else {
         return;
     };
     if subnet.contains(&first) && subnet.contains(&last) {
@@ -71,7 +73,7 @@ pub fn check_addresses_outside_range(
             warn((ip, ip), written.span, &above.key(&member.entry.key).key("ip"));
         }
     }
-    for pool in pool::of(cx.tree) {
+    for pool in pool::list_pools(cx.tree) {
         warn(pool.ends, pool.tree.span, &cx.path.key("metallb").key("addresses").item(pool.index));
     }
 }

@@ -49,7 +49,7 @@ const PLACES: &[(&str, &str)] =
 const TAKEN: &[u16] = &[2379, 2380, API_PORT, 6444, 10248, 10249, 10250, 10256, 10257, 10259];
 
 /// Checks the settings of the distribution.
-pub fn check(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
+pub fn check_distribution(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     port(cx, ha, report);
     authority(cx, report);
     mesh(cx, report);
@@ -64,7 +64,7 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
             of_k3s_alone(cx, report);
         }
         Distribution::K0s => {
-            super::k0s::check(cx, ha, report);
+            super::k0s::check_k0s(cx, ha, report);
             of_k3s_alone(cx, report);
         }
     }
@@ -106,7 +106,7 @@ fn authority(cx: &CheckContext<'_>, report: &mut Report) {
         );
     }
     for key in files {
-        super::content::needs(cx.tree.get("pki"), key, &cx.path.key("pki"), report);
+        super::content::check_required_key(cx.tree.get("pki"), key, &cx.path.key("pki"), report);
     }
     if get::text(cx.tree, &["pki", "caKey"]).is_some_and(|key| key.contains("-----BEGIN")) {
         let help = "store the key with `nix8s secrets set ca-key`, and write `${secret:ca-key}` here";
@@ -167,7 +167,7 @@ fn mesh(cx: &CheckContext<'_>, report: &mut Report) {
 fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
     let above = cx.path.key("k3s");
     let mut refuse = |name: &str, span, path: &Path<'_>| {
-        let Some(why) = flags::refused(name) else { return };
+        let Some(why) = flags::find_refusal(name) else { return };
         let message = format!("{name} cannot be set: {why}");
         report.error(Problem { code: code::FLAG, span, path, message, help: Some("remove it".to_owned()) });
     };
@@ -178,7 +178,7 @@ fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
         let items = cx.tree.at(&["k3s", "extraArgs", role]).map(Tree::items).unwrap_or_default();
         for (index, item) in items.iter().enumerate() {
             let text = item.text().unwrap_or_default();
-            let (configured, _) = flags::read([&*text]);
+            let (configured, _) = flags::parse_arguments([&*text]);
             if let [flag] = configured.as_slice() {
                 refuse(&flag.name, item.span, &above.key("extraArgs").key(role).item(index));
             }
@@ -202,7 +202,7 @@ fn components(cx: &CheckContext<'_>, report: &mut Report) {
             "kube-proxy" => Some("write config: { disable-kube-proxy: true }".to_owned()),
             "flannel" => Some("write config: { flannel-backend: none }".to_owned()),
             "network-policy" => Some("write config: { disable-network-policy: true }".to_owned()),
-            other => super::super::resolve::suggest(other, COMPONENTS.iter().copied()),
+            other => super::super::resolve::suggest_name(other, COMPONENTS.iter().copied()),
         };
         let message = format!("{word} is not a component of k3s: nothing changes");
         report.warning(Problem { code: code::NO_EFFECT, span: item.span, path, message, help });
@@ -235,7 +235,7 @@ fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
             "{} is neither a kubeadm configuration kind nor a key of ClusterConfiguration",
             entry.key
         );
-        let help = super::super::resolve::suggest(&entry.key, KUBEADM.iter().copied());
+        let help = super::super::resolve::suggest_name(&entry.key, KUBEADM.iter().copied());
         let (span, path) = (entry.key_span, &above.key(&entry.key));
         report.error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
     }
@@ -266,7 +266,7 @@ fn kubeadm(cx: &CheckContext<'_>, report: &mut Report) {
 /// Refuses settings that nix8s supports with k3s only.
 fn of_k3s_alone(cx: &CheckContext<'_>, report: &mut Report) {
     let distribution = cx.distribution;
-    let tenth = super::super::fleet::network::tenth(cx.network.service_cidr.first());
+    let tenth = super::super::fleet::network::compute_dns_address(cx.network.service_cidr.first());
     if cx.network.cluster_dns != tenth && tenth.is_ipv4() {
         let message = format!("{distribution} always gives DNS the tenth address of serviceCidr, {tenth}");
         refuse_setting(cx, &["network", "clusterDns"], code::UNFIT, message, "remove it", report);

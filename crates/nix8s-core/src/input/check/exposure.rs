@@ -26,7 +26,12 @@ struct Tunnel {
 }
 
 /// Checks that the tunnel of the pod network is not open to everyone on a machine with a public address.
-pub fn check(cx: &CheckContext<'_>, document: &Tree, members: &[Member<'_>], report: &mut Report) {
+pub fn check_tunnel_exposure(
+    cx: &CheckContext<'_>,
+    document: &Tree,
+    members: &[Member<'_>],
+    report: &mut Report,
+) {
     let Some(tunnel) = find_tunnel(cx) else { return };
     if tunnel.can_be_restricted && members.iter().all(names_its_interface) {
         return;

@@ -4,7 +4,7 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 
 /// The sources of a cluster's objects: the table, the entries in it, and the keys with paths.
@@ -12,7 +12,7 @@ const SETS: [(&str, &str, &[&str]); 2] =
     [("manifests", "resources", &["file", "dir", "kustomize"]), ("helm", "charts", &["valuesFile"])];
 
 /// Reports missing files; `is_there` looks one up.
-pub fn check(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Report) {
+pub fn check_files_exist(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Report) {
     let mut observation = |tree: &Tree, keys: &[&str], above: &Path<'_>| {
         for entry in tree.entries().iter().filter(|entry| keys.contains(&&*entry.key)) {
             let Some(name) = entry.tree.text().filter(|name| !is_there(name)) else { continue };
@@ -20,7 +20,7 @@ pub fn check(document: &Tree, is_there: impl Fn(&str) -> bool, report: &mut Repo
                 code: code::NO_FILE,
                 span: entry.tree.span,
                 path: &above.key(&entry.key),
-                message: format!("{} does not exist", quoted(&name)),
+                message: format!("{} does not exist", quote_for_message(&name)),
                 help: Some("paths are relative to the project directory".to_owned()),
             });
         }

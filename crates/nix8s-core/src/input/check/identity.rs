@@ -31,7 +31,7 @@ pub type Names = BTreeMap<MachineName, Span>;
 pub type Macs = BTreeMap<MacAddr, Uses>;
 
 /// Counts the uses of MAC addresses in the whole document.
-pub fn count(document: &Tree, templates: &Templates) -> Macs {
+pub fn count_macs(document: &Tree, templates: &Templates) -> Macs {
     let mut macs = Macs::new();
     let clusters = document.get("clusters").map(Tree::entries).unwrap_or_default();
     let members = clusters.iter().filter_map(|c| c.tree.get("members")).flat_map(|members| members.entries());
@@ -56,7 +56,7 @@ fn own_mac(member: &Tree) -> Option<MacAddr> {
 }
 
 /// Checks the names and MAC addresses of a cluster's members.
-pub fn check(
+pub fn check_names_and_macs(
     cx: &CheckContext<'_>,
     members: &[Member<'_>],
     macs: &Macs,

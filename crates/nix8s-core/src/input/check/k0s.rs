@@ -1,7 +1,7 @@
 //! Refuses settings of k0s that its systems do not support. `nix/distributions/k0s` refuses the same.
 
 use super::super::get::is_asked_for;
-use super::super::resolve::suggest;
+use super::super::resolve::suggest_name;
 use super::context::CheckContext;
 use super::context::refuse_setting;
 use crate::distribution::k0s::refused;
@@ -14,7 +14,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks the settings of k0s.
-pub fn check(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
+pub fn check_k0s(cx: &CheckContext<'_>, ha: &Ha, report: &mut Report) {
     arguments(cx, report);
     settings(cx, report);
     components(cx, report);
@@ -44,7 +44,7 @@ fn arguments(cx: &CheckContext<'_>, report: &mut Report) {
         let items = cx.tree.at(&["k0s", "extraArgs", role]).map(Tree::items).unwrap_or_default();
         for (index, item) in items.iter().enumerate() {
             let text = item.text().unwrap_or_default();
-            let Some(why) = refused::flag(&text) else { continue };
+            let Some(why) = refused::check_flag(&text) else { continue };
             let name = text.split('=').next().unwrap_or_default();
             let message = format!("{name} cannot be set: {why}");
             let (span, above) = (item.span, above.key(role));
@@ -66,7 +66,7 @@ fn settings(cx: &CheckContext<'_>, report: &mut Report) {
             report.error(Problem { code: code::UNKNOWN_KEY, span, path, message, help });
         }
     }
-    for (key, why) in refused::settings() {
+    for (key, why) in refused::list_settings() {
         let at: Vec<&str> = ["k0s", "config", "spec"].into_iter().chain(key.split('.')).collect();
         if cx.tree.at(&at).is_some() {
             refuse_setting(cx, &at, code::UNFIT, format!("it cannot be set: {why}"), "remove it", report);
@@ -86,9 +86,9 @@ fn components(cx: &CheckContext<'_>, report: &mut Report) {
             let message = "control planes join through it".to_owned();
             let help = Some("remove it".to_owned());
             report.error(Problem { code: code::UNFIT, span, path, message, help });
-        } else if !refused::components().any(|known| known == word) {
+        } else if !refused::list_optional_components().any(|known| known == word) {
             let message = format!("{word} is not a component of k0s");
-            let help = suggest(&word, refused::components());
+            let help = suggest_name(&word, refused::list_optional_components());
             report.error(Problem { code: code::WORD, span, path, message, help });
         }
     }

@@ -9,7 +9,7 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks the disk layout in `install`.
-pub fn check(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+pub fn check_disk_layout(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let tree = &*member.settings.tree;
     let Some(install) = tree.get("install").filter(|_| member.settings.install) else { return };
     let mut say = |at: &[&str], message: &str, help: &str| {

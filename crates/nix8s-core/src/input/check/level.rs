@@ -1,17 +1,17 @@
 //! Refuses settings that exclude each other in one template or member. Checked before templates and members are merged.
 
-use super::super::fleet::settings::custom_devices;
+use super::super::fleet::settings::list_disko_devices;
 use super::super::get;
 use crate::setting::form;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 
 /// Checks every template and member of a document.
-pub fn check(document: &Tree, report: &mut Report) {
+pub fn check_templates_and_members(document: &Tree, report: &mut Report) {
     let nodes = Path::Root.key("nodes");
     for template in document.get("nodes").map(Tree::entries).unwrap_or_default() {
         level(&template.tree, &nodes.key(&template.key), report);
@@ -45,9 +45,9 @@ fn level(tree: &Tree, path: &Path<'_>, report: &mut Report) {
         let path = &path.key("install");
         report.error(Problem { code: code::INSTALL_AND_DISKO, span: layout.span, path, message, help });
     }
-    for (device, span) in custom_devices(disko) {
+    for (device, span) in list_disko_devices(disko) {
         if (form::DEVICE.check)(&device).is_err() {
-            let message = format!("{} is not {}", quoted(&device), form::DEVICE.what);
+            let message = format!("{} is not {}", quote_for_message(&device), form::DEVICE.what);
             report.error(Problem { code: code::FORM, span, path: &path.key("disko"), message, help: None });
         }
     }

@@ -52,7 +52,7 @@ struct Links<'t> {
 }
 
 /// Checks the links of a machine.
-pub fn check(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+pub fn check_links(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     let Some(network) = member.settings.tree.get("network") else { return };
     let entries = |key: &str| network.get(key).map(Tree::entries).unwrap_or_default();
     let links = Links {
@@ -153,7 +153,7 @@ impl Links<'_> {
                 if !BOND_OPTIONS.contains(&&*option.key) {
                     let message = format!("{} is not an option of bonds", option.key);
                     let known = BOND_OPTIONS.iter().copied();
-                    let help = super::super::resolve::suggest(&option.key, known).unwrap_or_default();
+                    let help = super::super::resolve::suggest_name(&option.key, known).unwrap_or_default();
                     say(option.key_span, "bonds", message, &help);
                 } else if &*option.key == "primary"
                     && option.tree.text().is_some_and(|one| !parts.contains(&one.into_owned()))

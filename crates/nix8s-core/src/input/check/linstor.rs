@@ -14,7 +14,7 @@ use crate::syntax::tree::Span;
 const NAME_MIN: usize = 3;
 
 /// Checks `linstor` of a cluster, and the disks for it.
-pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+pub fn check_linstor(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let has_cozystack = cx.tree.get("cozystack").is_some_and(is_asked_for);
     let with_disks = members.iter().filter(|member| Source::of(member).is_some()).count();
     let Some(entry) = cx.tree.entry("linstor").filter(|_| linstor::is_on(cx.tree)) else {
@@ -35,7 +35,7 @@ pub fn check(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report)
         let help = Some(help.to_owned());
         report.warning(Problem { code: code::NO_STORAGE, span, path, message, help });
     };
-    let copies = linstor::copies(cx.tree);
+    let copies = linstor::read_copy_count(cx.tree);
     if with_disks < copies {
         let message = format!(
             "replicated volumes have {copies} copies, and {with_disks} machines have disks for LINSTOR"

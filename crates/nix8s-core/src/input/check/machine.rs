@@ -19,20 +19,24 @@ use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Checks a machine.
-pub fn check(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
+pub fn check_machine(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
     layout(member, path, report);
-    super::layout::check(member, path, report);
-    super::link::check(member, path, report);
+    super::layout::check_disk_layout(member, path, report);
+    super::link::check_links(member, path, report);
     super::bridge::check_stacked_links(member, path, report);
     hardware(member, path, report);
     warn_about_unknown_profiles(member, path, report);
     options(member, &member.owner(path, &["nixos"]).as_path(), report);
     let extensions = member.settings.tree.get("extensions").map(Tree::entries).unwrap_or_default();
     let owner = member.owner(path, &["extensions"]);
-    extensions.iter().for_each(|extension| empty(extension, &owner.as_path().key("extensions"), report));
+    extensions.iter().for_each(|extension| {
+        warn_about_empty_feature(extension, &owner.as_path().key("extensions"), report)
+    });
     let encryption = member.settings.tree.get("install").and_then(|install| install.entry("encryption"));
     let owner = member.owner(path, &["install"]);
-    encryption.into_iter().for_each(|entry| empty(entry, &owner.as_path().key("install"), report));
+    encryption
+        .into_iter()
+        .for_each(|entry| warn_about_empty_feature(entry, &owner.as_path().key("install"), report));
     if !is_plain(&member.settings.tree) {
         disks(member, &member.owner(path, &["install", "extensions", "disko"]).as_path(), report);
         let owner = member.owner(path, &["install"]);
@@ -49,8 +53,10 @@ fn warn_about_unknown_profiles(member: &Member<'_>, path: &Path<'_>, report: &mu
         let Some(name) = profile.text().filter(|name| !PROFILES.contains(&&**name)) else { continue };
         let message =
             format!("nix8s has no profile {name}, so the name has no effect unless your own modules read it");
-        let (owner, help) =
-            (member.owner(path, &["profiles"]), super::super::resolve::suggest(&name, PROFILES.into_iter()));
+        let (owner, help) = (
+            member.owner(path, &["profiles"]),
+            super::super::resolve::suggest_name(&name, PROFILES.into_iter()),
+        );
         report.warning(Problem {
             code: code::NO_EFFECT,
             span: profile.span,
@@ -91,7 +97,7 @@ fn hardware(member: &Member<'_>, path: &Path<'_>, report: &mut Report) {
 }
 
 /// Warns about an empty map, which does not switch a feature on.
-pub fn empty(feature: &Entry, above: &Path<'_>, report: &mut Report) {
+pub fn warn_about_empty_feature(feature: &Entry, above: &Path<'_>, report: &mut Report) {
     if matches!(&feature.tree.value, Value::Map(entries) if entries.is_empty()) && !is_extension(&feature.key)
     {
         let message = format!("has no effect: it is empty, so {} stays off", feature.key);

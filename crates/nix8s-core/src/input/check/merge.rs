@@ -6,7 +6,7 @@ use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
 
 /// Warns about each set of objects with `false`.
-pub fn check(cx: &CheckContext<'_>, report: &mut Report) {
+pub fn check_server_side_apply(cx: &CheckContext<'_>, report: &mut Report) {
     let Some(sets) = cx.tree.at(&["manifests", "resources"]) else {
         return;
     };

@@ -5,12 +5,17 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 
 /// Reports each of the members' `nixosModules` that does not exist; `is_there` looks one up in the project.
-pub fn check(document: &Tree, templates: &Templates, is_there: impl Fn(&str) -> bool, report: &mut Report) {
-    let is_in_project = |name: &str| topmost(name).is_some() && is_there(name);
+pub fn check_modules_exist(
+    document: &Tree,
+    templates: &Templates,
+    is_there: impl Fn(&str) -> bool,
+    report: &mut Report,
+) {
+    let is_in_project = |name: &str| find_top_level_entry(name).is_some() && is_there(name);
     let clusters = Path::Root.key("clusters");
     for cluster in document.get("clusters").map(Tree::entries).unwrap_or_default() {
         let members = clusters.key(&cluster.key);
@@ -27,7 +32,7 @@ pub fn check(document: &Tree, templates: &Templates, is_there: impl Fn(&str) -> 
                     code: code::NO_MODULE,
                     span: module.span,
                     path: &at.item(index),
-                    message: format!("{} is not in the project directory", quoted(&name)),
+                    message: format!("{} is not in the project directory", quote_for_message(&name)),
                     help: Some(
                         "copy the file into the project directory, and use its relative path".to_owned(),
                     ),
@@ -38,7 +43,7 @@ pub fn check(document: &Tree, templates: &Templates, is_there: impl Fn(&str) -> 
 }
 
 /// The top-level file or directory of a module's path; `None` if the path leaves the project.
-pub fn topmost(module: &str) -> Option<&str> {
+pub fn find_top_level_entry(module: &str) -> Option<&str> {
     let mut parts = module.split('/').filter(|part| *part != ".");
     let first = parts.next().filter(|first| !first.is_empty() && *first != "..")?;
     if parts.any(|part| part == "..") { None } else { Some(first) }

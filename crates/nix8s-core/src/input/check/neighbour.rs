@@ -25,7 +25,11 @@ struct Taken<'f> {
 }
 
 /// Checks that no address is in two clusters.
-pub fn check(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, report: &mut Report) {
+pub fn check_addresses_across_clusters(
+    document: &Tree,
+    clusters: &BTreeMap<ClusterName, Arc<Cluster>>,
+    report: &mut Report,
+) {
     if clusters.len() < 2 {
         return;
     }
@@ -58,7 +62,7 @@ fn pools(
         let path = above.key(cluster.name.as_str());
         let Some(tree) = document.at(&["clusters", cluster.name.as_str()]) else { continue };
         let first = before.len();
-        for pool in pool::of(tree) {
+        for pool in pool::list_pools(tree) {
             let this = Taken { cluster, machine: None };
             let is_near =
                 |other: &Taken<'_>| other.cluster.name != cluster.name && this.meets(other) != Meets::Never;
@@ -68,10 +72,10 @@ fn pools(
                 other.ends.0 <= pool.ends.1 && pool.ends.0 <= other.ends.1 && is_near(whose)
             });
             if let Some((ip, other)) = whose {
-                pool::say(&path, &pool, format!("has {ip}, {}", other.whose()), report);
+                pool::report_address_in_pool(&path, &pool, format!("has {ip}, {}", other.whose()), report);
             } else if let Some((_, other)) = same {
                 let message = format!("has addresses that MetalLB of {} also assigns", other.cluster.name);
-                pool::say(&path, &pool, message, report);
+                pool::report_address_in_pool(&path, &pool, message, report);
             }
             before.push((pool, this));
         }

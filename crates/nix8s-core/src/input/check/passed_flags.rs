@@ -182,8 +182,8 @@ fn refuse_flag_of_machine(
 ) {
     let name = &flag.name;
     let managed = match flag.program {
-        known_flags::K3S => flags::refused(name),
-        known_flags::K0S => refused::flag(&format!("--{name}")),
+        known_flags::K3S => flags::find_refusal(name),
+        known_flags::K0S => refused::check_flag(&format!("--{name}")),
         _ => None,
     };
     if let Some(why) = managed {

@@ -1,15 +1,15 @@
 //! Checks the keys of the maps that are passed through to Kubernetes, which ignores unknown keys.
 
-use super::content::needs;
+use super::content::check_required_key;
 use crate::distribution::known_flags;
 use crate::input::fleet::passed_flags::find_key;
 use crate::input::get;
-use crate::input::resolve::suggest;
+use crate::input::resolve::suggest_name;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 
@@ -27,8 +27,9 @@ pub fn check_kubeadm_keys(settings: &Tree, above: &Path<'_>, report: &mut Report
             let path = format!("{above}.{key}");
             let path = &Path::Printed(&path);
             for entry in list_unknown_keys(tree, known) {
-                let message = format!("{name} has no key {}, so Kubernetes ignores it", quoted(&entry.key));
-                let help = suggest(&entry.key, known.split_whitespace());
+                let message =
+                    format!("{name} has no key {}, so Kubernetes ignores it", quote_for_message(&entry.key));
+                let help = suggest_name(&entry.key, known.split_whitespace());
                 report.warning(Problem {
                     code: code::UNKNOWN_FLAG,
                     span: entry.key_span,
@@ -54,17 +55,17 @@ pub fn check_audit_rules(cluster: &Tree, above: &Path<'_>, report: &mut Report) 
         cluster.at(&["audit", "rules"]).map(Tree::items).unwrap_or_default().iter().enumerate()
     {
         let path = &rules.item(index);
-        needs(Some(rule), "level", path, report);
+        check_required_key(Some(rule), "level", path, report);
         if let Some(level) =
             get::text(rule, &["level"]).filter(|level| !AUDIT_LEVELS.contains(&level.as_str()))
         {
-            let message = format!("{} is not a level of an audit policy", quoted(&level));
-            let help = suggest(&level, AUDIT_LEVELS.into_iter());
+            let message = format!("{} is not a level of an audit policy", quote_for_message(&level));
+            let help = suggest_name(&level, AUDIT_LEVELS.into_iter());
             report.error(Problem { code: code::UNFIT, span: rule.span, path, message, help });
         }
         for entry in list_unknown_keys(rule, known_flags::AUDIT_RULE_KEYS) {
-            let message = format!("an audit rule has no key {}", quoted(&entry.key));
-            let help = suggest(&entry.key, known_flags::AUDIT_RULE_KEYS.split_whitespace());
+            let message = format!("an audit rule has no key {}", quote_for_message(&entry.key));
+            let help = suggest_name(&entry.key, known_flags::AUDIT_RULE_KEYS.split_whitespace());
             report.error(Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help });
         }
     }

@@ -31,26 +31,27 @@ pub struct Pool<'d> {
 }
 
 /// The ranges of a cluster's MetalLB.
-pub fn of(cluster: &Tree) -> impl Iterator<Item = Pool<'_>> {
+pub fn list_pools(cluster: &Tree) -> impl Iterator<Item = Pool<'_>> {
     let metallb = cluster.get("metallb").filter(|metallb| is_asked_for(metallb));
     let written = metallb.and_then(|metallb| metallb.get("addresses")).map(Tree::items).unwrap_or_default();
     written.iter().enumerate().filter_map(|(index, tree)| {
         let text = tree.text()?;
         let net = || text.parse::<IpNet>().ok().map(|net| (net.network(), net.broadcast()));
-        Some(Pool { ends: form::range(&text).or_else(net)?, index, tree })
+        Some(Pool { ends: form::parse_address_range(&text).or_else(net)?, index, tree })
     })
 }
 
 /// Checks that no range contains the vip, an address or gateway of a machine, or an address inside the cluster.
-pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
-    let mut pools = of(cx.tree).peekable();
+pub fn check_pools(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mut Report) {
+    let mut pools = list_pools(cx.tree).peekable();
     if pools.peek().is_none() {
         return;
     }
     let mut taken: BTreeMap<IpAddr, String> = BTreeMap::new();
     for member in members {
         let (name, network) = (&member.entry.key, member.settings.tree.get("network"));
-        let links = route::links(&member.settings.tree).flat_map(route::addresses).map(|(ip, _)| ip);
+        let links =
+            route::list_links(&member.settings.tree).flat_map(route::list_static_addresses).map(|(ip, _)| ip);
         for ip in member.machine.ip.into_iter().chain(read_addresses(&member.entry.tree)).chain(links) {
             taken.entry(ip).or_insert_with(|| format!("the address of {name}"));
         }
@@ -66,7 +67,12 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
         let meets = |net: &IpNet| net.network() <= pool.ends.1 && pool.ends.0 <= net.broadcast();
         let met = inside.iter().find_map(|(of, nets)| Some((of, nets.iter().find(meets)?)));
         if let Some((of, net)) = met {
-            say(cx.path, &pool, format!("has addresses of the {of} network, {net}"), report);
+            report_address_in_pool(
+                cx.path,
+                &pool,
+                format!("has addresses of the {of} network, {net}"),
+                report,
+            );
             continue;
         }
         let mut found = taken.range(pool.ends.0..=pool.ends.1);
@@ -75,12 +81,12 @@ pub fn check(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], report: &mu
             0 => String::new(),
             more => format!(", and {more} more that are taken"),
         };
-        say(cx.path, &pool, format!("has {ip}, {whose}{more}"), report);
+        report_address_in_pool(cx.path, &pool, format!("has {ip}, {whose}{more}"), report);
     }
 }
 
 /// Reports a range that contains an address that something else uses.
-pub fn say(cluster: &Path<'_>, pool: &Pool<'_>, message: String, report: &mut Report) {
+pub fn report_address_in_pool(cluster: &Path<'_>, pool: &Pool<'_>, message: String, report: &mut Report) {
     let above = cluster.key("metallb");
     let above = above.key("addresses");
     let help = Some("use a range of the machines' network that nothing else uses".to_owned());

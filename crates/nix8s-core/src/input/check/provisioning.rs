@@ -1,25 +1,25 @@
 //! Checks `provisioning` as a whole.
 
 use super::super::get;
-use super::super::resolve::suggest;
+use super::super::resolve::suggest_name;
 use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 use crate::tool::terraform;
 
 /// Checks `provisioning`, and that there is a cluster at all.
-pub fn check(document: &Tree, report: &mut Report) {
+pub fn check_provisioning(document: &Tree, report: &mut Report) {
     let path = Path::Root;
     if document.get("clusters").is_none_or(|clusters| clusters.entries().is_empty()) && report.is_clean() {
         let message = "there are no clusters, so there is nothing to do".to_owned();
         let help = Some("add one under clusters; `nix8s init` writes an example".to_owned());
         report.warning(Problem { code: code::NO_CLUSTERS, span: document.span, path: &path, message, help });
     }
-    super::anywhere::check(document, report);
+    super::anywhere::check_anywhere_settings(document, report);
     rules(document, report);
     super::dhcp::check_range_in_subnet(document, report);
     virtual_machines(document, report);
@@ -38,13 +38,13 @@ fn rules(document: &Tree, report: &mut Report) {
     let above = discovery.key("rules");
     for (index, rule) in rules.iter().enumerate() {
         let path = above.item(index);
-        super::content::needs(Some(rule), "assign", &path, report);
+        super::content::check_required_key(Some(rule), "assign", &path, report);
         let Some(assign) = rule.get("assign") else { continue };
         let Some(name) = assign.text().filter(|name| !names().any(|known| *known == **name)) else {
             continue;
         };
-        let message = format!("there is no template {} in nodes", quoted(&name));
-        let help = suggest(&name, names());
+        let message = format!("there is no template {} in nodes", quote_for_message(&name));
+        let help = suggest_name(&name, names());
         let path = &path.key("assign");
         report.error(Problem { code: code::UNKNOWN_TEMPLATE, span: assign.span, path, message, help });
     }
@@ -57,7 +57,7 @@ fn virtual_machines(document: &Tree, report: &mut Report) {
         && get::text(configured, &["dir"]).is_some() == configured.get("provider").is_some()
     {
         let root = Path::Root;
-        super::content::exactly_one(
+        super::content::check_exactly_one_key(
             configured,
             &["dir", "provider"],
             &root.key("provisioning").key("terraform"),
@@ -67,7 +67,7 @@ fn virtual_machines(document: &Tree, report: &mut Report) {
     let above = Path::Root.key("provisioning");
     let path = &above.key("terraform");
     if let Some(provider) = configured.get("provider")
-        && let Some(name) = provider.text().filter(|name| terraform::cloud(name).is_none())
+        && let Some(name) = provider.text().filter(|name| terraform::find_cloud(name).is_none())
     {
         let known: Vec<&str> = terraform::CLOUDS.iter().map(|cloud| cloud.name).collect();
         let message = format!("nix8s writes no Terraform files for {name}, only for {}", known.join(", "));
@@ -76,6 +76,6 @@ fn virtual_machines(document: &Tree, report: &mut Report) {
         report.error(Problem { code: code::WORD, span, path, message, help: Some(help.to_owned()) });
     }
     if let Some(backend) = configured.get("backend").filter(|_| configured.get("provider").is_some()) {
-        super::content::needs(Some(backend), "type", &path.key("backend"), report);
+        super::content::check_required_key(Some(backend), "type", &path.key("backend"), report);
     }
 }

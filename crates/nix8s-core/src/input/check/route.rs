@@ -15,7 +15,13 @@ use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 
 /// Checks the network of a machine with this address. `is_one`: whether the address can belong to a machine.
-pub fn check(member: &Member<'_>, ip: IpAddr, is_one: bool, path: &Path<'_>, report: &mut Report) {
+pub fn check_machine_network(
+    member: &Member<'_>,
+    ip: IpAddr,
+    is_one: bool,
+    path: &Path<'_>,
+    report: &mut Report,
+) {
     let Some(network) = member.settings.tree.get("network") else { return };
     let owner = member.owner(path, &["network"]);
     let above = owner.as_path();
@@ -45,7 +51,7 @@ pub fn check(member: &Member<'_>, ip: IpAddr, is_one: bool, path: &Path<'_>, rep
 }
 
 /// The network of a machine's address, and whether the document has its prefix length. Otherwise it is the usual one of routers.
-pub fn around(settings: &Tree, ip: IpAddr) -> Option<(IpNet, bool)> {
+pub fn find_subnet(settings: &Tree, ip: IpAddr) -> Option<(IpNet, bool)> {
     let configured = settings.at(&["network", "prefixLength"]).and_then(Tree::integer);
     let length =
         configured.and_then(|length| u8::try_from(length).ok()).unwrap_or(if ip.is_ipv4() { 24 } else { 64 });
@@ -55,7 +61,9 @@ pub fn around(settings: &Tree, ip: IpAddr) -> Option<(IpNet, bool)> {
 /// Checks that a machine with a static address has a gateway, and that the gateway is in its network.
 fn way_out(member: &Member<'_>, ip: IpAddr, gateway: Option<IpAddr>, path: &Path<'_>, report: &mut Report) {
     let settings = &*member.settings.tree;
-    let Some((net, _)) = around(settings, ip).filter(|_| member.settings.has_static_address) else { return };
+    let Some((net, _)) = find_subnet(settings, ip).filter(|_| member.settings.has_static_address) else {
+        return;
+    };
     let span = member.entry.tree.get("ip").map_or(member.entry.key_span, |tree| tree.span);
     let (message, help) = match gateway {
         // With a prefix length of 32 or 128, the provider's gateway is always outside and reached over the link.
@@ -68,7 +76,7 @@ fn way_out(member: &Member<'_>, ip: IpAddr, gateway: Option<IpAddr>, path: &Path
             ),
             "correct ip, network.gateway or network.prefixLength; where a provider's gateway is outside, set prefixLength to 32",
         ),
-        None if is_configured_otherwise(settings) || links(settings).any(leads_out) => return,
+        None if is_configured_otherwise(settings) || list_links(settings).any(leads_out) => return,
         None => (
             format!("{ip} is static and has no gateway: the machine reaches nothing outside {}", net.trunc()),
             "set network.gateway",
@@ -84,13 +92,13 @@ fn way_out(member: &Member<'_>, ip: IpAddr, gateway: Option<IpAddr>, path: &Path
 }
 
 /// Additional interfaces, bonds, VLANs and bridges.
-pub fn links(settings: &Tree) -> impl Iterator<Item = &Entry> {
+pub fn list_links(settings: &Tree) -> impl Iterator<Item = &Entry> {
     let kinds = ["interfaces", "bonds", "vlans", "bridges"].into_iter();
     kinds.filter_map(|kind| settings.at(&["network", kind])).flat_map(Tree::entries)
 }
 
 /// The static addresses of a link, with their places.
-pub fn addresses(link: &Entry) -> impl Iterator<Item = (IpAddr, &Tree)> {
+pub fn list_static_addresses(link: &Entry) -> impl Iterator<Item = (IpAddr, &Tree)> {
     let written = link.tree.get("addresses").map(Tree::items).unwrap_or_default();
     written.iter().filter_map(|tree| Some((tree.text()?.parse::<IpNet>().ok()?.addr(), tree)))
 }
@@ -117,8 +125,8 @@ fn reached(member: &Member<'_>, ip: IpAddr, path: &Path<'_>, report: &mut Report
     };
     // Without any of these, every card uses DHCP.
     let is_chosen = ["interface", "mac", "bonds"].iter().any(|key| settings.at(&["network", key]).is_some());
-    let is_on_one =
-        links(settings).any(|link| asks(link) || addresses(link).any(|(address, _)| address == host));
+    let is_on_one = list_links(settings)
+        .any(|link| asks(link) || list_static_addresses(link).any(|(address, _)| address == host));
     let is_forwarded = settings.at(&["network", "interfaces"]).is_some_and(|all| all.entries().is_empty());
     if !(is_chosen || member.settings.has_static_address)
         || is_on_one

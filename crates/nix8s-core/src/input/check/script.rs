@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::super::fleet::member::Member;
-use super::super::fleet::script::built_in;
+use super::super::fleet::script::list_built_in_phases;
 use super::super::get;
-use super::super::resolve::suggest;
-use super::content::exactly_one;
-use super::content::needs;
-use super::content::runs_something;
+use super::super::resolve::suggest_name;
+use super::content::check_command_not_empty;
+use super::content::check_exactly_one_key;
+use super::content::check_required_key;
 use super::context::CheckContext;
 use crate::model::EXTENSION;
 use crate::model::PHASE_DEFAULT;
@@ -16,7 +16,7 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 
@@ -55,7 +55,7 @@ struct Waiting<'d> {
 }
 
 /// Checks the scripts of a cluster.
-pub fn check(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+pub fn check_scripts(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
     let phases = phases(document);
     let mut all = Vec::new();
     let root = Path::Root;
@@ -102,7 +102,7 @@ pub fn check(document: &Tree, cx: &CheckContext<'_>, members: &[Member<'_>], rep
 
 /// Checks that the built-in phases keep their order: each depends on the one before.
 fn sequence(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut Report) {
-    let names: Vec<&str> = built_in().map(|(name, _)| name).collect();
+    let names: Vec<&str> = list_built_in_phases().map(|(name, _)| name).collect();
     for pair in names.windows(2) {
         let (earlier, later) = (phases[pair[0]], phases[pair[1]]);
         if earlier < later {
@@ -122,7 +122,7 @@ fn sequence(document: &Tree, phases: &BTreeMap<&str, i64>, report: &mut Report) 
 }
 
 fn phases(document: &Tree) -> BTreeMap<&str, i64> {
-    let mut all: BTreeMap<&str, i64> = built_in().collect();
+    let mut all: BTreeMap<&str, i64> = list_built_in_phases().collect();
     for entry in document.at(&["bootstrap", "phases"]).map(Tree::entries).unwrap_or_default() {
         let known = all.get(&*entry.key).copied();
         all.insert(&entry.key, get::number(&entry.tree, &["order"]).or(known).unwrap_or(i64::MAX - 1));
@@ -141,7 +141,7 @@ fn listed<'d>(
     let above = path.key("scripts");
     for (index, tree) in scripts.map(Tree::items).unwrap_or_default().iter().enumerate() {
         let path = above.item(index);
-        needs(Some(tree), "name", &path, report);
+        check_required_key(Some(tree), "name", &path, report);
         let name = match tree.get("name").map(|name| &name.value) {
             Some(crate::syntax::tree::Value::Text(name)) => &**name,
             _ => "",
@@ -162,16 +162,18 @@ fn body(
     report: &mut Report,
 ) {
     let path = Path::Printed(&script.path);
-    exactly_one(script.tree, &["run", "text"], &path, report);
-    ["run", "text", "condition"].iter().for_each(|key| runs_something(script.tree, key, &path, report));
+    check_exactly_one_key(script.tree, &["run", "text"], &path, report);
+    ["run", "text", "condition"]
+        .iter()
+        .for_each(|key| check_command_not_empty(script.tree, key, &path, report));
     if get::text(script.tree, &["when"]).as_deref() == Some("phase") {
-        needs(Some(script.tree), "phase", &path, report);
+        check_required_key(Some(script.tree), "phase", &path, report);
     }
     if let Some(phase) = script.tree.get("phase")
         && let Some(name) = phase.text().filter(|name| !phases.contains_key(&**name))
     {
-        let message = format!("there is no phase {}", quoted(&name));
-        let help = suggest(&name, phases.keys().copied());
+        let message = format!("there is no phase {}", quote_for_message(&name));
+        let help = suggest_name(&name, phases.keys().copied());
         report.error(Problem {
             code: code::UNKNOWN_NAME,
             span: phase.span,
@@ -194,9 +196,9 @@ fn body(
         };
         let is_there = |cluster: &Entry| members(cluster).iter().any(|member| is_it(cluster, member));
         if !clusters.iter().any(is_there) {
-            let message = format!("there is no member {} {place}", quoted(&name));
+            let message = format!("there is no member {} {place}", quote_for_message(&name));
             let all = clusters.iter().flat_map(members);
-            let help = suggest(&name, all.map(|entry| &*entry.key));
+            let help = suggest_name(&name, all.map(|entry| &*entry.key));
             report.error(Problem {
                 code: code::UNKNOWN_NAME,
                 span: node.span,
@@ -220,7 +222,7 @@ fn reconcilers(document: &Tree, report: &mut Report) {
     for entry in entries {
         let path = above.key("reconcilers");
         let path = path.key(&entry.key);
-        needs(Some(&entry.tree), "run", &path, report);
+        check_required_key(Some(&entry.tree), "run", &path, report);
         all.push(Waiting {
             name: &entry.key,
             tree: &entry.tree,
@@ -237,7 +239,7 @@ fn reconcilers(document: &Tree, report: &mut Report) {
 fn twice(own: &[Waiting<'_>], all: &[Waiting<'_>], report: &mut Report) {
     for one in own.iter().filter(|one| !one.name.is_empty()) {
         let Some(other) = all.iter().find(|other| other.name == one.name) else { continue };
-        let message = format!("{} is also the name of {}", quoted(one.name), other.path);
+        let message = format!("{} is also the name of {}", quote_for_message(one.name), other.path);
         let (span, path) = (one.tree.span, &Path::Printed(&one.path));
         report.error(Problem { code: code::SCRIPT_TWICE, span, path, message, help: None });
     }
@@ -248,7 +250,7 @@ fn waiting(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], report: &mut Rep
     let mut by_name: BTreeMap<&str, usize> = BTreeMap::new();
     for (index, one) in all.iter().enumerate().filter(|(_, one)| !one.name.is_empty()) {
         if let Some(first) = by_name.insert(one.name, index) {
-            let message = format!("{} is also the name of {}", quoted(one.name), all[first].path);
+            let message = format!("{} is also the name of {}", quote_for_message(one.name), all[first].path);
             let (span, path) = (one.tree.span, &Path::Printed(&one.path));
             report.error(Problem { code: code::SCRIPT_TWICE, span, path, message, help: None });
         }
@@ -264,9 +266,11 @@ fn waiting(all: &[Waiting<'_>], others: &[(&str, Option<i64>)], report: &mut Rep
             match own.or_else(|| others.iter().find(|(other, _)| *other == name).map(|(_, order)| *order)) {
                 Some(order) => later(one, &name, order, dep, &path, report),
                 None => {
-                    let message = format!("waits for {}, which does not exist", quoted(&name));
-                    let help =
-                        suggest(&name, by_name.keys().copied().chain(others.iter().map(|(name, _)| *name)));
+                    let message = format!("waits for {}, which does not exist", quote_for_message(&name));
+                    let help = suggest_name(
+                        &name,
+                        by_name.keys().copied().chain(others.iter().map(|(name, _)| *name)),
+                    );
                     let path = &path.key(one.after);
                     report.error(Problem { code: code::SCRIPT_UNKNOWN, span: dep.span, path, message, help });
                 }

@@ -27,7 +27,12 @@ const SERVICE_BITS: u8 = 20;
 const PARTS: u8 = 16;
 
 /// Checks the sizes of a cluster's networks.
-pub fn check(cx: &CheckContext<'_>, version: &Version, members: &[Member<'_>], report: &mut Report) {
+pub fn check_network_sizes(
+    cx: &CheckContext<'_>,
+    version: &Version,
+    members: &[Member<'_>],
+    report: &mut Report,
+) {
     for net in cx.network.service_cidr.iter() {
         services(cx, version, net, report);
     }
@@ -139,7 +144,7 @@ fn controller_manager(cx: &CheckContext<'_>) -> Vec<(String, String)> {
                 items => items,
             });
             let written = get::texts(cx.tree, &["k3s", "extraArgs", "control-plane"]);
-            let (configured, _) = flags::read(written.iter().map(String::as_str));
+            let (configured, _) = flags::parse_arguments(written.iter().map(String::as_str));
             let configured = configured
                 .into_iter()
                 .filter(|configured| configured.name == flag)

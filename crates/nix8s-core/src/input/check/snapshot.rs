@@ -27,7 +27,11 @@ struct Place<'d> {
 }
 
 /// Checks that no cluster would delete another one's snapshots.
-pub fn check<'d>(document: &'d Tree, clusters: impl Iterator<Item = &'d Cluster>, report: &mut Report) {
+pub fn check_snapshot_locations<'d>(
+    document: &'d Tree,
+    clusters: impl Iterator<Item = &'d Cluster>,
+    report: &mut Report,
+) {
     let mut seen: Vec<Place<'_>> = Vec::new();
     for cluster in clusters {
         let Some(this) = Place::of(document, cluster) else { continue };

@@ -14,7 +14,7 @@ use crate::syntax::tree::Tree;
 use crate::tool::terraform::RESERVED;
 
 /// Checks that Terraform can create the machines that it is to create, and destroys none of another cluster.
-pub fn check(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, report: &mut Report) {
+pub fn check_terraform(document: &Tree, clusters: &BTreeMap<ClusterName, Arc<Cluster>>, report: &mut Report) {
     let has_some = |cluster: &&Arc<Cluster>| {
         cluster.machines.values().any(|machine| machine.provisioner == Provisioner::Terraform)
     };

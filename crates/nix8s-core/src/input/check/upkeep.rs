@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use super::content::needs;
+use super::content::check_required_key;
 use super::context::CheckContext;
 use super::context::refuse_setting;
 use crate::input::fleet::member::Member;
@@ -22,12 +22,14 @@ use crate::tool::bmc::split_ipmi_address;
 pub fn check_encryption(member: &Member<'_>, encryption: &Tree, path: &Path<'_>, report: &mut Report) {
     let unlock = member.settings.encryption.as_ref().and_then(|it| it.unlock.as_ref());
     if matches!(unlock, None | Some(Unlock::Console)) {
-        needs(Some(encryption), "keyFile", path, report);
+        check_required_key(Some(encryption), "keyFile", path, report);
     }
     match (unlock, encryption.get("tang")) {
-        (Some(Unlock::Tang { .. }), None) => needs(Some(encryption), "tang", path, report),
+        (Some(Unlock::Tang { .. }), None) => check_required_key(Some(encryption), "tang", path, report),
         (Some(Unlock::Tang { .. }), tang) => {
-            ["url", "thumbprint"].iter().for_each(|key| needs(tang, key, &path.key("tang"), report));
+            ["url", "thumbprint"]
+                .iter()
+                .for_each(|key| check_required_key(tang, key, &path.key("tang"), report));
         }
         (None, Some(tang)) => {
             let (message, help) =
@@ -58,7 +60,7 @@ pub fn check_power(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut R
             Some("redfish" | "ipmi") => &["address", "username", "password"],
             Some(_) => &[],
         };
-        required.iter().for_each(|key| needs(Some(power), key, path, report));
+        required.iter().for_each(|key| check_required_key(Some(power), key, path, report));
         let other = member.machine.bmc().and_then(|bmc| owners.insert(&bmc.address, &member.entry.key));
         let (message, help) = match (method.as_deref(), address.as_deref(), other) {
             (_, Some(address), Some(other)) => {
@@ -95,9 +97,11 @@ pub fn check_maintenance(cx: &CheckContext<'_>, report: &mut Report) {
             "add a window, or remove maintenance. To forbid all interruptions, set policy.interrupt: false";
         return refuse_setting(cx, &["maintenance"], code::UNFIT, "has no windows".to_owned(), help, report);
     }
-    needs(Some(tree), "timeZone", path, report);
+    check_required_key(Some(tree), "timeZone", path, report);
     for window in windows {
-        ["start", "end"].iter().for_each(|key| needs(Some(window), key, &path.key("windows"), report));
+        ["start", "end"]
+            .iter()
+            .for_each(|key| check_required_key(Some(window), key, &path.key("windows"), report));
     }
     let Some(maintenance) = read_maintenance(cx.tree) else { return };
     let (longest, needed) = (maintenance.measure_longest_window(), maintenance.time_per_machine);

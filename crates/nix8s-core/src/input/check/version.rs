@@ -16,7 +16,7 @@ pub fn is_offered(version: &Version, distribution: Distribution) -> bool {
 ///
 /// # Errors
 /// When it is not a version, or one of another distribution. Returns the message and a correction.
-pub fn read(text: &str, distribution: Distribution) -> Result<Version, (String, Option<String>)> {
+pub fn parse_version(text: &str, distribution: Distribution) -> Result<Version, (String, Option<String>)> {
     let first_build = distribution.row().first_build;
     let suffix = first_build.map(|build| format!("+{build}")).unwrap_or_default();
     let shown: String = text.chars().take(80).collect();
@@ -73,9 +73,12 @@ mod tests {
 
     #[test]
     fn a_version_that_lost_its_last_zero_gets_a_suggestion() {
-        let (message, help) = read("1.3", Distribution::K3s).expect_err("there is none");
+        let (message, help) = parse_version("1.3", Distribution::K3s).expect_err("there is none");
         assert!(message.contains("1.3") && help.is_some_and(|help| help.contains("1.30")), "{message}");
-        assert!(read("1.2", Distribution::Kubeadm).is_err() && read("1.20", Distribution::Kubeadm).is_ok());
+        assert!(
+            parse_version("1.2", Distribution::Kubeadm).is_err()
+                && parse_version("1.20", Distribution::Kubeadm).is_ok()
+        );
     }
 
     #[test]
@@ -87,7 +90,7 @@ mod tests {
             ("1.29", Distribution::Kubeadm),
             ("v1.34.1+k0s.0", Distribution::K0s),
         ] {
-            assert!(read(text, distribution).is_ok(), "{text} of {distribution}");
+            assert!(parse_version(text, distribution).is_ok(), "{text} of {distribution}");
         }
         for (text, distribution) in [
             ("v1.34.1", Distribution::K3s),
@@ -97,7 +100,7 @@ mod tests {
             ("latest", Distribution::K3s),
             ("v1.34.1+k3s$(id)", Distribution::K3s),
         ] {
-            assert!(read(text, distribution).is_err(), "{text} of {distribution}");
+            assert!(parse_version(text, distribution).is_err(), "{text} of {distribution}");
         }
     }
 }

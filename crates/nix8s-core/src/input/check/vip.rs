@@ -7,7 +7,7 @@ use super::super::fleet::member::Member;
 use super::super::get;
 use super::context::CheckContext;
 use super::host_address::check_host_address;
-use super::route::around;
+use super::route::find_subnet;
 use crate::model::Distribution;
 use crate::model::Ha;
 use crate::model::HaMode;
@@ -18,7 +18,13 @@ use crate::syntax::report::Report;
 use crate::syntax::tree::Tree;
 
 /// Checks the vip of a cluster against the networks of its machines.
-pub fn check(cx: &CheckContext<'_>, mode: HaMode, vip: IpAddr, members: &[Member<'_>], report: &mut Report) {
+pub fn check_vip(
+    cx: &CheckContext<'_>,
+    mode: HaMode,
+    vip: IpAddr,
+    members: &[Member<'_>],
+    report: &mut Report,
+) {
     // An external load balancer may have any address, even the router's.
     if mode == HaMode::External {
         return;
@@ -34,7 +40,7 @@ pub fn check(cx: &CheckContext<'_>, mode: HaMode, vip: IpAddr, members: &[Member
     }
     let control_planes = members.iter().filter(|member| member.machine.role == Role::ControlPlane);
     let networks = control_planes.filter_map(|member| {
-        let (net, is_configured) = around(&member.settings.tree, member.machine.ip?)?;
+        let (net, is_configured) = find_subnet(&member.settings.tree, member.machine.ip?)?;
         Some((net, is_configured || member.settings.has_static_address, &*member.entry.key))
     });
     let (near, far): (Vec<_>, Vec<_>) = networks.partition(|(net, ..)| net.contains(&vip));

@@ -26,7 +26,7 @@ pub fn read_build(cluster: &Tree) -> BuildOn {
 }
 
 /// Reads how nixos-anywhere installs the machines of a cluster.
-pub fn read(document: &Tree, cluster: &Tree) -> Anywhere {
+pub fn read_settings(document: &Tree, cluster: &Tree) -> Anywhere {
     let at = |key: &'static str| ["provisioning", "nixos-anywhere", key];
     let build = get::word(document, &at("build"), BUILDS);
     let kexec = document.at(&at("kexec"));

@@ -131,8 +131,8 @@ impl<'c> Facts<'c> {
 }
 
 /// The chart of the pod network. `None` if there is no pod network, or it does not come from a chart.
-pub fn chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>) -> Option<FeatureChart> {
-    let row = row(cluster, distribution)?;
+pub fn build_chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>) -> Option<FeatureChart> {
+    let row = find_pod_network(cluster, distribution)?;
     let mut values = (row.values)(facts);
     if distribution == Distribution::Kubeadm && facts.network.mesh == Mesh::Wireguard {
         match row.chart.name {
@@ -144,7 +144,7 @@ pub fn chart(cluster: &Tree, distribution: Distribution, facts: &Facts<'_>) -> O
 }
 
 /// The pod network that `network.cni` names. `None` if there is none, or it does not come from a chart.
-pub fn row(cluster: &Tree, distribution: Distribution) -> Option<&'static PodNetworkRow> {
+pub fn find_pod_network(cluster: &Tree, distribution: Distribution) -> Option<&'static PodNetworkRow> {
     let cni = get::text(cluster, &["network", "cni"])?;
     let is_brought = distribution == Distribution::K3s && cni == "flannel";
     let has_other = is_brought || cluster.get("cozystack").is_some_and(is_asked_for);
@@ -172,7 +172,7 @@ pub fn has_kube_proxy(cluster: &Tree, distribution: Distribution) -> bool {
 /// The value of a boolean flag of k3s. The last occurrence counts.
 fn is_switched_on(cluster: &Tree, flag: &str) -> bool {
     let arguments = get::texts(cluster, &["k3s", "extraArgs", "control-plane"]);
-    let (configured, _) = flags::read(arguments.iter().map(String::as_str));
+    let (configured, _) = flags::parse_arguments(arguments.iter().map(String::as_str));
     match configured.into_iter().rfind(|configured| configured.name == flag) {
         Some(configured) => configured.value.as_deref() != Some("false"),
         None => get::flag(cluster, &["k3s", "config", flag]) == Some(true),
@@ -317,7 +317,7 @@ mod tests {
 
     #[test]
     fn the_values_of_an_ipv6_cluster_without_kube_proxy_have_usable_addresses() {
-        let mut network = super::super::network::read(
+        let mut network = super::super::network::read_cluster_network(
             &Tree::empty(crate::syntax::tree::Span::default()),
             Distribution::K3s,
         );

@@ -29,18 +29,18 @@ pub fn is_installed(cluster: &Tree) -> bool {
 }
 
 /// The network that connects tenants.
-pub fn join_network(cozystack: &Tree) -> IpNet {
+pub fn read_join_cidr(cozystack: &Tree) -> IpNet {
     Table::new(Some(cozystack), &COZYSTACK).below("network").parsed("joinCidr")
 }
 
 /// Adds the label by which Cozystack finds control planes: kubeadm leaves its value empty.
-pub fn label(machine: &mut Machine) {
+pub fn add_control_plane_label(machine: &mut Machine) {
     let labels = &mut Arc::make_mut(&mut machine.node).labels;
     labels.entry("node-role.kubernetes.io/control-plane".to_owned()).or_insert_with(|| "true".to_owned());
 }
 
 /// The Package with the settings of the platform.
-pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
+pub fn build_package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
     let cozystack = cluster.get("cozystack").filter(|_| is_installed(cluster))?;
     let text = |path: &[&str]| get::text(cozystack, path);
     let (pods, services) = (facts.network.pod_cidr.first(), facts.network.service_cidr.first());
@@ -57,12 +57,12 @@ pub fn package(cluster: &Tree, facts: &Facts<'_>) -> Option<ObjectSet> {
         "podCIDR": pods.to_string(),
         "podGateway": super::cni::choose_gateway(pods),
         "serviceCIDR": services.to_string(),
-        "joinCIDR": join_network(cozystack).to_string(),
+        "joinCIDR": read_join_cidr(cozystack).to_string(),
         "kubeovn": { "MASTER_NODES": masters.join(",") },
     });
     let mut values = json!({ "networking": networking, "publishing": publishing });
     if let Some(own) = cozystack.get("values") {
-        json::lay(&mut values, json::verbatim(own));
+        json::merge_into(&mut values, json::convert_with_nulls(own));
     }
     let object = json!({
         "apiVersion": "cozystack.io/v1alpha1",

@@ -56,7 +56,7 @@ impl DistributionSetting {
             Distribution::K3s => {
                 let arguments = ["k3s", "extraArgs", "control-plane"];
                 let written = get::texts(cluster, &arguments);
-                let (configured, _) = flags::read(written.iter().map(String::as_str));
+                let (configured, _) = flags::parse_arguments(written.iter().map(String::as_str));
                 let last =
                     configured.into_iter().rfind(|flag| flag.name == self.flag).and_then(|flag| flag.value);
                 last.map(|value| (value, arguments.to_vec())).or_else(|| at(vec!["k3s", "config", self.flag]))

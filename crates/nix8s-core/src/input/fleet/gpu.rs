@@ -27,7 +27,7 @@ pub fn has_plugin(member: &Member<'_>) -> bool {
 }
 
 /// Labels the machines that get the plugin, and returns its objects if there are any such machines.
-pub fn plugin(members: &mut [Member<'_>]) -> Option<ObjectSet> {
+pub fn add_device_plugin(members: &mut [Member<'_>]) -> Option<ObjectSet> {
     let mut count = 0;
     for member in members.iter_mut().filter(|member| has_plugin(member)) {
         Arc::make_mut(&mut member.machine.node).labels.insert(LABEL.to_owned(), "true".to_owned());

@@ -32,7 +32,7 @@ pub const CHART: ChartRow = ChartRow {
 };
 
 /// The chart, unless one of the user's `own` charts and manifests, or something else, installs Piraeus.
-pub fn chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
+pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
     let is_installed = is_on(cluster)
         && Table::new(cluster.get("linstor"), &LINSTOR).flag("install")
         && !cluster.get("cozystack").is_some_and(is_asked_for)
@@ -56,14 +56,14 @@ pub fn is_on(cluster: &Tree) -> bool {
 }
 
 /// How many copies a replicated volume has.
-pub fn copies(cluster: &Tree) -> usize {
+pub fn read_copy_count(cluster: &Tree) -> usize {
     let written = get::number(cluster, &["linstor", "storage", "copies"]);
     written.unwrap_or_else(|| STORAGE_POOL.default_of("copies").parse().expect("the default is a number"))
 }
 
 /// The objects that configure LINSTOR. `others` are the charts and manifests of the cluster, one of which may install
 /// Piraeus.
-pub fn read(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet]) -> Option<ObjectSet> {
+pub fn build_objects(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet]) -> Option<ObjectSet> {
     if !is_on(cluster) {
         return None;
     }
@@ -89,7 +89,7 @@ pub fn read(cluster: &Tree, members: &[Member<'_>], others: &[ObjectSet]) -> Opt
         });
         objects.push(object("LinstorSatelliteConfiguration", name, &spec));
     }
-    objects.extend(classes(&pool, copies(cluster)));
+    objects.extend(classes(&pool, read_copy_count(cluster)));
     Some(ObjectSet {
         // Nothing in a StorageClass can be changed in place. Existing volumes keep what they were made with.
         replace: true,

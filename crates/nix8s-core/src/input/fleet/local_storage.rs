@@ -32,7 +32,7 @@ pub fn is_built_in(cluster: &Tree, distribution: Distribution) -> bool {
 }
 
 /// The provisioner and its StorageClass.
-pub fn read(cluster: &Tree, distribution: Distribution) -> Option<ObjectSet> {
+pub fn build_objects(cluster: &Tree, distribution: Distribution) -> Option<ObjectSet> {
     let storage = cluster
         .get("localStorage")
         .filter(|tree| is_asked_for(tree) && !is_built_in(cluster, distribution))?;

@@ -24,11 +24,11 @@ pub const CHART: ChartRow = ChartRow {
 };
 
 /// The chart, unless one of the user's `own` charts and manifests, or something else, installs MetalLB.
-pub fn chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
+pub fn build_chart(cluster: &Tree, own: &[ObjectSet]) -> Option<FeatureChart> {
     let metallb = cluster.get("metallb").filter(|tree| is_asked_for(tree))?;
     let is_installed = Table::new(Some(metallb), &METALLB).flag("install")
         && !cluster.get("cozystack").is_some_and(is_asked_for)
-        && !own.iter().any(brings);
+        && !own.iter().any(is_installed_by);
     // MetalLB speaks BGP itself, with IPv4 only. FRR is five more containers on each node.
     let peers = metallb.get("peers").map(Tree::items).unwrap_or_default();
     let mut addresses = get::texts(metallb, &["addresses"]);
@@ -43,9 +43,9 @@ fn is_bgp(metallb: &Tree) -> bool {
 }
 
 /// The objects that configure MetalLB. `others` are the charts and manifests of the cluster, one of which may install MetalLB.
-pub fn read(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
+pub fn build_objects(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
     let metallb = cluster.get("metallb").filter(|tree| is_asked_for(tree))?;
-    let brought = others.iter().find(|set| brings(set));
+    let brought = others.iter().find(|set| is_installed_by(set));
     // Cozystack has its own MetalLB.
     let usual =
         if cluster.get("cozystack").is_some_and(is_asked_for) { cozystack::METALLB } else { CHART.namespace };
@@ -60,7 +60,7 @@ pub fn read(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
 }
 
 /// Whether a chart or manifest installs MetalLB.
-pub fn brings(set: &ObjectSet) -> bool {
+pub fn is_installed_by(set: &ObjectSet) -> bool {
     match &set.source {
         ObjectSource::Chart(chart) => {
             chart.release == CHART.name || chart.chart.rsplit('/').next() == Some("metallb")

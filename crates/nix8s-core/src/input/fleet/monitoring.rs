@@ -26,7 +26,7 @@ pub fn is_on(cluster: &Tree) -> bool {
 }
 
 /// The chart, with the values that suit the machines.
-pub fn chart(cluster: &Tree) -> Option<FeatureChart> {
+pub fn build_chart(cluster: &Tree) -> Option<FeatureChart> {
     if !is_on(cluster) {
         return None;
     }
@@ -67,14 +67,14 @@ fn node_exporters() -> Json {
 }
 
 /// The alerts and the dashboard of nix8s. `others` are the charts and manifests of the cluster.
-pub fn read(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
+pub fn build_objects(cluster: &Tree, others: &[ObjectSet]) -> Option<ObjectSet> {
     let chart = others.iter().find(|set| set.name == "helm.monitoring").filter(|_| is_on(cluster))?;
     Some(ObjectSet {
         namespace: chart.namespace.clone(),
         after: Some(chart.name.clone()),
         ..ObjectSet::of_feature(
             "monitoring",
-            vec![monitoring::rules_resource(), monitoring::dashboard_resource()],
+            vec![monitoring::build_rules_resource(), monitoring::build_dashboard_resource()],
         )
     })
 }

@@ -20,7 +20,7 @@ use crate::model::Networks;
 use crate::syntax::tree::Tree;
 
 /// The networks of a cluster.
-pub fn read(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
+pub fn read_cluster_network(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
     let kept = |kept: DistributionSetting, key: &str| -> (Networks, bool) {
         let written = tree.at(kept.own).and_then(join_texts).and_then(|text| text.parse().ok());
         let written =
@@ -38,14 +38,14 @@ pub fn read(tree: &Tree, distribution: Distribution) -> ClusterNetwork {
         pod_cidr,
         service_cidr,
         cluster_dns: get::parsed(tree, &["network", "clusterDns"])
-            .unwrap_or_else(|| tenth(service_cidr.first())),
+            .unwrap_or_else(|| compute_dns_address(service_cidr.first())),
         mesh: mesh.unwrap_or(Mesh::None),
         is_configured_otherwise: has_pods
             || has_services
             || DOMAIN.find_in_distribution(tree, distribution).is_some(),
         connects_pods: brought(tree, distribution).is_some(),
         cni: connects(tree, distribution),
-        cni_set: match cni::row(tree, distribution) {
+        cni_set: match cni::find_pod_network(tree, distribution) {
             Some(row) => Some(format!("helm.{}", row.chart.name)),
             None => cozystack::is_installed(tree).then(|| cozystack::SET.to_owned()),
         },
@@ -90,7 +90,7 @@ fn brought(tree: &Tree, distribution: Distribution) -> Option<String> {
 }
 
 /// The tenth address, the usual one of DNS. For smaller networks the first, which is reported.
-pub fn tenth(net: ipnet::IpNet) -> IpAddr {
+pub fn compute_dns_address(net: ipnet::IpNet) -> IpAddr {
     let tenth = match net.network() {
         IpAddr::V4(ip) => IpAddr::V4(u32::from(ip).saturating_add(10).into()),
         IpAddr::V6(ip) => IpAddr::V6(u128::from(ip).saturating_add(10).into()),

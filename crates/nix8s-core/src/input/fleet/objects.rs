@@ -20,19 +20,23 @@ use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// The charts and manifests of a cluster, each after the one that it depends on. `network` is the chart of the pod network.
-pub fn read(cluster: &Tree, network: Option<FeatureChart>) -> Vec<ObjectSet> {
-    let mut features = of_features(cluster);
+pub fn read_object_sets(cluster: &Tree, network: Option<FeatureChart>) -> Vec<ObjectSet> {
+    let mut features = list_feature_charts(cluster);
     features.splice(..0, network);
     sets(cluster, &features)
 }
 
 /// The charts of the features that a cluster has, besides its pod network, unless the user's own charts and manifests install them.
-pub fn of_features(cluster: &Tree) -> Vec<FeatureChart> {
+pub fn list_feature_charts(cluster: &Tree) -> Vec<FeatureChart> {
     let own = sets(cluster, &[]);
-    [metallb::chart(cluster, &own), linstor::chart(cluster, &own), monitoring::chart(cluster)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        metallb::build_chart(cluster, &own),
+        linstor::build_chart(cluster, &own),
+        monitoring::build_chart(cluster),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 fn sets(cluster: &Tree, features: &[FeatureChart]) -> Vec<ObjectSet> {
@@ -69,7 +73,7 @@ fn chart(cluster: &Tree, name: &str, tree: &Tree, own: Option<&FeatureChart>) ->
         create_namespace: get::flag(tree, &["createNamespace"])
             .unwrap_or(row.is_some_and(ChartRow::is_apart)),
         usual: own.map(|own| own.values.clone()).or_else(|| linstor::choose_values(cluster, name)),
-        values: tree.get("values").map(json::verbatim),
+        values: tree.get("values").map(json::convert_with_nulls),
         values_file: text("valuesFile"),
         api_versions: get::texts(tree, &["apiVersions"]),
     };
@@ -134,8 +138,8 @@ fn manifests(cluster: &Tree) -> Vec<ObjectSet> {
 fn content(tree: &Tree) -> ObjectSource {
     match &tree.value {
         Value::Text(text) => ObjectSource::Text(text.to_string()),
-        Value::List(items) => ObjectSource::Objects(items.iter().map(json::verbatim).collect()),
-        _ => ObjectSource::Objects(vec![json::verbatim(tree)]),
+        Value::List(items) => ObjectSource::Objects(items.iter().map(json::convert_with_nulls).collect()),
+        _ => ObjectSource::Objects(vec![json::convert_with_nulls(tree)]),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::model::Distribution;
 use crate::model::Parts;
 use crate::model::Power;
 use crate::model::Role;
-use crate::syntax::json::canonical;
+use crate::syntax::json::write_canonical;
 use crate::syntax::tree::Tree;
 
 /// The settings of a cluster that affect the systems of its machines.
@@ -76,7 +76,12 @@ impl ClusterParts {
 }
 
 /// The digests of a machine with a role; `address` only if it is configured in the system.
-pub fn of(settings: &Settings, cluster: &ClusterParts, role: Role, address: Option<&str>) -> Parts {
+pub fn digest_settings(
+    settings: &Settings,
+    cluster: &ClusterParts,
+    role: Role,
+    address: Option<&str>,
+) -> Parts {
     let tree = &*settings.tree;
     let section = |paths: &[&[&str]], more: &[&str]| {
         let mut text = String::new();
@@ -174,7 +179,7 @@ fn add(out: &mut String, tree: &Tree, paths: &[&[&str]]) {
         if let Some(found) = tree.at(path) {
             out.push_str(&path.join("."));
             out.push('=');
-            canonical(found, out);
+            write_canonical(found, out);
             out.push(';');
         }
     }

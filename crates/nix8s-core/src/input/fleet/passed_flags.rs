@@ -135,7 +135,7 @@ fn split_flag(program: Program, text: &str, span: Span, key: &str) -> PassedFlag
 fn add_component_flags(mut passed: Vec<PassedFlag>) -> Vec<PassedFlag> {
     let mut inner = Vec::new();
     for flag in passed.iter_mut().filter(|flag| flag.program == known_flags::K3S) {
-        flag.name = flags::long(&flag.name).to_owned();
+        flag.name = flags::expand_short_name(&flag.name).to_owned();
         let component = K3S_COMPONENTS.iter().find(|(name, _)| *name == flag.name);
         if let Some((_, program)) = component {
             // A map has no text, which the checks report as a flag without a name.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::super::get;
 use super::super::get::Table;
-use super::settings::role;
+use super::settings::read_role;
 use crate::model::DhcpMode;
 use crate::model::Discovery;
 use crate::model::DiscoveryRule;
@@ -19,11 +19,11 @@ use crate::syntax::tree::Tree;
 const SHORTEST: Duration = Duration::from_secs(1);
 
 /// Reads the settings of network boot.
-pub fn read(document: &Tree) -> Pxe {
+pub fn read_settings(document: &Tree) -> Pxe {
     let none = Tree::empty(document.span);
     let pxe = document.at(&["provisioning", "pxe"]).unwrap_or(&none);
     let table = Table::new(Some(pxe), &PXE);
-    let range = get::text(pxe, &["dhcp", "range"]).and_then(|text| form::range(&text));
+    let range = get::text(pxe, &["dhcp", "range"]).and_then(|text| form::parse_address_range(&text));
     let modes = [("full", DhcpMode::Full), ("proxy", DhcpMode::Proxy), ("off", DhcpMode::Off)];
     // Some YAML writers turn `off` into `false`.
     let is_off = get::flag(pxe, &["dhcp", "mode"]) == Some(false);
@@ -75,6 +75,6 @@ fn discovery(tree: &Tree, table: Table<'_>) -> Discovery {
             timeout: table.below("heartbeat").duration("timeout"),
         },
         rules: rules.iter().filter_map(rule).collect(),
-        role: tree.get("defaults").and_then(role),
+        role: tree.get("defaults").and_then(read_role),
     }
 }

@@ -69,7 +69,7 @@ struct Reader<'a, 'd> {
 }
 
 /// Reads the scripts, phases and reconcilers of a cluster.
-pub fn read(
+pub fn read_bootstrap(
     document: &Tree,
     cluster: &Tree,
     path: &Path<'_>,
@@ -145,7 +145,7 @@ impl Reader<'_, '_> {
         let entries =
             tables.into_iter().flatten().filter_map(|table| table.get("settings")).flat_map(Tree::entries);
         let settings: serde_json::Value =
-            entries.map(|entry| (entry.key.to_string(), json::value(&entry.tree))).collect();
+            entries.map(|entry| (entry.key.to_string(), json::convert_without_nulls(&entry.tree))).collect();
         for (verb, when) in [("create", Moment::Absent), ("delete", Moment::After(Transition::Delete))] {
             let body = Body::Run([&program[..], &[verb.to_owned()]].concat());
             self.scripts.push(Script {
@@ -324,6 +324,6 @@ fn reconcilers(document: &Tree) -> BTreeMap<String, UserReconciler> {
 }
 
 /// The built-in phases with their orders, for the checks.
-pub fn built_in() -> impl Iterator<Item = (&'static str, i64)> {
+pub fn list_built_in_phases() -> impl Iterator<Item = (&'static str, i64)> {
     BUILT_IN.iter().map(|(name, order)| (*name, i64::from(*order)))
 }

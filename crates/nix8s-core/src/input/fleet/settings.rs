@@ -26,7 +26,7 @@ use crate::model::Requirements;
 use crate::model::Role;
 use crate::model::Ssh;
 use crate::model::Sudo;
-use crate::syntax::json::canonical;
+use crate::syntax::json::write_canonical;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
@@ -63,7 +63,7 @@ impl Settings {
     /// Parses resolved settings.
     pub fn read(tree: &Arc<Tree>) -> Self {
         Self {
-            role: role(tree),
+            role: read_role(tree),
             mac: get::parsed(tree, &["network", "mac"]),
             ssh: SshSettings::read(tree.get("ssh")),
             node: Arc::new(node_meta(tree)),
@@ -100,7 +100,7 @@ impl Settings {
 }
 
 /// Reads `role`.
-pub fn role(tree: &Tree) -> Option<Role> {
+pub fn read_role(tree: &Tree) -> Option<Role> {
     get::word(
         tree,
         &["role"],
@@ -121,7 +121,7 @@ fn node_meta(tree: &Tree) -> NodeMeta {
 }
 
 fn disks(tree: &Tree) -> Disks {
-    let custom = tree.at(&["disko"]).map(custom_devices).unwrap_or_default();
+    let custom = tree.at(&["disko"]).map(list_disko_devices).unwrap_or_default();
     let mut data = get::texts(tree, &["install", "disks", "data"]);
     let mirrors = get::text(tree, &["install", "profile"]).as_deref() == Some("raid") && !data.is_empty();
     let rule = read_disk_rule(tree);
@@ -174,7 +174,7 @@ pub fn list_named_disks(tree: &Tree) -> Vec<&Tree> {
 fn layout(tree: &Tree) -> BTreeMap<String, String> {
     if let Some(disko) = tree.get("disko") {
         let mut text = String::new();
-        canonical(disko, &mut text);
+        write_canonical(disko, &mut text);
         return BTreeMap::from([("disko".to_owned(), crate::digest::of(text.as_bytes()))]);
     }
     if get::flag(tree, &["install", "enable"]) == Some(false) {
@@ -202,7 +202,7 @@ fn layout(tree: &Tree) -> BTreeMap<String, String> {
 }
 
 /// The devices of a disko configuration, with or without its level `devices`.
-pub fn custom_devices(disko: &Tree) -> Vec<(String, crate::syntax::tree::Span)> {
+pub fn list_disko_devices(disko: &Tree) -> Vec<(String, crate::syntax::tree::Span)> {
     let disk = disko.at(&["devices", "disk"]).or_else(|| disko.get("disk"));
     let entries = disk.map(Tree::entries).unwrap_or_default();
     let device = |tree: &Tree| Some((tree.get("device")?.text()?.into_owned(), tree.get("device")?.span));

@@ -10,13 +10,13 @@ use crate::syntax::json;
 use crate::syntax::tree::Tree;
 
 /// Reads how Terraform creates machines.
-pub fn read(document: &Tree) -> Option<Terraform> {
+pub fn read_settings(document: &Tree) -> Option<Terraform> {
     let terraform = document.at(&["provisioning", "terraform"])?;
     let programs = [("terraform", TerraformProgram::Terraform), ("tofu", TerraformProgram::Tofu)];
     let files = match (get::text(terraform, &["dir"]), get::text(terraform, &["provider"])) {
         (Some(dir), _) => TerraformFiles::Own { dir, digest: None },
         (None, provider) => {
-            let backend = terraform.get("backend").map(json::value);
+            let backend = terraform.get("backend").map(json::convert_without_nulls);
             TerraformFiles::Written { provider: provider?, backend }
         }
     };
@@ -24,7 +24,7 @@ pub fn read(document: &Tree) -> Option<Terraform> {
 }
 
 /// What describes a machine to the program that creates it: its own settings, over those that all share.
-pub fn vm(document: &Tree, provisioner: Provisioner, machine: &Tree) -> Option<VmSettings> {
+pub fn read_vm_settings(document: &Tree, provisioner: Provisioner, machine: &Tree) -> Option<VmSettings> {
     let (shared, own) = match provisioner {
         Provisioner::Terraform => (document.at(&["provisioning", "terraform", "defaults"]), "terraform"),
         Provisioner::Lima => (document.at(&["provisioning", "lima"]), "lima"),
@@ -32,7 +32,7 @@ pub fn vm(document: &Tree, provisioner: Provisioner, machine: &Tree) -> Option<V
         other => return other.row().learns_address.then(VmSettings::new),
     };
     let entries = shared.into_iter().chain(machine.get(own)).flat_map(Tree::entries);
-    let value = |tree| json::value(tree);
+    let value = |tree| json::convert_without_nulls(tree);
     // What every provisioner has is not about virtual machines.
     let configured =
         entries.filter(|entry| !matches!(&*entry.key, "ssh" | "hardwareConfig") || own == "terraform");

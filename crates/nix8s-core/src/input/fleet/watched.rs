@@ -25,7 +25,7 @@ pub fn read_watched_settings(cluster: &Tree, distribution: Distribution) -> Watc
             let flag =
                 DistributionSetting::of_k3s("cluster-dns", &[]).find_in_distribution(cluster, distribution);
             let address = flag.map_or_else(
-                || network::read(cluster, distribution).cluster_dns.to_string(),
+                || network::read_cluster_network(cluster, distribution).cluster_dns.to_string(),
                 |(text, _)| text,
             );
             BTreeMap::from([("network.clusterDns".to_owned(), address)])
@@ -59,7 +59,7 @@ pub fn describe_fetched_settings(cluster: &Tree, distribution: Distribution) -> 
         keys.iter().filter_map(|key| Some(format!("{key}={}", print_value(cluster, key)?))).collect();
     if distribution == Distribution::K3s {
         let arguments = get::texts(cluster, &["k3s", "extraArgs", "control-plane"]);
-        let (passed, _) = flags::read(arguments.iter().map(String::as_str));
+        let (passed, _) = flags::parse_arguments(arguments.iter().map(String::as_str));
         let fetched =
             passed.iter().filter(|flag| flags::list_fetched_by_agents().any(|name| name == flag.name));
         settings.extend(fetched.map(ToString::to_string));
@@ -69,7 +69,7 @@ pub fn describe_fetched_settings(cluster: &Tree, distribution: Distribution) -> 
 }
 
 fn print_value(cluster: &Tree, key: &str) -> Option<String> {
-    let mut value = json::value(cluster.at(&key.split('.').collect::<Vec<_>>())?);
+    let mut value = json::convert_without_nulls(cluster.at(&key.split('.').collect::<Vec<_>>())?);
     value.sort_all_objects();
     Some(value.to_string())
 }

@@ -9,7 +9,7 @@ use crate::setting::Key;
 use crate::setting::Kind;
 use crate::setting::Note;
 use crate::syntax::report::Path;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
@@ -26,13 +26,13 @@ pub const NAME: &str = "NAME";
 type Places = BTreeMap<&'static str, Vec<String>>;
 
 /// The right place of a key that is a level too high, such as `ha.vip`.
-pub fn below_of(key: &str, tables: &[&'static [Key]]) -> Option<String> {
+pub fn find_place_below(key: &str, tables: &[&'static [Key]]) -> Option<String> {
     below(&tables.iter().flat_map(|table| table.iter()).collect::<Vec<_>>(), key)
 }
 
 /// The right place of a key that is a level too low or in the wrong map, such as `clusters.prod.version`.
-pub fn above_of(key: &str, path: &Path<'_>) -> Option<String> {
-    let names = names(path);
+pub fn find_place_above(key: &str, path: &Path<'_>) -> Option<String> {
+    let names = list_path_keys(path);
     (0..names.len()).rev().find_map(|length| {
         let kind = names[..length].iter().try_fold(&DOCUMENT, |kind, name| kind.below(name))?;
         let is_it = |known: &&Key| known.name == key && !matches!(known.note, Note::Older(_));
@@ -57,10 +57,10 @@ fn below(keys: &[&'static Key], wanted: &str) -> Option<String> {
 }
 
 /// The keys of a path. Empty below lists, for which there are no suggestions.
-pub fn names<'a>(path: &Path<'a>) -> Vec<&'a str> {
+pub fn list_path_keys<'a>(path: &Path<'a>) -> Vec<&'a str> {
     match path {
         Path::Key(above, key) => {
-            let mut names = names(above);
+            let mut names = list_path_keys(above);
             names.push(key);
             names
         }
@@ -127,12 +127,12 @@ const KEYS: &[(&str, &str)] = &[
 ];
 
 /// The key of nix8s for a key of another tool.
-pub fn key_for(letters: &str) -> Option<&'static str> {
+pub fn translate_key(letters: &str) -> Option<&'static str> {
     KEYS.iter().find(|(theirs, _)| *theirs == letters).map(|(_, managed)| *managed)
 }
 
 /// The word of nix8s for a word of another tool, if it is one of `words`.
-pub fn word_for(word: &str, words: &[&'static str]) -> Option<&'static str> {
+pub fn translate_word(word: &str, words: &[&'static str]) -> Option<&'static str> {
     let managed = match word.to_ascii_lowercase().as_str() {
         "master" | "controlplane" | "control_plane" | "control plane" | "server" | "controller"
         | "manager" => "control-plane",
@@ -144,14 +144,14 @@ pub fn word_for(word: &str, words: &[&'static str]) -> Option<&'static str> {
 }
 
 /// The length of a network's prefix from `/24` or `255.255.255.0`.
-pub fn prefix_length(tree: &Tree) -> Option<u8> {
+pub fn parse_prefix_length(tree: &Tree) -> Option<u8> {
     let text = tree.text()?;
     let length = text.trim_start_matches('/').parse().ok().filter(|length| (1..=128).contains(length));
     length.or_else(|| ipnet::ipv4_mask_to_prefix(text.parse().ok()?).ok())
 }
 
 /// Suggests how to write a value as the map that is expected.
-pub fn as_map(tree: &Tree, kind: &Kind, path: &Path<'_>) -> Option<String> {
+pub fn suggest_map_form(tree: &Tree, kind: &Kind, path: &Path<'_>) -> Option<String> {
     let key = match path {
         Path::Key(_, key) => *key,
         Path::Root | Path::Printed(_) | Path::Item(..) => return None,
@@ -210,5 +210,5 @@ fn plain(tree: &Tree) -> Option<String> {
         _ => tree.text()?,
     };
     let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte));
-    Some(if is_plain && text.len() <= 80 { text.into_owned() } else { quoted(&text) })
+    Some(if is_plain && text.len() <= 80 { text.into_owned() } else { quote_for_message(&text) })
 }

@@ -9,11 +9,11 @@ use crate::setting::key;
 use crate::setting::key_or;
 use super::access;
 use super::node;
-use crate::setting::older;
+use crate::setting::deprecated_key;
 use super::platform;
 use super::script::COMMAND;
 use super::script::SCRIPTS;
-use crate::setting::secret;
+use crate::setting::secret_key;
 use crate::distribution;
 use crate::provision;
 
@@ -28,9 +28,9 @@ pub const CLUSTER: Kind = Kind::Table(&[
     ],
     distribution::KEYS,
     &[
-        older("kubernetes", KUBERNETES, "version and network"),
+        deprecated_key("kubernetes", KUBERNETES, "version and network"),
         key("ha", HA, "High availability: a single Kubernetes API endpoint for several control planes."),
-        older("firstServer", Kind::Text(&form::TEXT), "ha.firstServer"),
+        deprecated_key("firstServer", Kind::Text(&form::TEXT), "ha.firstServer"),
         key("secrets", SECRETS, "Where the cluster's secrets are stored. `nix8s secrets generate` creates missing secrets."),
         key("pki", PKI, "Your own certificate authority (CA) for a new kubeadm cluster."),
         key("members", Kind::Named(&form::LABEL, &MEMBER), "The machines of the cluster, by member name."),
@@ -56,7 +56,7 @@ pub const CLUSTER: Kind = Kind::Table(&[
         key("localStorage", platform::LOCAL_STORAGE, "Volumes in a directory of the machine on which their pod runs."),
         key("monitoring", platform::MONITORING, "Prometheus and Grafana, for the cluster, its machines and nix8s."),
         key("helm", platform::HELM, "Helm charts to install."),
-        older("helmPackages", platform::HELM, "helm"),
+        deprecated_key("helmPackages", platform::HELM, "helm"),
         key("manifests", platform::MANIFESTS, "Kubernetes manifests to apply."),
         key("scripts", SCRIPTS, "Your own scripts, run at given steps such as before a machine joins."),
     ],
@@ -89,9 +89,9 @@ pub const NETWORK: Kind = Kind::Table(&[&[
 ]]);
 
 const KUBERNETES: Kind = Kind::Table(&[&[
-    older("version", Kind::Text(&form::TEXT), "version"),
-    older("podCidr", Kind::Text(&form::CIDR), "network.podCidr"),
-    older("serviceCidr", Kind::Text(&form::CIDR), "network.serviceCidr"),
+    deprecated_key("version", Kind::Text(&form::TEXT), "version"),
+    deprecated_key("podCidr", Kind::Text(&form::CIDR), "network.podCidr"),
+    deprecated_key("serviceCidr", Kind::Text(&form::CIDR), "network.serviceCidr"),
 ]]);
 
 const HA: Kind = Kind::Table(&[&[
@@ -102,23 +102,23 @@ const HA: Kind = Kind::Table(&[&[
     key("port", Kind::Int(1, 65_535), "The port of the API at `vip`. With HAProxy, the default is 8443."),
     key("vrrpId", Kind::Int(1, 255), "The virtual router id of keepalived. Each cluster in a network needs a different id. The default is computed from the cluster's name."),
     key("firstServer", Kind::Text(&form::TEXT), "The control plane that initialises the cluster. The default is the first control plane in alphabetical order. Later changes have no effect."),
-    older("enable", Kind::Flag, "ha.mode"),
-    older("haproxy", HAPROXY, "ha.mode: haproxy"),
+    deprecated_key("enable", Kind::Flag, "ha.mode"),
+    deprecated_key("haproxy", HAPROXY, "ha.mode: haproxy"),
 ]]);
 
 const HAPROXY: Kind = Kind::Table(&[&[
-    older("enable", Kind::Flag, "ha.mode: haproxy"),
-    older("vip", Kind::Text(&form::IP), "ha.vip"),
-    older("interface", Kind::Text(&form::INTERFACE), "ha.interface"),
-    older("port", Kind::Int(1, 65_535), "ha.port"),
+    deprecated_key("enable", Kind::Flag, "ha.mode: haproxy"),
+    deprecated_key("vip", Kind::Text(&form::IP), "ha.vip"),
+    deprecated_key("interface", Kind::Text(&form::INTERFACE), "ha.interface"),
+    deprecated_key("port", Kind::Int(1, 65_535), "ha.port"),
 ]]);
 
 const SECRETS: Kind = Kind::Table(&[&[
     key("file", Kind::Text(&form::FILE), "The encrypted file with the secrets. By default secrets/CLUSTER.yaml."),
     key_or("provider", Kind::Words(&["age", "sops", "env", "sops-nix", "agenix"], &[]), "age", "How the secrets are encrypted: `age` or `sops`. `env` reads the secrets from environment variables (NIX8S_SECRET_CLUSTER_NAME) instead. `sops-nix` is an alias of `sops`, and `agenix` is an alias of `age`."),
     key("recipients", TEXTS, "The public keys that the secrets are encrypted for. The default is the keys in .sops.yaml, or else your own key."),
-    secret("token", Kind::Text(&form::TEXT), "The server token, in plain text for everyone who can read the configuration (N8S-0105)."),
-    secret("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),
+    secret_key("token", Kind::Text(&form::TEXT), "The server token, in plain text for everyone who can read the configuration (N8S-0105)."),
+    secret_key("agentToken", Kind::Text(&form::TEXT), "The agent token, in plain text for everyone who can read the configuration (N8S-0105)."),
     key("sshPubKey", Kind::Text(&form::PUBLIC_KEY), "An SSH public key that may log in to the machines, in addition to the deploy key."),
     key_or("encryptionAtRest", Kind::Flag, "false", "Encrypt Secrets in etcd, with k3s or kubeadm."),
     key("files", Kind::Named(&form::LABEL, &SECRET_FILE), "Files with your own secrets, which nix8s delivers to machines outside of the Nix store."),
@@ -151,11 +151,11 @@ pub const UPGRADE: Kind = Kind::Table(&[&[
     key_or("reboot", Kind::Words(&["auto", "never", "always"], &[]), "auto", "When machines reboot for a new system: if it is necessary (`auto`), `never` or `always`."),
     key_or("rollback", Kind::Flag, "true", "Return to the previous system if a machine fails its health checks."),
     key_or("failureBudget", Kind::Int(0, 100_000), "0", "How many machines may fail their health checks before the rollout stops (rule 7)."),
-    older("maxParallel", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "upgrade.maxUnavailable"),
-    older("serversFirst", Kind::Flag, "upgrade.controlPlanesFirst"),
-    older("rollbackOnFailure", Kind::Flag, "upgrade.rollback"),
-    older("pauseBetweenNodes", Kind::Text(&form::PAUSE), "upgrade.pause"),
-    older("healthCheckTimeout", Kind::Text(&form::MINUTES), "gates.timeout"),
+    deprecated_key("maxParallel", Kind::Either(&[Kind::Int(1, 100_000), Kind::Text(&form::PERCENTAGE)]), "upgrade.maxUnavailable"),
+    deprecated_key("serversFirst", Kind::Flag, "upgrade.controlPlanesFirst"),
+    deprecated_key("rollbackOnFailure", Kind::Flag, "upgrade.rollback"),
+    deprecated_key("pauseBetweenNodes", Kind::Text(&form::PAUSE), "upgrade.pause"),
+    deprecated_key("healthCheckTimeout", Kind::Text(&form::MINUTES), "gates.timeout"),
 ]]);
 
 /// The keys of `gates`: the health checks after a change.
@@ -215,7 +215,7 @@ const S3: Kind = Kind::Table(&[&[
     key("bucket", Kind::Text(&form::NAME), "The bucket."),
     key("region", Kind::Text(&form::PLAIN), "The region of the bucket."),
     key("folder", Kind::Text(&form::NAME), "The directory in the bucket."),
-    secret("accessKey", Kind::Text(&form::TEXT), "The access key. nix8s delivers both keys to the control planes if `secretKey` is `${secret:NAME}`."),
-    secret("secretKey", Kind::Text(&form::TEXT), "The secret key. nix8s delivers both keys to the control planes if `secretKey` is `${secret:NAME}`."),
+    secret_key("accessKey", Kind::Text(&form::TEXT), "The access key. nix8s delivers both keys to the control planes if `secretKey` is `${secret:NAME}`."),
+    secret_key("secretKey", Kind::Text(&form::TEXT), "The secret key. nix8s delivers both keys to the control planes if `secretKey` is `${secret:NAME}`."),
     key("insecure", Kind::Flag, "Use HTTP instead of HTTPS."),
 ]]);

@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use super::validate::meant;
+use super::validate::find_intended_kind;
 use crate::setting::Kind;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Converts the values of a checked document.
-pub fn coerce(tree: &mut Tree, kind: &Kind) {
+pub fn coerce_values(tree: &mut Tree, kind: &Kind) {
     if let Kind::Either(kinds) = kind {
-        if let Some(kind) = meant(kinds, tree) {
-            coerce(tree, kind);
+        if let Some(kind) = find_intended_kind(kinds, tree) {
+            coerce_values(tree, kind);
         }
         return;
     }
@@ -30,13 +30,13 @@ pub fn coerce(tree: &mut Tree, kind: &Kind) {
         (Value::Map(entries), _) => {
             for entry in entries {
                 if let Some(kind) = kind.below(&entry.key) {
-                    coerce(&mut entry.tree, kind);
+                    coerce_values(&mut entry.tree, kind);
                 }
             }
         }
         (Value::List(items), _) => {
             if let Some(kind) = kind.item() {
-                items.iter_mut().for_each(|item| coerce(item, kind));
+                items.iter_mut().for_each(|item| coerce_values(item, kind));
             }
         }
         (Value::Null | Value::Bool(_) | Value::Integer(_) | Value::Float(..) | Value::Text(_), _) => {}

@@ -10,7 +10,7 @@ use crate::setting::Kind;
 use crate::setting::Note;
 
 /// The schema of a document (2020-12).
-pub fn json_schema() -> Value {
+pub fn build_json_schema() -> Value {
     let mut all = json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "A configuration of nix8s",

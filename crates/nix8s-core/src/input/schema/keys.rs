@@ -5,7 +5,7 @@ use super::node::SETTINGS;
 use super::node::SSH;
 use super::script::SCRIPT;
 use super::validate::Below;
-use super::validate::each_key;
+use super::validate::visit_keys;
 use crate::distribution::FLAGS;
 use crate::distribution::k3s::DEPRECATED;
 use crate::provision;
@@ -37,7 +37,7 @@ const SHARED: &[(&str, &[&str], Kind)] = &[
 /// A key and its path.
 #[derive(Debug)]
 pub struct KeyAtPath {
-    /// In the notation of [`super::validate::known_paths`].
+    /// In the notation of [`super::validate::list_known_paths`].
     pub path: String,
     /// The key.
     pub key: &'static Key,
@@ -46,10 +46,10 @@ pub struct KeyAtPath {
 }
 
 /// All keys in the order of the schema, including deprecated ones.
-pub fn all() -> Vec<KeyAtPath> {
+pub fn list_keys() -> Vec<KeyAtPath> {
     let mut all: Vec<KeyAtPath> = Vec::new();
     let mut older: Option<String> = None;
-    each_key(&DOCUMENT, "", &mut |path, key| {
+    visit_keys(&DOCUMENT, "", &mut |path, key| {
         let is_below = |above: &String| {
             path.strip_prefix(above.as_str()).is_some_and(|rest| rest.starts_with(['.', '[']))
         };
@@ -64,20 +64,20 @@ pub fn all() -> Vec<KeyAtPath> {
 }
 
 /// The names of all keys in a table, also if it is in a list or below names, without deprecated ones.
-pub fn keys_below(kind: &'static Kind) -> Vec<&'static str> {
-    let insides = kind.insides().into_iter().flat_map(|(_, below)| keys_below(below));
+pub fn list_keys_below(kind: &'static Kind) -> Vec<&'static str> {
+    let insides = kind.insides().into_iter().flat_map(|(_, below)| list_keys_below(below));
     let today = kind.keys().into_iter().filter(|key| !matches!(key.note, Note::Older(_)));
     today.map(|key| key.name).chain(insides).collect()
 }
 
 /// The path under which a key is described: its own, or the one of a shared table.
-pub fn described_as(path: &str) -> String {
+pub fn resolve_documented_path(path: &str) -> String {
     let shared = SHARED.iter().find_map(|(name, places, kind)| {
         let below = places.iter().find_map(|place| strip(path, place))?;
         let first = below.split(['.', '[']).next()?;
         kind.keys().iter().any(|key| key.name == first).then(|| format!("{name}.{below}"))
     });
-    shared.map_or_else(|| path.to_owned(), |path| described_as(&path))
+    shared.map_or_else(|| path.to_owned(), |path| resolve_documented_path(&path))
 }
 
 /// The rest of a path after a prefix, in which `*` matches any one part.
@@ -99,19 +99,22 @@ mod tests {
 
     #[test]
     fn every_key_says_what_it_is_for() {
-        for KeyAtPath { path, about, .. } in all() {
+        for KeyAtPath { path, about, .. } in list_keys() {
             assert!(about.is_none_or(|about| about.ends_with('.')), "{path}: {about:?}");
         }
     }
 
     #[test]
     fn a_key_in_several_places_is_described_once() {
-        assert_eq!(described_as("clusters.*.members.*.ssh.port"), "ssh.port");
+        assert_eq!(resolve_documented_path("clusters.*.members.*.ssh.port"), "ssh.port");
         assert_eq!(
-            described_as("clusters.*.members.*.node.network.vlans.*.id"),
+            resolve_documented_path("clusters.*.members.*.node.network.vlans.*.id"),
             "machine.network.vlans.*.id"
         );
-        assert_eq!(described_as("clusters.*.members.*.node.role"), "clusters.*.members.*.node.role");
-        assert_eq!(described_as("provisioning.pxe.dhcp"), "provisioning.pxe.dhcp");
+        assert_eq!(
+            resolve_documented_path("clusters.*.members.*.node.role"),
+            "clusters.*.members.*.node.role"
+        );
+        assert_eq!(resolve_documented_path("provisioning.pxe.dhcp"), "provisioning.pxe.dhcp");
     }
 }

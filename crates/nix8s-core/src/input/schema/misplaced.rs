@@ -3,7 +3,7 @@
 use super::DOCUMENT;
 use super::advice;
 use super::advice::NAME;
-use super::advice::names;
+use super::advice::list_path_keys;
 use super::matching::find_nearest;
 use super::matching::is_extension;
 use super::matching::is_meant_for;
@@ -49,13 +49,13 @@ pub fn advise_nesting(key: &str) -> String {
 }
 
 /// What to do about an unknown key.
-pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> String {
+pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> String {
     let keys = || tables.iter().flat_map(|table| table.iter());
     let key = &*entry.key;
     if key == "<<" {
         return merge_key(&entry.tree, path);
     }
-    if matches!(key, "apiVersion" | "kind") && names(path).len() < 3 {
+    if matches!(key, "apiVersion" | "kind") && list_path_keys(path).len() < 3 {
         return "manifests of Kubernetes have it, and configurations do not: remove the line".to_owned();
     }
     if let Some(help) = own_name(entry, path) {
@@ -81,18 +81,21 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
     if let Some(help) = machines(entry, path) {
         return help;
     }
-    let synonym = advice::key_for(&letters(key).collect::<String>());
+    let synonym = advice::translate_key(&letters(key).collect::<String>());
     // A member's `address` more likely means `ip` than `power.address`.
-    let below = advice::below_of(key, tables).filter(|_| !keys().any(|known| Some(known.name) == synonym));
+    let below =
+        advice::find_place_below(key, tables).filter(|_| !keys().any(|known| Some(known.name) == synonym));
     if let Some(place) = below.or_else(|| by_value(entry, path)) {
         return format!("did you mean {place}?");
     }
     if let Some(managed) = synonym {
         let here = keys().any(|known| known.name == managed).then(|| managed.to_owned());
-        let place =
-            here.or_else(|| advice::below_of(managed, tables)).or_else(|| advice::above_of(managed, path));
+        let place = here
+            .or_else(|| advice::find_place_below(managed, tables))
+            .or_else(|| advice::find_place_above(managed, path));
         if let Some(place) = place {
-            let length = (managed == "prefixLength").then(|| advice::prefix_length(&entry.tree)).flatten();
+            let length =
+                (managed == "prefixLength").then(|| advice::parse_prefix_length(&entry.tree)).flatten();
             let value = length.map_or(String::new(), |length| format!(": {length}"));
             return format!("did you mean {place}{value}?");
         }
@@ -114,7 +117,7 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
     if let Some(near) = near.filter(|_| is_near) {
         return format!("did you mean {}?", near.name);
     }
-    match above.or_else(|| advice::above_of(key, path)) {
+    match above.or_else(|| advice::find_place_above(key, path)) {
         Some(place) => belongs(key, &place),
         None => {
             let today = keys().filter(|key| !matches!(key.note, Note::Older(_))).map(|key| key.name);
@@ -124,7 +127,7 @@ pub fn unknown(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>) -> Str
 }
 
 /// Where a key belongs that is given in place of a name: probably a setting that is a level too high or too low.
-pub fn among_names(entry: &Entry, below: &Kind, path: &Path<'_>) -> Option<String> {
+pub fn advise_on_misplaced_setting(entry: &Entry, below: &Kind, path: &Path<'_>) -> Option<String> {
     if &*entry.key == "<<" {
         return Some(merge_key(&entry.tree, path));
     }
@@ -155,7 +158,7 @@ fn belongs(key: &str, place: &str) -> String {
 
 /// The nearest higher level that has this key.
 fn above(key: &str, path: &Path<'_>) -> Option<String> {
-    let names = names(path);
+    let names = list_path_keys(path);
     (0..names.len()).rev().find_map(|length| {
         let kind = names[..length].iter().try_fold(&DOCUMENT, |kind, name| kind.below(name))?;
         let is_it = |known: &&Key| known.name == key && !matches!(known.note, Note::Older(_));
@@ -169,7 +172,7 @@ fn above(key: &str, path: &Path<'_>) -> Option<String> {
 /// For machines under another key than `members`, in a cluster or at the top of the document.
 fn machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
     let word: String = letters(&entry.key).collect();
-    let cluster = match names(path).as_slice() {
+    let cluster = match list_path_keys(path).as_slice() {
         [] => format!("clusters.{NAME}"),
         ["clusters", name] => format!("clusters.{name}"),
         _ => return None,
@@ -192,7 +195,7 @@ fn machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
 
 /// For names of clusters that are not written as keys: `cluster: { name: prod }`, or `name` in a cluster.
 fn own_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
-    match (names(path).as_slice(), &*entry.key) {
+    match (list_path_keys(path).as_slice(), &*entry.key) {
         ([], "cluster") if matches!(entry.tree.value, Value::Map(_)) => {
             let name = entry.tree.get("name").and_then(Tree::text);
             let name = name.filter(|name| (form::LABEL.check)(name).is_ok());
@@ -206,7 +209,7 @@ fn own_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
 /// Guesses the place of a map from its keys: users often forget the level with the names.
 fn by_value(entry: &Entry, path: &Path<'_>) -> Option<String> {
     let has = |keys: &[&str]| keys.iter().any(|key| entry.tree.get(key).is_some());
-    let above = match names(path).as_slice() {
+    let above = match list_path_keys(path).as_slice() {
         // Also one level too low: a map after `provisioning:` is easily indented below it.
         [] | [_] if has(&["members", "distribution"]) => "clusters".to_owned(),
         [] if has(&["node", "ip"]) => format!("clusters.{NAME}.members"),
@@ -220,7 +223,7 @@ fn by_value(entry: &Entry, path: &Path<'_>) -> Option<String> {
 /// YAML 1.2 has no merge keys. Machines can use templates; other settings have to be written out.
 fn merge_key(merged: &Tree, path: &Path<'_>) -> String {
     let why = "merge keys belong to YAML 1.1";
-    match names(path).as_slice() {
+    match list_path_keys(path).as_slice() {
         ["nodes", _] => {
             return format!("{why}: name the template that it takes the rest from, as extends: {NAME}");
         }

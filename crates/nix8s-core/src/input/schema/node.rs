@@ -9,7 +9,7 @@ use crate::setting::TEXTS;
 use crate::setting::WORDS;
 use crate::setting::key;
 use crate::setting::key_or;
-use crate::setting::older;
+use crate::setting::deprecated_key;
 use crate::provision;
 use crate::provision::lima;
 use super::upkeep::ENCRYPTION;
@@ -56,7 +56,7 @@ pub const SETTINGS: &[Key] = &[
     key("terraform", Kind::AnyMap, "Settings for Terraform, if it creates this machine."),
     key("lima", Kind::Table(&[lima::MACHINE]), "Settings for Lima, if it creates this machine."),
     key("external", Kind::Table(&[external::PROGRAM]), "Settings for the provisioner `external`, which override `provisioning.external`."),
-    older("linstor", LINSTOR, "extensions.linstor"),
+    deprecated_key("linstor", LINSTOR, "extensions.linstor"),
 ];
 
 const K3S: Kind = Kind::Table(&[&[
@@ -205,7 +205,7 @@ const LINSTOR: Kind = Kind::Table(&[&[
 const EXTENSIONS: Kind = Kind::Table(&[&[
     key("drbd", DRBD, "DRBD: replicated block devices."),
     key("gpu", Kind::Table(&[GPU]), "Drivers for a GPU."),
-    older("nvidia", Kind::Table(&[GPU]), "extensions.gpu with vendor: nvidia"),
+    deprecated_key("nvidia", Kind::Table(&[GPU]), "extensions.gpu with vendor: nvidia"),
     key("zfs", ZFS, "ZFS file systems and pools."),
     key("monitoring", MONITORING, "Metrics of the machine for Prometheus."),
     key("storage", STORAGE, "Tools for storage: LVM with thin pools, iSCSI, multipath, NFS."),

@@ -4,7 +4,7 @@ use crate::setting::form;
 use crate::setting::Kind;
 use crate::setting::key;
 use crate::setting::key_or;
-use crate::setting::older;
+use crate::setting::deprecated_key;
 
 /// The keys of a cluster's `cozystack`.
 pub const COZYSTACK: Kind = Kind::Table(&[&[
@@ -16,17 +16,17 @@ pub const COZYSTACK: Kind = Kind::Table(&[&[
     key_or("maxPods", Kind::Int(10, 1000), "220", "The maximum number of pods on a machine."),
     key_or("autoBootstrap", Kind::Flag, "true", "Configure Cozystack automatically, without its setup wizard."),
     key("values", Kind::AnyMap, "More values for the platform, such as `publishing.externalIPs`. These values override the values that nix8s generates."),
-    older("linstor", LINSTOR, "linstor"),
-    older("metallb", METALLB, "metallb"),
-    older("clusterDomain", Kind::Text(&form::DOMAIN), "clusterDomain"),
+    deprecated_key("linstor", LINSTOR, "linstor"),
+    deprecated_key("metallb", METALLB, "metallb"),
+    deprecated_key("clusterDomain", Kind::Text(&form::DOMAIN), "clusterDomain"),
 ]]);
 
 const NETWORKS: Kind = Kind::Table(&[&[
     key("podCidr", Kind::Text(&form::CIDR), "The network of the pods."),
     key("serviceCidr", Kind::Text(&form::CIDR), "The network of the Services."),
     key_or("joinCidr", Kind::Text(&form::CIDR), "100.64.0.0/16", "The network that connects tenants."),
-    older("podCIDR", Kind::Text(&form::CIDR), "cozystack.network.podCidr"),
-    older("podGateway", Kind::Text(&form::IP), "nothing: it is the first address of podCidr"),
+    deprecated_key("podCIDR", Kind::Text(&form::CIDR), "cozystack.network.podCidr"),
+    deprecated_key("podGateway", Kind::Text(&form::IP), "nothing: it is the first address of podCidr"),
 ]]);
 
 /// The keys of a cluster's `linstor`.
@@ -76,7 +76,7 @@ pub const HELM: Kind = Kind::Table(&[&[
     key("repos", Kind::Named(&form::LABEL, &Kind::Text(&form::REPO)), "Chart repositories, by name."),
     key("charts", Kind::Named(&form::LABEL, &CHART), "Charts to install, by the name of the release."),
     key("order", Kind::List(&Kind::Text(&form::LABEL)), "Charts to install first, in this order. The rest follow in alphabetical order."),
-    older("autoDeployOnBootstrap", Kind::Flag, "nothing: charts are installed as soon as the cluster runs"),
+    deprecated_key("autoDeployOnBootstrap", Kind::Flag, "nothing: charts are installed as soon as the cluster runs"),
 ]]);
 
 /// The keys of one chart, at `helm.charts.*`.
@@ -109,7 +109,7 @@ const IGNORED_FIELDS: Kind = Kind::Table(&[&[
 pub const MANIFESTS: Kind = Kind::Table(&[&[
     key("resources", Kind::Named(&form::LABEL, &MANIFEST), "Manifests, by a name of your choice."),
     key("order", Kind::List(&Kind::Text(&form::LABEL)), "Manifests to apply first, in this order. The rest follow in alphabetical order."),
-    older("autoApplyOnBootstrap", Kind::Flag, "nothing: manifests are applied as soon as the cluster runs"),
+    deprecated_key("autoApplyOnBootstrap", Kind::Flag, "nothing: manifests are applied as soon as the cluster runs"),
 ]]);
 
 /// The keys of one manifest, at `manifests.resources.*`.

@@ -6,7 +6,7 @@ use crate::setting::Kind;
 use crate::setting::TEXTS;
 use crate::setting::key;
 use crate::setting::key_or;
-use crate::setting::older;
+use crate::setting::deprecated_key;
 
 /// A command: a list of arguments, or a script for bash.
 pub const COMMAND: Kind = Kind::Either(&[TEXTS, Kind::Text(&form::PROSE)]);
@@ -41,7 +41,7 @@ pub const SCRIPT: &[Key] = &[
     key_or("timeout", Kind::Text(&form::DURATION), "5m", "How long the script may take."),
     key_or("onFailure", Kind::Words(&["stop", "continue"], &[]), "stop", "Whether the following steps wait (`stop`) or run anyway (`continue`) if the script fails."),
     key("repeat", Kind::Words(&["each-apply"], &[]), "`each-apply`: run with every apply. By default a script runs once, and again when it has changed."),
-    older("supportsDryRun", Kind::Flag, "nothing: a dry run runs no scripts"),
+    deprecated_key("supportsDryRun", Kind::Flag, "nothing: a dry run runs no scripts"),
 ];
 
 /// The keys of one item of `scripts`.

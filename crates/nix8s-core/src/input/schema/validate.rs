@@ -15,13 +15,13 @@ use crate::syntax::code;
 use crate::syntax::report::Path;
 use crate::syntax::report::Problem;
 use crate::syntax::report::Report;
-use crate::syntax::report::quoted;
+use crate::syntax::report::quote_for_message;
 use crate::syntax::tree::Entry;
 use crate::syntax::tree::Tree;
 use crate::syntax::tree::Value;
 
 /// Checks the value at a path. `null` is always valid: it counts as absent.
-pub fn check(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
+pub fn check_value(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
     if tree.value == Value::Null {
         return;
     }
@@ -39,7 +39,7 @@ pub fn check(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
                     if tree.value == Value::Null {
                         wrong_kind(tree, item, &path.item(index), report);
                     }
-                    check(tree, item, &path.item(index), report);
+                    check_value(tree, item, &path.item(index), report);
                 }
             }
             _ => wrong_kind(tree, kind, path, report),
@@ -51,22 +51,23 @@ pub fn check(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
         Kind::Named(name, kind_below) => match &tree.value {
             Value::Map(entries) => {
                 for entry in entries.iter().filter(|entry| !is_extension(&entry.key)) {
-                    if let Some(help) = misplaced::among_names(entry, kind_below, path) {
+                    if let Some(help) = misplaced::advise_on_misplaced_setting(entry, kind_below, path) {
                         not_a_name(entry, help, path, report);
                         continue;
                     }
                     let path = &path.key(&entry.key);
                     if let Err(help) = (name.check)(&entry.key) {
-                        let message = format!("the name {} is not {}", quoted(&entry.key), name.what);
+                        let message =
+                            format!("the name {} is not {}", quote_for_message(&entry.key), name.what);
                         report.error(Problem { code: code::NAME, span: entry.key_span, path, message, help });
                     }
-                    check(&entry.tree, kind_below, path, report);
+                    check_value(&entry.tree, kind_below, path, report);
                 }
             }
             _ => wrong_kind(tree, kind, path, report),
         },
-        Kind::Either(kinds) => match meant(kinds, tree) {
-            Some(kind) => check(tree, kind, path, report),
+        Kind::Either(kinds) => match find_intended_kind(kinds, tree) {
+            Some(kind) => check_value(tree, kind, path, report),
             None => wrong_kind(tree, kind, path, report),
         },
     }
@@ -89,7 +90,7 @@ fn table(entries: &[Entry], tables: &[&'static [Key]], path: &Path<'_>, report: 
     for entry in entries {
         let known = tables.iter().flat_map(|table| table.iter()).find(|key| *key.name == *entry.key);
         match known {
-            Some(key) => check(&entry.tree, &key.kind, &path.key(&entry.key), report),
+            Some(key) => check_value(&entry.tree, &key.kind, &path.key(&entry.key), report),
             None if is_extension(&entry.key) => {}
             None if is_free_form(entries, &entry.key) => {
                 let message =
@@ -117,8 +118,8 @@ fn is_free_form(entries: &[Entry], key: &str) -> bool {
 }
 
 fn unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Path<'_>, report: &mut Report) {
-    let help = Some(misplaced::unknown(entry, tables, path));
-    let message = format!("unknown key {}", quoted(&entry.key));
+    let help = Some(misplaced::advise_on_unknown_key(entry, tables, path));
+    let message = format!("unknown key {}", quote_for_message(&entry.key));
     let (table, path) = (path, &path.key(&entry.key));
     report.unknown_key(table, Problem { code: code::UNKNOWN_KEY, span: entry.key_span, path, message, help });
 }
@@ -139,7 +140,7 @@ fn flag(tree: &Tree, path: &Path<'_>, report: &mut Report) {
 fn int(tree: &Tree, least: i64, most: i64, path: &Path<'_>, report: &mut Report) {
     let Some(number) = tree.integer() else {
         let is_length = matches!(path, Path::Key(_, "prefixLength"));
-        let length = is_length.then(|| advice::prefix_length(tree)).flatten();
+        let length = is_length.then(|| advice::parse_prefix_length(tree)).flatten();
         let help = length.map(|length| format!("write {length}"));
         return mismatch(tree, "a whole number", help, path, report);
     };
@@ -172,7 +173,7 @@ fn text(tree: &Tree, form: &Form, path: &Path<'_>, report: &mut Report) {
         let bare = text.trim();
         let is_bare = bare.len() < text.len() && (form.check)(bare).is_ok();
         let help = help.or_else(|| is_bare.then(|| "remove the spaces and line breaks around it".to_owned()));
-        let message = format!("{} is not {}", quoted(&text), form.what);
+        let message = format!("{} is not {}", quote_for_message(&text), form.what);
         report.error(Problem { code: code::FORM, span: tree.span, path, message, help });
     }
 }
@@ -183,20 +184,20 @@ fn words_(tree: &Tree, words: &[&'static str], older: &[&str], path: &Path<'_>, 
         Value::Bool(false) => "false".into(),
         _ => match tree.text() {
             Some(text) => text,
-            None => return mismatch(tree, &one_of(words), None, path, report),
+            None => return mismatch(tree, &format_alternatives(words), None, path, report),
         },
     };
     if words.contains(&&*word) || older.contains(&&*word) {
         return;
     }
     let near = || find_nearest(&word, words.iter().copied());
-    let help = advice::word_for(&word, words).or_else(near).map(|near| format!("did you mean {near}?"));
-    let message = format!("{} is not {}", quoted(&word), one_of(words));
+    let help = advice::translate_word(&word, words).or_else(near).map(|near| format!("did you mean {near}?"));
+    let message = format!("{} is not {}", quote_for_message(&word), format_alternatives(words));
     report.error(Problem { code: code::WORD, span: tree.span, path, message, help });
 }
 
 /// Words as a phrase: `a, b or c`.
-pub fn one_of(words: &[&str]) -> String {
+pub fn format_alternatives(words: &[&str]) -> String {
     match words {
         [] => "anything known".to_owned(),
         [only] => (*only).to_owned(),
@@ -205,21 +206,21 @@ pub fn one_of(words: &[&str]) -> String {
 }
 
 /// Describes a kind in words, with its bounds, words and nested kinds.
-pub fn describe(kind: &Kind) -> String {
+pub fn describe_kind(kind: &Kind) -> String {
     match kind {
         Kind::Int(least, most) => format!("a whole number from {least} to {most}"),
-        Kind::List(item) => format!("a list, each item {}", describe(item)),
+        Kind::List(item) => format!("a list, each item {}", describe_kind(item)),
         Kind::Named(form, below) => {
-            format!("a map; each key is {}, and holds {}", form.what, describe(below))
+            format!("a map; each key is {}, and holds {}", form.what, describe_kind(below))
         }
-        Kind::Either(kinds) => kinds.iter().map(describe).collect::<Vec<_>>().join(", or "),
+        Kind::Either(kinds) => kinds.iter().map(describe_kind).collect::<Vec<_>>().join(", or "),
         Kind::Any | Kind::AnyMap => format!("{}, passed on unchanged", name(kind)),
         Kind::Flag | Kind::Number(..) | Kind::Text(_) | Kind::Words(..) | Kind::Table(_) => name(kind),
     }
 }
 
 /// The alternative that a value is meant for: the only one of its type, or the first of these that accepts it.
-pub fn meant<'k>(kinds: &'k [Kind], tree: &Tree) -> Option<&'k Kind> {
+pub fn find_intended_kind<'k>(kinds: &'k [Kind], tree: &Tree) -> Option<&'k Kind> {
     let mut alike = kinds.iter().filter(|kind| expected_shape(kind) == shape_of(tree));
     let takes = |kind: &&Kind| match kind {
         Kind::Int(..) => tree.integer().is_some(),
@@ -241,7 +242,7 @@ fn name(kind: &Kind) -> String {
         Kind::Int(..) => "a whole number".to_owned(),
         Kind::Number(..) => "a number".to_owned(),
         Kind::Text(form) => form.what.to_owned(),
-        Kind::Words(words, _) => one_of(words),
+        Kind::Words(words, _) => format_alternatives(words),
         Kind::List(_) => "a list".to_owned(),
         Kind::Either(kinds) => kinds.iter().map(name).collect::<Vec<_>>().join(", or "),
     }
@@ -256,7 +257,7 @@ fn expect(good: bool, tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Re
 fn wrong_kind(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Report) {
     let help = match kind {
         Kind::List(item) if shape_of(tree) == Shape::Scalar => Some(as_list(tree, item, path)),
-        _ => advice::as_map(tree, kind, path),
+        _ => advice::suggest_map_form(tree, kind, path),
     };
     mismatch(tree, &name(kind), help, path, report);
 }
@@ -285,9 +286,9 @@ fn mismatch(tree: &Tree, wanted: &str, help: Option<String>, path: &Path<'_>, re
 }
 
 /// The paths of all keys, such as `clusters.*.ha.vip`, without deprecated ones.
-pub fn known_paths(kind: &'static Kind) -> Vec<String> {
+pub fn list_known_paths(kind: &'static Kind) -> Vec<String> {
     let mut all = Vec::new();
-    each_key(kind, "", &mut |path, key| {
+    visit_keys(kind, "", &mut |path, key| {
         if matches!(key.note, Note::Older(_)) {
             return Below::Leave;
         }
@@ -307,15 +308,15 @@ pub enum Below {
 }
 
 /// Visits every key of the schema with its path, parents first.
-pub fn each_key(kind: &'static Kind, prefix: &str, see: &mut dyn FnMut(&str, &'static Key) -> Below) {
+pub fn visit_keys(kind: &'static Kind, prefix: &str, see: &mut dyn FnMut(&str, &'static Key) -> Below) {
     for key in kind.keys() {
         let path = join(prefix, key.name);
         if see(&path, key) == Below::LastObservation {
-            each_key(&key.kind, &path, see);
+            visit_keys(&key.kind, &path, see);
         }
     }
     for (mark, below) in kind.insides() {
-        each_key(below, &format!("{prefix}{mark}"), see);
+        visit_keys(below, &format!("{prefix}{mark}"), see);
     }
 }
 
@@ -323,8 +324,8 @@ fn join(prefix: &str, name: &str) -> String {
     if prefix.is_empty() { name.to_owned() } else { format!("{prefix}.{name}") }
 }
 
-/// The paths of all keys that a document uses, in the notation of [`known_paths`].
-pub fn used_paths(tree: &Tree, kind: &Kind) -> std::collections::BTreeSet<String> {
+/// The paths of all keys that a document uses, in the notation of [`list_known_paths`].
+pub fn list_used_paths(tree: &Tree, kind: &Kind) -> std::collections::BTreeSet<String> {
     let mut all = std::collections::BTreeSet::new();
     collect_used(tree, kind, "", &mut all);
     all
@@ -350,7 +351,7 @@ fn collect_used(tree: &Tree, kind: &Kind, prefix: &str, all: &mut std::collectio
             tree.items().iter().for_each(|item| collect_used(item, below, &path, all));
         }
         Kind::Either(kinds) => {
-            if let Some(kind) = meant(kinds, tree) {
+            if let Some(kind) = find_intended_kind(kinds, tree) {
                 collect_used(tree, kind, prefix, all);
             }
         }

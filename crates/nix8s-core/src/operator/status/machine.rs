@@ -9,8 +9,8 @@ use serde_json::json;
 use super::super::Machine;
 use super::super::condition::Finding;
 use super::super::condition::Truth;
-use super::super::condition::update;
-use super::super::condition::whole;
+use super::super::condition::truncate_to_seconds;
+use super::super::condition::update_conditions;
 use super::super::convert::SYSTEM_DISK;
 use super::super::machine::MachineStatus;
 use crate::observed::MachineSeen;
@@ -37,7 +37,11 @@ pub struct MachineObservation<'a> {
 }
 
 /// The current status of a machine.
-pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Timestamp) -> MachineStatus {
+pub fn build_machine_status(
+    machine: &Machine,
+    observation: &MachineObservation<'_>,
+    now: Timestamp,
+) -> MachineStatus {
     let before = &machine.status;
     let mut status = MachineStatus { claimed_by: observation.cluster.map(str::to_owned), ..before.clone() };
     // The mark on its disk decides, not this object. Of a machine that does not answer, nothing new is known.
@@ -81,16 +85,16 @@ pub fn machine(machine: &Machine, observation: &MachineObservation<'_>, now: Tim
     if let Some(probe) = &observation.seen.probe {
         status.hardware_facts = facts(&before.hardware_facts, probe);
     }
-    status.conditions = update(&before.conditions, vec![found], machine.metadata.generation, now);
+    status.conditions = update_conditions(&before.conditions, vec![found], machine.metadata.generation, now);
     status
 }
 
 /// The status of a machine that has not been asked yet. What an earlier instance found stays.
-pub fn unchecked(machine: &Machine, now: Timestamp) -> MachineStatus {
+pub fn build_unchecked_status(machine: &Machine, now: Timestamp) -> MachineStatus {
     let mut status = machine.status.clone();
     if status.conditions.is_empty() {
         let finding = Finding::new(REACHABLE, Truth::Unknown, "NotCheckedYet", "");
-        status.conditions = update(&[], vec![finding], machine.metadata.generation, now);
+        status.conditions = update_conditions(&[], vec![finding], machine.metadata.generation, now);
     }
     status
 }
@@ -99,13 +103,18 @@ pub fn unchecked(machine: &Machine, now: Timestamp) -> MachineStatus {
 pub const REACHABLE: &str = "Reachable";
 
 /// Sets when a machine got what it has.
-pub fn applied(status: &mut MachineStatus, configuration: &str, commit: &str, now: Timestamp) {
+pub fn record_applied_configuration(
+    status: &mut MachineStatus,
+    configuration: &str,
+    commit: &str,
+    now: Timestamp,
+) {
     if status.applied_configuration.as_deref() != Some(configuration)
         || status.applied_commit.as_deref() != Some(commit)
     {
         status.applied_configuration = Some(configuration.to_owned());
         status.applied_commit = Some(commit.to_owned());
-        status.last_applied_time = Some(whole(now));
+        status.last_applied_time = Some(truncate_to_seconds(now));
     }
 }
 
@@ -168,7 +177,7 @@ mod tests {
             is_installed: false,
             is_released: false,
         };
-        Machine { status: super::machine(machine, &observation, at(now)), ..machine.clone() }
+        Machine { status: super::build_machine_status(machine, &observation, at(now)), ..machine.clone() }
     }
 
     #[test]
@@ -204,7 +213,11 @@ mod tests {
                 is_installed: false,
                 is_released,
             };
-            super::machine(&Machine { status: before.clone(), ..Machine::default() }, &observation, at(0))
+            super::build_machine_status(
+                &Machine { status: before.clone(), ..Machine::default() },
+                &observation,
+                at(0),
+            )
         };
         let installed = status(&MachineStatus::default(), "1", false);
         assert!(installed.has_configuration);

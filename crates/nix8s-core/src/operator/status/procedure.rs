@@ -66,7 +66,7 @@ pub fn assess_procedure(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Find
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureRunning", message);
     }
     if let Some(wait) = find_unfinished(seen) {
-        let message = advice::for_object(&wait.text, Kind::KubernetesCluster, &cluster.metadata);
+        let message = advice::rewrite_for_object(&wait.text, Kind::KubernetesCluster, &cluster.metadata);
         return Finding::new(PROCEDURE_UNFINISHED, true, "ProcedureInterrupted", message);
     }
     let before = cluster.status.conditions.iter().find(|condition| condition.kind == PROCEDURE_UNFINISHED);
@@ -100,7 +100,7 @@ mod tests {
         let record = serde_json::json!({ "cluster": "prod", "sequence": 1, "stage": "begun", "on": "cp1", "lost": ["cp2"] });
         let seen = observe_waits(vec![Wait::for_unfinished(&serde_json::from_value(record).unwrap())]);
         let mut prod = KubernetesCluster::default();
-        prod.status = status::cluster(&prod, &Claim::default(), &seen, NOW);
+        prod.status = status::build_cluster_status(&prod, &Claim::default(), &seen, NOW);
         let ready = prod.status.conditions.iter().find(|condition| condition.kind == "Ready").unwrap();
         assert_eq!((prod.status.phase, ready.reason.as_str()), (Some(Phase::Failed), "ProcedureInterrupted"));
         assert!(ready.message.contains("-- recover prod --lost cp2`"), "{}", ready.message);

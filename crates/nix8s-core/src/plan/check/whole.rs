@@ -13,7 +13,7 @@ use crate::observed::Observed;
 use crate::plan::Plan;
 
 /// Machines that the plan drains, cleans or takes something running away from.
-pub(super) fn goes_down<'a>(
+pub(super) fn list_disrupted_machines<'a>(
     by_machine: &BTreeMap<&'a MachineName, Vec<&'a Effect>>,
 ) -> BTreeSet<&'a MachineName> {
     let takes = |e: &&Effect| {
@@ -30,7 +30,7 @@ pub(super) fn goes_down<'a>(
 }
 
 /// Members that Terraform changes, and may restart for that.
-pub(super) fn changed_by_terraform<'a>(
+pub(super) fn list_changed_by_terraform<'a>(
     plan: &'a Plan,
     seen: &'a Observed,
 ) -> impl Iterator<Item = &'a MachineName> {
@@ -44,13 +44,13 @@ pub(super) fn changed_by_terraform<'a>(
 }
 
 /// The etcd members, as a healthy control plane reports them.
-pub(super) fn etcd(seen: &Observed) -> Option<&[EtcdMember]> {
+pub(super) fn find_etcd_members(seen: &Observed) -> Option<&[EtcdMember]> {
     let answers = seen.machines.values().filter_map(|m| m.probe.as_ref()?.etcd.as_deref());
     answers.max_by_key(|members| (members.iter().filter(|m| m.healthy).count(), members.len()))
 }
 
 /// The number of machines on which the currently wanted systems failed.
-pub(super) fn failed(cluster: &Cluster, seen: &Observed) -> u32 {
+pub(super) fn count_failed_machines(cluster: &Cluster, seen: &Observed) -> u32 {
     let Some(wanted) = seen.wanted.known() else { return 0 };
     let failed = seen.history.machines.iter().filter(|(name, history)| {
         cluster.machines.contains_key(*name)

@@ -1,10 +1,10 @@
 //! Assesses a machine: the system that it should run, how to activate it, and its row of the decision table.
 
 use super::change::Class;
-use super::change::class_of;
+use super::change::classify_change;
 use super::facts::Facts;
 use super::machine_facts::MachineFacts;
-use super::situation::situation;
+use super::situation::classify_machine;
 use super::view::MachineView;
 use crate::history::MachineHistory;
 use crate::model::Action;
@@ -38,7 +38,7 @@ impl<'a> Facts<'a> {
             (None, Some(running), Some(wanted)) => self.class(&facts, running, wanted),
             _ => Class::Same,
         };
-        let situation = situation(&facts, class, self);
+        let situation = classify_machine(&facts, class, self);
         MachineView { facts, class, held, situation }
     }
 
@@ -87,7 +87,7 @@ impl<'a> Facts<'a> {
         let boots = view.probe.and_then(|probe| probe.boots.as_ref());
         let asked = view.history.rebuild
             || boots.is_some_and(|boots| *boots != wanted.path && !view.has_unconfirmed_switch());
-        let class = class_of(running, wanted).max(if asked { Class::InPlace } else { Class::Same });
+        let class = classify_change(running, wanted).max(if asked { Class::InPlace } else { Class::Same });
         let reboots = self.cluster.upgrade.reboot == Reboot::Always;
         match (class, view.action) {
             (Class::InPlace, Action::Switch) if reboots => Class::Drain,

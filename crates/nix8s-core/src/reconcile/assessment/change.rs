@@ -20,7 +20,7 @@ pub enum Class {
 }
 
 /// Classifies the change from one system to another.
-pub fn class_of(running: &System, wanted: &System) -> Class {
+pub fn classify_change(running: &System, wanted: &System) -> Class {
     if running.path == wanted.path {
         return Class::Same;
     }
@@ -36,7 +36,7 @@ pub fn class_of(running: &System, wanted: &System) -> Class {
 }
 
 /// Whether activating the wanted system reboots the machine.
-pub fn reboots_into(cluster: &Cluster, machine: &MachineFacts<'_>, wanted: &System) -> bool {
+pub fn needs_reboot(cluster: &Cluster, machine: &MachineFacts<'_>, wanted: &System) -> bool {
     let differs = |running: &System| {
         running.parts.kernel != wanted.parts.kernel || running.parts.initrd != wanted.parts.initrd
     };
@@ -49,7 +49,7 @@ pub fn reboots_into(cluster: &Cluster, machine: &MachineFacts<'_>, wanted: &Syst
 }
 
 /// The parts that differ, for display.
-pub fn differences(running: &System, wanted: &System) -> List {
+pub fn list_differences(running: &System, wanted: &System) -> List {
     let (r, w) = (&running.parts, &wanted.parts);
     let is_upgrade = running.version != wanted.version;
     // The digests leave out some parts, such as the activation script with the users.

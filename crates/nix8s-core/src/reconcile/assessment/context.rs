@@ -30,8 +30,8 @@ impl<'a> PlanContext<'a> {
     /// Derives everything else from the facts.
     pub fn new(facts: Facts<'a>) -> Self {
         let machines = Machines::of_cluster(facts);
-        let disruptions = super::disruption::disruptions(&machines);
-        let barrier = phase::barrier(&machines);
+        let disruptions = super::disruption::decide_disruptions(&machines);
+        let barrier = phase::find_barrier(&machines);
         Self { machines, disruptions, barrier }
     }
 }

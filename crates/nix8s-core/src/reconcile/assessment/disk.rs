@@ -12,7 +12,7 @@ use crate::plan::Reason;
 
 /// Reports that a machine does not have a disk which the installation needs, and which disks it has. Systems
 /// other than NixOS may name disks differently than the installer will.
-pub fn missing_disk(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
+pub fn check_required_disks(cx: &Facts<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let (machine, probe) = (view.machine?, view.probe?);
     let disks = &probe.hardware.disks;
     let lays_out = machine.provisioner.is_by_anywhere() && cx.cluster.anywhere.has(InstallPhase::Disko);

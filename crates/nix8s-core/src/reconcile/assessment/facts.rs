@@ -62,7 +62,7 @@ impl<'a> Facts<'a> {
             approval,
             foresee: when == When::Foreseen,
             api,
-            other_cluster: super::foundation::other_cluster(cluster, seen),
+            other_cluster: super::foundation::check_same_cluster(cluster, seen),
             control_plane_nodes: nodes.filter(|(_, node)| node.control_plane).collect(),
         }
     }
@@ -87,7 +87,7 @@ impl<'a> Facts<'a> {
     /// When a step that has failed `count` times in a row may be retried on this machine; `None`: now.
     pub fn retry_at(&self, last: Timestamp, count: u32, name: &str) -> Option<Timestamp> {
         // A failure in the future was recorded while the clock was wrong: it is due now.
-        let at = if last > self.now { self.now } else { last + backoff(count, name) };
+        let at = if last > self.now { self.now } else { last + compute_backoff(count, name) };
         (at > self.now && !self.foresee).then_some(at)
     }
 
@@ -100,7 +100,7 @@ impl<'a> Facts<'a> {
 /// The delay after the `count`th consecutive failure: 5 s, doubling up to 5 min, varied by up to a fifth so
 /// that machines that failed together are not retried together. The variation depends on the name, not on
 /// chance: the same input gives the same plan.
-pub fn backoff(count: u32, name: &str) -> SignedDuration {
+pub fn compute_backoff(count: u32, name: &str) -> SignedDuration {
     let base = 5_000_i64.saturating_mul(1 << count.saturating_sub(1).min(10)).min(300_000);
     let spread = name.bytes().fold(0_u64, |sum, b| sum.wrapping_mul(31).wrapping_add(u64::from(b))) % 21;
     SignedDuration::from_millis(base + base * spread as i64 / 100)

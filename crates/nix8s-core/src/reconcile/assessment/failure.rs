@@ -45,11 +45,11 @@ pub fn is_given_up(failures: &Failures) -> bool {
 }
 
 /// Why a step of this kind has to wait on this machine, if it has to.
-pub fn blocked(cx: &Machines<'_>, machine: Option<&MachineName>, kind: EffectKind) -> Option<Refusal> {
+pub fn find_blocker(cx: &Machines<'_>, machine: Option<&MachineName>, kind: EffectKind) -> Option<Refusal> {
     if cx.foresee {
         return None;
     }
-    if let Some(reason) = machine.and_then(|name| hook::failed_before(cx, name, kind)) {
+    if let Some(reason) = machine.and_then(|name| hook::check_blocking_hooks(cx, name, kind)) {
         return Some(reason.into());
     }
     if let (Some(name), EffectKind::Init | EffectKind::Join) = (machine, kind)
@@ -89,7 +89,7 @@ fn await_secret_files(cx: &Machines<'_>, name: &MachineName, kind: EffectKind) -
     match digest_machine(cx.cluster, name, &cx.seen.secret_files) {
         Err(file) => Some(Reason::SecretOfFileIsMissing { path: file.path.clone() }.into()),
         Ok(digest) if kind == EffectKind::Switch || digest == cx.of(name)?.probe?.secret_files => None,
-        Ok(_) => blocked(cx, Some(name), EffectKind::WriteSecretFiles),
+        Ok(_) => find_blocker(cx, Some(name), EffectKind::WriteSecretFiles),
     }
 }
 
@@ -112,7 +112,7 @@ fn wrong_clock(cx: &Machines<'_>, name: &MachineName) -> Option<Reason> {
 }
 
 /// Whether a machine could be updated if it were next: nothing that an update needs was given up.
-pub fn is_able(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+pub fn is_updatable(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     [
         EffectKind::Build,
         EffectKind::Copy,
@@ -123,5 +123,7 @@ pub fn is_able(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
         EffectKind::CheckGates,
     ]
     .into_iter()
-    .all(|kind| blocked(cx, Some(view.name), kind).is_none_or(|refusal| refusal.cause() != Cause::GivenUp))
+    .all(|kind| {
+        find_blocker(cx, Some(view.name), kind).is_none_or(|refusal| refusal.cause() != Cause::GivenUp)
+    })
 }

@@ -17,7 +17,7 @@ use crate::plan::Reason;
 
 /// Why the configuration describes another cluster than the running one, if it does. The systems of members
 /// show what the cluster was created with.
-pub fn other_cluster(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
+pub fn check_same_cluster(cluster: &Cluster, seen: &Observed) -> Option<Reason> {
     if cluster.has_own_kubernetes() {
         // Only the flake knows these settings.
         return None;

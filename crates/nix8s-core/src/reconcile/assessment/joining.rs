@@ -2,7 +2,7 @@
 //! members of etcd.
 
 use super::change::Class;
-use super::failure::blocked;
+use super::failure::find_blocker;
 use super::machines::Machines;
 use super::situation::Situation;
 use super::view::MachineView;
@@ -18,7 +18,7 @@ use crate::secret::user_files::digest_machine;
 
 /// Whether a machine is ready to join with the system that it runs. One with a running kubelet joins as it is
 /// and is updated as a member. The system of one that is rolling back does not count.
-pub fn is_current(view: &MachineView<'_>) -> bool {
+pub fn is_ready_to_join(view: &MachineView<'_>) -> bool {
     if view.has_unconfirmed_switch() {
         return false;
     }
@@ -43,7 +43,7 @@ pub fn may_register(view: &MachineView<'_>) -> bool {
 }
 
 /// Why a machine may not join yet: its version is newer than that of a control plane, which will be upgraded.
-pub fn too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
+pub fn check_version_too_new(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let lowest = cx.lowest_control_plane()?;
     // The version that it runs counts, too: the wanted one may be unknown at the moment.
     let versions = [view.wanted, view.running()].into_iter().flatten();
@@ -78,7 +78,7 @@ fn held_by<'a>(cx: &Machines<'a>, version: &Version) -> Option<&'a MachineName> 
 
 /// Why a control plane may not join yet: some nodes have a newer minor release, and no kubelet may be newer
 /// than an API server.
-pub fn too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
+pub fn check_version_too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     let newest = cx.api?.nodes.values().map(|n| &n.version).max()?;
     let version = view.running().or(view.wanted)?.version.as_ref()?;
     Rule::Order.forbids(version.minor < newest.minor).then(|| Reason::JoinsAfterItsUpgrade {
@@ -90,7 +90,7 @@ pub fn too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
 
 /// Whether a machine without a Node runs a newer version than a control plane, and the wanted system has one that may
 /// join. That happens if it got its system while no API server answered, in the middle of an upgrade.
-pub fn runs_ahead(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+pub fn is_newer_than_cluster(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     let Some(lowest) = cx.lowest_control_plane().filter(|_| view.node_absent()) else { return false };
     let version = |system: Option<&System>| system.and_then(|system| system.version.clone());
     version(view.running()).is_some_and(|runs| runs > *lowest)
@@ -98,28 +98,28 @@ pub fn runs_ahead(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
 }
 
 /// The next control plane to join, if one can.
-pub fn next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'a>, &'c MachineView<'a>)> {
+pub fn find_next_join<'c, 'a>(cx: &'c Machines<'a>) -> Option<(&'c MachineView<'a>, &'c MachineView<'a>)> {
     cx.api?;
     let joining = cx.views.values().find(|v| {
         v.situation == Situation::Join
             && v.machine.is_some_and(|m| m.role == Role::ControlPlane)
-            && is_current(v)
+            && is_ready_to_join(v)
             && !awaits_secret_files(cx, v)
             && cx.is_named(v.name)
             && !v.wanted_is_bad()
-            && too_new(cx, v).is_none()
-            && too_old(cx, v).is_none()
-            && blocked(cx, Some(v.name), EffectKind::Join).is_none()
+            && check_version_too_new(cx, v).is_none()
+            && check_version_too_old(cx, v).is_none()
+            && find_blocker(cx, Some(v.name), EffectKind::Join).is_none()
     })?;
     let via = cx.joins_via(joining.name)?;
-    let ready = cx.etcd.is_some_and(|members| in_the_way(members, joining.name).next().is_none());
+    let ready = cx.etcd.is_some_and(|members| list_blocking_members(members, joining.name).next().is_none());
     Rule::EtcdQuorum.allows(ready).then_some((joining, via))
 }
 
 /// Members of etcd that must be dealt with before a machine can join: voters that are not healthy, and
 /// another member that is joining, because etcd accepts only one learner at a time. A member without a name
 /// is left from an earlier attempt, by this machine or another one: joining removes it first.
-pub fn in_the_way<'m>(
+pub fn list_blocking_members<'m>(
     members: &'m [EtcdMember],
     joining: &MachineName,
 ) -> impl Iterator<Item = &'m EtcdMember> {

@@ -10,8 +10,8 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::Version;
 use crate::observed::EtcdMember;
-use crate::observed::voters;
-use crate::observed::votes;
+use crate::observed::is_healthy_voter;
+use crate::observed::list_voters;
 
 /// The machines, and the facts that they were assessed from.
 pub struct Machines<'a> {
@@ -153,10 +153,10 @@ impl<'a> Machines<'a> {
     pub fn others_voting(&self, members: &[EtcdMember], name: &MachineName) -> usize {
         let denies = |other: &MachineName| {
             let probe = self.of(other).and_then(|view| view.probe);
-            probe.is_some_and(|probe| !probe.etcd.as_ref().is_some_and(|own| votes(own, other)))
+            probe.is_some_and(|probe| !probe.etcd.as_ref().is_some_and(|own| is_healthy_voter(own, other)))
         };
         let works = |m: &&EtcdMember| m.healthy && !m.name.parse().is_ok_and(|other| denies(&other));
-        voters(members).filter(|m| m.name != name.as_str()).filter(works).count()
+        list_voters(members).filter(|m| m.name != name.as_str()).filter(works).count()
     }
 }
 

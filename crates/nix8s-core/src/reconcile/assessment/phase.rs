@@ -2,9 +2,9 @@
 //! next ones.
 
 use super::bootstrap::can_run;
+use super::bootstrap::find_skipped_host;
 use super::bootstrap::is_done;
-use super::bootstrap::skipped_place;
-use super::failure::blocked;
+use super::failure::find_blocker;
 use super::machines::Machines;
 use super::situation::Situation;
 use super::view::MachineView;
@@ -52,7 +52,7 @@ pub enum Belongs {
 }
 
 /// The phase that a chain of steps belongs to.
-pub fn belongs(links: &[PlannedEffect]) -> Belongs {
+pub fn classify_steps(links: &[PlannedEffect]) -> Belongs {
     let kinds = || links.iter().map(|(effect, _)| effect.kind());
     let leaves = |kind| {
         matches!(
@@ -117,7 +117,7 @@ fn phase_of(kind: EffectKind) -> Option<&'static str> {
 }
 
 /// The order of a built-in phase.
-pub fn order(cx: &Machines<'_>, name: &str) -> u32 {
+pub fn look_up_order(cx: &Machines<'_>, name: &str) -> u32 {
     order_in(cx.cluster, name)
 }
 
@@ -141,17 +141,17 @@ pub struct Task<'a> {
 }
 
 /// The first phase that is blocked by a script, if there is one.
-pub fn barrier<'a>(cx: &Machines<'a>) -> Option<Barrier<'a>> {
+pub fn find_barrier<'a>(cx: &Machines<'a>) -> Option<Barrier<'a>> {
     if cx.cluster.bootstrap.scripts.is_empty() || cx.approval.phase.is_some() {
         return None;
     }
     // Scripts are sorted by the order of their phases.
-    let task = tasks(cx).into_iter().find(|task| !is_over(cx, task))?;
+    let task = list_tasks(cx).into_iter().find(|task| !is_over(cx, task))?;
     Some(Barrier { order: task.order, phase: task.phase, script: &task.script.name })
 }
 
 /// Every script of a phase, for each machine that it runs for now or soon, in order.
-pub fn tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
+pub fn list_tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
     let mut tasks = Vec::new();
     for script in &cx.cluster.bootstrap.scripts {
         let Moment::Phase { name: phase, order } = &script.when else { continue };
@@ -161,12 +161,12 @@ pub fn tasks<'a>(cx: &Machines<'a>) -> Vec<Task<'a>> {
         };
         let task = |machine| Task { script, phase, order: *order, machine, key: key.clone() };
         match script.scope {
-            Scope::Cluster if skipped_place(cx, script).is_none() => tasks.push(task(None)),
+            Scope::Cluster if find_skipped_host(cx, script).is_none() => tasks.push(task(None)),
             Scope::Cluster => {}
             Scope::Node => {
                 let wanted = |view: &&MachineView<'_>| {
                     let mine = view.machine.is_some_and(|m| !m.skip) && script.concerns(view.name);
-                    mine && (is_ready_for(cx, script, *order, view) || is_coming(cx, *order, view))
+                    mine && (is_ready_for(cx, script, *order, view) || will_become_ready(cx, *order, view))
                 };
                 tasks.extend(cx.views.values().filter(wanted).map(|view| task(Some(view.name))));
             }
@@ -185,26 +185,27 @@ pub fn is_ready_for(cx: &Machines<'_>, script: &Script, at: u32, view: &MachineV
     if !can_run(cx, script, view) || matches!(view.situation, Situation::Leave | Situation::LeaveToErase) {
         return false;
     }
-    if at < order(cx, phase_name::PROVISIONING) {
+    if at < look_up_order(cx, phase_name::PROVISIONING) {
         return true;
     }
     let provisioned = view.is_provisioned(cx.cluster);
     let outside = view.machine.is_some_and(|m| m.role == Role::None);
-    let member = at < order(cx, phase_name::KUBERNETES) || outside || view.node_seen().is_some();
+    let member = at < look_up_order(cx, phase_name::KUBERNETES) || outside || view.node_seen().is_some();
     provisioned && member
 }
 
 /// Whether a machine will become ready for scripts of this order: not if a step was given up or waits for the
 /// user.
-pub fn is_coming(cx: &Machines<'_>, at: u32, view: &MachineView<'_>) -> bool {
+pub fn will_become_ready(cx: &Machines<'_>, at: u32, view: &MachineView<'_>) -> bool {
     let goes = |kind| {
-        blocked(cx, Some(view.name), kind).is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
+        find_blocker(cx, Some(view.name), kind)
+            .is_none_or(|refusal| refusal.cause().ends() == ResolvedBy::Time)
     };
     let Some(machine) = view.machine.filter(|m| !m.skip && cx.is_named(&m.name)) else { return false };
     let installs = match view.situation {
         Situation::Provision(_) => machine.install && goes(EffectKind::Install),
         Situation::Adopt => goes(EffectKind::Adopt),
-        Situation::Silent => super::waiting::starts(view, cx),
+        Situation::Silent => super::waiting::is_in_first_boot(view, cx),
         _ => false,
     };
     let joins = matches!(
@@ -219,7 +220,7 @@ pub fn is_coming(cx: &Machines<'_>, at: u32, view: &MachineView<'_>) -> bool {
         && cx.views.values().any(|v| v.machine.is_some_and(|m| m.role == Role::ControlPlane && !m.skip))
         && goes(EffectKind::Join)
         && goes(EffectKind::Init);
-    let provisioning = at >= order(cx, phase_name::PROVISIONING) && installs;
-    let kubernetes = at >= order(cx, phase_name::KUBERNETES) && joins;
+    let provisioning = at >= look_up_order(cx, phase_name::PROVISIONING) && installs;
+    let kubernetes = at >= look_up_order(cx, phase_name::KUBERNETES) && joins;
     provisioning || kubernetes
 }

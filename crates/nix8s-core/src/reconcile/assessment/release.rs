@@ -26,7 +26,7 @@ const KUBELET_SKEW: u32 = 3;
 ///
 /// Skipped members limit the others: API servers may differ by one minor release, and kubelets may be three
 /// releases older than them (Kubernetes' version skew policy).
-pub fn next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
+pub fn choose_next_version(cluster: &Cluster, api: &Known<ApiSeen>) -> Version {
     let wanted = &cluster.version;
     let managed = |name| cluster.machines.get(name).is_some_and(|m| m.role != Role::None && !m.skip);
     let nodes =
@@ -76,7 +76,7 @@ pub fn brings_etcd_3_6(view: &MachineView<'_>) -> bool {
 
 /// Why no control plane may be upgraded to etcd 3.6 yet: first, every member needs a patch release of 3.5
 /// that keeps removed members away.
-pub fn etcd_is_too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
+pub fn check_etcd_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
     if !brings_etcd_3_6(view) {
         return None;
     }
@@ -103,7 +103,11 @@ pub fn etcd_is_too_old(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reas
 
 /// kubeadm: what it set up on a machine is upgraded before the kubelet: on a control plane the components,
 /// and on every machine the kubelet's configuration, which the next minor release may not understand.
-pub fn components(cx: &Machines<'_>, view: &MachineView<'_>, wanted: &System) -> Option<PlannedEffect> {
+pub fn plan_component_upgrade(
+    cx: &Machines<'_>,
+    view: &MachineView<'_>,
+    wanted: &System,
+) -> Option<PlannedEffect> {
     let node = view.node_seen()?;
     let version = wanted.version.as_ref()?;
     // They are never downgraded: if a later system failed and was rolled back, they stay newer than the

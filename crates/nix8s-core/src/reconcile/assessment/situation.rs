@@ -65,7 +65,7 @@ pub enum Situation {
 }
 
 /// The first row that a machine matches. `class` is what a change to its wanted system needs.
-pub fn situation(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
+pub fn classify_machine(view: &MachineFacts<'_>, class: Class, cx: &Facts<'_>) -> Situation {
     let Some(machine) = view.machine else { return Situation::Leave };
     if view.history.delete {
         return Situation::Leave;
@@ -118,14 +118,14 @@ fn hardware_row(view: &MachineFacts<'_>) -> Option<Situation> {
 
 /// The member of this cluster that answers at this address under another name, if any: no approval covers
 /// erasing that one.
-pub fn another_member<'a>(view: &MachineFacts<'a>, cx: &Facts<'_>) -> Option<&'a str> {
+pub fn find_other_member<'a>(view: &MachineFacts<'a>, cx: &Facts<'_>) -> Option<&'a str> {
     let mark = view.probe?.mark.as_ref().filter(|mark| mark.cluster == cx.cluster.name.as_str())?;
     let is_node = |api: &crate::observed::ApiSeen| api.nodes.keys().any(|name| name.as_str() == mark.machine);
     (mark.machine != view.name.as_str() && cx.api.is_none_or(is_node)).then_some(mark.machine.as_str())
 }
 
 fn by_approval(view: &MachineFacts<'_>, cx: &Facts<'_>, otherwise: Situation) -> Situation {
-    if another_member(view, cx).is_some() {
+    if find_other_member(view, cx).is_some() {
         return Situation::Unmanaged;
     }
     match (cx.erase_scope(view.name), view.node_seen()) {
@@ -202,7 +202,7 @@ fn foreign_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner
 
 fn unmarked_row(view: &MachineFacts<'_>, cx: &Facts<'_>, provisioner: Provisioner) -> Situation {
     match provisioner.takes_over() {
-        true if other_release(view).is_some() => Situation::WrongSystem,
+        true if find_missing_release(view).is_some() => Situation::WrongSystem,
         true => Situation::Adopt,
         // A member whose mark was lost is still a member: it gets its mark back.
         false if view.was_provisioned() => Situation::Adopt,
@@ -226,7 +226,7 @@ fn has_our_layout(view: &MachineFacts<'_>) -> bool {
 }
 
 /// The release that the user should have installed, if another one is running.
-pub fn other_release<'a>(view: &MachineFacts<'a>) -> Option<&'a str> {
+pub fn find_missing_release<'a>(view: &MachineFacts<'a>) -> Option<&'a str> {
     let wanted = view.machine?.by_hand.release.as_deref()?;
     let runs = match &view.probe?.os {
         Os::NixOs { release } => release.split('.').take(2).eq(wanted.split('.')),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 
-use super::change::reboots_into;
+use super::change::needs_reboot;
 use super::failure::Refusal;
 use super::machines::Machines;
 use super::view::MachineView;
@@ -21,7 +21,7 @@ pub fn await_window(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Refusal
 }
 
 /// The time limit of a drain. A blocked drain ends early enough for the node to be uncordoned inside the window.
-pub fn limit_drain(cx: &Machines<'_>, view: &MachineView<'_>) -> Duration {
+pub fn compute_drain_timeout(cx: &Machines<'_>, view: &MachineView<'_>) -> Duration {
     let left = find_windows(cx, view).and_then(|(maintenance, needed)| {
         let period = maintenance.find_period(cx.now, needed).filter(|period| period.start == cx.now)?;
         u64::try_from((period.end.duration_since(cx.now) - needed / 2).as_secs()).ok()
@@ -37,7 +37,7 @@ fn find_windows<'a>(cx: &Machines<'a>, view: &MachineView<'_>) -> Option<(&'a Ma
 /// Why an update, or else a plain reboot, must wait for a person at the machine's console.
 pub fn await_console(cx: &Machines<'_>, view: &MachineView<'_>, is_update: bool) -> Option<Reason> {
     let (encryption, probe) = (view.machine?.encryption.as_ref()?, view.probe?);
-    let reboots = !is_update || probe.needs_reboot || reboots_into(cx.cluster, view, view.wanted?);
+    let reboots = !is_update || probe.needs_reboot || needs_reboot(cx.cluster, view, view.wanted?);
     (cx.approval.is_unattended && reboots && encryption.needs_console(&probe.disk_tokens, is_update))
         .then(|| Reason::NeedsConsole { name: view.name.clone() })
 }

@@ -4,7 +4,7 @@
 use jiff::SignedDuration;
 use jiff::Timestamp;
 
-use super::failure::blocked;
+use super::failure::find_blocker;
 use super::machines::Machines;
 use super::view::MachineView;
 use crate::authority::certificate::RENEWAL;
@@ -20,15 +20,15 @@ use crate::secret::user_files::digest_machine;
 const AGAIN: SignedDuration = SignedDuration::from_hours(24);
 
 /// Why renewing certificates was given up, if it was.
-pub fn why_not(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
-    let refusal = blocked(cx, Some(view.name), EffectKind::Restart)?;
+pub fn find_give_up_reason(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Reason> {
+    let refusal = find_blocker(cx, Some(view.name), EffectKind::Restart)?;
     (refusal.cause() == Cause::GivenUp).then_some(refusal.reason)
 }
 
 /// When the first certificate that nix8s has to renew on a machine expires. With kubeadm and k0s, that of its kubelet is one of them
 /// once it has expired: the kubelet renews it earlier if it runs. The API server reports such a node as Ready for a while if it
 /// was off itself.
-pub fn certificates_end(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Timestamp> {
+pub fn find_certificate_expiry(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Timestamp> {
     let probe = view.probe?;
     let needs_help = !cx.cluster.distribution.row().renews_expired_kubelet;
     let kubelet = probe.kubelet_end.filter(|end| needs_help && *end <= cx.now);
@@ -38,12 +38,12 @@ pub fn certificates_end(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Tim
 /// Whether certificates on a machine have expired or will soon, or the user wants new ones. If a renewal
 /// gains little, because they have a short life or expire with their authority, the next one is due when two
 /// thirds of that time are over.
-pub fn certificates_are_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+pub fn is_renewal_due(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
     // A worker of kubeadm does not say when its certificate ends, because its kubelet renews it.
     if view.history.renew {
         return view.probe.is_some();
     }
-    let Some(end) = certificates_end(cx, view) else { return false };
+    let Some(end) = find_certificate_expiry(cx, view) else { return false };
     let left = end.duration_since(cx.now);
     let is_over = |at| cx.now >= at + AGAIN && left <= end.duration_since(at) / 3;
     left < RENEWAL && view.history.renewed.is_none_or(is_over)
@@ -68,12 +68,12 @@ pub fn has_failed_units(view: &MachineView<'_>) -> bool {
 }
 
 /// The unfinished part of a `kubeadm upgrade` on a machine that runs its wanted system.
-pub fn upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
+pub fn plan_unfinished_upgrade(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let wanted = view.wanted.filter(|wanted| view.running().is_some_and(|runs| runs.path == wanted.path))?;
     // A worker reports its version once its kubelet has started, which takes a moment.
     let starts = view.history.not_ready_since.is_none_or(|since| cx.now < since + super::restarts::GRACE);
     if !view.is_control_plane_node() && starts {
         return None;
     }
-    super::release::components(cx, view, wanted)
+    super::release::plan_component_upgrade(cx, view, wanted)
 }

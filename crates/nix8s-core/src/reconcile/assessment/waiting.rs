@@ -7,10 +7,10 @@ use jiff::SignedDuration;
 use super::failure;
 use super::machines::Machines;
 use super::situation::Situation;
-use super::situation::another_member;
+use super::situation::find_missing_release;
+use super::situation::find_other_member;
 use super::situation::is_foreign;
 use super::situation::is_installed;
-use super::situation::other_release;
 use super::situation::required_erase_scope;
 use super::view::MachineView;
 use crate::effect::EffectKind;
@@ -26,7 +26,7 @@ use crate::plan::Sign;
 use crate::plan::Silence;
 
 /// Why a machine in one of the waiting rows waits.
-pub fn wait(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Reason> {
+pub fn find_wait_reason(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<Reason> {
     let name = view.name.clone();
     match view.situation {
         Situation::Skip => Some(Reason::IsSkipped { name }),
@@ -75,14 +75,14 @@ fn other_key(view: &MachineView<'_>) -> Option<Reason> {
 }
 
 /// The error of ssh if a machine refuses the login, and what to do about it.
-pub fn denied(view: &MachineView<'_>) -> Option<(String, String)> {
+pub fn find_login_error(view: &MachineView<'_>) -> Option<(String, String)> {
     let Reach::Denied { message } = view.reach else { return None };
-    Some((message.clone(), crate::tool::ssh::denied_advice(message).to_owned()))
+    Some((message.clone(), crate::tool::ssh::choose_denied_hint(message).to_owned()))
 }
 
 fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, cluster) = (view.name.clone(), cx.cluster.name.to_string());
-    if let Some((message, advice)) = denied(view) {
+    if let Some((message, advice)) = find_login_error(view) {
         return Reason::IsDenied { name, reported: message, advice };
     }
     match view.history.power_attempt {
@@ -99,13 +99,13 @@ fn silent(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
             false => Reason::WorkerWorksElsewhere { name, at, wanted },
         };
     }
-    if starts(view, cx) {
+    if is_in_first_boot(view, cx) {
         return Reason::FirstStart { name };
     }
     if is_last_copy(view, cx) {
         return Reason::HoldsOnlyCopy { name, cluster };
     }
-    match lost_majority(view, cx) {
+    match find_lost_majority(view, cx) {
         Some((0, _)) => return Reason::NoControlPlaneAnswers { name, cluster },
         Some((left, all)) => return Reason::HoldsMajority { name, left, all, cluster },
         None => {}
@@ -134,7 +134,7 @@ fn is_given_up(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
 
 fn not_there_yet(view: &MachineView<'_>) -> Reason {
     let name = view.name.clone();
-    if let Some((message, advice)) = denied(view) {
+    if let Some((message, advice)) = find_login_error(view) {
         return Reason::NewIsDenied { name, reported: message, advice };
     }
     if view.history.power_attempt.is_some() {
@@ -149,7 +149,7 @@ fn not_there_yet(view: &MachineView<'_>) -> Reason {
 
 fn wrong_system(view: &MachineView<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.os());
-    match other_release(view) {
+    match find_missing_release(view) {
         Some(wanted) => Reason::OtherRelease { name, os, wanted: wanted.to_owned() },
         None if view.machine.is_some_and(|m| m.by_hand.may_be_foreign) => Reason::MayBeForeign { name, os },
         None => {
@@ -168,7 +168,7 @@ fn is_not_started(cx: &Machines<'_>) -> bool {
 }
 
 /// How many control planes answer, and how many there are, if this one is silent and the others have no majority.
-pub fn lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
+pub fn find_lost_majority(view: &MachineView<'_>, cx: &Machines<'_>) -> Option<(usize, usize)> {
     let servers = cx.views.values().filter(|view| view.joined_as_control_plane());
     let (silent, others): (Vec<&MachineView<'_>>, Vec<&MachineView<'_>>) =
         servers.partition(|view| view.probe.is_none());
@@ -189,7 +189,7 @@ const WORTH_SAYING: SignedDuration = SignedDuration::from_mins(1);
 const FIRST_START: SignedDuration = SignedDuration::from_mins(10);
 
 /// Whether it is probably still booting for the first time after its installation.
-pub fn starts(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
+pub fn is_in_first_boot(view: &MachineView<'_>, cx: &Machines<'_>) -> bool {
     let installed = view.history.provisioned.as_ref().map(|p| p.at);
     view.history.joined.is_none() && installed.is_some_and(|at| cx.now < at + FIRST_START)
 }
@@ -233,7 +233,7 @@ fn describe_used_disk(view: &MachineView<'_>) -> String {
 fn unmanaged(view: &MachineView<'_>, cx: &Machines<'_>) -> Reason {
     let (name, os) = (view.name.clone(), view.os());
     let mark = view.probe.and_then(|p| p.mark.as_ref());
-    if let Some(member) = another_member(view, cx) {
+    if let Some(member) = find_other_member(view, cx) {
         let is_configured =
             |other: &MachineView<'_>| other.name.as_str() == member && other.machine.is_some();
         let at = view.machine.and_then(|machine| machine.ssh.host.clone());

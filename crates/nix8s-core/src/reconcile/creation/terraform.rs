@@ -54,7 +54,8 @@ pub fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
         return;
     }
     let gone = gone(cx);
-    if (created.applied.as_ref() != Some(&digest) || gone.is_some()) && !secrets::missing(cx).is_empty() {
+    if (created.applied.as_ref() != Some(&digest) || gone.is_some()) && !secrets::list_missing(cx).is_empty()
+    {
         return out.wait(None, Reason::CreationLacksSecrets);
     }
     if created.applied.as_ref() != Some(&digest) {
@@ -201,7 +202,7 @@ fn cannot_restart(cx: &PlanContext<'_>, updated: &[&MachineName]) -> Option<Reas
         if let Some(other) = cx.views.values().filter(is_server).find(is_ill) {
             return Some(Reason::OneControlPlane { name: server.name.clone(), other: other.name.clone() });
         }
-        if let Some(reason) = restarts::vote_needed(cx, server) {
+        if let Some(reason) = restarts::check_etcd_quorum(cx, server) {
             return Some(reason);
         }
     }

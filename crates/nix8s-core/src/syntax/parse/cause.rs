@@ -16,7 +16,7 @@ pub struct Cause {
 const ODD_MAX: usize = 10_000;
 
 /// Characters that word processors insert instead of spaces and quotes, each with the correction.
-pub fn odd(file: u16, text: &str) -> Vec<(Span, String)> {
+pub fn list_typographic_characters(file: u16, text: &str) -> Vec<(Span, String)> {
     let mut all = Vec::new();
     if text.is_ascii() {
         return all;
@@ -102,7 +102,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
             help: "YAML is indented with spaces, not with tabs".to_owned(),
         });
     }
-    let odd = odd(at.file, text);
+    let odd = list_typographic_characters(at.file, text);
     if let Some((span, help)) =
         near().find_map(|(index, _)| odd.iter().find(|(span, _)| span.line as usize == index + 1))
     {

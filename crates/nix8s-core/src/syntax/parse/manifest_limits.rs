@@ -41,7 +41,7 @@ pub fn ensure_within_limits(text: &str) -> Result<(), Exceeded> {
     if text.len() > BYTES_MAX {
         return Err(Exceeded::Bytes);
     }
-    if super::size::is_over(text, VALUES_MAX) {
+    if super::size::has_more_values_than(text, VALUES_MAX) {
         return Err(Exceeded::Values);
     }
     let mut options =

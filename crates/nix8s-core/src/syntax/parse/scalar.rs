@@ -4,7 +4,7 @@ use super::super::tree::Value;
 use super::Interner;
 
 /// The value of an unquoted scalar.
-pub fn plain(text: &str, interner: &mut Interner) -> Value {
+pub fn parse_unquoted(text: &str, interner: &mut Interner) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
         "true" | "True" | "TRUE" => return Value::Bool(true),
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn plain_scalars_are_read_by_the_core_schema() {
         let mut interner = Interner::default();
-        let mut read = |text: &str| plain(text, &mut interner);
+        let mut read = |text: &str| parse_unquoted(text, &mut interner);
         assert_eq!(read("~"), Value::Null);
         assert_eq!(read("true"), Value::Bool(true));
         assert_eq!(read("-12"), Value::Integer(-12));

@@ -2,7 +2,7 @@
 
 /// Whether a document has more values than the limit. Counts separators, and takes a quoted string or a block after `|`
 /// as one value. The estimate is never too high; the parser counts exactly.
-pub fn is_over(text: &str, limit: usize) -> bool {
+pub fn has_more_values_than(text: &str, limit: usize) -> bool {
     // The shortest value takes two bytes: a digit and a comma.
     if text.len() < 2 * limit {
         return false;
@@ -96,8 +96,8 @@ mod tests {
 
     #[test]
     fn only_documents_over_the_limit_are_refused() {
-        assert!(is_over(&"[0,0,0,0]\n".repeat(30), 100));
-        assert!(!is_over(&"- \"0,0,0,0,0,0,0,0\"\n".repeat(90), 100));
-        assert!(!is_over(&format!("a: |\n{}", "  - b\n".repeat(200)), 100));
+        assert!(has_more_values_than(&"[0,0,0,0]\n".repeat(30), 100));
+        assert!(!has_more_values_than(&"- \"0,0,0,0,0,0,0,0\"\n".repeat(90), 100));
+        assert!(!has_more_values_than(&format!("a: |\n{}", "  - b\n".repeat(200)), 100));
     }
 }

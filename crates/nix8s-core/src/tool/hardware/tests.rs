@@ -62,7 +62,7 @@ fn machines(of: &str, distribution: &str) -> (Cluster, Machine) {
 /// The description of a machine whose disks were not partitioned by nix8s.
 fn described(distribution: &str, around: &str) -> Description {
     let (cluster, machine) = machines("install: { enable: false }", distribution);
-    describe(&machine, &cluster, &scanned(), Some(around))
+    render_hardware_file(&machine, &cluster, &scanned(), Some(around))
 }
 
 /// The end of its settings, from these words on; everything if they do not occur.
@@ -150,7 +150,7 @@ fn layers_below_file_systems_are_described() {
 
 #[test]
 fn a_machine_partitioned_by_nix8s_is_asked_only_for_its_drivers() {
-    let is_asked = |of| around(&machines(of, "k3s").1).is_some();
+    let is_asked = |of| scan_mounts_and_bootloader(&machines(of, "k3s").1).is_some();
     assert!(!is_asked("install: { disk: /dev/disk/by-id/a }"));
     assert!(is_asked("install: { enable: false }"));
 }

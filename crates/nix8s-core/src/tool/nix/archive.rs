@@ -17,7 +17,7 @@ const COPY: Duration = Duration::from_secs(4 * 3600);
 
 /// The URL of a directory as a binary cache. zstd compresses many times faster than Nix's default.
 fn to_cache_url(directory: &str) -> String {
-    format!("{}?compression=zstd", super::directory(directory).replacen("path:", "file://", 1))
+    format!("{}?compression=zstd", super::format_directory_url(directory).replacen("path:", "file://", 1))
 }
 
 /// Downloads the inputs of a flake, and prints their store paths as JSON.

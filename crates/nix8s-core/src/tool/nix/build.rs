@@ -18,7 +18,7 @@ use crate::tool::json;
 use crate::tool::ssh;
 
 /// Builds a machine's system and prints its path.
-pub fn build(flake: &str, cluster: &ClusterName, machine: &MachineName, version: &Version) -> Command {
+pub fn build_system(flake: &str, cluster: &ClusterName, machine: &MachineName, version: &Version) -> Command {
     let attribute = format!("{flake}#nix8sBuilds.{cluster}.\"{version}\".{machine}");
     let build = ["--no-link", "--print-out-paths", &attribute];
     Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
@@ -52,11 +52,11 @@ pub fn build_part(
     Command::here(["nix", "build"].into_iter().chain(FLAKES).chain(build), Duration::from_secs(4 * 3600))
 }
 
-/// Reads what [`build`] printed.
+/// Reads what [`build_system`] printed.
 ///
 /// # Errors
 /// If it is not one store path.
-pub fn built(stdout: &str) -> Result<StorePath, NotUnderstood> {
+pub fn parse_built_path(stdout: &str) -> Result<StorePath, NotUnderstood> {
     let path = stdout.trim();
     if path.starts_with("/nix/store/") && !path.contains(char::is_whitespace) {
         Ok(StorePath::new(path))
@@ -76,13 +76,18 @@ pub struct Derivation {
 
 /// Writes the derivation of a machine's system to the store on this computer, and prints a [`Derivation`]. This needs
 /// no builder for the machine's architecture.
-pub fn instantiate(flake: &str, cluster: &ClusterName, machine: &MachineName, version: &Version) -> Command {
+pub fn instantiate_system(
+    flake: &str,
+    cluster: &ClusterName,
+    machine: &MachineName,
+    version: &Version,
+) -> Command {
     let attribute = format!("{flake}#nix8sBuilds.{cluster}.\"{version}\".{machine}");
     let options = ["--json", "--apply", "it: { file = it.drvPath; system = it.outPath; }", &attribute];
     Command::here(["nix", "eval"].into_iter().chain(FLAKES).chain(options), Duration::from_secs(1800))
 }
 
-/// Reads what [`instantiate`] printed.
+/// Reads what [`instantiate_system`] printed.
 ///
 /// # Errors
 /// If it has another format.
@@ -101,7 +106,7 @@ pub fn build_on_machine(machine: &Machine, derivation: &StorePath) -> Command {
 }
 
 /// Copies a system with its closure to a machine.
-pub fn copy(machine: &Machine, system: &StorePath) -> Command {
+pub fn copy_system(machine: &Machine, system: &StorePath) -> Command {
     copy_with(machine, "--substitute-on-destination", system)
 }
 
@@ -123,7 +128,8 @@ fn copy_with(machine: &Machine, flag: &str, path: &StorePath) -> Command {
         Sudo::Passwordless => "?remote-program=sudo%20-n%20nix-daemon",
     };
     let store = format!("ssh-ng://{}@{bracketed}{program}", ssh.user);
-    let mut options: Vec<String> = ssh::options(ssh).iter().map(|option| format!("-o {option}")).collect();
+    let mut options: Vec<String> =
+        ssh::list_options(ssh).iter().map(|option| format!("-o {option}")).collect();
     if ssh.port != 22 {
         options.push(format!("-p {}", ssh.port));
     }
@@ -152,7 +158,7 @@ provisioning: { nixos-anywhere: {} }";
         let cluster = fleet.clusters.values().next().expect("there is one");
         let machine = cluster.machines.values().next().expect("there is one");
         let line = |command: Command| command.argv.join("\n");
-        insta::assert_snapshot!(line(build("/f", &cluster.name, &machine.name, &cluster.version)), @r#"
+        insta::assert_snapshot!(line(build_system("/f", &cluster.name, &machine.name, &cluster.version)), @r#"
         nix
         build
         --extra-experimental-features
@@ -161,7 +167,7 @@ provisioning: { nixos-anywhere: {} }";
         --print-out-paths
         /f#nix8sBuilds.prod."1.34".prod-cp1
         "#);
-        insta::assert_snapshot!(line(copy(machine, &StorePath::new("/nix/store/a-nixos-system"))), @r"
+        insta::assert_snapshot!(line(copy_system(machine, &StorePath::new("/nix/store/a-nixos-system"))), @r"
         env
         NIX_SSHOPTS=-o UserKnownHostsFile={files}/known_hosts -o GlobalKnownHostsFile=/dev/null -o StrictHostKeyChecking=yes -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=15 -o ServerAliveCountMax=3 -p 2222 -i keys/id
         nix

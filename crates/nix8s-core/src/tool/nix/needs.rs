@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::Evaluates;
-use super::quoted;
+use super::quote_string;
 use crate::hardware::Needs;
 use crate::model::Cluster;
 use crate::model::MachineName;
@@ -18,7 +18,7 @@ pub const KEEPS_LOCK: &str = "--no-write-lock-file";
 
 /// Evaluates the needs of these machines' systems.
 pub fn evaluate_needs(flake: &str, cluster: &Cluster, machines: &[MachineName]) -> Command {
-    let names: String = machines.iter().map(|name| format!("{} ", quoted(name.as_str()))).collect();
+    let names: String = machines.iter().map(|name| format!("{} ", quote_string(name.as_str()))).collect();
     let select = format!(
         "all: builtins.mapAttrs (_: one: {{ needs = one.needs or null; }}) {{ inherit (all) {names}; }}"
     );

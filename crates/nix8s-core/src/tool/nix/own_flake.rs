@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::FLAKES;
-use super::quoted;
+use super::quote_string;
 use crate::tool::Command;
 
 /// A copy of a flake in the Nix store, including its uncommitted changes.
@@ -34,7 +34,7 @@ pub fn prefetch_flake(flake: &str) -> Command {
     )
 }
 
-/// Combines the output of [`prefetch_flake`] and [`super::metadata`].
+/// Combines the output of [`prefetch_flake`] and [`super::print_flake_metadata`].
 pub fn parse_pinned_flake(prefetched: &str, metadata: &str) -> Option<PinnedFlake> {
     let [prefetched, metadata] =
         [prefetched, metadata].map(|text| serde_json::from_str::<Value>(text).unwrap_or_default());
@@ -42,7 +42,7 @@ pub fn parse_pinned_flake(prefetched: &str, metadata: &str) -> Option<PinnedFlak
     let below = locked["dir"].as_str().or(metadata["resolved"]["dir"].as_str());
     let revision =
         locked["rev"].as_str().or(locked["dirtyRev"].as_str().map(|it| it.trim_end_matches("-dirty")));
-    let escape = |value: &str| super::directory(value).replacen("path:", "", 1);
+    let escape = |value: &str| super::format_directory_url(value).replacen("path:", "", 1);
     let mut reference = format!("path:{source}?narHash={}", escape(prefetched["hash"].as_str()?));
     let modified = revision.and(locked["lastModified"].as_u64()).map(|time| time.to_string());
     let count = locked["revCount"].as_u64().map(|count| count.to_string());
@@ -71,7 +71,7 @@ pub fn describe_flake(flake: &PinnedFlake) -> Command {
     let expression = format!(
         "let flake = builtins.getFlake {}; in if flake ? clusterConfig then ({}) flake.clusterConfig \
          else if flake ? nixosConfigurations then ({}) ({}) flake else null",
-        quoted(&flake.reference),
+        quote_string(&flake.reference),
         include_str!("cluster-config.nix"),
         include_str!("members.nix"),
         include_str!("../../../../../nix/own/find-kubernetes.nix"),

@@ -16,8 +16,8 @@ pub enum Refusal {
     Other,
 }
 
-/// Finds out why [`document`] failed.
-pub fn refusal(output: &Output) -> Refusal {
+/// Finds out why [`super::evaluate_document`] failed.
+pub fn classify_failure(output: &Output) -> Refusal {
     /// The text by which each is recognised.
     const SAYS: &[(&str, Refusal)] = &[
         ("does not provide attribute", Refusal::NoOutput),
@@ -30,7 +30,7 @@ pub fn refusal(output: &Output) -> Refusal {
 }
 
 /// The error in the output of Nix, on one line: the text after its last `error:`. The rest is the trace.
-pub fn error(stderr: &str) -> String {
+pub fn extract_error(stderr: &str) -> String {
     let text = stderr.rsplit_once("error:").map_or(stderr, |(_, error)| error);
     let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     explain_refused_package(&line).unwrap_or(line)
@@ -53,8 +53,8 @@ const PASSES: [&str; 8] = [
 
 /// The error of an evaluation with its position. The last lines of Nix quote the source around it, not the
 /// error.
-pub fn evaluation_error(stderr: &str) -> Option<String> {
-    let error = stderr.contains(TRACE).then(|| error(stderr))?;
+pub fn find_evaluation_error(stderr: &str) -> Option<String> {
+    let error = stderr.contains(TRACE).then(|| extract_error(stderr))?;
     let at_place = |(at, _): (usize, &str)| {
         let place = error[at..].split(' ').nth(2)?.strip_suffix(':')?;
         let is_place = place.rsplitn(3, ':').take(2).all(|number| number.parse::<u32>().is_ok());
@@ -65,7 +65,7 @@ pub fn evaluation_error(stderr: &str) -> Option<String> {
 
 /// Whether Nix refuses what it evaluates, and will until that changes.
 pub fn is_refused(stderr: &str) -> bool {
-    let error = error(stderr);
+    let error = extract_error(stderr);
     let is_evaluation = stderr.contains(TRACE) || error.starts_with("syntax error");
     is_evaluation && !PASSES.iter().any(|passes| error.contains(passes))
 }

@@ -58,10 +58,10 @@ fn list_known_issues(text: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::error;
+    use super::super::extract_error;
 
     fn explained(message: &str) -> String {
-        error(&format!("error:\n … while evaluating the option `x':\n\n error: {message}"))
+        extract_error(&format!("error:\n … while evaluating the option `x':\n\n error: {message}"))
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Evaluates;
 use super::FLAKES;
-use super::quoted;
+use super::quote_string;
 use crate::model::MachineName;
 use crate::tool::Command;
 
@@ -45,13 +45,13 @@ impl Evaluates {
 
     /// Evaluates these machines, and writes a [`Trace`] to standard error for each step.
     pub fn track(&self, machines: &[MachineName]) -> Command {
-        let names: String = machines.iter().map(|name| format!("{} ", quoted(name.as_str()))).collect();
+        let names: String = machines.iter().map(|name| format!("{} ", quote_string(name.as_str()))).collect();
         let evaluate = format!("it.evaluate {} [ {names}]", self.format_arguments());
         self.apply_to_tracked(&format!("builtins.trace \"nix8s-state ${{it.state}}\" ({evaluate})"))
     }
 
     fn format_arguments(&self) -> String {
-        format!("{} {}", quoted(self.cluster.as_str()), quoted(&self.version.to_string()))
+        format!("{} {}", quote_string(self.cluster.as_str()), quote_string(&self.version.to_string()))
     }
 
     fn apply_to_tracked(&self, body: &str) -> Command {

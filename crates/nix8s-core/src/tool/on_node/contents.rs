@@ -49,5 +49,5 @@ pub fn read_evaluation(machine: &Machine) -> Command {
 
 /// Replaces the record of the evaluation.
 pub fn write_evaluation(machine: &Machine, record: String) -> Command {
-    Command { timeout: TIMEOUT, ..super::write(machine, EVALUATION_FILE, record) }
+    Command { timeout: TIMEOUT, ..super::write_file(machine, EVALUATION_FILE, record) }
 }

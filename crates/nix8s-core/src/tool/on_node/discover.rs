@@ -156,7 +156,7 @@ pub struct Gpu {
 ///
 /// # Errors
 /// If processors or memory are missing: this is not a machine.
-pub fn discovered(tree: &Tree, arch: &str) -> Result<Discovered, NotUnderstood> {
+pub fn parse_discovered(tree: &Tree, arch: &str) -> Result<Discovered, NotUnderstood> {
     let wrong = |why: &str| NotUnderstood { program: "/proc", why: why.to_owned() };
     let file = |path: &str| tree.get(path).map(|text| text.trim()).unwrap_or_default();
     let kib = |line: &str| line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse::<u64>().ok();
@@ -317,7 +317,7 @@ mod tests {
     }
 
     fn read(files: &[(&str, &str)]) -> Discovered {
-        discovered(&tree(files), "x86_64").unwrap()
+        parse_discovered(&tree(files), "x86_64").unwrap()
     }
 
     #[test]
@@ -331,7 +331,7 @@ mod tests {
         for without in ["proc/cpuinfo", "proc/meminfo"] {
             let mut tree = tree(&[]);
             tree.remove(without);
-            let message = discovered(&tree, "x86_64").unwrap_err().to_string();
+            let message = parse_discovered(&tree, "x86_64").unwrap_err().to_string();
             assert!(message.contains(without.trim_start_matches("proc/")), "{message}");
         }
     }
@@ -343,7 +343,7 @@ mod tests {
     fn a_captured_machine_is_read() {
         let part = |part: &str| part.split_once('\n').map(|(path, text)| (path.to_owned(), text.to_owned()));
         let tree: Tree = QEMU.trim_start_matches("= ").split("\n= ").filter_map(part).collect();
-        let found = discovered(&tree, "x86_64").unwrap();
+        let found = parse_discovered(&tree, "x86_64").unwrap();
         assert_eq!((found.vendor.as_str(), found.firmware), ("QEMU", Firmware::Bios));
         assert_eq!((found.cpu.sockets, found.cpu.cores, found.cpu.threads), (1, 2, 2));
         assert!(found.memory > 2 << 30 && found.memory < 3 << 30, "{}", found.memory);
@@ -408,7 +408,7 @@ mod tests {
         ] {
             files.extend(disk(name, size, removable));
         }
-        let disks = discovered(&files, "x86_64").unwrap().disks;
+        let disks = parse_discovered(&files, "x86_64").unwrap().disks;
         let summaries: Vec<_> = disks.iter().map(|d| (d.device.as_str(), d.size, d.rotational)).collect();
         assert_eq!(summaries, [("/dev/sda", 1 << 20, true), ("/dev/nvme0n1", 2_000_398_934_016, false)]);
         assert_eq!(disks[0].by_id, ["/dev/disk/by-id/wwn-0x5000c500a1b2c3d4"]);
@@ -468,7 +468,7 @@ mod tests {
         files.extend(device("0000:02:00.0", "120000", "1002", "74a1"));
         files.extend(device("0000:03:00.0", "030000", "1a03", "2000"));
         files.extend(device("0000:04:00.0", "030000", "1002", "515e"));
-        let gpus = discovered(&files, "x86_64").unwrap().gpus;
+        let gpus = parse_discovered(&files, "x86_64").unwrap().gpus;
         let summaries: Vec<_> = gpus.iter().map(|gpu| (gpu.vendor.as_str(), gpu.device.as_str())).collect();
         assert_eq!(summaries, [("nvidia", "20b5"), ("amd", "74a1")]);
     }

@@ -40,7 +40,7 @@ struct Facts<'a> {
 ///
 /// # Errors
 /// If it has another format, or is incomplete.
-pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
+pub fn parse_script_output(text: &str) -> Result<Probe, NotUnderstood> {
     let facts = Facts::of(text)?;
     let disks = facts.disks()?;
     let running = facts.running();
@@ -92,9 +92,9 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         role: facts.whole("role"),
         // The lines of kubeadm are last: if it is installed, an unused k3s on the machine does not matter.
         components: facts.lines("components").filter_map(component).last(),
-        certificates_end: facts.certificates().filter_map(|pem| certificate::ends(&pem)).min(),
-        kubelet_end: facts.whole("kubelet-certificate").and_then(|pem| certificate::ends(&pem)),
-        authority_end: facts.whole("authority").and_then(|pem| certificate::ends(&pem)),
+        certificates_end: facts.certificates().filter_map(|pem| certificate::parse_expiry(&pem)).min(),
+        kubelet_end: facts.whole("kubelet-certificate").and_then(|pem| certificate::parse_expiry(&pem)),
+        authority_end: facts.whole("authority").and_then(|pem| certificate::parse_expiry(&pem)),
         trusts_former_authority: facts
             .whole("authority")
             .and_then(|pem| Trust::of(&pem))
@@ -102,9 +102,9 @@ pub fn read(text: &str) -> Result<Probe, NotUnderstood> {
         etcd: facts.etcd(),
         etcd_version: facts.etcd_version(),
         etcd_data: facts.etcd_data(),
-        volumes: facts.whole("volumes").map_or(Ok(Vec::new()), |text| drbd::volumes(&text))?,
+        volumes: facts.whole("volumes").map_or(Ok(Vec::new()), |text| drbd::parse_volumes(&text))?,
         clock: facts.lines("clock").find_map(|line| line.trim().parse().ok()),
-        space: facts.lines("space").filter_map(df::line).collect(),
+        space: facts.lines("space").filter_map(df::parse_line).collect(),
         running,
     })
 }
@@ -298,7 +298,7 @@ mod tests {
     use crate::model::Parts;
 
     fn probe(more: &str) -> Probe {
-        read(&format!("{FIRST}\n{more}= end\n")).unwrap()
+        parse_script_output(&format!("{FIRST}\n{more}= end\n")).unwrap()
     }
 
     /// The output of lsblk 2.38, with the requested columns.
@@ -338,10 +338,10 @@ mod tests {
     fn an_unreadable_disk_or_mark_does_not_count_as_missing() {
         let disks = probe(&format!("{DISKS}= unread\n /dev/sda1\n")).hardware.disks;
         assert_eq!(disks[0].content, DiskContent::Foreign);
-        let torn = read(&format!("{FIRST}\n= mark\n {{\"cluster\":\n= end\n")).unwrap_err();
+        let torn = parse_script_output(&format!("{FIRST}\n= mark\n {{\"cluster\":\n= end\n")).unwrap_err();
         assert!(torn.to_string().contains("the identity mark"), "{torn}");
-        assert!(read(&format!("{FIRST}\n= uuid\n 1\n")).is_err(), "it ends in the middle");
-        assert!(read("Welcome!\n").is_err());
+        assert!(parse_script_output(&format!("{FIRST}\n= uuid\n 1\n")).is_err(), "it ends in the middle");
+        assert!(parse_script_output("Welcome!\n").is_err());
     }
 
     #[test]
@@ -405,7 +405,7 @@ mod tests {
         assert_eq!(expiry_year("= certificate-apiserver\n ?\n"), None);
         // During a rotation, the authority that signs is the first.
         let authority = probe(&format!("= authority\n{other}{one}")).authority_end;
-        assert_eq!(authority, certificate::ends(certificate::ENDS_2028));
+        assert_eq!(authority, certificate::parse_expiry(certificate::ENDS_2028));
         assert!(probe(&format!("= authority\n{other}{other}{one}")).trusts_former_authority);
         // An intermediate CA is followed by its root, which is no former CA.
         assert!(!probe(&format!("= authority\n{other}{one}")).trusts_former_authority);
@@ -413,7 +413,7 @@ mod tests {
         let kubelet = probe(&format!("= kubelet-certificate\n{one}"));
         assert_eq!(
             (kubelet.certificates_end, kubelet.kubelet_end),
-            (None, certificate::ends(certificate::ENDS_2027))
+            (None, certificate::parse_expiry(certificate::ENDS_2027))
         );
     }
 

@@ -62,12 +62,16 @@ pub fn probe_new_machine(name: &MachineName, ssh: &Ssh) -> Command {
 ///
 /// # Errors
 /// If it has neither format.
-pub fn probed(stdout: &str) -> Result<Probe, NotUnderstood> {
-    if stdout.starts_with(facts::FIRST) { facts::read(stdout) } else { json("nix8s on-node probe", stdout) }
+pub fn parse_probe(stdout: &str) -> Result<Probe, NotUnderstood> {
+    if stdout.starts_with(facts::FIRST) {
+        facts::parse_script_output(stdout)
+    } else {
+        json("nix8s on-node probe", stdout)
+    }
 }
 
 /// Writes a file atomically: temporary file, fsync, rename; mode 0600.
-pub fn write(machine: &Machine, path: &str, content: String) -> Command {
+pub fn write_file(machine: &Machine, path: &str, content: String) -> Command {
     Command::on(machine, ["nix8s", "on-node", "write", path], SHORT).reading(content)
 }
 
@@ -75,7 +79,7 @@ pub fn write(machine: &Machine, path: &str, content: String) -> Command {
 pub const MEMBERSHIP_FILE: &str = "/var/lib/nix8s/membership.json";
 
 /// Reads a small file.
-pub fn read(machine: &Machine, path: &str) -> Command {
+pub fn read_file(machine: &Machine, path: &str) -> Command {
     Command::on(machine, ["nix8s", "on-node", "read", path], SHORT)
 }
 
@@ -89,17 +93,17 @@ pub fn read_shared_record(machine: &Machine) -> Command {
 
 /// Replaces the shared record.
 pub fn write_shared_record(machine: &Machine, text: String) -> Command {
-    Command { timeout: SHARED_TIMEOUT, ..write(machine, SHARED_FILE, text) }
+    Command { timeout: SHARED_TIMEOUT, ..write_file(machine, SHARED_FILE, text) }
 }
 
 /// Writes the identity mark.
-pub fn adopt(machine: &Machine, mark: &Mark) -> Command {
+pub fn write_mark(machine: &Machine, mark: &Mark) -> Command {
     let mark = serde_json::to_string(mark).expect("a mark is three strings");
     Command::on(machine, ["nix8s", "on-node", "adopt"], SHORT).reading(mark)
 }
 
 /// Writes the files of a machine that contain secrets, each atomically.
-pub fn deliver(machine: &Machine, files: &BTreeMap<String, File>) -> Command {
+pub fn deliver_secrets(machine: &Machine, files: &BTreeMap<String, File>) -> Command {
     Command::on(machine, ["nix8s", "on-node", "deliver"], SHORT).reading(secrets::print_files(files))
 }
 
@@ -121,17 +125,23 @@ pub fn forget_stale_units(machine: &Machine) -> Command {
 
 /// Asks the machine to confirm that it is the planned one. Exit status 0: it is, and stdout has the host key
 /// of the installer that is booted next; 4: it is not, and stderr lists the differences.
-pub fn confirm(machine: &Machine, expected: &Expected) -> Command {
+pub fn confirm_identity(machine: &Machine, expected: &Expected) -> Command {
     let expected = serde_json::to_string(expected).expect("plain data");
     Command::on(machine, ["nix8s", "on-node", "confirm"], SHORT).reading(expected)
 }
 
-/// The exit status of [`confirm`] for another machine, or another disk.
+/// The exit status of [`confirm_identity`] for another machine, or another disk.
 pub const NOT_CONFIRMED: i32 = 4;
 
 /// Activates a system that was copied before, with automatic rollback: the switch is kept only if `nonce`
 /// arrives over a new connection. A test does not change the default for reboots.
-pub fn switch(machine: &Machine, system: &StorePath, reboot: Reboot, action: Action, nonce: u64) -> Command {
+pub fn switch_system(
+    machine: &Machine,
+    system: &StorePath,
+    reboot: Reboot,
+    action: Action,
+    nonce: u64,
+) -> Command {
     let reboot = match reboot {
         Reboot::Auto => "auto",
         Reboot::Never => "never",
@@ -168,18 +178,18 @@ pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Command {
 /// never started, or the machine lost power.
 pub const NO_SUCH_SWITCH: i32 = 4;
 
-/// Exit status of [`switch`] and [`confirm_switch`] when the machine rolled back to the previous system.
+/// Exit status of [`switch_system`] and [`confirm_switch`] when the machine rolled back to the previous system.
 pub const ROLLED_BACK: i32 = 6;
 
 /// Why a machine rolled back ([`ROLLED_BACK`]): the last line. The lines before it are the output of the
 /// rollback.
-pub fn went_back(stderr: &str) -> &str {
+pub fn parse_rollback_reason(stderr: &str) -> &str {
     let last = stderr.trim_end().lines().next_back().unwrap_or_default().trim();
     last.split_once("]: ").filter(|(code, _)| code.starts_with("error[")).map_or(last, |(_, why)| why)
 }
 
 /// Rolls back to a system that is on the machine.
-pub fn rollback(machine: &Machine, to: &StorePath) -> Command {
+pub fn roll_back(machine: &Machine, to: &StorePath) -> Command {
     let argv = ["nix8s", "on-node", "switch", "--reboot", "auto", "--unarmed", to.as_str()];
     Command::on(machine, argv, Duration::from_secs(900))
 }
@@ -203,7 +213,7 @@ pub fn log_in(machine: &Machine) -> Command {
 }
 
 /// Runs the health checks that the machine can run itself: units and local addresses.
-pub fn gates(machine: &Machine, gates: &Gates) -> Command {
+pub fn run_health_checks(machine: &Machine, gates: &Gates) -> Command {
     // A Node stays Ready for 40 seconds or more after its kubelet has died, which is longer than the default soak.
     // The kubelet of a control plane is checked together with its etcd.
     let kubelet = gates.ready && machine.role == Role::Worker;
@@ -218,21 +228,21 @@ pub fn check_settings(machine: &Machine) -> Command {
         .reading(r#"{"units":[],"http":[]}"#.to_owned())
 }
 
-/// Parses the output of [`gates`]: each failed health check with its message.
+/// Parses the output of [`run_health_checks`]: each failed health check with its message.
 ///
 /// # Errors
 /// If it has another format.
-pub fn gates_failed(stdout: &str) -> Result<BTreeMap<String, String>, NotUnderstood> {
+pub fn parse_failed_health_checks(stdout: &str) -> Result<BTreeMap<String, String>, NotUnderstood> {
     json("nix8s on-node gates", stdout)
 }
 
 /// Prevents k3s from starting again after it stops, until the machine is rebooted or cleaned.
-pub fn stay_out(machine: &Machine) -> Command {
+pub fn prevent_k3s_restart(machine: &Machine) -> Command {
     Command::on(machine, ["nix8s", "on-node", "stay-out"], SHORT)
 }
 
 /// Stops the distribution and removes its state; data disks are not touched.
-pub fn clean(machine: &Machine, distribution: Distribution) -> Command {
+pub fn remove_kubernetes_state(machine: &Machine, distribution: Distribution) -> Command {
     let argv = ["nix8s", "on-node", "clean", &distribution.to_string()];
     Command::on(machine, argv, Duration::from_secs(300))
 }

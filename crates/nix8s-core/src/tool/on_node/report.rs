@@ -42,7 +42,7 @@ pub struct Receiver<'a> {
 }
 
 /// The kernel arguments of an image: where it reports, and which keys (`ssh-ed25519 AAAA…`) may log in.
-pub fn arguments(to: &Receiver<'_>, logins: &[PublicKey]) -> String {
+pub fn format_kernel_arguments(to: &Receiver<'_>, logins: &[PublicKey]) -> String {
     let Receiver { address, path, pin } = to;
     let keys = logins.iter().filter_map(|key| key.as_str().split(' ').nth(1));
     let keys: String = keys.map(|key| format!(" {KEY}{key}")).collect();
@@ -50,7 +50,7 @@ pub fn arguments(to: &Receiver<'_>, logins: &[PublicKey]) -> String {
 }
 
 /// Where a machine reports, by its kernel's arguments. Without a digest, no server is trusted.
-pub fn receiver(arguments: &str) -> Option<Receiver<'_>> {
+pub fn parse_receiver(arguments: &str) -> Option<Receiver<'_>> {
     let value = |name| arguments.split_whitespace().find_map(|word| word.strip_prefix(name));
     let url = value(ADDRESS)?;
     let (address, path) = url.split_at(url.find('/')?);
@@ -66,10 +66,10 @@ mod tests {
         let key = |text: &str| PublicKey::try_from(text.to_owned());
         let login = key("ssh-ed25519 AAAAC3Nz+/= deploy").unwrap();
         let to = Receiver { address: "10.0.0.1:8443", path: "/v1/x", pin: "ab" };
-        let text = arguments(&to, &[login]);
+        let text = format_kernel_arguments(&to, &[login]);
         assert_eq!(text, "nix8s.report=https://10.0.0.1:8443/v1/x nix8s.pin=ab nix8s.key=AAAAC3Nz+/=");
-        assert_eq!(receiver(&format!("quiet {text}")), Some(to));
-        assert_eq!(receiver("quiet"), None);
+        assert_eq!(parse_receiver(&format!("quiet {text}")), Some(to));
+        assert_eq!(parse_receiver("quiet"), None);
         for wrong in
             ["", "ssh-rsa AAAA", "ssh-ed25519", "ssh-ed25519 $(id)", "ssh-ed25519 A\n* ssh-ed25519 B;"]
         {

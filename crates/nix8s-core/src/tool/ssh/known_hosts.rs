@@ -12,19 +12,19 @@ use crate::tool::ssh::PublicKey;
 pub const KINDS: [&str; 3] = ["ssh-ed25519", "ecdsa-sha2-nistp256", "rsa-sha2-512,rsa-sha2-256"];
 
 /// The name of a machine in `known_hosts`.
-pub fn pattern(ssh: &Ssh, host: &str) -> String {
+pub fn format_host_pattern(ssh: &Ssh, host: &str) -> String {
     if ssh.port == 22 { host.to_owned() } else { format!("[{host}]:{}", ssh.port) }
 }
 
 /// A file for one machine in which only this key is valid, for any name and port: an installer listens on
 /// another port than the system from which it was booted.
-pub fn only(key: &str) -> String {
+pub fn render_single_key_file(key: &str) -> String {
     format!("* {}\n", key.trim())
 }
 
 /// Connects to a machine to get its host key of one type, and writes the key to an otherwise empty file. It
 /// does not log in: the command is expected to fail.
-pub fn ask(mut connect: Vec<String>, kind: &str, file: &str) -> Command {
+pub fn fetch_host_key(mut connect: Vec<String>, kind: &str, file: &str) -> Command {
     let options = [
         "PreferredAuthentications=none".to_owned(),
         "StrictHostKeyChecking=accept-new".to_owned(),
@@ -42,24 +42,24 @@ pub fn ask(mut connect: Vec<String>, kind: &str, file: &str) -> Command {
 }
 
 /// Prints the fingerprints of the keys in a file.
-pub fn fingerprints(file: &str) -> Command {
+pub fn print_fingerprints(file: &str) -> Command {
     Command::here(["ssh-keygen", "-l", "-E", "sha256", "-f", file], SHORT)
 }
 
 /// Removes a machine from a file; the old version is kept as `FILE.old`.
-pub fn forget(pattern: &str, file: &str) -> Command {
+pub fn remove_host(pattern: &str, file: &str) -> Command {
     Command::here(["ssh-keygen", "-R", pattern, "-f", file], SHORT)
 }
 
 /// The hint for a machine whose host key differs from the known one.
-pub fn if_it_changed(name: &MachineName, host: &str, fingerprint: &str) -> String {
+pub fn format_changed_key_hint(name: &MachineName, host: &str, fingerprint: &str) -> String {
     format!(
         "If you changed it: `nix8s apply --accept-host-key {name}={fingerprint}`; if not, another machine answers at {host}."
     )
 }
 
 /// The fingerprint in the output of a program, as `SHA256:…`.
-pub fn shown(output: &Output) -> Option<String> {
+pub fn find_fingerprint(output: &Output) -> Option<String> {
     let streams = [&output.stdout, &output.stderr];
     let word =
         streams.into_iter().flat_map(|text| text.split_whitespace()).find(|w| w.starts_with("SHA256:"))?;
@@ -94,22 +94,22 @@ mod tests {
     fn fingerprints_are_found_in_what_programs_say() {
         let changed =
             "The fingerprint for the ED25519 key sent by the remote host is\nSHA256:abc/+1.\nPlease contact";
-        assert_eq!(shown(&output("", changed)).as_deref(), Some("SHA256:abc/+1"));
+        assert_eq!(find_fingerprint(&output("", changed)).as_deref(), Some("SHA256:abc/+1"));
         let listed = "256 SHA256:xyz host (ED25519)\n";
-        assert_eq!(shown(&output(listed, "")).as_deref(), Some("SHA256:xyz"));
-        assert_eq!(shown(&output("", "Connection refused")), None);
+        assert_eq!(find_fingerprint(&output(listed, "")).as_deref(), Some("SHA256:xyz"));
+        assert_eq!(find_fingerprint(&output("", "Connection refused")), None);
     }
 
     #[test]
     fn a_key_is_asked_for_without_logging_in_and_nothing_else_counts() {
-        let connect = super::super::connect(
+        let connect = super::super::build_argv(
             &Ssh::root_at(None),
             "h",
             &super::super::SshFiles { known_hosts: "/k".to_owned(), is_all: false, sockets: None },
             super::super::Asks::Never,
             crate::tool::Connection::New,
         );
-        let argv = ask(connect, KINDS[0], "/tmp/a b/keys").argv;
+        let argv = fetch_host_key(connect, KINDS[0], "/tmp/a b/keys").argv;
         let first = |name: &str| argv.iter().find(|word| word.starts_with(name)).cloned().unwrap_or_default();
         assert_eq!(first("UserKnownHostsFile"), "UserKnownHostsFile=\"/tmp/a b/keys\"");
         assert_eq!(first("StrictHostKeyChecking"), "StrictHostKeyChecking=accept-new");
@@ -120,8 +120,8 @@ mod tests {
     #[test]
     fn another_port_is_a_part_of_a_machines_name() {
         let mut ssh = Ssh::root_at(None);
-        assert_eq!(pattern(&ssh, "10.0.0.1"), "10.0.0.1");
+        assert_eq!(format_host_pattern(&ssh, "10.0.0.1"), "10.0.0.1");
         ssh.port = 2222;
-        assert_eq!(pattern(&ssh, "10.0.0.1"), "[10.0.0.1]:2222");
+        assert_eq!(format_host_pattern(&ssh, "10.0.0.1"), "[10.0.0.1]:2222");
     }
 }

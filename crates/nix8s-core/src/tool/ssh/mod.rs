@@ -24,9 +24,9 @@ pub use unreached::SUDO_ASKS;
 pub use unreached::SUDO_REFUSES;
 pub use unreached::Unreached;
 pub use unreached::Why;
-pub use unreached::denied_advice;
-pub use unreached::unreached;
-pub use unreached::way_advice;
+pub use unreached::choose_denied_hint;
+pub use unreached::classify_failure;
+pub use unreached::find_connection_hint;
 
 /// The files of nix8s that its connections use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,10 +58,10 @@ pub const PERSIST: Duration = Duration::from_secs(60);
 /// adds while it creates the socket).
 const SOCKET_MAX: usize = 107 - 18;
 
-/// `ssh` and its arguments up to the destination. The remote command follows, as [`shell`] formats it.
+/// `ssh` and its arguments up to the destination. The remote command follows, as [`format_shell_line`] formats it.
 ///
 /// Host keys are always verified, and a key that differs from the known one is never accepted.
-pub fn connect(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection: Connection) -> Vec<String> {
+pub fn build_argv(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection: Connection) -> Vec<String> {
     let mut argv = vec!["ssh".to_owned()];
     let (batch, strict) = match asks {
         Asks::Person => ("no", "ask"),
@@ -82,7 +82,7 @@ pub fn connect(ssh: &Ssh, host: &str, kept: &SshFiles, asks: Asks, connection: C
     if kept.is_all {
         options.push("GlobalKnownHostsFile=/dev/null".to_owned());
     }
-    options.extend(password::once(ssh).filter(|_| asks == Asks::Never));
+    options.extend(password::find_prompt_limit_option(ssh).filter(|_| asks == Asks::Never));
     if asks == Asks::Never {
         // Options that the user's configuration may set for interactive sessions.
         options.extend(["RequestTTY=no", "RemoteCommand=none", "ClearAllForwardings=yes"].map(str::to_owned));
@@ -128,7 +128,7 @@ fn batch(ssh: &Ssh) -> &'static str {
 }
 
 /// The option that selects an agent.
-pub fn agent(socket: &str) -> String {
+pub fn format_agent_option(socket: &str) -> String {
     format!("IdentityAgent={}", quoted(socket))
 }
 
@@ -140,7 +140,7 @@ fn quoted(value: &str) -> String {
 
 /// Options for programs that run ssh themselves, in the format of `ssh_config`(5): host keys are verified
 /// there, too.
-pub fn options(ssh: &Ssh) -> Vec<String> {
+pub fn list_options(ssh: &Ssh) -> Vec<String> {
     let mut options = vec![
         format!("UserKnownHostsFile={FILES}/{KNOWN_HOSTS}"),
         "GlobalKnownHostsFile=/dev/null".to_owned(),
@@ -150,20 +150,20 @@ pub fn options(ssh: &Ssh) -> Vec<String> {
         "ServerAliveInterval=15".to_owned(),
         "ServerAliveCountMax=3".to_owned(),
     ];
-    options.extend(password::once(ssh));
+    options.extend(password::find_prompt_limit_option(ssh));
     options.extend(ssh.jump.iter().map(|jump| format!("ProxyJump={jump}")));
     options
 }
 
 /// Formats arguments as one line for the remote login shell, each in single quotes (POSIX shell, 2.2.2).
-pub fn shell<S: AsRef<str>>(argv: impl IntoIterator<Item = S>) -> String {
+pub fn format_shell_line<S: AsRef<str>>(argv: impl IntoIterator<Item = S>) -> String {
     let words: Vec<String> =
         argv.into_iter().map(|word| format!("'{}'", word.as_ref().replace('\'', r"'\''"))).collect();
     words.join(" ")
 }
 
 /// Puts `sudo` before a command, if the SSH user needs it to become root.
-pub fn as_root<'a>(sudo: Sudo, argv: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
+pub fn prepend_sudo<'a>(sudo: Sudo, argv: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     let before: &[&str] = match sudo {
         Sudo::None => &[],
         Sudo::Passwordless => &["sudo", "-n", "--"],
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn only_required_options_override_the_users_configuration() {
         let ssh = Ssh::root_at(None);
-        assert_snapshot!(connect(&ssh, "192.168.1.10", &kept(), Asks::Never, Connection::Shared).join("\n"), @r#"
+        assert_snapshot!(build_argv(&ssh, "192.168.1.10", &kept(), Asks::Never, Connection::Shared).join("\n"), @r#"
         ssh
         -o
         BatchMode=yes
@@ -234,7 +234,7 @@ mod tests {
             ..Ssh::root_at(None)
         };
         let kept = SshFiles { sockets: Some("x".repeat(60)), ..kept() };
-        let argv = connect(&ssh, "-oProxyCommand=evil", &kept, Asks::Person, Connection::Shared);
+        let argv = build_argv(&ssh, "-oProxyCommand=evil", &kept, Asks::Person, Connection::Shared);
         let end = argv.len() - 10;
         assert_eq!(
             argv[end..],
@@ -246,7 +246,7 @@ mod tests {
 
     #[test]
     fn a_configured_host_key_is_the_only_one_that_counts() {
-        let argv = connect(
+        let argv = build_argv(
             &Ssh::root_at(None),
             "h",
             &SshFiles { is_all: true, ..kept() },
@@ -262,7 +262,7 @@ mod tests {
     fn a_connection_is_not_shared_across_a_change_of_the_configured_host_key() {
         let path = |key: Option<&str>| {
             let ssh = Ssh { host_key: key.map(str::to_owned), ..Ssh::root_at(None) };
-            let argv = connect(&ssh, "h", &kept(), Asks::Never, Connection::Shared);
+            let argv = build_argv(&ssh, "h", &kept(), Asks::Never, Connection::Shared);
             argv.into_iter().find(|word| word.starts_with("ControlPath=")).unwrap()
         };
         assert_eq!(path(None), "ControlPath=\"/run/user/0/nix8s/%C\"");
@@ -273,14 +273,17 @@ mod tests {
     /// A string arrives at the machine as one argument, whatever it contains.
     #[test]
     fn no_argument_is_shell_text() {
-        assert_eq!(shell(["echo", "it's"]), r"'echo' 'it'\''s'");
-        assert_eq!(shell(["a b", "$(id)", "`id`", "x;y\nz", ""]), "'a b' '$(id)' '`id`' 'x;y\nz' ''");
+        assert_eq!(format_shell_line(["echo", "it's"]), r"'echo' 'it'\''s'");
+        assert_eq!(
+            format_shell_line(["a b", "$(id)", "`id`", "x;y\nz", ""]),
+            "'a b' '$(id)' '`id`' 'x;y\nz' ''"
+        );
     }
 
     #[test]
     fn root_is_reached_as_the_configuration_says() {
-        assert_eq!(as_root(Sudo::None, ["id"]), ["id"]);
-        assert_eq!(as_root(Sudo::Passwordless, ["id"]), ["sudo", "-n", "--", "id"]);
-        assert_eq!(as_root(Sudo::Password, ["id"]), ["sudo", "--", "id"]);
+        assert_eq!(prepend_sudo(Sudo::None, ["id"]), ["id"]);
+        assert_eq!(prepend_sudo(Sudo::Passwordless, ["id"]), ["sudo", "-n", "--", "id"]);
+        assert_eq!(prepend_sudo(Sudo::Password, ["id"]), ["sudo", "--", "id"]);
     }
 }

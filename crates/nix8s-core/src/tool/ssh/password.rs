@@ -2,23 +2,23 @@
 
 use std::net::IpAddr;
 
-use super::shell;
+use super::format_shell_line;
 use crate::model::Ssh;
 
 /// The variables with which OpenSSH asks a program, and never a terminal.
-pub fn environment(program: &str) -> [(String, String); 2] {
+pub fn build_askpass_environment(program: &str) -> [(String, String); 2] {
     [("SSH_ASKPASS", program), ("SSH_ASKPASS_REQUIRE", "force")]
         .map(|(name, value)| (name.to_owned(), value.to_owned()))
 }
 
 /// The option with which a wrong password is tried once, so that no account is locked.
-pub(super) fn once(ssh: &Ssh) -> Option<String> {
+pub(super) fn find_prompt_limit_option(ssh: &Ssh) -> Option<String> {
     ssh.password_file.as_ref().map(|_| "NumberOfPasswordPrompts=1".to_owned())
 }
 
 /// The program: it prints the password if the machine itself asks for it, and answers neither a jump host nor a question
 /// about a key. `content` is that of the file, whose byte-order mark is no part of the password.
-pub fn program(ssh: &Ssh, host: &str, file: &str, content: &[u8]) -> String {
+pub fn render_askpass_script(ssh: &Ssh, host: &str, file: &str, content: &[u8]) -> String {
     let reader = match content {
         [0xef, 0xbb, 0xbf, ..] => "tail -c +4",
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "iconv -f UTF-16 -t UTF-8",
@@ -27,12 +27,12 @@ pub fn program(ssh: &Ssh, host: &str, file: &str, content: &[u8]) -> String {
     // OpenSSH writes names in lower case and addresses in their shortest form, and cuts both (sshconnect2.c).
     let host = host.parse::<IpAddr>().map_or_else(|_| host.to_lowercase(), |ip| ip.to_string());
     let machine = format!("{:.30}@{host:.128}", ssh.user);
-    let prompts =
-        [format!("{machine}'s password: "), format!("({machine}) ")].map(|prompt| shell([prompt]) + "*");
+    let prompts = [format!("{machine}'s password: "), format!("({machine}) ")]
+        .map(|prompt| format_shell_line([prompt]) + "*");
     format!(
         "#!/bin/sh\ncase $1 in\n{}) exec {reader} -- {} ;;\nesac\nexit 1\n",
         prompts.join(" | "),
-        shell([file])
+        format_shell_line([file])
     )
 }
 
@@ -44,13 +44,15 @@ mod tests {
 
     #[test]
     fn only_questions_of_the_machine_itself_are_answered() {
-        assert_snapshot!(program(&Ssh::root_at(None), "Server.Example", "it's", b""), @r"
+        assert_snapshot!(render_askpass_script(&Ssh::root_at(None), "Server.Example", "it's", b""), @r"
         #!/bin/sh
         case $1 in
         'root@server.example'\''s password: '* | '(root@server.example) '*) exec cat -- 'it'\''s' ;;
         esac
         exit 1
         ");
-        assert!(program(&Ssh::root_at(None), "FD00:0::1", "x", b"").contains("'(root@fd00::1) '*"));
+        assert!(
+            render_askpass_script(&Ssh::root_at(None), "FD00:0::1", "x", b"").contains("'(root@fd00::1) '*")
+        );
     }
 }

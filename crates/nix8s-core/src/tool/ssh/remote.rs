@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use super::shell;
+use super::format_shell_line;
 use crate::model::Sudo;
 use crate::redacted::Redacted;
 use crate::switch::UNCONFIRMED;
@@ -48,7 +48,7 @@ const BEGIN: &str = "nix8s: begin";
 
 /// Runs a command on a machine; `nix8s` is the file in [`PROGRAMS`] with the same version as this program.
 /// `password` is for sudo, if it asks.
-pub fn remote(command: &Command, nix8s: &str, sudo: Sudo, password: Option<&str>) -> Remote {
+pub fn wrap_command(command: &Command, nix8s: &str, sudo: Sudo, password: Option<&str>) -> Remote {
     let text = text(command, nix8s);
     let read = read(text.len());
     let Remote { line, input } = begin(&read, sudo, password);
@@ -65,7 +65,7 @@ fn read(length: usize) -> String {
 }
 
 /// The architecture of a machine that does not have nix8s yet, as `uname -m` prints it.
-pub fn lacks(output: &Output) -> Option<&str> {
+pub fn parse_missing_architecture(output: &Output) -> Option<&str> {
     let line = output.stderr.lines().rev().find_map(|line| line.strip_prefix(LACKS));
     line.filter(|_| output.status == NOT_FOUND).map(str::trim)
 }
@@ -73,7 +73,7 @@ pub fn lacks(output: &Output) -> Option<&str> {
 /// Copies nix8s to a machine: the file with the SHA-256 `digest` is moved to its place once it is complete
 /// and runs on the machine. Copies that were not used for a month are deleted, but not while a switch is
 /// pending: the timer of its rollback runs the copy that began the switch, whose access time may be old (`noatime`).
-pub fn put(nix8s: &str, digest: &str, sudo: Sudo, password: Option<&str>) -> Remote {
+pub fn upload_nix8s(nix8s: &str, digest: &str, sudo: Sudo, password: Option<&str>) -> Remote {
     let text = format!(
         r#"set -e; umask 022; mkdir -p {PROGRAMS}; cd {PROGRAMS}; n={nix8s}; t=".$n.$$"; cat >"$t"; {}; {}; {}"#,
         format_args!(
@@ -90,7 +90,7 @@ pub fn put(nix8s: &str, digest: &str, sudo: Sudo, password: Option<&str>) -> Rem
 }
 
 /// Copies a file to a machine atomically, readable only by root. nix8s chooses `path`, which needs no quotes.
-pub fn send(path: &str, digest: &str, sudo: Sudo, password: Option<&str>) -> Remote {
+pub fn upload_file(path: &str, digest: &str, sudo: Sudo, password: Option<&str>) -> Remote {
     let text = format!(
         r#"set -e; umask 077; mkdir -p "$(dirname {path})"; cat >{path}.part; {}; mv -f {path}.part {path}"#,
         format_args!(
@@ -128,12 +128,12 @@ fn text(command: &Command, nix8s: &str) -> String {
     }
     for (name, file) in &command.files {
         if let Some((directory, _)) = name.rsplit_once('/') {
-            text.push_str(&format!("mkdir -p -- \"$d\"/{} || exit 125\n", shell([directory])));
+            text.push_str(&format!("mkdir -p -- \"$d\"/{} || exit 125\n", format_shell_line([directory])));
         }
         text.push_str(&format!(
             "printf %s {} >\"$d\"/{} || exit 125\n",
-            shell([file.text.expose()]),
-            shell([name])
+            format_shell_line([file.text.expose()]),
+            format_shell_line([name])
         ));
     }
     text.push_str("exec 3<&0\n");
@@ -164,17 +164,17 @@ fn text(command: &Command, nix8s: &str) -> String {
 /// The command's arguments, with the directory of its files filled in.
 fn words(command: &Command) -> String {
     let word = |word: &String| {
-        let parts: Vec<String> = word.split(FILES).map(|part| shell([part])).collect();
-        if command.files.is_empty() { shell([word]) } else { parts.join("\"$d\"") }
+        let parts: Vec<String> = word.split(FILES).map(|part| format_shell_line([part])).collect();
+        if command.files.is_empty() { format_shell_line([word]) } else { parts.join("\"$d\"") }
     };
     command.argv.iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
 /// nix8s on the machine: the copy with the same version, or the script that replaces it.
 fn own(command: &Command, nix8s: &str) -> String {
-    let program = shell([format!("{PROGRAMS}/{nix8s}")]);
+    let program = format_shell_line([format!("{PROGRAMS}/{nix8s}")]);
     let otherwise = match command.instead {
-        Some(instead) => format!("set -- sh -c {} nix8s", shell([instead])),
+        Some(instead) => format!("set -- sh -c {} nix8s", format_shell_line([instead])),
         None => format!(r#"printf '{LACKS} %s\n\n{ENDED} {NOT_FOUND}\n' "$(uname -m)" >&2; exit"#),
     };
     // A power cut can leave an empty file, which the shell would run as a script that succeeds.
@@ -187,7 +187,7 @@ fn own(command: &Command, nix8s: &str) -> String {
 ///
 /// # Errors
 /// If it is unknown whether the command ran or how it ended: with the output that there is.
-pub fn ended(output: Output) -> Result<Output, Output> {
+pub fn parse_remote_output(output: Output) -> Result<Output, Output> {
     let line = format!("\n{ENDED} ");
     let found = output.stderr.rfind(&line).and_then(|at| {
         let rest = &output.stderr[at + line.len()..];
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn the_line_for_the_login_shell_holds_nothing_but_a_number() {
         let command = on_machine(&["echo", "$(reboot)", "it's\n"]).reading("secret".to_owned());
-        let remote = remote(&command, "nix8s-1", Sudo::Passwordless, None);
+        let remote = wrap_command(&command, "nix8s-1", Sudo::Passwordless, None);
         let length = remote.input.expose().len() - "secret".len();
         let expected = format!("exec sudo -n -- sh -c '{}'", read(length));
         assert_eq!(remote.line, expected);
@@ -226,7 +226,7 @@ mod tests {
     fn a_command_with_files_and_input_as_sh_reads_it() {
         let mut command = on_machine(&["bash", "{files}/script"]).reading("token".to_owned());
         command.files.insert("script".to_owned(), crate::secret::delivery::File::private("echo 'x'\n"));
-        assert_snapshot!(remote(&command, "nix8s-1", Sudo::None, None).input.expose(), @r#"
+        assert_snapshot!(wrap_command(&command, "nix8s-1", Sudo::None, None).input.expose(), @r#"
         PATH=/var/lib/nix8s/bin:/run/current-system/sw/bin:$PATH:/usr/sbin:/sbin
         export PATH
         u=$(umask)
@@ -260,7 +260,7 @@ mod tests {
     fn nix8s_on_the_machine_is_the_copy_with_the_same_version_or_a_script() {
         let mut command = on_machine(&["nix8s", "on-node", "probe"]);
         let own = |command: &Command| {
-            let input = remote(command, "nix8s-1", Sudo::None, None).input;
+            let input = wrap_command(command, "nix8s-1", Sudo::None, None).input;
             input.expose().lines().find(|line| line.starts_with("if ")).unwrap().to_owned()
         };
         assert_snapshot!(own(&command), @r#"if [ -x '/var/lib/nix8s/bin/nix8s-1' ] && [ -s '/var/lib/nix8s/bin/nix8s-1' ]; then set -- '/var/lib/nix8s/bin/nix8s-1' "$@"; else printf 'nix8s: not on this %s\n\nnix8s: ended with 127\n' "$(uname -m)" >&2; exit; fi"#);
@@ -272,15 +272,18 @@ mod tests {
     fn a_machine_without_nix8s_reports_its_architecture() {
         let output =
             |status, stderr: &str| Output { status, stdout: String::new(), stderr: stderr.to_owned() };
-        assert_eq!(lacks(&output(127, "a warning\nnix8s: not on this aarch64\n")), Some("aarch64"));
-        assert_eq!(lacks(&output(127, "sh: kubectl: not found\n")), None);
-        assert_eq!(lacks(&output(1, "nix8s: not on this aarch64\n")), None);
+        assert_eq!(
+            parse_missing_architecture(&output(127, "a warning\nnix8s: not on this aarch64\n")),
+            Some("aarch64")
+        );
+        assert_eq!(parse_missing_architecture(&output(127, "sh: kubectl: not found\n")), None);
+        assert_eq!(parse_missing_architecture(&output(1, "nix8s: not on this aarch64\n")), None);
     }
 
     #[test]
     fn sudo_gets_its_password_and_what_it_does_not_read_is_skipped() {
         let command = on_machine(&["id"]);
-        let remote = remote(&command, "nix8s-1", Sudo::Password, Some("pass"));
+        let remote = wrap_command(&command, "nix8s-1", Sudo::Password, Some("pass"));
         assert!(
             remote.line.starts_with("exec sudo -S -p '' -- sh -c 'while IFS= read -r l"),
             "{}",
@@ -294,11 +297,12 @@ mod tests {
     fn the_last_line_has_the_exit_status_and_without_it_the_result_is_unknown() {
         let output =
             |stderr: &str| Output { status: 255, stdout: "out".to_owned(), stderr: stderr.to_owned() };
-        let whole = ended(output("a warning\n\nnix8s: ended with 3\nConnection closed.\n")).unwrap();
+        let whole =
+            parse_remote_output(output("a warning\n\nnix8s: ended with 3\nConnection closed.\n")).unwrap();
         assert_eq!((whole.status, whole.stderr.as_str()), (3, "a warning\nConnection closed.\n"));
         let cut = output("client_loop: send disconnect: Broken pipe\n");
-        assert_eq!(ended(cut.clone()), Err(cut));
+        assert_eq!(parse_remote_output(cut.clone()), Err(cut));
         let half = output("\nnix8s: ended with 1");
-        assert_eq!(ended(half.clone()), Err(half));
+        assert_eq!(parse_remote_output(half.clone()), Err(half));
     }
 }

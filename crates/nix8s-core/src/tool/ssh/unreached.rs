@@ -92,7 +92,7 @@ const NOT_FORWARDED: &str = "open failed: ";
 const JUMP_HOST: &str = "its jump host: ";
 
 /// The cause, if ssh itself failed (exit status 255) and no command has run.
-pub fn unreached(output: &Output) -> Unreached {
+pub fn classify_failure(output: &Output) -> Unreached {
     let text = &output.stderr;
     let programs = text.matches(BY_PROGRAM).count();
     if programs == 0 {
@@ -172,18 +172,18 @@ pub const SUDO_ASKS: &str = "sudo wants a password";
 pub const SUDO_REFUSES: &str = "sudo did not accept the password";
 
 /// The hint for a machine that refuses the login with this message.
-pub fn denied_advice(message: &str) -> &'static str {
+pub fn choose_denied_hint(message: &str) -> &'static str {
     if message.starts_with(SUDO_ASKS) {
         "run again with `--ask-sudo-password`, or allow sudo without a password and set `ssh.sudo: passwordless`"
     } else if message.starts_with(SUDO_REFUSES) {
         "it is not tried again in this run, so that no account is locked: run again with the right password"
     } else {
-        way_advice(message).unwrap_or_else(|| Why::Denied.advice())
+        find_connection_hint(message).unwrap_or_else(|| Why::Denied.advice())
     }
 }
 
 /// The hint if something else than the machine refused the login, or for another reason than a missing key.
-pub fn way_advice(message: &str) -> Option<&'static str> {
+pub fn find_connection_hint(message: &str) -> Option<&'static str> {
     if let Some((_, advice)) = KEYS.iter().find(|(says, _)| message.contains(says)) {
         Some(advice)
     } else if message.contains(FORBIDDEN) {
@@ -205,7 +205,7 @@ mod tests {
 
     fn why(stderr: &str) -> (Why, String) {
         let output = Output { status: 255, stdout: String::new(), stderr: stderr.replace('\n', "\r\n") };
-        let unreached = unreached(&output);
+        let unreached = classify_failure(&output);
         (unreached.why, unreached.message)
     }
 
@@ -343,12 +343,14 @@ mod tests {
 
     #[test]
     fn advice_is_about_the_host_that_refused_the_login() {
-        assert!(denied_advice("its jump host: Permission denied (publickey).").contains("the jump host"));
         assert!(
-            denied_advice("channel 0: open failed: administratively prohibited: x")
+            choose_denied_hint("its jump host: Permission denied (publickey).").contains("the jump host")
+        );
+        assert!(
+            choose_denied_hint("channel 0: open failed: administratively prohibited: x")
                 .contains("AllowTcpForwarding")
         );
-        assert_eq!(denied_advice("root@10.0.0.9: Permission denied (publickey)."), Why::Denied.advice());
+        assert_eq!(choose_denied_hint("root@10.0.0.9: Permission denied (publickey)."), Why::Denied.advice());
     }
 
     /// The messages of OpenSSH 9.2; older versions print `invalid format`.
@@ -364,7 +366,11 @@ mod tests {
             let (why, message) = why(&format!("{stderr}\n{DENIED}\n"));
             assert_eq!(why, Why::Denied, "{stderr}");
             assert!(message.contains("./id") && message.ends_with(DENIED), "{message}");
-            assert!(denied_advice(&message).contains(advice), "{message}: {}", denied_advice(&message));
+            assert!(
+                choose_denied_hint(&message).contains(advice),
+                "{message}: {}",
+                choose_denied_hint(&message)
+            );
         }
     }
 }

@@ -48,7 +48,7 @@ pub const CLOUDS: &[Cloud] = &[Cloud {
 }];
 
 /// The provider with this name.
-pub fn cloud(name: &str) -> Option<&'static Cloud> {
+pub fn find_cloud(name: &str) -> Option<&'static Cloud> {
     CLOUDS.iter().find(|cloud| cloud.name == name)
 }
 

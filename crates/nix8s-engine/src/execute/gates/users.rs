@@ -66,7 +66,7 @@ async fn command(world: &World, machine: &Machine, check: &ScriptGate) -> Answer
     let (name, machine) = (Some(&machine.name), Some(machine));
     let about = ScriptContext { cluster: &world.cluster, name, machine, state_dir: &state_dir };
     let command =
-        script::health_check(check, world.cluster.gates.timeout, about).expect("the machine is known");
+        script::run_health_check(check, world.cluster.gates.timeout, about).expect("the machine is known");
     match world.exec(&command).await {
         Ok(output) if output.status == 0 => Answer::Yes,
         Ok(output) if NOT_STARTED.contains(&output.status) => Answer::NotAsked(last_lines(&output.stderr)),
@@ -84,13 +84,13 @@ async fn query(world: &World, machine: &Machine, check: &PromqlGate) -> Answer {
         Ok(url) => PromqlGate { url: url.expose().to_owned(), ..check.clone() },
         Err(why) => return Answer::NotAsked(why),
     };
-    let output = match world.exec(&prometheus::ask(check, &machine.name)).await {
+    let output = match world.exec(&prometheus::run_query(check, &machine.name)).await {
         Ok(output) if output.status == 0 => output,
         Ok(output) => return Answer::NotAsked(last_lines(&output.stderr)),
         Err(error) => return Answer::NotAsked(error.to_string()),
     };
-    match prometheus::number(&output.stdout) {
-        Ok(number) => prometheus::wrong(check, number).map_or(Answer::Yes, Answer::No),
+    match prometheus::parse_number(&output.stdout) {
+        Ok(number) => prometheus::check_limits(check, number).map_or(Answer::Yes, Answer::No),
         Err(why) => Answer::NotAsked(why),
     }
 }

@@ -10,10 +10,10 @@ use nix8s_core::event::Failure;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::Stage;
+use nix8s_core::objects::find_release;
 use nix8s_core::objects::is_applied_by_nix8s;
 use nix8s_core::objects::release::ReleaseId;
 use nix8s_core::objects::release::runs_at;
-use nix8s_core::objects::release_of;
 use serde_json::Value;
 use serde_json::json;
 
@@ -108,7 +108,7 @@ async fn uninstall_release(
 
 fn belongs_to_set(live: &Value, set: &str) -> bool {
     is_applied_by_nix8s(live)
-        || release_of(live).is_some_and(|(_, name)| set.strip_prefix("helm.") == Some(name))
+        || find_release(live).is_some_and(|(_, name)| set.strip_prefix("helm.") == Some(name))
 }
 
 /// Returns a sentence for each object that stays.

@@ -7,10 +7,10 @@ use futures_util::stream;
 use nix8s_core::event::Failure;
 use nix8s_core::objects::Hook;
 use nix8s_core::objects::ObjectId;
-use nix8s_core::objects::defined_kinds;
 use nix8s_core::objects::has_failed;
-use nix8s_core::objects::reports;
-use nix8s_core::objects::vanishes;
+use nix8s_core::objects::has_status;
+use nix8s_core::objects::is_deleted_when_finished;
+use nix8s_core::objects::list_defined_kinds;
 use serde_json::Value;
 
 use super::from_kube;
@@ -33,7 +33,7 @@ const FIRST: Duration = Duration::from_millis(250);
 /// deleted.
 pub fn telling(set: &WantedSet) -> Vec<&WantedObject> {
     let lasting = set.objects.iter().filter(|wanted| !Hook::is(&wanted.object));
-    lasting.filter(|wanted| reports(&wanted.id.kind)).collect()
+    lasting.filter(|wanted| has_status(&wanted.id.kind)).collect()
 }
 
 /// Why objects are not ready.
@@ -96,7 +96,7 @@ async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(Str
                     return Ok(Some((why, false)));
                 }
             }
-            None if vanishes(object) => {}
+            None if is_deleted_when_finished(object) => {}
             None => return Ok(Some((format!("{id}: it has been deleted"), false))),
         }
     }
@@ -106,7 +106,7 @@ async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(Str
 /// Why a kind of an established definition cannot be used yet. Discovery lists it a moment later (kube-rs/kube#951),
 /// and a definition that gets a new version stays established all the time.
 async fn unserved(world: &World, id: &ObjectId, live: &Value) -> Result<Option<String>, Failure> {
-    for kind in defined_kinds(id, live) {
+    for kind in list_defined_kinds(id, live) {
         let answer = match world.kube(REQUEST, world.ports.kube.objects().scope(&kind)).await {
             Ok(Some(_)) => continue,
             Ok(None) => String::new(),

@@ -10,7 +10,7 @@ use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectAction;
 use nix8s_core::objects::ObjectId;
 use nix8s_core::objects::ReleaseLog;
-use nix8s_core::objects::owned;
+use nix8s_core::objects::digest_owned_fields;
 use nix8s_core::objects::read::parse_objects;
 use nix8s_core::objects::release::Revision;
 use nix8s_core::objects::transfer_to_helm;
@@ -314,7 +314,8 @@ impl Deployment<'_> {
             let is_custom = entry.id.kind.is_added() || entry.id.kind.group() == "gateway.networking.k8s.io";
             let live =
                 self.read_live(&entry.id).await?.filter(|_| !is_custom || self.helm.applies_server_side());
-            entry.digests = Some(((*digest).clone(), live.as_ref().and_then(owned).unwrap_or_default()));
+            entry.digests =
+                Some(((*digest).clone(), live.as_ref().and_then(digest_owned_fields).unwrap_or_default()));
         }
         kept.release.iter_mut().for_each(|log| log.is_adopting = false);
         kept.repairs.record_revision(&self.set.digest, self.release.is_foreign, self.world.ports.clock.now());

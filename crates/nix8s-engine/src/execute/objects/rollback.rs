@@ -9,9 +9,9 @@ use nix8s_core::objects::Hook;
 use nix8s_core::objects::Inventory;
 use nix8s_core::objects::ObjectChange;
 use nix8s_core::objects::ObjectId;
-use nix8s_core::objects::as_applied;
+use nix8s_core::objects::digest_owned_fields;
+use nix8s_core::objects::extract_applied_fields;
 use nix8s_core::objects::is_immutable;
-use nix8s_core::objects::owned;
 
 use super::from_kube;
 use super::replace;
@@ -45,7 +45,7 @@ pub async fn earlier(
     for id in ids {
         let live = listed.get(world, id).await;
         let live = live.map_err(|error| from_kube(&format!("reading {id}"), &error))?;
-        let object = live.as_ref().map(as_applied);
+        let object = live.as_ref().map(extract_applied_fields);
         // An object that nix8s has not applied before stays as it becomes.
         if object != Some(None) {
             all.push(EarlierObject { id: id.clone(), object: object.flatten() });
@@ -100,5 +100,5 @@ async fn one(world: &World, earlier: &EarlierObject) -> Result<Option<String>, F
         replace(world, id, live).await?;
         applied = world.kube(REQUEST, objects.apply(object, how)).await;
     }
-    Ok(Some(owned(&applied.map_err(doing)?).unwrap_or_default()))
+    Ok(Some(digest_owned_fields(&applied.map_err(doing)?).unwrap_or_default()))
 }

@@ -35,7 +35,7 @@ async fn write_staged(world: &World, machine: &Machine, file: &str, authorities:
     if read_staged_trust(&authorities).is_none() {
         return Err(permanent("the next CAs have no readable certificate"));
     }
-    run_step(world, "writing the next CAs", on_node::write(machine, file, authorities)).await
+    run_step(world, "writing the next CAs", on_node::write_file(machine, file, authorities)).await
 }
 
 pub async fn delete_staged(world: &World, machine: &Machine) -> StepResult {

@@ -49,18 +49,22 @@ async fn dispatch_action(
     match action {
         Action::Record(record) => {
             let text = serde_json::to_string(record).expect("a record is plain data");
-            run("writing the record", on_node::write(machine, RECORD_FILE, text)).await
+            run("writing the record", on_node::write_file(machine, RECORD_FILE, text)).await
         }
-        Action::StopEtcd => run("stopping etcd", backup::stop(machine, distribution)).await,
-        Action::SetAside => run("removing Kubernetes", backup::set_aside(machine, distribution)).await,
+        Action::StopEtcd => run("stopping etcd", backup::stop_control_plane(machine, distribution)).await,
+        Action::SetAside => run("removing Kubernetes", backup::set_state_aside(machine, distribution)).await,
         Action::TestBackup => restore::test_backup(world, machine).await,
         Action::SendBackup => restore::send_backup(world, machine).await,
-        Action::RestoreBackup => run("restoring the backup", backup::restore(machine, distribution)).await,
-        Action::ResetEtcd => run("restarting etcd", backup::go_on_alone(machine, distribution)).await,
+        Action::RestoreBackup => {
+            run("restoring the backup", backup::restore_cluster(machine, distribution)).await
+        }
+        Action::ResetEtcd => {
+            run("restarting etcd", backup::restart_as_only_member(machine, distribution)).await
+        }
         Action::AwaitAddress => Ok(restore::wait_for_node_address(world, machine).await),
         Action::DeleteNodes(nodes) => {
             let nodes: Vec<&MachineName> = nodes.iter().collect();
-            run("deleting the Node objects", backup::forget(machine, distribution, &nodes)).await
+            run("deleting the Node objects", backup::delete_nodes(machine, distribution, &nodes)).await
         }
         Action::WriteEncryptionKeys => restore::write_encryption_keys(world, machine).await,
         Action::FetchKubeconfig => authorities::save_kubeconfig(world, machine).await,
@@ -68,8 +72,8 @@ async fn dispatch_action(
         Action::CopyAuthorities(source) => {
             authorities::copy_staged(world, access::machine(world, source)?, machine).await
         }
-        Action::TakeAuthorities => run("replacing the CAs", k0s::take_authorities(machine)).await,
-        Action::StartK0s => run("starting k0s", k0s::logs_in(machine)).await,
+        Action::TakeAuthorities => run("replacing the CAs", k0s::install_authorities(machine)).await,
+        Action::StartK0s => run("starting k0s", k0s::verify_kubelet_login(machine)).await,
         Action::RenewCertificates(leader) => {
             restart::renew_certificates(world, machine, access::machine(world, leader)?).await
         }

@@ -5,8 +5,8 @@ use std::time::Duration;
 use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::observed::Probe;
-use nix8s_core::observed::voters;
-use nix8s_core::observed::votes;
+use nix8s_core::observed::is_healthy_voter;
+use nix8s_core::observed::list_voters;
 use nix8s_core::tool::k3s;
 
 use crate::execute::StepResult;
@@ -39,7 +39,7 @@ pub async fn renew_certificates(world: &World, machine: &Machine, leader: &Machi
 }
 
 pub async fn reload_tokens(world: &World, machine: &Machine) -> StepResult {
-    let answer = run(world, "checking which tokens k3s has read", &k3s::reads_older_tokens(machine)).await?;
+    let answer = run(world, "checking which tokens k3s has read", &k3s::detect_stale_tokens(machine)).await?;
     if answer.stdout.trim() != "yes" {
         // An earlier run may have restarted k3s without success.
         if probe_machine(world, machine).await.map_err(permanent)?.datastore {
@@ -62,8 +62,8 @@ async fn wait_for_spare_vote(world: &World, machine: &Machine) -> Result<Probe, 
             }
             own => own.clone(),
         };
-        let members = members.filter(|members| votes(members, &machine.name)).unwrap_or_default();
-        match voters(&members).find(|member| !member.healthy) {
+        let members = members.filter(|members| is_healthy_voter(members, &machine.name)).unwrap_or_default();
+        match list_voters(&members).find(|member| !member.healthy) {
             Some(member) => Err(format!("the etcd member {} is unhealthy", member.name)),
             None => Ok(probe),
         }
@@ -74,7 +74,7 @@ async fn wait_for_spare_vote(world: &World, machine: &Machine) -> Result<Probe, 
 async fn wait_until_working(world: &World, machine: &Machine) -> Result<(), Failure> {
     wait_until(world, "waiting for Kubernetes after the restart", || async {
         let probe = probe_machine(world, machine).await?;
-        let has_vote = probe.etcd.as_ref().is_some_and(|members| votes(members, &machine.name));
+        let has_vote = probe.etcd.as_ref().is_some_and(|members| is_healthy_voter(members, &machine.name));
         let works = probe.kubelet && (!probe.datastore || probe.sqlite || has_vote);
         works.then_some(()).ok_or_else(|| format!("it is not ready; `nix8s logs {}` shows why", machine.name))
     })

@@ -31,7 +31,8 @@ pub async fn send_backup(world: &World, machine: &Machine) -> StepResult {
 pub async fn test_backup(world: &World, machine: &Machine) -> StepResult {
     send_backup(world, machine).await?;
     let output =
-        run(world, "restoring the backup into a temporary directory", &backup::check(machine)).await?;
+        run(world, "restoring the backup into a temporary directory", &backup::check_archive(machine))
+            .await?;
     let keys = backup::count_restored_keys(&output.stdout)
         .ok_or_else(|| permanent("the backup contains no etcd keys"))?;
     Ok(Some(format!("{keys} keys")))
@@ -45,7 +46,7 @@ pub async fn write_encryption_keys(world: &World, machine: &Machine) -> StepResu
 /// Returns a note if the Node does not get the address.
 pub async fn wait_for_node_address(world: &World, machine: &Machine) -> Option<String> {
     let ip = machine.ip?.to_string();
-    let command = backup::addresses(machine, world.cluster.distribution);
+    let command = backup::list_node_addresses(machine, world.cluster.distribution);
     let deadline = world.ports.clock.now() + ADDRESS_WAIT;
     while world.ports.clock.now() < deadline {
         let addresses = world.exec(&command).await.map(|output| output.stdout).unwrap_or_default();

@@ -73,7 +73,7 @@ async fn ask_k3s_to_replace(
         Err(failure) => return Err(failure),
     };
     if k3s::is_accepted(&answer.stdout) == Some(false) {
-        answer = run(world, DOING, &k3s::accepts_token(machine, new)).await?;
+        answer = run(world, DOING, &k3s::test_token(machine, new)).await?;
         match k3s::is_accepted(&answer.stdout) {
             Some(true) => return Ok(()),
             Some(false) => return fail("k3s accepts neither the new token nor the previous token"),
@@ -92,7 +92,7 @@ pub async fn write_server_token(world: &World, machine: &Machine) -> StepResult 
         format!("{SECRETS}/{}", Secret::Token),
         File::private(require_token(world)?.text.clone()),
     )]);
-    run_step(world, "writing the server token", on_node::deliver(machine, &files)).await
+    run_step(world, "writing the server token", on_node::deliver_secrets(machine, &files)).await
 }
 
 fn render_files(
@@ -100,7 +100,7 @@ fn render_files(
     machine: &Machine,
     publics: &Publics,
 ) -> Result<BTreeMap<String, File>, Failure> {
-    delivery::files(&world.cluster, machine, &require_secrets(world)?.values, publics)
+    delivery::collect_files(&world.cluster, machine, &require_secrets(world)?.values, publics)
         .map_err(|secret| explain_missing(&secret))
 }
 
@@ -113,7 +113,7 @@ pub async fn write_secrets(world: &World, machine: &Machine) -> StepResult {
             files.remove(&format!("{SECRETS}/{token}"));
         }
     }
-    run(world, "writing the secrets", &on_node::deliver(machine, &files)).await?;
+    run(world, "writing the secrets", &on_node::deliver_secrets(machine, &files)).await?;
     match publics.get(&Secret::HostKey(machine.name.clone())).filter(|public| public.before.is_some()) {
         Some(public) => activate_host_key(world, machine, &public.now).await,
         None => Ok(None),
@@ -151,7 +151,7 @@ pub async fn revoke_deploy_key(world: &World, machine: &Machine) -> StepResult {
     publics.entry(Secret::DeployKey).and_modify(|public| public.before = None);
     let mut files = render_files(world, machine, &publics)?;
     files.retain(|path, _| path == AUTHORIZED_KEYS);
-    run_step(world, "writing the authorized keys", on_node::deliver(machine, &files)).await
+    run_step(world, "writing the authorized keys", on_node::deliver_secrets(machine, &files)).await
 }
 
 pub fn forget_previous_values(world: &World, delivered: &BTreeSet<Secret>) -> StepResult {

@@ -30,11 +30,11 @@ impl LockedFlake {
     /// Identifies a flake. `None` if the flake has an input without a hash, so that nothing can be cached.
     pub async fn identify(here: &Processes, state: &Path, flake: &str) -> Result<Option<Self>, Failed> {
         let directory = std::path::absolute(state.join(layout::FLAKE)).unwrap_or_default();
-        let is_generated = nix::directory(&directory.display().to_string()) == flake;
+        let is_generated = nix::format_directory_url(&directory.display().to_string()) == flake;
         if is_generated && let Some(generated) = Self::read_generated(&directory) {
             return Ok(Some(generated));
         }
-        let metadata = run_nix(here, &nix::metadata(flake)).await?;
+        let metadata = run_nix(here, &nix::print_flake_metadata(flake)).await?;
         // The files of a generated flake have the time at which this computer wrote them, and nothing reads that time.
         Ok(Origin::of_metadata(&metadata, !is_generated).map(|origin| {
             let digest = digest::sha256(&serde_json::to_vec(&origin).expect("an origin is plain data"));

@@ -230,7 +230,7 @@ impl Machines {
                 }
                 Err(error) => return Some(Err(error)),
             };
-            let Unreached { why, message } = ssh::unreached(&output);
+            let Unreached { why, message } = ssh::classify_failure(&output);
             if matches!(why, Why::Refused | Why::TimedOut | Why::NoAddress) {
                 // ssh would have used a shared connection: there is none to close.
                 link.line.lock().unwrap_or_else(PoisonError::into_inner).clear();
@@ -262,7 +262,7 @@ impl Machines {
         let mut argv = self.ways.line(target.name, target.ssh, target.host, Asks::Never, connection)?;
         if let Some(socket) = key {
             // Keys that OpenSSH finds as files are still tried; the first value of an option wins.
-            argv.splice(1..1, ["-o".to_owned(), ssh::agent(&socket)]);
+            argv.splice(1..1, ["-o".to_owned(), ssh::format_agent_option(&socket)]);
         }
         Ok(argv)
     }
@@ -285,7 +285,7 @@ impl Machines {
 
 /// The reason for a failed connection.
 fn unreached(why: Why, message: String, output: &Output) -> ExecError {
-    let fingerprint = || ssh::known_hosts::shown(output).unwrap_or_else(|| "another".to_owned());
+    let fingerprint = || ssh::known_hosts::find_fingerprint(output).unwrap_or_else(|| "another".to_owned());
     match why {
         Why::Refused => ExecError::Refused,
         Why::TimedOut => ExecError::TimedOut,

@@ -33,7 +33,7 @@ impl Machines {
         let at = file.display().to_string();
         let errand = Errand {
             connection: Connection::New,
-            make: |argv| known_hosts::ask(argv, kind, &at),
+            make: |argv| known_hosts::fetch_host_key(argv, kind, &at),
             input: Input::None,
             logs_in: false,
         };
@@ -41,8 +41,8 @@ impl Machines {
         // It does not log in, so it always fails.
         let _ = self.reach(target, errand, &mut { never }).await;
         let lines = std::fs::read_to_string(file).ok()?;
-        let output = self.here.run(&known_hosts::fingerprints(&at)).await.ok()?;
-        Some((known_hosts::shown(&output)?, lines))
+        let output = self.here.run(&known_hosts::print_fingerprints(&at)).await.ok()?;
+        Some((known_hosts::find_fingerprint(&output)?, lines))
     }
 
     /// Records the host key of a machine, if it is the one that the user named.
@@ -73,8 +73,8 @@ impl Machines {
         let path = self.ways.known_hosts()?;
         let _held = path.parent().map(file::hold).transpose()?;
         if path.exists() {
-            let pattern = known_hosts::pattern(target.ssh, target.host);
-            let forget = known_hosts::forget(&pattern, &path.display().to_string());
+            let pattern = known_hosts::format_host_pattern(target.ssh, target.host);
+            let forget = known_hosts::remove_host(&pattern, &path.display().to_string());
             self.here.run(&forget).await.map_err(NotAccepted::Exec)?;
         }
         Ok(append(&path, lines)?)

@@ -11,7 +11,7 @@ use nix8s_core::tool::nixos_anywhere;
 use nix8s_core::tool::secrets;
 use nix8s_core::tool::ssh::SUDO_ASKS;
 use nix8s_core::tool::ssh::SUDO_REFUSES;
-use nix8s_core::tool::ssh::denied_advice;
+use nix8s_core::tool::ssh::choose_denied_hint;
 use nix8s_core::tool::ssh::passphrase;
 
 use super::super::LoginCredentials;
@@ -281,7 +281,7 @@ fn careless(server: &Server, ssh: &Ssh, port: u16) -> Command {
     let target = ["-p", &port, "-i", &id, "root@127.0.0.1", "echo", "in"];
     let argv = ["ssh"].into_iter().chain(options).chain(target);
     let mut command = Command::here(argv, Duration::from_secs(60));
-    command.files.insert("bin/ssh".to_owned(), nixos_anywhere::wrapper(ssh));
+    command.files.insert("bin/ssh".to_owned(), nixos_anywhere::render_ssh_wrapper(ssh));
     Command { reaches: Some((name(), ssh.clone())), ..command }
 }
 
@@ -324,7 +324,10 @@ async fn a_key_with_a_passphrase_works_from_the_agent_and_is_named_otherwise() {
     let Err(ExecError::Denied { message }) = machines.run(&on(&ssh, &["true"])).await else {
         panic!("the key is not in the user's agent");
     };
-    assert!(message.contains("has a passphrase") && denied_advice(&message).contains("ssh-add"), "{message}");
+    assert!(
+        message.contains("has a passphrase") && choose_denied_hint(&message).contains("ssh-add"),
+        "{message}"
+    );
 
     // Without `-i`, nixos-anywhere offers only a key that it has generated.
     let (port, own) = (server.port.to_string(), server.at("generated"));
@@ -332,7 +335,7 @@ async fn a_key_with_a_passphrase_works_from_the_agent_and_is_named_otherwise() {
     let argv = ["ssh", "-o", "IdentitiesOnly=yes", "-i", &own, "-p", &port, "root@127.0.0.1", "true"];
     let mut login =
         Command { reaches: Some((name(), ssh.clone())), ..Command::here(argv, Duration::from_secs(60)) };
-    login.files.insert("bin/ssh".to_owned(), nixos_anywhere::wrapper(&ssh));
+    login.files.insert("bin/ssh".to_owned(), nixos_anywhere::render_ssh_wrapper(&ssh));
     for (mut command, status) in [(login, 0), (passphrase::test_locked(&id), 1)] {
         command.environment.insert("SSH_AUTH_SOCK".to_owned(), agent.socket().display().to_string());
         assert_eq!(machines.run(&command).await.unwrap().status, status, "{:?}", command.argv);

@@ -10,7 +10,7 @@ pub use self::credentials::find_credentials;
 use std::path::Path;
 use std::time::Duration;
 
-use nix8s_core::tool::curl::quoted;
+use nix8s_core::tool::curl::quote_value;
 use rusty_s3::Bucket;
 use rusty_s3::Credentials;
 use rusty_s3::S3Action;
@@ -83,7 +83,7 @@ impl<'c> S3<'c> {
             return self.put_in_parts(file, name, PART);
         }
         let url = self.bucket.put_object(self.signer()?, &self.key(name)).sign(SIGNED);
-        let more = format!("upload-file = {}\n", quoted(&file.display().to_string()));
+        let more = format!("upload-file = {}\n", quote_value(&file.display().to_string()));
         self.send_request("upload the backup to", url.as_str(), &more).map(drop)
     }
 

@@ -2,7 +2,7 @@
 
 use nix8s_core::backup::BackupCheck;
 use nix8s_core::backup::is_in_future;
-use nix8s_core::value::age;
+use nix8s_core::value::format_age;
 
 use super::Of;
 use crate::backups;
@@ -52,7 +52,8 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
         }
         Format::Text => {
             let row = |one: &backups::Found| {
-                let age = if is_in_future(one.at, now) { "future".to_owned() } else { age(now, one.at) };
+                let age =
+                    if is_in_future(one.at, now) { "future".to_owned() } else { format_age(now, one.at) };
                 let texts = [&one.name, &age, &backups::format_size(one.size), &one.places.join(", ")];
                 texts.map(|text| Cell::new(text.as_str())).into()
             };
@@ -60,7 +61,7 @@ pub fn run(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
             let lines = table::render(&["BACKUP", "AGE", "SIZE", "WHERE"], &rows, "", cx.out.paint);
             let checked = match checked {
                 Some(BackupCheck { at, name, .. }) => {
-                    format!("last good check: {} ago, of {name}", age(now, at))
+                    format!("last good check: {} ago, of {name}", format_age(now, at))
                 }
                 None => format!("not checked from this computer yet: `nix8s backup check {}`", cluster.name),
             };

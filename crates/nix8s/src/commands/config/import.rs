@@ -72,7 +72,7 @@ impl From {
 pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
     let ImportArgs { from, path, write } = args;
     let source = read_document(from.design(), path)?;
-    let imported = match import::import(from.design(), &source.name, &source.bytes) {
+    let imported = match import::import_document(from.design(), &source.name, &source.bytes) {
         Ok(imported) => imported,
         Err(problems) => {
             let text =

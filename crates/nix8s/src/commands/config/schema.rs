@@ -1,6 +1,6 @@
 //! `nix8s config schema`: prints the JSON Schema of the configuration.
 
-use nix8s_core::input::schema::json_schema::json_schema;
+use nix8s_core::input::schema::json_schema::build_json_schema;
 
 use crate::context::Cx;
 use crate::error::CliError;
@@ -21,6 +21,6 @@ pub struct SchemaArgs {}
 /// Prints the schema, which is the same JSON document in both output formats.
 pub fn run(cx: &Cx<'_>, args: &SchemaArgs) -> Result<Exit, CliError> {
     let SchemaArgs {} = args;
-    cx.out.external_json(&json_schema());
+    cx.out.external_json(&build_json_schema());
     Ok(Exit::Done)
 }

@@ -33,7 +33,7 @@ pub struct ShowArgs {
 pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let ShowArgs { cluster } = args;
     let sources = sources::read_sources(cx)?;
-    let (document, problems) = input::resolved_document(&sources);
+    let (document, problems) = input::load_resolved_document(&sources);
     let mut document = project::ensure_valid(cx, document, problems, &sources)?;
     if let Some(name) = cluster {
         retain_cluster(&mut document, name)?;

@@ -52,7 +52,7 @@ pub fn run(cx: &Cx<'_>, args: &ManifestsArgs) -> Result<Exit, CliError> {
     if image.is_none() && *replicas > 0 {
         explain_local_image(cx, "--image");
     }
-    let all = manifests::all(&Settings {
+    let all = manifests::build_objects(&Settings {
         namespace: namespace.clone(),
         image: image.clone().unwrap_or_else(choose_default_image),
         watched: watch.clone(),

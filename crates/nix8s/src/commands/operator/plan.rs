@@ -81,7 +81,7 @@ fn text(cluster: &KubernetesCluster, paint: Paint) -> String {
         }
     }
     if !plan.approve.is_empty() {
-        let given = annotation::words(&metadata.annotations)
+        let given = annotation::list_words(&metadata.annotations)
             .filter(|word| plan.approve.iter().all(|asked| asked != word));
         // What does not look like a word is not for a shell.
         let given = given.filter(|word| word.chars().all(|c| c.is_ascii_alphanumeric() || "-./".contains(c)));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use nix8s_core::redacted::reference::USER_PREFIX;
 use nix8s_core::secret::FormerToken;
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::wanted;
+use nix8s_core::secret::list_wanted;
 use nix8s_core::tool::secrets::Checked;
 use nix8s_core::tool::secrets::MISSING;
 
@@ -48,7 +48,7 @@ pub fn run(cx: &Cx<'_>, args: &CheckArgs) -> Result<Exit, CliError> {
     let (cluster, vault) = of.open(cx)?;
     let all = vault.read()?.all();
     vault.derive_public_keys(&all)?;
-    let wanted = wanted(&cluster);
+    let wanted = list_wanted(&cluster);
     let state = |secret: &Secret| -> State {
         match all.values.get(secret) {
             None => ABSENT,

@@ -92,7 +92,7 @@ pub fn run(cx: &Cx<'_>, args: &DeliverArgs) -> Result<Exit, CliError> {
 
 /// Prints the planned steps.
 fn print_plan(cx: &Cx<'_>, cluster: &Cluster, changed: &BTreeSet<Secret>) {
-    let follows = rotation_plan::follows(cluster, changed);
+    let follows = rotation_plan::list_consequences(cluster, changed);
     if cx.out.format == Format::Json {
         return cx.out.json(&DeliveryPlanOutput {
             version: VERSION,

@@ -1,7 +1,7 @@
 //! `nix8s secrets edit`: opens the user's editor, in a directory that no other user can read.
 
 use nix8s_core::secret::document;
-use nix8s_core::secret::wanted;
+use nix8s_core::secret::list_wanted;
 
 use super::Of;
 use crate::context::Cx;
@@ -40,9 +40,9 @@ pub fn run(cx: &Cx<'_>, args: &EditArgs) -> Result<Exit, CliError> {
         let message = format!("there is no {} yet", vault.shown);
         return Err(CliError::new(ErrorKind::Secrets, message).hint("`nix8s secrets generate` creates it."));
     }
-    let before = document::write(&cluster.name, &held.kept);
+    let before = document::render_secrets(&cluster.name, &held.kept);
     let needed =
-        wanted(&cluster).into_iter().filter(|secret| held.kept.values.contains_key(secret)).collect();
+        list_wanted(&cluster).into_iter().filter(|secret| held.kept.values.contains_key(secret)).collect();
     let edited = edit_secrets(cx, &cluster.name, &vault, &before, &needed)?;
     let is_changed = edited.as_ref().is_some_and(|kept| *kept != held.kept);
     let next =

@@ -51,7 +51,8 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
     let chosen = rotate_secrets(cx, &cluster, &Rotation { only, delivered: *delivered })?;
     match (cx.out.format, delivered) {
         (Format::Json, _) => {
-            let follows = if *delivered { Vec::new() } else { rotation_plan::follows(&cluster, &chosen) };
+            let follows =
+                if *delivered { Vec::new() } else { rotation_plan::list_consequences(&cluster, &chosen) };
             cx.out.json(&SecretsRotateOutput {
                 version: VERSION,
                 file: &cluster.secrets.file,
@@ -71,7 +72,7 @@ pub fn run(cx: &Cx<'_>, args: &RotateArgs) -> Result<Exit, CliError> {
             cx.out.data(&format!(
                 "{} {has}. What `nix8s secrets deliver` does:\n{}",
                 sentence_list(&names(&chosen)),
-                as_text(&rotation_plan::follows(&cluster, &chosen)),
+                as_text(&rotation_plan::list_consequences(&cluster, &chosen)),
             ));
         }
     }

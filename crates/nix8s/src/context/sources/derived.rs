@@ -38,8 +38,10 @@ pub fn read_hive(directory: &Path) -> Result<Source, CliError> {
 /// Copies a flake to the Nix store as it is now.
 pub fn pin_flake(directory: &Path) -> Result<nix::PinnedFlake, CliError> {
     let name = directory.display().to_string();
-    let (prefetched, metadata) =
-        (evaluate_json(&name, &nix::prefetch_flake(&name))?, evaluate_json(&name, &nix::metadata(&name))?);
+    let (prefetched, metadata) = (
+        evaluate_json(&name, &nix::prefetch_flake(&name))?,
+        evaluate_json(&name, &nix::print_flake_metadata(&name))?,
+    );
     nix::parse_pinned_flake(&prefetched, &metadata).ok_or_else(|| {
         CliError::new(
             ErrorKind::ProgramFailed,
@@ -106,7 +108,7 @@ fn evaluate_json(name: &str, command: &Command) -> Result<String, CliError> {
 }
 
 fn convert(design: Design, name: &str, json: &str) -> Result<Imported, CliError> {
-    import::import(design, name, json.as_bytes()).map_err(|problems| {
+    import::import_document(design, name, json.as_bytes()).map_err(|problems| {
         CliError::new(ErrorKind::Configuration, format!("could not read {name}"))
             .with_output(problems.into_iter().map(|problem| problem.message).collect())
     })

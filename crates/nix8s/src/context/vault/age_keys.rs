@@ -11,7 +11,7 @@ use age::plugin;
 use age::secrecy::SecretString;
 use age::x25519;
 use nix8s_core::redacted::Redacted;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 
 use crate::computer::askpass;
 use crate::error::CliError;
@@ -66,7 +66,7 @@ fn read_identity_file(path: &Path) -> Result<Redacted, CliError> {
         CliError::new(ErrorKind::File, format!("could not read the age identity {}", path.display()))
             .because(error)
     })?;
-    Ok(Redacted::new(decode_all(&bytes)))
+    Ok(Redacted::new(decode_lossy(&bytes)))
 }
 
 /// The recipients of the identities in a file.

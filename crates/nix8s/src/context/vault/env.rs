@@ -8,10 +8,10 @@ use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::reference::USER_PREFIX;
 use nix8s_core::redacted::reference::UserSecrets;
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::document::token_problem;
+use nix8s_core::secret::document::check_token;
 use nix8s_core::secret::is_key;
-use nix8s_core::secret::key_text;
-use nix8s_core::secret::wanted;
+use nix8s_core::secret::list_wanted;
+use nix8s_core::secret::normalize_private_key;
 
 use crate::error::CliError;
 use crate::error::ErrorKind;
@@ -39,14 +39,14 @@ pub fn read_user_secrets(cluster: &ClusterName) -> UserSecrets {
 /// The secrets whose variables are set.
 pub fn read_secrets(cluster: &Cluster) -> Result<BTreeMap<Secret, Redacted>, CliError> {
     let mut all = BTreeMap::new();
-    for secret in wanted(cluster) {
+    for secret in list_wanted(cluster) {
         let name = format_variable_name(&cluster.name, &secret);
         let Some(value) = std::env::var_os(&name).filter(|value| !value.is_empty()) else { continue };
         let wrong = |why: &str| CliError::new(ErrorKind::Configuration, format!("${name} {why}"));
         let text = value.into_string().map_err(|_| wrong("is not UTF-8"))?;
-        let text = if is_key(&secret) { key_text(Redacted::new(text).expose()) } else { text };
+        let text = if is_key(&secret) { normalize_private_key(Redacted::new(text).expose()) } else { text };
         let text = Redacted::new(text);
-        if let Some(why) = (!is_key(&secret)).then(|| token_problem(text.expose())).flatten() {
+        if let Some(why) = (!is_key(&secret)).then(|| check_token(text.expose())).flatten() {
             return Err(wrong(why));
         }
         all.insert(secret, text);

@@ -68,7 +68,7 @@ mod tests {
         let [a, b] = [generate_token().unwrap(), generate_token().unwrap()];
         assert_ne!(a, b);
         assert_eq!(a.expose().len(), TOKEN);
-        assert_eq!(nix8s_core::secret::document::token_problem(a.expose()), None);
+        assert_eq!(nix8s_core::secret::document::check_token(a.expose()), None);
         assert!(a.expose().bytes().all(|b| b.is_ascii_alphanumeric()));
     }
 

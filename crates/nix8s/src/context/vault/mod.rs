@@ -28,7 +28,7 @@ use nix8s_core::secret::Secret;
 use nix8s_core::secret::Value;
 use nix8s_core::secret::document;
 use nix8s_core::secret::known_hosts;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 use nix8s_core::tool::on_node::report::PublicKey;
 use nix8s_engine::redaction::register_secrets;
 use nix8s_engine::state::dir::Durability;
@@ -165,7 +165,7 @@ impl Vault {
             return Err(self.explain_unencrypted(&text));
         };
         let plain = plain.map_err(|error| self.explain_decryption_error(error))?;
-        let kept = document::read(&self.cluster.name, &plain)
+        let kept = document::parse_secrets(&self.cluster.name, &plain)
             .map_err(|wrong| self.explain_invalid_content(&wrong))?;
         Ok(VaultContent { kept, fixed, form: Some(form) })
     }
@@ -215,7 +215,7 @@ impl Vault {
             }
             Ok(_) => {}
         }
-        std::fs::read(&self.path).map(|bytes| Some(decode_all(&bytes).into_owned())).map_err(failed)
+        std::fs::read(&self.path).map(|bytes| Some(decode_lossy(&bytes).into_owned())).map_err(failed)
     }
 
     fn explain_decryption_error(&self, error: CliError) -> CliError {
@@ -287,7 +287,7 @@ impl Vault {
     pub fn write(&self, kept: &ClusterSecrets, _lock: &Lock) -> Result<ClusterSecrets, CliError> {
         let kept = ClusterSecrets { recipients: self.choose_recipients(&kept.recipients)?, ..kept.clone() };
         let publics = self.derive_public_keys(&kept)?;
-        let plain = document::write(&self.cluster.name, &kept);
+        let plain = document::render_secrets(&self.cluster.name, &kept);
         let text = match self.provider() {
             SecretProvider::Age => age::encrypt_text(&plain, &kept.recipients)?,
             SecretProvider::Sops => {
@@ -331,13 +331,16 @@ impl Vault {
     /// getting its key now. When several machines are installed at the same time, each gets its key from its own
     /// process.
     pub fn trust_host_keys(&self, publics: &Publics, given: Option<&MachineName>) -> Result<(), CliError> {
-        let merge = |existing: &str| known_hosts::merge(existing, &self.cluster, publics, given);
+        let merge =
+            |existing: &str| known_hosts::merge_generated_keys(existing, &self.cluster, publics, given);
         edit_known_hosts(&self.state, merge)
     }
 
     /// Accepts the host key of a machine's installer, until the machine shows its own.
     pub fn trust_installer_key(&self, machine: &Machine, key: &PublicKey) -> Result<(), CliError> {
-        edit_known_hosts(&self.state, |existing| known_hosts::booted(existing, machine, key.as_str()))
+        edit_known_hosts(&self.state, |existing| {
+            known_hosts::add_installer_key(existing, machine, key.as_str())
+        })
     }
 
     /// Accepts the host keys of virtual machines that were just created, and no longer those of the ones before.
@@ -345,13 +348,15 @@ impl Vault {
         let machines = |name| self.cluster.machines.get(name);
         edit_known_hosts(&self.state, |existing| {
             let shown = keys.iter().filter_map(|(name, key)| Some((machines(name)?, key)));
-            shown.fold(existing.to_owned(), |text, (machine, key)| known_hosts::created(&text, machine, key))
+            shown.fold(existing.to_owned(), |text, (machine, key)| {
+                known_hosts::replace_vm_key(&text, machine, key)
+            })
         })
     }
 
     /// Removes accepted host keys of a machine that shows its own key by now.
     pub fn forget_installer_keys(&self, machine: &Machine) -> Result<(), CliError> {
-        edit_known_hosts(&self.state, |existing| known_hosts::settled(existing, machine))
+        edit_known_hosts(&self.state, |existing| known_hosts::remove_provisional_keys(existing, machine))
     }
 
     fn sops_yaml(&self) -> Option<PathBuf> {

@@ -65,7 +65,7 @@ pub fn list_readers(vault: &Vault, own: &[String]) -> Result<Vec<String>, CliErr
 pub fn has_keys_without_age(vault: &Vault) -> bool {
     let given = &vault.cluster.secrets.recipients;
     let rules = vault.sops_yaml().filter(|_| given.is_empty()).and_then(|path| std::fs::read(path).ok());
-    let recipients = match rules.map(|text| sops_yaml::recipients(&text, &vault.shown)) {
+    let recipients = match rules.map(|text| sops_yaml::parse_recipients(&text, &vault.shown)) {
         Some(Err(Unusable::OnlySops { feature, .. })) => {
             return ["pgp", "kms", "vault"].iter().any(|kind| feature.contains(kind));
         }
@@ -91,7 +91,7 @@ fn read_sops_yaml(vault: &Vault) -> Result<Option<Vec<String>>, CliError> {
     let text = std::fs::read(&path).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read {}", path.display())).because(error)
     })?;
-    match sops_yaml::recipients(&text, &vault.shown) {
+    match sops_yaml::parse_recipients(&text, &vault.shown) {
         Ok(all) => Ok(Some(all)),
         Err(Unusable::OnlySops { age, .. }) if vault.provider() == SecretProvider::Sops => Ok(Some(age)),
         Err(_) if vault.provider() == SecretProvider::Sops => Ok(Some(Vec::new())),

@@ -53,7 +53,7 @@ fn run_sops(command: &Command) -> Result<Redacted, CliError> {
     if output.status == 0 {
         return Ok(Redacted::new(output.stdout));
     }
-    let why = sops::why(&output);
+    let why = sops::classify_failure(&output);
     let (kind, message) = match why {
         Why::NotInstalled => (ErrorKind::NoProgram, "sops is not installed".to_owned()),
         Why::NoIdentity => (ErrorKind::Secrets, "no identity here decrypts it".to_owned()),

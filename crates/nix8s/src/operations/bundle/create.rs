@@ -135,7 +135,7 @@ fn build_systems(cx: &Cx<'_>, cluster: &Cluster, flake: &str) -> Result<Vec<Stor
         cx.out.say(&format!("Building the system of {}.", machine.name));
         let doing = format!("could not build the system of {}", machine.name);
         let is_partitioned = machine.install && machine.provisioner.is_by_anywhere();
-        let parts = nixos_anywhere::attributes(&cluster.anywhere)
+        let parts = nixos_anywhere::list_build_attributes(&cluster.anywhere)
             .into_iter()
             .filter(|part| is_partitioned || *part == "toplevel");
         let command = nix::build_parts(flake, &cluster.name, &machine.name, &cluster.version, parts);

@@ -32,7 +32,7 @@ pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, 
         Ok::<_, CliError>((world, facts))
     })?;
     facts.needs = needs::evaluate_hardware_needs(cx, &runtime, world, &facts);
-    let mut findings = doctor::examine(cluster, &facts);
+    let mut findings = doctor::run_checks(cluster, &facts);
     findings.extend(crate::backups::examine_backups(cx, cluster));
     Ok(Examined { cluster: Arc::clone(cluster), findings, facts })
 }

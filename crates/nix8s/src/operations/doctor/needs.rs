@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use nix8s_core::doctor::Facts;
-use nix8s_core::doctor::machines_to_install;
+use nix8s_core::doctor::list_machines_to_install;
 use nix8s_core::hardware::Needs;
 use nix8s_core::model::MachineName;
 use nix8s_engine::doctor::evaluate_needs;
@@ -20,7 +20,7 @@ pub fn evaluate_hardware_needs(
     world: World,
     facts: &Facts,
 ) -> Result<BTreeMap<MachineName, Needs>, String> {
-    let machines = machines_to_install(&world.cluster, facts);
+    let machines = list_machines_to_install(&world.cluster, facts);
     let names: Vec<MachineName> = machines.iter().map(|(machine, _)| machine.name.clone()).collect();
     let is_real = !names.is_empty() && !cx.global.simulate;
     let scratch = is_real.then(|| ScratchFlake::create(cx, &world.cluster)).transpose();

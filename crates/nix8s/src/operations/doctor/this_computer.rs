@@ -4,7 +4,7 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use nix8s_core::doctor::StateSeen;
-use nix8s_core::doctor::needed;
+use nix8s_core::doctor::list_needed_programs;
 use nix8s_core::model::Cluster;
 use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::DownloadFailure;
@@ -36,7 +36,7 @@ pub fn inspect_this_computer(
     let simulated = cx.global.simulate;
     let directories = if simulated { vec!["/nix".to_owned()] } else { list_work_directories(state.root()) };
     Ok(Here {
-        programs: needed(cluster, in_git),
+        programs: list_needed_programs(cluster, in_git),
         node_programs: if simulated { None } else { Some(systems::find_node_programs()?.describe()) },
         nixpkgs: systems::is_generated(cx, cluster).then(|| cluster.nixpkgs.clone()),
         download_failure: if simulated { None } else { try_download(cx, cluster) },

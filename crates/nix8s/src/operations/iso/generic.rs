@@ -57,7 +57,7 @@ pub fn build_generic_image(
         "Building the installer for {system}, which takes minutes. These SSH keys can log in as root:"
     ));
     keys.iter().for_each(|key| cx.out.say(&format!("  {}", clean(&describe_key(key)))));
-    run_build(&nix::directory(&directory.display().to_string()), iso::GENERIC, iso::GENERIC)
+    run_build(&nix::format_directory_url(&directory.display().to_string()), iso::GENERIC, iso::GENERIC)
 }
 
 fn describe_key(key: &str) -> String {
@@ -87,7 +87,7 @@ fn read_key_files(paths: &[PathBuf]) -> Result<Vec<String>, CliError> {
     for path in paths {
         let bytes = std::fs::read(path)
             .map_err(|error| explain_file_error(format!("could not read {}", path.display()), error))?;
-        let text = nix8s_core::syntax::text::decode_all(&bytes);
+        let text = nix8s_core::syntax::text::decode_lossy(&bytes);
         let lines = (1..)
             .zip(text.lines().map(str::trim))
             .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));

@@ -62,7 +62,11 @@ pub fn build_image(cx: &Cx<'_>, found: &ImageTarget) -> Result<PathBuf, CliError
     systems::add_node_programs(cx, cluster)?;
     cx.out.say(&format!("Building the image of {}, which takes minutes.", found.name()));
     let flake = systems::find_flake_reference(cx, cluster)?;
-    run_build(&flake, &iso::name_configuration(cluster.name.as_str(), found.machine.as_deref()), found.name())
+    run_build(
+        &flake,
+        &iso::format_configuration_name(cluster.name.as_str(), found.machine.as_deref()),
+        found.name(),
+    )
 }
 
 /// Builds the image; the result is a link next to the user.
@@ -107,7 +111,7 @@ pub fn ensure_image_is_for(image: &Path, whose: &str) -> Result<(), CliError> {
     let mut begin = Vec::new();
     let file = std::fs::File::open(image).map_err(unread)?;
     file.take(2 * iso::HEADER as u64).read_to_end(&mut begin).map_err(unread)?;
-    iso::is_of(&begin, whose).map_err(|why| {
+    iso::ensure_image_belongs_to(&begin, whose).map_err(|why| {
         CliError::new(ErrorKind::Approval, format!("{} is not the image of {whose}: {why}", image.display()))
             .hint("Nothing was written. Without `--image`, nix8s builds the right image.")
     })
@@ -119,7 +123,7 @@ pub fn ensure_disk_is_usable(device: &Path, image: u64) -> Result<usb::Device, C
         CliError::new(ErrorKind::Approval, message).hint("Nothing was written. `lsblk` lists the disks.")
     };
     let output = match real_time::block_on(
-        real_time::open_local_exec().run(&usb::inspect(&device.display().to_string())),
+        real_time::open_local_exec().run(&usb::inspect_device(&device.display().to_string())),
     )? {
         Ok(output) if output.status == 0 => output.stdout,
         Ok(_) => return Err(refused(format!("{} is not a disk of this computer", device.display()))),
@@ -130,7 +134,7 @@ pub fn ensure_disk_is_usable(device: &Path, image: u64) -> Result<usb::Device, C
                 .hint(hint));
         }
     };
-    let found = usb::seen(&output).map_err(|error| refused(error.to_string()))?;
+    let found = usb::parse_device(&output).map_err(|error| refused(error.to_string()))?;
     found.takes(image).map_err(|error| refused(error.to_string()))?;
     Ok(found)
 }

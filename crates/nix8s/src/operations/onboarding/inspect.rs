@@ -12,7 +12,7 @@ use nix8s_core::model::Ssh;
 use nix8s_core::observed::Os;
 use nix8s_core::onboarding::Candidate;
 use nix8s_core::onboarding::Unfit;
-use nix8s_core::secret::known_hosts::booted;
+use nix8s_core::secret::known_hosts::add_installer_key;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::last_lines;
 use nix8s_core::tool::neighbours;
@@ -133,7 +133,7 @@ fn check_candidate(
     origin: Origin,
 ) -> Result<Candidate, CliError> {
     let fail = |message: String| CliError::new(ErrorKind::MachineFailed, message);
-    let probe = output.and_then(|text| on_node::probed(&text).map_err(|error| fail(error.to_string())));
+    let probe = output.and_then(|text| on_node::parse_probe(&text).map_err(|error| fail(error.to_string())));
     let probe = probe.map_err(|error| CliError {
         message: format!("could not inspect {ip}: {}", error.message),
         ..error
@@ -262,7 +262,7 @@ impl InspectedMachine {
         machine: &Machine,
     ) -> Result<(), CliError> {
         let state = state_dir::find_state_base(cx.global)?.join(StateKind::Real.directory(cluster));
-        edit_known_hosts(&state, |existing| booted(existing, machine, self.server.key.as_str()))
+        edit_known_hosts(&state, |existing| add_installer_key(existing, machine, self.server.key.as_str()))
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use nix8s_core::export::member::MemberFile;
 use nix8s_core::export::member::Setting;
-use nix8s_core::input::written_document;
+use nix8s_core::input::load_written_document;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::DiskRule;
 use nix8s_core::model::Fleet;
@@ -83,7 +83,7 @@ pub fn draft_member_file(
 ) -> Result<(RenderedFile, Arc<Machine>), CliError> {
     refuse_second_address(fleet, machine)?;
     let sources = sources::read_sources(cx)?;
-    let document = written_document(&sources).0.map(|written| written.document).unwrap_or_default();
+    let document = load_written_document(&sources).0.map(|written| written.document).unwrap_or_default();
     let template = choices.template.or_else(|| find_usual_template(&document, cluster, choices.role));
     let inherited = template.map_or(&Value::Null, |name| &document["nodes"][name]);
     let mut shared = machine.candidate.derive_settings();

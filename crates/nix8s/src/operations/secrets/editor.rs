@@ -63,7 +63,8 @@ pub fn edit_secrets(
         if text == *before {
             return Ok(None);
         }
-        let read = document::read(cluster, &text).map_err(|wrong| vault.explain_invalid_content(&wrong));
+        let read =
+            document::parse_secrets(cluster, &text).map_err(|wrong| vault.explain_invalid_content(&wrong));
         let wrong = match read
             .and_then(|kept| vault.derive_public_keys(&kept).map(|_| kept))
             .and_then(|kept| ensure_none_is_missing(kept, needed))

@@ -42,8 +42,9 @@ fn derive_resource_key(cx: &Cx<'_>, machine: &Machine) -> Result<String, CliErro
         return Ok(String::new());
     };
     let file = systems::require_project_directory(cx)?.join(file);
-    let output =
-        real_time::block_on(real_time::open_local_exec().run(&secrets::public_key(&file.to_string_lossy())))?;
+    let output = real_time::block_on(
+        real_time::open_local_exec().run(&secrets::derive_public_key(&file.to_string_lossy())),
+    )?;
     let public =
         output.ok().filter(|output| output.status == 0).map(|output| output.stdout).ok_or_else(|| {
             CliError::new(
@@ -64,7 +65,7 @@ pub fn prepare_machine_files(
     let vault = vault::open_vault(cx, cluster)?;
     let all = vault.read()?.all();
     let publics = vault.derive_public_keys(&all)?;
-    let mut files = delivery::files(cluster, machine, &all, &publics)
+    let mut files = delivery::collect_files(cluster, machine, &all, &publics)
         .map_err(|missing| explain_missing(machine, &missing))?;
     let mut more = derive_resource_key(cx, machine)?;
     if machine.provisioner == Provisioner::Lima {
@@ -97,7 +98,7 @@ pub fn collect_unlock_keys(
     let vault = vault::open_vault(cx, cluster)?;
     let all = vault.read()?.all();
     let publics = vault.derive_public_keys(&all)?;
-    let mut files = delivery::files(cluster, machine, &all, &publics)
+    let mut files = delivery::collect_files(cluster, machine, &all, &publics)
         .map_err(|missing| explain_missing(machine, &missing))?;
     files.retain(|path, _| path.starts_with(delivery::INITRD_KEY));
     let recovery = Secret::RecoveryKey(machine.name.clone());

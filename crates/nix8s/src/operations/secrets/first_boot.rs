@@ -55,13 +55,13 @@ pub fn build_first_boot(
         // Lima starts no machine whose host key has changed. Who reads what Lima knows can read the machine's disk, too.
         let private = match is_lima {
             true => own.text.clone(),
-            false => key::derive_private_key(&first_boot::seed(&own.text), name.as_str())
+            false => key::derive_private_key(&first_boot::derive_host_key_seed(&own.text), name.as_str())
                 .map_err(|error| wrong(error.to_string()))?,
         };
         let public = key::derive_public_key(&private).map_err(wrong)?;
         let text = match is_lima {
-            true => lima::first_boot(&keys, &private, &public),
-            false => first_boot::user_data(&keys, &private, &public),
+            true => lima::render_first_boot_script(&keys, &private, &public),
+            false => first_boot::render_user_data(&keys, &private, &public),
         };
         texts.insert(name.clone(), text);
         host_keys.insert(name, public);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use nix8s_core::model::Cluster;
 use nix8s_core::model::ClusterName;
 use nix8s_core::secret::Secret;
-use nix8s_core::secret::wanted;
+use nix8s_core::secret::list_wanted;
 use nix8s_engine::state::snapshot;
 
 use crate::context::Cx;
@@ -43,7 +43,7 @@ pub fn generate_secrets(
     vault: &mut Vault,
     scope: &Scope,
 ) -> Result<Option<Generated>, CliError> {
-    let mut asked = wanted(cluster);
+    let mut asked = list_wanted(cluster);
     if let Scope::Planned(named) = scope {
         if let Some(other) = named.difference(&asked).next() {
             let message = format!("{} needs no secret {other}", cluster.name);

@@ -107,7 +107,7 @@ fn collect_versions(facts: &Facts) -> Value {
 
 fn render_config(cx: &Cx<'_>, cluster: &Cluster) -> Result<String, CliError> {
     let sources = sources::read_sources(cx)?;
-    let (document, problems) = input::resolved_document(&sources);
+    let (document, problems) = input::load_resolved_document(&sources);
     let mut document = project::ensure_valid(cx, document, problems, &sources)?;
     project::retain_cluster(&mut document, cluster.name.as_str())?;
     Ok(yaml::render(&document))

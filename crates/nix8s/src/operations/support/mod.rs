@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use nix8s_core::model::Cluster;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::secret::scrub::Scrubber;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 
 use crate::computer::identity;
 use crate::computer::user_file;
@@ -105,7 +105,7 @@ fn list_known_secrets(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Vec<Redacted> {
     let mut known: Vec<Redacted> =
         [&settings.token, &settings.agent_token].into_iter().flatten().cloned().collect();
     if let Some(bytes) = identity::find_identity_file().and_then(|path| std::fs::read(path).ok()) {
-        let text = Redacted::new(decode_all(&bytes));
+        let text = Redacted::new(decode_lossy(&bytes));
         let lines = text.expose().lines().filter(|line| !line.starts_with('#'));
         known.extend(lines.map(Redacted::from));
     }

@@ -66,7 +66,7 @@ impl Operator {
         let (keys, _) = self.read_login_keys(&metadata.namespace, &machines).await;
         let from = (spec.git_repo.clone().or_else(|| self.git_repo.clone()), spec.git_ref.clone());
         let secret = spec.credentials_ref.as_ref().map(|secret| secret.name.as_str());
-        let needs_none = configuration.is_leaving() && standalone::output(configuration).is_none();
+        let needs_none = configuration.is_leaving() && standalone::find_flake_output(configuration).is_none();
         let repository = match needs_none {
             true => None,
             false => self.resolve_repository(&metadata.namespace, from, secret).await?,

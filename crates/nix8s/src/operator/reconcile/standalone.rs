@@ -57,8 +57,8 @@ impl Operator {
         let keeper = self.keepers.get(&key);
         let report = keeper.map(Keeper::get_report).unwrap_or_default();
         let machines = self.known.get(&key.0).map(|known| &known.machines.all);
-        let refusal =
-            machines.and_then(|all_machines| standalone::refused(configuration, all.iter(), all_machines));
+        let refusal = machines
+            .and_then(|all_machines| standalone::check_machine_ref(configuration, all.iter(), all_machines));
         let (files, missing) = match &refusal {
             Some(_) => Default::default(),
             None => self.read_additional_files(configuration).await,
@@ -74,7 +74,7 @@ impl Operator {
         // Simulated machines have no commit.
         let system = report.systems.get(machine).filter(|_| self.global.simulate);
         let has = report.commit.as_ref().or(system);
-        let after = standalone::status(configuration, &seen, has.map(String::as_str), Timestamp::now());
+        let after = standalone::build_status(configuration, &seen, has.map(String::as_str), Timestamp::now());
         let about = About { kind: Kind::NixosConfiguration, metadata };
         self.resources.set_status(about, &to_json(&configuration.status), &to_json(&after)).await?;
         let is_guarded = metadata.finalizers.iter().any(|finalizer| finalizer == FINALIZER);
@@ -122,7 +122,7 @@ impl Operator {
             };
             let machine =
                 self.known.get(namespace).and_then(|known| known.machines.all.get(&spec.machine_ref.name));
-            match standalone::content(file, machine, secret.as_ref()) {
+            match standalone::read_file_content(file, machine, secret.as_ref()) {
                 Ok(content) => drop(files.insert(file.path.clone(), content)),
                 Err(message) => {
                     missing.push(Refusal {

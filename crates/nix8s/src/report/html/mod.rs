@@ -22,7 +22,7 @@ use maud::html;
 use nix8s_core::effect::Cause;
 use nix8s_core::lifecycle::Stage;
 use nix8s_core::plan::Step;
-use nix8s_core::value::size::show_duration;
+use nix8s_core::value::size::format_duration;
 use nix8s_engine::state::overview::Overview;
 
 use crate::output::clean;
@@ -250,5 +250,5 @@ fn prose(text: &str) -> Markup {
 /// A duration, without fractions of a second if it is longer than one.
 fn took(ms: u64) -> String {
     let rounded = if ms >= 1000 { ms / 1000 * 1000 } else { ms };
-    show_duration(Duration::from_millis(rounded))
+    format_duration(Duration::from_millis(rounded))
 }

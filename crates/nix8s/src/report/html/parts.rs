@@ -13,7 +13,7 @@ use nix8s_core::lifecycle::Stage;
 use nix8s_core::model::MachineName;
 use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
-use nix8s_core::value::age;
+use nix8s_core::value::format_age;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 
@@ -270,7 +270,7 @@ pub fn marks(run: &Run) -> Markup {
                 ul.list {
                     @for mark in run.marks.iter().take(LIST_MAX) {
                         li class=(if mark.is_bad { "warn-edge" } else { "" }) {
-                            span.soft.small.mono { "+" (age(mark.at, run.from)) } " "
+                            span.soft.small.mono { "+" (format_age(mark.at, run.from)) } " "
                             @if let Some(machine) = &mark.machine { b { (machine) } ": " }
                             (clean(&mark.text))
                         }
@@ -296,7 +296,7 @@ pub fn steps(run: &Run, most: usize) -> Markup {
                 tbody {
                     @for (machine, span) in spans.iter().take(most) {
                         tr {
-                            td.mono.short { "+" (age(span.from, run.from)) }
+                            td.mono.short { "+" (format_age(span.from, run.from)) }
                             td data-is="machine" { (machine.map(ToString::to_string).unwrap_or_default()) }
                             td data-is="step" { (prose(&span.words)) }
                             td.short data-is="took" {

@@ -25,7 +25,7 @@ fn begin_switch_and_update_program<'lab>(lab: &'lab Lab, name: &str) -> Case<'la
     exits(&case.switch("n1", LONG), 0);
     // On a file system that is mounted with noatime, running a program does not show that the program is in use.
     case.host.sh(&format!("touch --date='2 months ago' {PROGRAM}"));
-    let put = remote::put("nix8s-new", &sha256(&std::fs::read(NODE).unwrap()), Sudo::None, None);
+    let put = remote::upload_nix8s("nix8s-new", &sha256(&std::fs::read(NODE).unwrap()), Sudo::None, None);
     let mut copy = Command::new("bash");
     copy.args(["-c", r#"ssh "$0" "$1" <"$2""#, name, &put.line, NODE]);
     exits(&lab.operator(&copy).output().unwrap(), 0);
@@ -59,7 +59,7 @@ fn the_program_for_machines_runs_without_any_library() {
 #[test]
 fn an_empty_program_is_not_kept_although_the_shell_runs_it() {
     let Some(lab) = Lab::start_or_skip(&["w1"]) else { return };
-    let put = remote::put("nix8s-new", &sha256(b""), Sudo::None, None);
+    let put = remote::upload_nix8s("nix8s-new", &sha256(b""), Sudo::None, None);
     let mut copy = Command::new("ssh");
     copy.args(["-n", "w1", &put.line]);
     exits(&lab.operator(&copy).output().unwrap(), 1);

@@ -6,11 +6,11 @@ use super::super::machines::Machines;
 use super::super::situation::Situation;
 use super::super::view::MachineView;
 use super::can_run;
-use super::failed_reason;
-use super::failure;
+use super::explain_failure;
+use super::find_failure;
+use super::find_skipped_host;
 use super::is_done;
-use super::link;
-use super::skipped_place;
+use super::plan_script;
 use crate::effect::Effect;
 use crate::effect::EffectKind;
 use crate::model::Action;
@@ -96,7 +96,7 @@ fn stops(kind: EffectKind) -> &'static [Moment] {
 }
 
 /// Adds the hooks of a machine to the steps of a chain on it.
-pub fn around(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEffect> {
+pub fn add_hooks(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEffect> {
     if cx.cluster.bootstrap.scripts.is_empty() {
         return links;
     }
@@ -107,7 +107,7 @@ pub fn around(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEffect
         !stops(effect.kind()).is_empty() || matches!(effect.kind(), EffectKind::CheckGates)
     };
     if links.iter().any(goes_on) {
-        extend(&mut all, owed(cx, view));
+        extend(&mut all, list_overdue_hooks(cx, view));
     }
     let updates = links.iter().find(|(effect, _)| effect.kind() == EffectKind::Switch);
     if let Some((effect, _)) = updates {
@@ -147,7 +147,7 @@ pub fn around(cx: &Machines<'_>, links: Vec<PlannedEffect>) -> Vec<PlannedEffect
 }
 
 fn extend(links: &mut Vec<PlannedEffect>, due: Vec<Due<'_>>) {
-    links.extend(due.into_iter().map(|due| link(due.script, due.machine, &due.key)));
+    links.extend(due.into_iter().map(|due| plan_script(due.script, due.machine, &due.key)));
 }
 
 /// How often a transition of a machine was completed. Draining again before the first drain led to anything
@@ -176,7 +176,7 @@ fn key_before(view: &MachineView<'_>, transition: Transition, effect: Option<&Ef
 }
 
 /// The scripts for a moment.
-pub fn hooks<'a>(cx: &Machines<'a>, moment: Moment) -> impl Iterator<Item = &'a Script> {
+pub fn list_hooks<'a>(cx: &Machines<'a>, moment: Moment) -> impl Iterator<Item = &'a Script> {
     cx.cluster.bootstrap.scripts.iter().filter(move |script| script.when == moment)
 }
 
@@ -190,14 +190,14 @@ fn before<'a>(
     let moment = Moment::Before(transition);
     let mut due = Vec::new();
     for scope in [Scope::Cluster, Scope::Node] {
-        for script in hooks(cx, moment.clone()).filter(|script| script.scope == scope) {
+        for script in list_hooks(cx, moment.clone()).filter(|script| script.scope == scope) {
             let (machine, key) = match scope {
                 Scope::Cluster => (None, undertaking(cx)),
                 Scope::Node => (Some(view.name), key_before(view, transition, Some(effect))),
             };
             let history = cx.seen.history.script(&script.name, machine);
             let concerned = match scope {
-                Scope::Cluster => script.concerns(view.name) && skipped_place(cx, script).is_none(),
+                Scope::Cluster => script.concerns(view.name) && find_skipped_host(cx, script).is_none(),
                 Scope::Node => can_run(cx, script, view),
             };
             if concerned && !is_done(history, &key) {
@@ -215,7 +215,7 @@ fn after<'a>(cx: &Machines<'a>, view: &MachineView<'a>, transition: Transition) 
         Transition::Provision | Transition::Join | Transition::Update => count(view, transition) + 1,
     }
     .to_string();
-    let mine = hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node);
+    let mine = list_hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node);
     let due = mine.filter(|script| {
         can_run(cx, script, view) && !is_done(cx.seen.history.script(&script.name, Some(view.name)), &key)
     });
@@ -232,7 +232,7 @@ fn is_overtaken(view: &MachineView<'_>, moment: &Moment) -> bool {
 }
 
 /// Hooks of a machine after completed transitions that an earlier run did not get to.
-pub fn owed<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
+pub fn list_overdue_hooks<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
     let mut due = Vec::new();
     for transition in STAYING {
         if is_overtaken(view, &Moment::After(transition)) {
@@ -242,11 +242,11 @@ pub fn owed<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
         if transition == Transition::Provision && !view.is_provisioned(cx.cluster) {
             continue;
         }
-        for script in hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node) {
+        for script in list_hooks(cx, Moment::After(transition)).filter(|script| script.scope == Scope::Node) {
             let history = cx.seen.history.script(&script.name, Some(view.name));
             let key = happened.count.to_string();
-            let stopped = failure(history, script, &key).is_some();
-            let known = is_known(cx, script, happened.last);
+            let stopped = find_failure(history, script, &key).is_some();
+            let known = was_configured_at(cx, script, happened.last);
             if known && !stopped && !is_done(history, &key) && can_run(cx, script, view) {
                 due.push(Due { script, machine: Some(view.name), key });
             }
@@ -256,7 +256,7 @@ pub fn owed<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Vec<Due<'a>> {
 }
 
 /// Whether a hook was configured when the transition happened.
-pub fn is_known(cx: &Machines<'_>, script: &Script, happened: Timestamp) -> bool {
+pub fn was_configured_at(cx: &Machines<'_>, script: &Script, happened: Timestamp) -> bool {
     cx.seen.history.hooks.get(&script.name).is_some_and(|since| *since <= happened)
 }
 
@@ -267,26 +267,26 @@ fn undertaking(cx: &Machines<'_>) -> String {
 }
 
 /// Why an effect is blocked on a machine: a hook before it failed whose failure blocks the next steps.
-pub fn failed_before(cx: &Machines<'_>, machine: &MachineName, kind: EffectKind) -> Option<Reason> {
+pub fn check_blocking_hooks(cx: &Machines<'_>, machine: &MachineName, kind: EffectKind) -> Option<Reason> {
     let view = cx.of(machine)?;
-    let (script, about) = failed(cx, view, stops(kind))?;
+    let (script, about) = find_failed_hook(cx, view, stops(kind))?;
     let history = cx.seen.history.script(&script.name, about);
     let failed = history.and_then(|history| history.failed.as_ref())?;
-    Some(failed_reason(cx, script, about, failed))
+    Some(explain_failure(cx, script, about, failed))
 }
 
 /// The failed hook after an update, if there is one: what fails on one machine is likely to fail on the next.
-pub fn failed_update<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
-    failed(cx, view, &[Moment::After(Transition::Update)]).map(|(script, _)| script)
+pub fn find_failed_update_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
+    find_failed_hook(cx, view, &[Moment::After(Transition::Update)]).map(|(script, _)| script)
 }
 
 /// A failed hook that blocks a switch.
-pub fn failed_switch<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
-    failed(cx, view, stops(EffectKind::Switch)).map(|(script, _)| script)
+pub fn find_failed_switch_hook<'a>(cx: &Machines<'a>, view: &MachineView<'a>) -> Option<&'a Script> {
+    find_failed_hook(cx, view, stops(EffectKind::Switch)).map(|(script, _)| script)
 }
 
 /// A hook for one of these moments that failed for this machine or for the cluster.
-pub fn failed<'a>(
+pub fn find_failed_hook<'a>(
     cx: &Machines<'a>,
     view: &MachineView<'a>,
     moments: &[Moment],
@@ -308,13 +308,17 @@ pub fn failed<'a>(
                 (Scope::Node, Moment::Absent | Moment::OnError | Moment::Phase { .. }) => return None,
             };
             let history = cx.seen.history.script(&script.name, about);
-            failure(history, script, &key).map(|_| (script, about))
+            find_failure(history, script, &key).map(|_| (script, about))
         },
     )
 }
 
 /// When this transition last happened to a machine that the script is for.
-pub fn last(cx: &Machines<'_>, script: &Script, transition: Transition) -> Option<Timestamp> {
+pub fn find_last_transition_time(
+    cx: &Machines<'_>,
+    script: &Script,
+    transition: Transition,
+) -> Option<Timestamp> {
     if script.nodes.is_none() || transition == Transition::Delete {
         return cx.seen.history.transitions.get(&transition).copied();
     }

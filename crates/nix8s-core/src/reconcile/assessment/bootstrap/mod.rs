@@ -20,7 +20,7 @@ use crate::plan::Purpose;
 use crate::plan::Reason;
 
 /// The step for a script, with its reason.
-pub fn link(script: &Script, machine: Option<&MachineName>, key: &str) -> PlannedEffect {
+pub fn plan_script(script: &Script, machine: Option<&MachineName>, key: &str) -> PlannedEffect {
     let effect = Effect::RunScript {
         script: script.name.clone(),
         machine: machine.cloned(),
@@ -44,7 +44,7 @@ pub fn is_done(history: Option<&ScriptHistory>, key: &str) -> bool {
 }
 
 /// Its failure for this key, which the user has to resolve: it is never retried automatically.
-pub fn failure<'a>(
+pub fn find_failure<'a>(
     history: Option<&'a ScriptHistory>,
     script: &Script,
     key: &str,
@@ -65,7 +65,7 @@ pub fn has_failed(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
 }
 
 /// The reason to report for such a failure.
-pub fn failed_reason(
+pub fn explain_failure(
     cx: &Machines<'_>,
     script: &Script,
     machine: Option<&MachineName>,
@@ -93,7 +93,7 @@ pub fn can_run(cx: &Machines<'_>, script: &Script, view: &MachineView<'_>) -> bo
 }
 
 /// The skipped machine on which a script of the cluster would have to run.
-pub fn skipped_place<'a>(cx: &Machines<'a>, script: &'a Script) -> Option<&'a MachineName> {
+pub fn find_skipped_host<'a>(cx: &Machines<'a>, script: &'a Script) -> Option<&'a MachineName> {
     let on = script.on.as_ref().filter(|_| script.place == RunsOn::Node)?;
     cx.cluster.machines.get(on).is_none_or(|m| m.skip).then_some(on)
 }

@@ -14,13 +14,13 @@ use crate::model::Role;
 use crate::observed::Reach;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
+use crate::reconcile::assessment::disk::check_required_disks;
 use crate::reconcile::assessment::disk::find_unresolved_rule;
-use crate::reconcile::assessment::disk::missing_disk;
 use crate::reconcile::assessment::foundation::is_endpoint;
 use crate::reconcile::assessment::hardware::find_install_block;
 
 /// How many machines would be affected, if that exceeds the limit.
-pub(super) fn over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Option<u32> {
+pub(super) fn count_affected_over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) -> Option<u32> {
     let interrupted = candidates.iter().filter(|c| !c.kind.leaves_pods()).map(|c| c.view.name);
     // Leftovers of earlier memberships are removed in the same plan.
     let cleaned =
@@ -38,7 +38,7 @@ pub(super) fn over_limit(cx: &Machines<'_>, candidates: &[Candidate<'_, '_>]) ->
 }
 
 /// Why this change needs the user's approval, regardless of the order of machines.
-pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+pub(super) fn check_user_approval(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     let (view, name) = (c.view, c.view.name.clone());
     if view.history.lost && cx.is_data_gone() {
         // Nothing is removed: it is only forgotten.
@@ -66,7 +66,7 @@ pub(super) fn of_the_user(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Re
     }
     if view.situation == Situation::LeaveToErase
         && let Some(reason) = find_unresolved_rule(view)
-            .or_else(|| missing_disk(cx, view))
+            .or_else(|| check_required_disks(cx, view))
             .or_else(|| find_install_block(cx, view))
     {
         return Some(reason);

@@ -14,8 +14,8 @@ use crate::model::MachineName;
 use crate::model::Role;
 use crate::model::Transition;
 use crate::observed::EtcdMember;
-use crate::observed::majority;
-use crate::observed::voters;
+use crate::observed::compute_majority;
+use crate::observed::list_voters;
 use crate::plan::Reason;
 use crate::plan::Several;
 use crate::plan::rule::Rule;
@@ -49,7 +49,7 @@ impl Budget {
         Self {
             control_plane_taken: busy.map(|v| v.name).find(|n| !is_candidate(n)).cloned(),
             comes_back: cx.views.values().find(|v| comes_back(v, Role::ControlPlane)).map(|v| v.name.clone()),
-            join_first: crate::reconcile::assessment::joining::next_join(cx).is_some(),
+            join_first: crate::reconcile::assessment::joining::find_next_join(cx).is_some(),
             workers_down: cx.views.values().filter(worker).map(|v| v.name.clone()).collect(),
             paused: cx.views.values().filter(worker).find(|v| v.is_paused()).map(|v| v.name.clone()),
             workers_taken: 0,
@@ -142,7 +142,7 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
             false => Some(Reason::EtcdIsUnknown { name }),
         };
     };
-    let voters = voters(members).count();
+    let voters = list_voters(members).count();
     let healthy = cx.others_voting(members, view.name);
     if cx.member(view.name).is_none_or(|member| member.learner) {
         return None;
@@ -150,7 +150,9 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
     if kind == Disruption::Leave && voters == 1 {
         return alone(cx, name, kind);
     }
-    if let Some(other) = crate::reconcile::assessment::restarts::away_by_us(cx, view.name, members) {
+    if let Some(other) =
+        crate::reconcile::assessment::restarts::find_interrupted_member(cx, view.name, members)
+    {
         let is_switched = cx.of(other).is_some_and(|view| view.history.updating.is_some());
         let other = other.clone();
         return Some(match is_switched {
@@ -176,7 +178,7 @@ fn quorum(cx: &Machines<'_>, view: &MachineView<'_>, kind: Disruption) -> Option
             false => Reason::NoControlPlaneToRemoveIt { name },
         });
     }
-    let needed = majority(members);
+    let needed = compute_majority(members);
     let spare = if kind == Disruption::Leave && voters <= 2 { healthy >= 1 } else { healthy >= needed };
     if voters >= 3 || (kind == Disruption::Leave && !spare) {
         return (!spare).then_some(Reason::BreaksMajority { name, healthy, voters, needed });

@@ -15,7 +15,7 @@ use crate::plan::Reason;
 use crate::plan::rule::Rule;
 
 /// Why a machine keeps running because of its copies.
-pub(super) fn refusal(
+pub(super) fn check_volume_copies(
     cx: &Machines<'_>,
     c: &Candidate<'_, '_>,
     Disruptions { granted, behind, .. }: &Disruptions<'_>,
@@ -38,7 +38,7 @@ pub(super) fn refusal(
 
 /// Machines that this run has interrupted, each with a volume on which it has not caught up: their update is not finished. Only the
 /// machines with the other copies know that.
-pub(super) fn behind<'a>(cx: &Machines<'a>) -> BTreeMap<&'a MachineName, &'a str> {
+pub(super) fn list_lagging_machines<'a>(cx: &Machines<'a>) -> BTreeMap<&'a MachineName, &'a str> {
     let affected = &cx.seen.history.affected;
     let mut all = BTreeMap::new();
     let volumes = cx.views.values().filter_map(|view| view.probe).flat_map(|probe| &probe.volumes);

@@ -87,20 +87,20 @@ struct Candidate<'c, 'a> {
 }
 
 /// Decides which machines may be interrupted now.
-pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
-    let mut disruptions = Disruptions { behind: copies::behind(cx), ..Disruptions::default() };
+pub fn decide_disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
+    let mut disruptions = Disruptions { behind: copies::list_lagging_machines(cx), ..Disruptions::default() };
     let candidates = candidates(cx, &mut disruptions);
     if candidates.is_empty() {
         return disruptions;
     }
-    disruptions.over_limit = approval::over_limit(cx, &candidates);
+    disruptions.over_limit = approval::count_affected_over_limit(cx, &candidates);
     if let Some(count) = disruptions.over_limit {
         let reason = Reason::TooManyAreAffected { count, max: cx.approval.affected_max(cx.cluster) };
         let waiting =
             candidates.iter().filter(|c| !c.begun && !cx.seen.history.affected.contains(c.view.name));
         disruptions.refused.extend(waiting.map(|c| (c.view.name, reason.clone().into())));
     }
-    let halted = rollout::halted(cx);
+    let halted = rollout::find_halt_reason(cx);
     let order = Order::of(cx, &candidates);
     let mut budget = Budget::of(cx, &candidates);
     let mut sorted: Vec<&Candidate<'_, 'a>> = candidates.iter().collect();
@@ -111,20 +111,20 @@ pub fn disruptions<'a>(cx: &Machines<'a>) -> Disruptions<'a> {
         if disruptions.refused.contains_key(c.view.name) {
             continue;
         }
-        let refusal = approval::of_the_user(cx, c)
+        let refusal = approval::check_user_approval(cx, c)
             .or_else(|| await_console(cx, c))
-            .or_else(|| replacement::refusal(cx, c))
-            .or_else(|| rollout::system_refusal(cx, c, halted.as_ref()))
+            .or_else(|| replacement::await_replacement(cx, c))
+            .or_else(|| rollout::check_wanted_system(cx, c, halted.as_ref()))
             .map(Refusal::from)
             .or_else(|| await_window(cx, c))
             .or_else(|| {
                 let reason = order.refusal(cx, c).or_else(|| unproven.refusal(cx, c));
                 reason.or_else(|| rollout::await_other_units(cx, c, &disruptions)).map(Refusal::from)
             })
-            .or_else(|| rollout::not_ready_for_it(cx, c))
-            .or_else(|| rollout::foreseen_later(cx, c, order.rank(cx, c), &mut foreseen))
-            .or_else(|| rollout::pause(cx, c))
-            .or_else(|| copies::refusal(cx, c, &disruptions).map(Refusal::from))
+            .or_else(|| rollout::await_preparation(cx, c))
+            .or_else(|| rollout::defer_later_ranks(cx, c, order.rank(cx, c), &mut foreseen))
+            .or_else(|| rollout::await_pause(cx, c))
+            .or_else(|| copies::check_volume_copies(cx, c, &disruptions).map(Refusal::from))
             .or_else(|| budget.take(cx, c).map(Refusal::from));
         match refusal {
             None => {
@@ -184,7 +184,7 @@ fn kind_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
         Situation::LeaveToErase => Some(Disruption::Leave),
         // Its disk may be mounted late.
         Situation::WithoutData => {
-            (super::restarts::recovers_until(view, cx.now) <= cx.now).then_some(Disruption::Leave)
+            (super::restarts::compute_recovery_deadline(view, cx.now) <= cx.now).then_some(Disruption::Leave)
         }
         Situation::Update | Situation::Same | Situation::NotReady if view.changes_role() => {
             Some(Disruption::Leave)
@@ -233,14 +233,14 @@ fn find_reboot(view: &MachineView<'_>) -> Option<Disruption> {
 fn upkeep_of(cx: &Machines<'_>, view: &MachineView<'_>) -> Option<Disruption> {
     if view.is_our_cordon() || cx.approval.task.is_some() {
         None
-    } else if upkeep::upgrade(cx, view).is_some() {
+    } else if upkeep::plan_unfinished_upgrade(cx, view).is_some() {
         Some(Disruption::Components)
     } else {
         let units = || view.node_seen().and(upkeep::restart_stale_units(cx, view)).map(|_| Disruption::Units);
-        upkeep::certificates_are_due(cx, view)
+        upkeep::is_renewal_due(cx, view)
             .then_some(Disruption::Renew)
             .or_else(units)
-            .filter(|_| upkeep::why_not(cx, view).is_none())
+            .filter(|_| upkeep::find_give_up_reason(cx, view).is_none())
     }
 }
 

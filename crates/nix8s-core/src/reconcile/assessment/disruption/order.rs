@@ -33,7 +33,7 @@ pub(super) struct Order<'a> {
 impl<'a> Order<'a> {
     pub(super) fn of(cx: &Machines<'a>, candidates: &[Candidate<'_, 'a>]) -> Self {
         let able = |c: &&Candidate<'_, 'a>| {
-            !c.view.wanted_is_bad() && crate::reconcile::assessment::failure::is_able(cx, c.view)
+            !c.view.wanted_is_bad() && crate::reconcile::assessment::failure::is_updatable(cx, c.view)
         };
         let first = cx.first_server();
         let system = |control_plane: bool| {

@@ -8,10 +8,10 @@ use super::Situation;
 use crate::model::Role;
 use crate::plan::Reason;
 use crate::plan::rule::Rule;
-use crate::reconcile::assessment::situation::another_member;
+use crate::reconcile::assessment::situation::find_other_member;
 
 /// The replacement that a removal waits for. Members that the user marked with `node delete` do not wait.
-pub(super) fn refusal(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
+pub(super) fn await_replacement(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
     let leaves = |view: &MachineView<'_>| view.situation == Situation::Leave && !view.history.delete;
     if c.kind != Disruption::Leave || c.begun || !leaves(c.view) || !is_there(c.view) {
         return None;
@@ -51,6 +51,6 @@ fn comes(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
             | Situation::NeedsErase
     );
     // It uses the hardware of a member that has left since.
-    let is_freed = || view.situation == Situation::Unmanaged && another_member(view, cx).is_none();
+    let is_freed = || view.situation == Situation::Unmanaged && find_other_member(view, cx).is_none();
     (is_coming || is_freed()) && view.node_absent()
 }

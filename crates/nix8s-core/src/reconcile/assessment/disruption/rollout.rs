@@ -18,24 +18,26 @@ use crate::plan::Fault;
 use crate::plan::Reason;
 use crate::plan::Several;
 use crate::plan::rule::Rule;
-use crate::reconcile::assessment::failure::blocked;
+use crate::reconcile::assessment::failure::find_blocker;
 use crate::reconcile::assessment::upkeep::has_failed_units;
 
 /// Why the rollout of a new system stops: too many machines failed their health checks with the currently
 /// wanted systems.
-pub(super) fn halted(cx: &Machines<'_>) -> Option<Reason> {
+pub(super) fn find_halt_reason(cx: &Machines<'_>) -> Option<Reason> {
     let failed = cx.views.values().filter(|v| {
         !is_leaving(v) && (v.wanted_is_bad() || gave_up_switching(cx, v) || failed_update(cx, v))
     });
     let failed: Vec<&MachineView<'_>> = failed.collect();
     let is_over = failed.len() as u32 > cx.cluster.upgrade.failure_budget;
     let first = failed.first().filter(|_| Rule::RollHalts.forbids(is_over))?;
-    let fault =
-        match (first.why_bad(), crate::reconcile::assessment::bootstrap::hook::failed_switch(cx, first)) {
-            (Some(why), _) => Fault::HealthCheck { why: why.to_owned() },
-            (None, Some(script)) => Fault::Script { script: script.name.clone() },
-            (None, None) => Fault::Switch,
-        };
+    let fault = match (
+        first.why_bad(),
+        crate::reconcile::assessment::bootstrap::hook::find_failed_switch_hook(cx, first),
+    ) {
+        (Some(why), _) => Fault::HealthCheck { why: why.to_owned() },
+        (None, Some(script)) => Fault::Script { script: script.name.clone() },
+        (None, None) => Fault::Switch,
+    };
     let on = Several { named: List::of([first.name]), more: failed.len() - 1 };
     Some(Reason::RolloutStops { first: first.name.clone(), on, fault })
 }
@@ -46,7 +48,7 @@ fn is_leaving(view: &MachineView<'_>) -> bool {
 }
 
 /// In a forecast, all machines of one rank may be interrupted together.
-pub(super) fn foreseen_later(
+pub(super) fn defer_later_ranks(
     cx: &Machines<'_>,
     c: &Candidate<'_, '_>,
     rank: u8,
@@ -58,7 +60,7 @@ pub(super) fn foreseen_later(
 
 /// A machine is interrupted only after everything that can be prepared has been done, so that others do not
 /// wait for it.
-pub(super) fn not_ready_for_it(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
+pub(super) fn await_preparation(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
     if cx.foresee {
         return None;
     }
@@ -71,7 +73,7 @@ pub(super) fn not_ready_for_it(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opti
             &[EffectKind::Cordon, EffectKind::Drain, EffectKind::UpgradeComponents, EffectKind::Switch]
         }
     };
-    let mut refusals = kinds.iter().filter_map(|kind| blocked(cx, Some(name), *kind));
+    let mut refusals = kinds.iter().filter_map(|kind| find_blocker(cx, Some(name), *kind));
     // Work that has started keeps its turn while it is retried, and loses it when it is given up.
     if let Some(refusal) = refusals.find(|refusal| !c.begun || refusal.cause() == Cause::GivenUp) {
         return Some(refusal);
@@ -84,18 +86,19 @@ pub(super) fn not_ready_for_it(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Opti
 /// Whether switching to the wanted system was given up: what fails on one machine is likely to fail on the
 /// next.
 fn gave_up_switching(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    let gave_up =
-        |kind| blocked(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp);
+    let gave_up = |kind| {
+        find_blocker(cx, Some(view.name), kind).is_some_and(|refusal| refusal.cause() == Cause::GivenUp)
+    };
     view.class != Class::Same && (gave_up(EffectKind::Switch) || gave_up(EffectKind::UpgradeComponents))
 }
 
 /// Whether a script after its update failed that must block the next steps.
 fn failed_update(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
-    !cx.foresee && crate::reconcile::assessment::bootstrap::hook::failed_update(cx, view).is_some()
+    !cx.foresee && crate::reconcile::assessment::bootstrap::hook::find_failed_update_hook(cx, view).is_some()
 }
 
 /// Why this system may not be activated on this machine.
-pub(super) fn system_refusal(
+pub(super) fn check_wanted_system(
     cx: &Machines<'_>,
     c: &Candidate<'_, '_>,
     halted: Option<&Reason>,
@@ -113,7 +116,7 @@ pub(super) fn system_refusal(
     if c.kind == Disruption::Version && !c.view.action.is_switch() {
         return Some(Reason::VersionNeedsSwitch { name, action: c.view.action.as_str() });
     }
-    if let Some(reason) = crate::reconcile::assessment::release::etcd_is_too_old(cx, c.view) {
+    if let Some(reason) = crate::reconcile::assessment::release::check_etcd_upgrade(cx, c.view) {
         return Some(reason);
     }
     // Its Node may not report yet that the machine has rolled back.
@@ -221,7 +224,7 @@ impl<'a> Unproven<'a> {
 }
 
 /// The pause between one machine and the next, in which faults can show.
-pub(super) fn pause(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
+pub(super) fn await_pause(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
     if c.begun || cx.foresee {
         return None;
     }

@@ -1,6 +1,6 @@
 //! Finds S3 credentials where the AWS command line looks for them: in the environment, and then in the shared credentials file.
 
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 use rusty_s3::Credentials;
 
 /// The credentials of this user, if there are any.
@@ -10,7 +10,7 @@ pub fn find_credentials() -> Option<Credentials> {
         let path = read_variable("AWS_SHARED_CREDENTIALS_FILE")
             .or_else(|| Some(read_variable("HOME")? + "/.aws/credentials"))?;
         parse_profile(
-            &decode_all(&std::fs::read(path).ok()?),
+            &decode_lossy(&std::fs::read(path).ok()?),
             read_variable("AWS_PROFILE").as_deref().unwrap_or("default"),
         )
     })

@@ -9,7 +9,7 @@ use std::io::SeekFrom;
 use std::path::Path;
 use std::path::PathBuf;
 
-use nix8s_core::tool::curl::quoted;
+use nix8s_core::tool::curl::quote_value;
 use rusty_s3::S3Action;
 use rusty_s3::actions::AbortMultipartUpload;
 use rusty_s3::actions::CompleteMultipartUpload;
@@ -71,7 +71,7 @@ impl S3<'_> {
         for (number, from) in (1..).zip((0..whole).step_by(usize::try_from(size).unwrap_or(usize::MAX))) {
             let part = Part::of(file, from, size).map_err(cannot)?;
             let upload = UploadPart::new(&self.bucket, self.signer()?, key, number, id);
-            let path = quoted(&part.0.display().to_string());
+            let path = quote_value(&part.0.display().to_string());
             let more = format!("upload-file = {path}\n");
             tags.push(self.send_request(DOING, upload.sign(SIGNED).as_str(), &more)?.etag);
         }
@@ -81,7 +81,7 @@ impl S3<'_> {
         // Joining the parts may take minutes, in which the service sends next to nothing.
         let more = format!(
             "speed-time = 900\nheader = \"Content-Type: application/xml\"\ndata = {}\n",
-            quoted(&all.body())
+            quote_value(&all.body())
         );
         let body = self.send_request(DOING, url.as_str(), &more)?.body;
         // The answer may start before the result is known, so its status is not enough.

@@ -4,7 +4,7 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
-use nix8s_core::tool::curl::quoted;
+use nix8s_core::tool::curl::quote_value;
 use nix8s_core::tool::last_lines;
 
 use super::S3;
@@ -34,7 +34,7 @@ impl S3<'_> {
     }
 
     pub(super) fn download(&self, url: &str, into: &Path) -> Result<(), CliError> {
-        let settings = format!("output = {}\n", quoted(&into.display().to_string()));
+        let settings = format!("output = {}\n", quote_value(&into.display().to_string()));
         self.send_with_retries("fetch the backup from", url, &settings, Some(into)).map(drop)
     }
 
@@ -50,7 +50,7 @@ impl S3<'_> {
         let input = format!(
             "url = {}\nsilent\nshow-error\ngloboff\nconnect-timeout = {1}\nspeed-time = {1}\nspeed-limit = 1\n\
              write-out = \"\\n%{{http_code}} %header{{etag}} %header{{x-amz-bucket-region}}\"\n{settings}",
-            quoted(url),
+            quote_value(url),
             self.stall_limit_s
         );
         let mut pauses = RETRY_PAUSES.into_iter();

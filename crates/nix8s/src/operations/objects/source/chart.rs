@@ -10,12 +10,12 @@ use nix8s_core::model::Cluster;
 use nix8s_core::model::CrdPolicy;
 use nix8s_core::model::ObjectSet;
 use nix8s_core::objects::Hook;
-use nix8s_core::objects::generated;
+use nix8s_core::objects::list_generated_pointers;
 use nix8s_core::objects::read;
 use nix8s_core::redacted::Redacted;
 use nix8s_core::redacted::credential::find_credentials;
 use nix8s_core::redacted::redactor::redact_strings_of;
-use nix8s_core::syntax::json::lay;
+use nix8s_core::syntax::json::merge_into;
 use nix8s_core::syntax::parse::manifest_limits;
 use nix8s_core::tool::Command;
 use nix8s_core::tool::helm;
@@ -125,7 +125,7 @@ pub fn render_chart(
         .then(|| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": namespace } }));
     input.prerequisites = created.into_iter().chain(crds).collect();
     let mark_generated = |(object, second)| Made {
-        generated: generated(&object, &second),
+        generated: list_generated_pointers(&object, &second),
         was_encrypted: input.is_secret,
         object,
     };
@@ -165,10 +165,10 @@ fn merge_values(chart: &Chart, places: &Places) -> Result<(Chart, bool), SetErro
         is_secret = was_encrypted;
         let own = read::parse_objects(content.expose())
             .map_err(|why| explain_parse_error(&path, &why, was_encrypted))?;
-        own.into_iter().for_each(|own| lay(&mut values, own));
+        own.into_iter().for_each(|own| merge_into(&mut values, own));
     }
     if let Some(own) = &chart.values {
-        lay(&mut values, own.clone());
+        merge_into(&mut values, own.clone());
     }
     is_secret |= places.resolve_references(&mut values)?;
     Ok((Chart { values: Some(values), values_file: None, ..chart.clone() }, is_secret))

@@ -23,7 +23,7 @@ pub fn fetch_chart(chart: &Chart, remote: &Remote<'_>, places: &Places) -> Resul
             .to_owned()
             .into());
     };
-    let key = digest::of(helm::pull(remote, version, "").argv.join("\n").as_bytes());
+    let key = digest::of(helm::pull_chart(remote, version, "").argv.join("\n").as_bytes());
     let directory = places.charts.join(format!("{}-{version}-{key}", chart.release));
     if let Some(archive) = find_archive(&directory) {
         return Ok(archive);
@@ -63,7 +63,7 @@ fn build_commands(
         Remote::Address(address) => address,
     };
     if !reference::has_reference(written) && helm::split_login(written).1.is_none() {
-        return Ok(vec![helm::pull(remote, version, into)]);
+        return Ok(vec![helm::pull_chart(remote, version, into)]);
     }
     let url = places.secrets.resolve_with(written, reference::resolve_url)?;
     Ok(match remote {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use nix8s_core::objects::read::parse_objects;
-use nix8s_core::syntax::text::decode_all;
+use nix8s_core::syntax::text::decode_lossy;
 use nix8s_core::syntax::text::is_blank;
 use serde_json::Value;
 
@@ -27,7 +27,7 @@ pub fn refuse_emptied_files(directory: &Path) -> Result<(), String> {
             continue;
         };
         let bytes = read_bounded(&file)?;
-        let text = decode_all(&bytes);
+        let text = decode_lossy(&bytes);
         if is_blank(&text) {
             return Err(explain_emptied_file(&file));
         }

@@ -354,7 +354,7 @@ fn build_download(url: &str, options: &[&str]) -> Command {
     // The URL may have a password, so it is no argument.
     let settings = format!(
         "url = {}\nfail\nsilent\nshow-error\nlocation\nproto = \"=http,https\"\nmax-time = {}\n",
-        nix8s_core::tool::curl::quoted(url),
+        nix8s_core::tool::curl::quote_value(url),
         FETCH.as_secs()
     );
     Command::here([&["curl", "--config", "-"], options].concat(), FETCH).reading(settings)
