@@ -65,8 +65,8 @@ fn page(path: &str, text: &str) -> String {
     if path.ends_with("SUMMARY.md") {
         return out;
     }
-    for (line, _) in links::prose(text) {
-        for target in links::targets(line).filter(|target| !target.contains("://")) {
+    for (line, _) in links::prose_lines(text) {
+        for target in links::find_link_targets(line).filter(|target| !target.contains("://")) {
             let (written, heading) = target.split_once('#').map_or((target, ""), |(file, at)| (file, at));
             let file = links::relative_to(path, written).to_string_lossy().into_owned();
             let led = match file.strip_prefix("docs/") {

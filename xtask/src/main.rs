@@ -35,7 +35,7 @@ fn main() -> ExitCode {
         ["bench", groups @ ..] => bench::run(groups),
         ["skips", log] => skips::run(log),
         // Internal: `bench` measures each run with it.
-        ["measure", command @ ..] => match bench::measure::measure(command) {
+        ["measure", command @ ..] => match bench::measure::run_and_print_cost(command) {
             Ok(()) => ExitCode::SUCCESS,
             Err(why) => {
                 eprintln!("error: could not measure: {why}");

@@ -41,7 +41,7 @@ pub const SCRIPT: &str = "autoexec.ipxe";
 const BYTES_MAX: u64 = 64 << 20;
 
 /// The name of an architecture in messages.
-pub fn architecture(number: u16) -> String {
+pub fn describe_architecture(number: u16) -> String {
     let known = LOADERS.iter().find(|(numbers, ..)| numbers.contains(&number));
     known.map_or_else(|| format!("architecture {number}"), |(_, name, _)| (*name).to_owned())
 }

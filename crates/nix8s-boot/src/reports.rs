@@ -106,7 +106,7 @@ impl Reports {
 ///
 /// # Errors
 /// When the disk is full, for example.
-pub fn record(journal: &mut Journal<Change>, changes: &[Change]) -> io::Result<()> {
+pub fn record_changes(journal: &mut Journal<Change>, changes: &[Change]) -> io::Result<()> {
     journal.add(changes)?;
     journal.sync()
 }

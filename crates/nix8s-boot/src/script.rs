@@ -45,7 +45,7 @@ impl Start {
 
 /// The first script of every iPXE, however it was started: it requests the script for this machine. It also sends the
 /// cards that it did not boot from, because the configuration may have one of those, what it runs on, and whether Secure Boot is on.
-pub fn first(server: SocketAddrV4) -> String {
+pub fn render_first_script(server: SocketAddrV4) -> String {
     let others: Vec<String> = (0..CARDS).map(|card| format!("${{net{card}/mac:hexhyp}}")).collect();
     format!(
         "#!ipxe\n\
@@ -100,7 +100,7 @@ fn failed(what: &str, server: SocketAddrV4) -> String {
 }
 
 /// A MAC address in the format of iPXE's `hexhyp`, for URLs.
-pub fn dashed(mac: MacAddr) -> String {
+pub fn format_mac_with_dashes(mac: MacAddr) -> String {
     mac.to_string().replace(':', "-")
 }
 
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn scripts_ask_the_server_boot_linux_or_continue_with_the_disk() {
-        assert_snapshot!(first(server()));
+        assert_snapshot!(render_first_script(server()));
         assert_snapshot!(linux(
             server(),
             "lab-w1 boots its installer",

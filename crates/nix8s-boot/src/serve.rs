@@ -138,10 +138,10 @@ impl Server {
             }
         }
         if let Some(socket) = tftp {
-            tasks.spawn(tftp::socket::serve(Arc::clone(&self), socket.into()));
+            tasks.spawn(tftp::socket::serve_requests(Arc::clone(&self), socket.into()));
         }
-        tasks.spawn(http::files(Arc::clone(&self), TcpListener::from_std(http.into())?));
-        tasks.spawn(http::reports(self, TcpListener::from_std(https.into())?, identity));
+        tasks.spawn(http::serve_boot_files(Arc::clone(&self), TcpListener::from_std(http.into())?));
+        tasks.spawn(http::serve_reports(self, TcpListener::from_std(https.into())?, identity));
         tasks.join_next().await.expect("there are tasks")?
     }
 

@@ -220,7 +220,7 @@ fn write(
 ) {
     while let Ok(first) = queue.recv() {
         let (changes, waiting): (Vec<Change>, Vec<_>) = [first].into_iter().chain(queue.try_iter()).unzip();
-        let done = trust(&changes).and_then(|()| reports::record(&mut journal, &changes));
+        let done = trust(&changes).and_then(|()| reports::record_changes(&mut journal, &changes));
         if done.is_ok() {
             let mut reports = lock(reports);
             changes.iter().for_each(|change| reports.apply(change));

@@ -31,7 +31,7 @@ use crate::known::Known;
 use crate::known::Life;
 use crate::loader;
 use crate::loader::Loaders;
-use crate::loader::architecture;
+use crate::loader::describe_architecture;
 use crate::news::News;
 use crate::reports::AcceptedReport;
 use crate::script;
@@ -124,7 +124,7 @@ impl State {
     /// The state of a new server, which assigns the addresses of a range.
     pub fn new(settings: Settings, loaders: Loaders, range: Option<(Ipv4Addr, Ipv4Addr)>) -> Self {
         Self {
-            loaders: loaders.with(loader::SCRIPT, script::first(settings.http).as_bytes()),
+            loaders: loaders.with(loader::SCRIPT, script::render_first_script(settings.http).as_bytes()),
             settings,
             images: Images::default(),
             leases: Leases::new(range, []),
@@ -234,7 +234,7 @@ impl State {
         let boots = choice.as_ref().map_or(Boots::Nothing, |choice| choice.boots);
         let file = self.file(client, boots);
         let request = dhcp::Request { packet, from, port, file: file.as_deref().ok() };
-        let answer = dhcp::answer(&request, &self.settings.dhcp, &mut self.leases, now);
+        let answer = dhcp::answer_request(&request, &self.settings.dhcp, &mut self.leases, now);
         if let Some((problem, why)) = &answer.problem {
             let news = News::new("a DHCP client", "no address", why)
                 .of(packet.mac, self.name(packet.mac))
@@ -246,8 +246,8 @@ impl State {
             return (answer, None);
         };
         let asked = match client {
-            Client::Pxe(number) => format!("{} firmware", architecture(number)),
-            Client::Http(number) => format!("{} firmware (HTTP boot)", architecture(number)),
+            Client::Pxe(number) => format!("{} firmware", describe_architecture(number)),
+            Client::Http(number) => format!("{} firmware (HTTP boot)", describe_architecture(number)),
             Client::UBoot => "U-Boot".to_owned(),
             Client::Raspberry => "Raspberry Pi firmware".to_owned(),
             Client::Ipxe | Client::Other => "iPXE".to_owned(),
@@ -328,7 +328,7 @@ impl State {
             (Ok(image), Some(logins)) => {
                 let got = if boots == Boots::Installer { "its installer" } else { "the discovery image" };
                 let Settings { https, pin, boot_timeout, .. } = &self.settings;
-                let path = format!("/v1/nodes/{}/{token}/discovered", script::dashed(mac));
+                let path = format!("/v1/nodes/{}/{token}/discovered", script::format_mac_with_dashes(mac));
                 let to = report::Receiver { address: &https.to_string(), path: &path, pin };
                 let arguments =
                     format!("{} {}", image.arguments, report::format_kernel_arguments(&to, &logins));

@@ -93,7 +93,7 @@ fn altered(document: &Value, place: &[Result<String, usize>]) -> Value {
     document
 }
 
-fn printed(place: &[Result<String, usize>]) -> String {
+fn format_path(place: &[Result<String, usize>]) -> String {
     place.iter().fold(String::new(), |path, step| {
         let plain = |key: &str| key.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
         match step {
@@ -115,7 +115,7 @@ fn every_key_of_an_imported_document_is_used_or_has_a_note() {
         leaves(&document, &Vec::new(), &mut all);
         assert!(all.len() > 3, "{name} has {} leaves", all.len());
         for place in all {
-            let path = printed(&place);
+            let path = format_path(&place);
             // A marker of the Nix side belongs to the key above it.
             let path = path.strip_suffix("._nix8s").unwrap_or(&path);
             if stays_in_its_file(path) {
@@ -152,7 +152,7 @@ fn unknown_keys_are_reported_at_any_path() {
             let at = place_in(&mut changed, &place);
             at["brandNewKey"] = json!("never seen");
             let after = imported(*design, &changed);
-            let path = printed(&place);
+            let path = format_path(&place);
             let has_note = after.notes.iter().any(|note| {
                 let above = path == note.path || path.starts_with(&format!("{}.", note.path));
                 note.path.contains("brandNewKey") || (above && matches!(note.why, Why::Left | Why::Secret))
@@ -179,7 +179,7 @@ fn values_of_the_wrong_type_are_not_lost() {
         let values = [json!("brand-new"), json!(["brand-new"]), json!({ "brand-new": 4711 })];
         let places = places.iter().filter(|place| !place.is_empty());
         for (place, value) in places.zip(values.iter().cycle()) {
-            let path = printed(place);
+            let path = format_path(place);
             let mut changed = document.clone();
             *place_in(&mut changed, place) = value.clone();
             let Ok(after) = import_document(*design, "earlier.json", changed.to_string().as_bytes()) else {
@@ -370,7 +370,7 @@ fn every_imported_key_is_used_or_reported() {
         leaves(&document, &Vec::new(), &mut all);
         let mut ignored = Vec::new();
         for place in all {
-            let path = printed(&place);
+            let path = format_path(&place);
             let changed = [without(&document, &place), altered(&document, &place)];
             let honoured = changed.iter().any(|changed| meaning(changed) != whole);
             if !honoured && !is_of_unused_provisioner(&document, &place) {

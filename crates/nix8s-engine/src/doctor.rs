@@ -53,7 +53,7 @@ pub struct Here {
 }
 
 /// Checks everything except the needs of systems, which [`evaluate_needs`] adds. A failed check is a fact too.
-pub async fn ask(world: &World, history: History, here: Here) -> Facts {
+pub async fn gather_facts(world: &World, history: History, here: Here) -> Facts {
     let Here { programs, node_programs, nixpkgs, download_failure, state, directories } = here;
     let name = &world.cluster.name;
     let ((programs, machines, space), (knocked, secrets, works), build_platforms) = join3(
@@ -71,11 +71,12 @@ pub async fn ask(world: &World, history: History, here: Here) -> Facts {
             answer(world, secrets::list_secrets(name), secrets::parse_existing_secrets),
             answer(world, secrets::check_kubeconfig(name), secrets::parse_kubeconfig_check),
         ),
-        build_platforms::inspect(world),
+        build_platforms::inspect_build_platforms(world),
     )
     .await;
     let kept = world.ports.store.read(layout::KUBECONFIG).ok().flatten();
-    let certificate = kept.and_then(|bytes| kubeconfig::ends(std::str::from_utf8(&bytes).ok()?));
+    let certificate =
+        kept.and_then(|bytes| kubeconfig::read_certificate_expiry(std::str::from_utf8(&bytes).ok()?));
     let at = world.ports.clock.now();
     Facts {
         at,

@@ -55,7 +55,7 @@ pub async fn prepare_hold(
     run: &EarlierRun,
     configured: &[(&MachineName, &StorePath)],
 ) -> Result<Hold, HoldError> {
-    let seen = observe::machines(world, history).await;
+    let seen = observe::inspect_machines(world, history).await;
     let probe = |name: &MachineName| seen.get(name)?.probe.as_ref().filter(|probe| probe.running.is_some());
     if !run.systems.keys().any(|name| probe(name).is_some()) {
         return Err(HoldError::NoAnswer);

@@ -28,22 +28,22 @@ pub enum NotUsable {
 
 /// The API server's address for clients on this computer: the virtual address, or else the control plane's own; `None`
 /// if neither is known.
-pub fn server(cluster: &Cluster, via: &Machine) -> Option<String> {
+pub fn choose_server_url(cluster: &Cluster, via: &Machine) -> Option<String> {
     match cluster.ha.public_ip.or(cluster.ha.vip) {
         Some(vip) => Some(format!("https://{}", SocketAddr::new(vip, cluster.ha.port))),
         None => via.api_from_here(),
     }
 }
 
-/// Every address that [`server`] can return for this cluster: a kubeconfig with any other address is not for it.
-pub fn servers(cluster: &Cluster) -> BTreeSet<String> {
-    cluster.managed_control_planes().filter_map(|machine| server(cluster, machine)).collect()
+/// Every address that [`choose_server_url`] can return for this cluster: a kubeconfig with any other address is not for it.
+pub fn list_server_urls(cluster: &Cluster) -> BTreeSet<String> {
+    cluster.managed_control_planes().filter_map(|machine| choose_server_url(cluster, machine)).collect()
 }
 
 /// Every address at which a cluster's API answers. Control planes answer at their own addresses too, even if the
 /// virtual address fails.
-pub fn doors(cluster: &Cluster) -> BTreeSet<String> {
-    servers(cluster)
+pub fn list_api_urls(cluster: &Cluster) -> BTreeSet<String> {
+    list_server_urls(cluster)
         .into_iter()
         .chain(cluster.managed_control_planes().filter_map(Machine::api_from_here))
         .collect()
@@ -54,7 +54,7 @@ pub fn doors(cluster: &Cluster) -> BTreeSet<String> {
 ///
 /// # Errors
 /// When it is not a kubeconfig, or a field is missing.
-pub fn prepared(fetched: &str, server: &str, name: &str) -> Result<String, NotUsable> {
+pub fn rewrite_for_client(fetched: &str, server: &str, name: &str) -> Result<String, NotUsable> {
     let found = read(fetched)?;
     let context = found["current-context"].as_str().ok_or(NotUsable::Lacks("current-context"))?;
     let context = &entry(&found, "contexts", context).ok_or(NotUsable::Lacks("such context"))?["context"];
@@ -75,7 +75,7 @@ pub fn prepared(fetched: &str, server: &str, name: &str) -> Result<String, NotUs
     }))
 }
 
-/// A kubeconfig of [`prepared`] with another user. `login` has the fields of a kubeconfig's `user`.
+/// A kubeconfig of [`rewrite_for_client`] with another user. `login` has the fields of a kubeconfig's `user`.
 ///
 /// # Errors
 /// When it is not a kubeconfig.
@@ -94,7 +94,7 @@ pub fn replace_user(admin: &str, name: &str, login: &Value) -> Result<String, No
 ///
 /// # Errors
 /// When the user's file is not a kubeconfig, or would lose something.
-pub fn merged(theirs: &str, managed: &str) -> Result<String, NotUsable> {
+pub fn merge_entries(theirs: &str, managed: &str) -> Result<String, NotUsable> {
     let (mut all, managed) = (read(theirs)?, read(managed)?);
     if all.is_null() {
         return write(&managed);
@@ -129,7 +129,7 @@ pub fn merged(theirs: &str, managed: &str) -> Result<String, NotUsable> {
 ///
 /// # Errors
 /// When the user's file is not a kubeconfig, or would lose something else.
-pub fn without(theirs: &str, managed: &str) -> Result<Option<String>, NotUsable> {
+pub fn remove_entries(theirs: &str, managed: &str) -> Result<Option<String>, NotUsable> {
     let (mut all, managed) = (read(theirs)?, read(managed)?);
     let mut changed = Vec::new();
     for list in ["clusters", "contexts", "users"] {
@@ -157,15 +157,15 @@ pub fn would_replace_another(theirs: &str, cluster: &Cluster, kept: &str) -> boo
     let Ok(all) = read(theirs) else { return false };
     let name = cluster.name.as_str();
     let is_taken = ["clusters", "contexts", "users"].iter().any(|list| entry(&all, list, name).is_some());
-    is_taken && !knows(theirs, cluster) && !matches!(without(theirs, kept), Ok(Some(_)))
+    is_taken && !has_cluster(theirs, cluster) && !matches!(remove_entries(theirs, kept), Ok(Some(_)))
 }
 
 /// Whether the user's kubeconfig has a cluster of this name at one of its addresses.
-pub fn knows(theirs: &str, cluster: &Cluster) -> bool {
+pub fn has_cluster(theirs: &str, cluster: &Cluster) -> bool {
     let Ok(theirs) = read(theirs) else { return false };
     let entry = entry(&theirs, "clusters", cluster.name.as_str());
     let server = entry.and_then(|entry| entry["cluster"]["server"].as_str());
-    server.is_some_and(|server| doors(cluster).contains(server))
+    server.is_some_and(|server| list_api_urls(cluster).contains(server))
 }
 
 /// The address of a kubeconfig's current cluster.
@@ -182,7 +182,7 @@ pub fn server_in(text: &str) -> Result<String, NotUsable> {
 }
 
 /// When the client certificate in a kubeconfig expires; `None` if there is none, or it cannot be read.
-pub fn ends(text: &str) -> Option<Timestamp> {
+pub fn read_certificate_expiry(text: &str) -> Option<Timestamp> {
     let found = read(text).ok()?;
     let context = entry(&found, "contexts", found["current-context"].as_str()?)?;
     let user = entry(&found, "users", context["context"]["user"].as_str()?)?;
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn the_kubeconfig_points_to_the_address_that_works_from_here() {
-        let there = prepared(K3S, "https://10.0.0.1:8443", "prod").unwrap();
+        let there = rewrite_for_client(K3S, "https://10.0.0.1:8443", "prod").unwrap();
         assert_eq!(server_in(&there).unwrap(), "https://10.0.0.1:8443");
         assert!(!there.contains("127.0.0.1") && !there.contains("default"), "{there}");
         let expected = "apiVersion: v1\nclusters:\n- cluster:\n    certificate-authority-data: QUJD\n    \
@@ -241,7 +241,7 @@ mod tests {
     #[test]
     fn keys_are_on_one_line() {
         let key = "QUJD".repeat(500);
-        let there = prepared(&K3S.replace("R0hJ", &key), "https://10.0.0.1:6443", "prod").unwrap();
+        let there = rewrite_for_client(&K3S.replace("R0hJ", &key), "https://10.0.0.1:6443", "prod").unwrap();
         assert!(there.lines().any(|line| line.trim() == format!("client-key-data: {key}")), "{there}");
     }
 
@@ -253,15 +253,18 @@ mod tests {
             ("current-context: a\ncontexts: []\n", "it has no such context"),
         ] {
             assert_eq!(
-                prepared(text, "https://10.0.0.1:6443", "prod").unwrap_err().to_string(),
+                rewrite_for_client(text, "https://10.0.0.1:6443", "prod").unwrap_err().to_string(),
                 why,
                 "{text}"
             );
         }
         let without = K3S.replace("user: default", "user: other");
-        assert_eq!(prepared(&without, "https://a:6443", "prod"), Err(NotUsable::Lacks("such user")));
-        assert!(matches!(merged("a: [", K3S), Err(NotUsable::NotAKubeconfig(_))));
-        assert!(matches!(merged("users: x", K3S), Err(NotUsable::NotAKubeconfig(_))));
+        assert_eq!(
+            rewrite_for_client(&without, "https://a:6443", "prod"),
+            Err(NotUsable::Lacks("such user"))
+        );
+        assert!(matches!(merge_entries("a: [", K3S), Err(NotUsable::NotAKubeconfig(_))));
+        assert!(matches!(merge_entries("users: x", K3S), Err(NotUsable::NotAKubeconfig(_))));
     }
 
     #[test]
@@ -271,8 +274,8 @@ mod tests {
             - { name: home, cluster: { server: 'https://home' } }\n\
             contexts:\n- { name: home, context: { cluster: home, user: me, namespace: '0123' } }\n\
             users:\n- { name: me, user: { exec: { apiVersion: v1, command: login, args: ['true', '1e3'] } } }\n";
-        let managed = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
-        let once = merged(theirs, &managed).unwrap();
+        let managed = rewrite_for_client(K3S, "https://10.0.0.1:6443", "prod").unwrap();
+        let once = merge_entries(theirs, &managed).unwrap();
         let (before, after) = (read(theirs).unwrap(), read(&once).unwrap());
         let names = |list: &str| -> Vec<String> {
             let entries = after[list].as_array().unwrap().iter();
@@ -288,31 +291,31 @@ mod tests {
         for key in ["current-context", "preferences", "extra"] {
             assert_eq!(after[key], before[key], "{key}");
         }
-        assert_eq!(merged(&once, &managed).unwrap(), once);
+        assert_eq!(merge_entries(&once, &managed).unwrap(), once);
     }
 
     #[test]
     fn our_entries_are_removed_and_all_others_stay() {
-        let managed = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
+        let managed = rewrite_for_client(K3S, "https://10.0.0.1:6443", "prod").unwrap();
         let theirs = "apiVersion: v1\nkind: Config\ncurrent-context: home\nextra: 'yes'\n\
             clusters:\n- { name: home, cluster: { server: 'https://home' } }\n\
             contexts:\n- { name: home, context: { cluster: home, user: me } }\n\
             users:\n- { name: me, user: { token: '0123' } }\n";
-        let both = merged(theirs, &managed).unwrap();
-        let left = without(&both, &managed).unwrap().unwrap();
+        let both = merge_entries(theirs, &managed).unwrap();
+        let left = remove_entries(&both, &managed).unwrap().unwrap();
         assert_eq!(read(&left).unwrap(), read(theirs).unwrap());
-        assert_eq!(without(&left, &managed), Ok(None));
+        assert_eq!(remove_entries(&left, &managed), Ok(None));
         // Another cluster of the same name.
-        let other = prepared(K3S, "https://10.9.9.9:6443", "prod").unwrap();
-        assert_eq!(without(&merged(theirs, &other).unwrap(), &managed), Ok(None));
-        let own = read(&without(&managed, &managed).unwrap().unwrap()).unwrap();
+        let other = rewrite_for_client(K3S, "https://10.9.9.9:6443", "prod").unwrap();
+        assert_eq!(remove_entries(&merge_entries(theirs, &other).unwrap(), &managed), Ok(None));
+        let own = read(&remove_entries(&managed, &managed).unwrap().unwrap()).unwrap();
         assert_eq!((&own["current-context"], &own["users"]), (&json!(""), &json!([])));
     }
 
     #[test]
     fn entries_of_another_cluster_with_the_same_name_are_recognised() {
         let cluster = &crate::testing::cluster(Distribution::K3s, &[]);
-        let at = |server: &str| merged("", &prepared(K3S, server, "c").unwrap()).unwrap();
+        let at = |server: &str| merge_entries("", &rewrite_for_client(K3S, server, "c").unwrap()).unwrap();
         let (now, before, other) =
             (at("https://10.0.0.1:6443"), at("https://10.0.0.9:6443"), at("https://eks.example"));
         assert!(!would_replace_another("", cluster, ""));
@@ -328,11 +331,11 @@ mod tests {
 
     #[test]
     fn a_missing_kubeconfig_is_treated_as_an_empty_one() {
-        let managed = prepared(K3S, "https://10.0.0.1:6443", "prod").unwrap();
-        assert_eq!(merged("", &managed).unwrap(), managed);
+        let managed = rewrite_for_client(K3S, "https://10.0.0.1:6443", "prod").unwrap();
+        assert_eq!(merge_entries("", &managed).unwrap(), managed);
         // An empty kubeconfig, as kubectl writes it.
         let empty = "apiVersion: v1\nclusters: null\ncontexts: null\ncurrent-context: \"\"\nkind: Config\nusers: null\n";
-        assert_eq!(read(&merged(empty, &managed).unwrap()).unwrap(), read(&managed).unwrap());
+        assert_eq!(read(&merge_entries(empty, &managed).unwrap()).unwrap(), read(&managed).unwrap());
     }
 
     /// Self-signed, by `openssl req -x509 -newkey ed25519 -days 3650`.
@@ -348,11 +351,13 @@ mod tests {
 
     #[test]
     fn a_kubeconfig_expires_with_its_certificate() {
-        let with = |certificate: &str| ends(&K3S.replace("REVG", certificate)).map(|at| at.to_string());
+        let with = |certificate: &str| {
+            read_certificate_expiry(&K3S.replace("REVG", certificate)).map(|at| at.to_string())
+        };
         assert_eq!(with(CERTIFICATE).as_deref(), Some("2036-11-18T19:59:31Z"));
         for broken in ["REVG", "", "!", "LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0tCg=="] {
             assert_eq!(with(broken), None, "{broken}");
         }
-        assert_eq!(ends("no kubeconfig"), None);
+        assert_eq!(read_certificate_expiry("no kubeconfig"), None);
     }
 }

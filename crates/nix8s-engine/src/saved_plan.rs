@@ -40,7 +40,7 @@ async fn read_inventories(world: &World, seen: &Observed) -> Result<BTreeMap<Str
     if seen.api.known().is_none_or(|api| api.objects.is_empty()) {
         return Ok(BTreeMap::new());
     }
-    objects::inventories(world).await.map_err(|error| error.to_string())
+    objects::read_inventories(world).await.map_err(|error| error.to_string())
 }
 
 async fn digest_sets(

@@ -22,7 +22,7 @@ pub struct Stopper(watch::Sender<Level>);
 pub struct Stop(watch::Receiver<Level>);
 
 /// Both sides.
-pub fn pair() -> (Stopper, Stop) {
+pub fn channel() -> (Stopper, Stop) {
     let (sender, receiver) = watch::channel(Level::Go);
     (Stopper(sender), Stop(receiver))
 }
@@ -44,7 +44,7 @@ impl Stopper {
 impl Stop {
     /// A receiver that is never asked to stop.
     pub fn never() -> Self {
-        pair().1
+        channel().1
     }
 
     /// How urgently it was asked to stop.

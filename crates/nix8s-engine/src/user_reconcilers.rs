@@ -48,7 +48,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(300);
 const WELL_AFTER: Duration = Duration::from_secs(600);
 
 /// Names of nix8s's own reconcilers that have no step in a plan.
-pub fn settled(plan: &nix8s_core::plan::Plan) -> BTreeSet<String> {
+pub fn list_settled_reconcilers(plan: &nix8s_core::plan::Plan) -> BTreeSet<String> {
     let busy: BTreeSet<&str> = plan.steps.iter().map(|step| step.by).collect();
     let names = RECONCILERS.iter().map(|reconciler| reconciler.name).chain([EXTENSION]);
     names.filter(|name| !busy.contains(name)).map(str::to_owned).collect()
@@ -56,7 +56,7 @@ pub fn settled(plan: &nix8s_core::plan::Plan) -> BTreeSet<String> {
 
 /// Supervises every enabled reconciler until the sender of `settled` is dropped, which stops them. Messages for users
 /// are sent through `tell`; the files contain them too.
-pub async fn supervise(
+pub async fn supervise_reconcilers(
     world: &World,
     settled: watch::Receiver<BTreeSet<String>>,
     touches: watch::Receiver<Touches>,
@@ -76,7 +76,7 @@ pub async fn supervise(
 
 /// Runs every enabled one-shot once, each after those that it depends on: the end of `apply`. Reconcilers that run
 /// until they are stopped are only for the loop.
-pub async fn once(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerStatus> {
+pub async fn run_one_shots(world: &World, tell: &mpsc::Sender<String>) -> Vec<ReconcilerStatus> {
     forget_former(world, tell);
     let reconcilers = &world.cluster.bootstrap.reconcilers;
     let is_meant = |reconciler: &UserReconciler| reconciler.enable && !reconciler.is_long_running();
@@ -110,7 +110,7 @@ fn forget_former(world: &World, tell: &mpsc::Sender<String>) {
                 .get(&outcome.name)
                 .is_none_or(|reconciler| !reconciler.enable)
             {
-                store.remove(&layout::reconciler(&outcome.name))?;
+                store.remove(&layout::reconciler_status_path(&outcome.name))?;
             }
         }
         io::Result::Ok(())
@@ -264,7 +264,7 @@ impl<'a> Supervised<'a> {
 
     /// Saves its status. A failure to write is reported, and changes nothing else.
     fn keep(&self) {
-        let path = layout::reconciler(&self.outcome.name);
+        let path = layout::reconciler_status_path(&self.outcome.name);
         let bytes = serde_json::to_vec_pretty(&self.outcome).expect("plain data");
         if let Err(error) = self.world.ports.store.write(&path, &bytes) {
             self.say(format!("writing {path}: {error}"));
@@ -317,7 +317,7 @@ impl Observer for ForwardingObserver<'_> {
             self.hear.hear(&Progress::Warning { text });
         }
         if let (Some(sender), Progress::CycleBegan { plan, .. }) = (&self.settled, progress) {
-            sender.send_replace(settled(plan));
+            sender.send_replace(list_settled_reconcilers(plan));
         }
         self.hear.hear(progress);
     }

@@ -38,9 +38,9 @@ pub struct Wanted {
     pub sets: Vec<WantedSet>,
     /// The output of `nix8s objects`.
     pub printed: PrintedSets,
-    /// The set of each object, by its [`name`].
+    /// The set of each object, by its [`format_unversioned_name`].
     pub owners: BTreeMap<String, String>,
-    /// The [`name`] of every object that nix8s has applied for any set.
+    /// The [`format_unversioned_name`] of every object that nix8s has applied for any set.
     pub applied: BTreeSet<String>,
 }
 
@@ -56,7 +56,7 @@ pub struct PrintedSets {
 }
 
 /// What an object is called in every version of its API.
-pub fn name(id: &ObjectId) -> String {
+pub fn format_unversioned_name(id: &ObjectId) -> String {
     format!("{} {id}", id.kind.group())
 }
 
@@ -236,6 +236,6 @@ impl Wanted {
 
     /// Whether a set contains this object.
     pub fn has(&self, id: &ObjectId) -> bool {
-        self.owners.contains_key(&name(id))
+        self.owners.contains_key(&format_unversioned_name(id))
     }
 }

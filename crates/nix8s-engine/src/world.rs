@@ -66,7 +66,7 @@ impl World {
     /// When the state directory could not be read.
     pub fn new(cluster: Arc<Cluster>, ports: Ports, flake: String, approval: Approval) -> io::Result<Self> {
         let run = format!("{:016x}", ports.rng.next());
-        let former = Arc::new(export::former(&*ports.store, &cluster)?);
+        let former = Arc::new(export::read_former_machines(&*ports.store, &cluster)?);
         let membership = Arc::new(Mutex::new(Arc::new(membership::render(&cluster, None))));
         let objects = Arc::default();
         Ok(Self {

@@ -268,7 +268,7 @@ async fn drained(kubeconfig: &str) {
     };
     let limits =
         Limits { covered: Risk::Interrupts, deadline: Timestamp::MAX, window: Duration::from_secs(600) };
-    let (_stopper, mut stop) = stop::pair();
+    let (_stopper, mut stop) = stop::channel();
     let begun = Instant::now();
     let mut observer = Ignore;
     let carried = tokio::select! {

@@ -51,7 +51,7 @@ pub struct Content<'a> {
 }
 
 /// Writes a backup for these recipients.
-pub fn write(out: impl Write, recipients: &[String], content: &Content<'_>) -> io::Result<()> {
+pub fn write_backup(out: impl Write, recipients: &[String], content: &Content<'_>) -> io::Result<()> {
     let keys = recipients.iter().map(|text| text.parse::<x25519::Recipient>().map_err(io::Error::other));
     let keys: Vec<x25519::Recipient> = keys.collect::<Result<_, _>>()?;
     let encryptor = Encryptor::with_recipients(keys.iter().map(|key| key as &dyn Recipient));
@@ -85,7 +85,7 @@ fn header(size: u64) -> tar::Header {
 ///
 /// # Errors
 /// When it is not a backup, or is encrypted for another recipient.
-pub fn decrypted(file: File, keys: &[Box<dyn Identity>]) -> io::Result<impl Read + use<>> {
+pub fn open_decrypted(file: File, keys: &[Box<dyn Identity>]) -> io::Result<impl Read + use<>> {
     let decryptor = Decryptor::new_buffered(BufReader::new(file)).map_err(io::Error::other)?;
     decryptor.decrypt(keys.iter().map(AsRef::as_ref)).map_err(io::Error::other)
 }
@@ -108,7 +108,7 @@ pub struct BackupContent {
 ///
 /// # Errors
 /// When it is damaged or incomplete, or is not a backup.
-pub fn read(plain: impl Read) -> io::Result<BackupContent> {
+pub fn read_backup(plain: impl Read) -> io::Result<BackupContent> {
     let wrong = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
     let (mut manifest, mut configuration, mut etcd, mut token) = (None, Value::Null, None, None);
     let mut keys = None;
@@ -191,7 +191,7 @@ impl<W: Write> Write for Hashing<'_, W> {
 }
 
 /// Calls a function with a writer, and returns the SHA-256 of what it wrote.
-pub fn hashed<T>(
+pub fn write_and_hash<T>(
     out: impl Write,
     write: impl FnOnce(&mut dyn Write) -> io::Result<T>,
 ) -> io::Result<(T, String)> {
@@ -201,9 +201,9 @@ pub fn hashed<T>(
 }
 
 /// The SHA-256 of a file.
-pub fn digest(path: &Path) -> io::Result<String> {
+pub fn hash_file(path: &Path) -> io::Result<String> {
     let mut file = File::open(path)?;
-    Ok(hashed(io::sink(), |out| io::copy(&mut file, &mut &mut *out))?.1)
+    Ok(write_and_hash(io::sink(), |out| io::copy(&mut file, &mut &mut *out))?.1)
 }
 
 /// Creates a snapshot from the database of an etcd that is not running: the database, followed by its SHA-256.
@@ -240,14 +240,14 @@ mod tests {
             files: vec![("var/lib/rancher/k3s/server/token".to_owned(), token)],
         };
         let mut out = Vec::new();
-        write(&mut out, &[key.to_public().to_string()], &content).unwrap();
+        write_backup(&mut out, &[key.to_public().to_string()], &content).unwrap();
         (out, key)
     }
 
     fn opened(directory: &Path, bytes: &[u8], key: &x25519::Identity) -> io::Result<BackupContent> {
         let path = directory.join("backup");
         std::fs::write(&path, bytes).unwrap();
-        read(decrypted(File::open(&path).unwrap(), &[Box::new(key.clone())])?)
+        read_backup(open_decrypted(File::open(&path).unwrap(), &[Box::new(key.clone())])?)
     }
 
     #[test]

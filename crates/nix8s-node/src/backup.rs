@@ -142,8 +142,9 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     let there = files.map(|path| (path.trim_start_matches('/').to_owned(), machine.at(path)));
     let content =
         Content { manifest: &manifest, configuration: &wanted.configuration, etcd, files: there.collect() };
-    let written =
-        archive::hashed(io::stdout().lock(), |out| archive::write(out, &wanted.recipients, &content));
+    let written = archive::write_and_hash(io::stdout().lock(), |out| {
+        archive::write_backup(out, &wanted.recipients, &content)
+    });
     let ((), digest) = written.map_err(|error| failed("could not write the backup").because(error))?;
     if let Some(uid) = &manifest.uid {
         eprintln!("{UID}{uid}");

@@ -166,7 +166,7 @@ struct Issuer<'a> {
 }
 
 /// Creates the successor of an authority, whose certificate and key are given in PEM.
-pub fn successor(certificate: &str, key: &Redacted, name: &str) -> Result<Authority, NotMade> {
+pub fn create_successor(certificate: &str, key: &Redacted, name: &str) -> Result<Authority, NotMade> {
     let before = Certificate::load_pem_chain(certificate.as_bytes())?;
     let before = &before.first().ok_or(NotMade::Key)?.tbs_certificate;
     let public = before.subject_public_key_info.subject_public_key.raw_bytes();
@@ -185,7 +185,7 @@ pub fn successor(certificate: &str, key: &Redacted, name: &str) -> Result<Author
 }
 
 /// Creates an authority with exactly this name that has no link to another one: its certificate and its key, in PEM.
-pub fn unrelated(name: &str) -> Result<(String, Redacted), NotMade> {
+pub fn create_unrelated_authority(name: &str) -> Result<(String, Redacted), NotMade> {
     let random = SystemRandom::new();
     let (own, key) = Key::generate(&random)?;
     let name: Name = format!("CN={name}").parse()?;
@@ -193,7 +193,7 @@ pub fn unrelated(name: &str) -> Result<(String, Redacted), NotMade> {
 }
 
 /// After a rotation: the authority's certificate that does not depend on the previous authority.
-pub fn alone(certificates: &str) -> Result<String, NotMade> {
+pub fn extract_standalone_certificate(certificates: &str) -> Result<String, NotMade> {
     let all = Certificate::load_pem_chain(certificates.as_bytes())?;
     let key = |one: &Certificate| one.tbs_certificate.subject_public_key_info.clone();
     let is_own = |one: &&Certificate| {
@@ -362,7 +362,7 @@ mod tests {
         let parameters = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n";
         let exported = format!("subject=CN = ca\n{CERTIFICATE}\n").replace('\n', "\r\n");
         assert_eq!(check(&exported, &format!("{parameters}{KEY}")), None);
-        let (other, other_key) = unrelated("other").unwrap();
+        let (other, other_key) = create_unrelated_authority("other").unwrap();
         assert_eq!(check(&format!("{CERTIFICATE}{other}"), KEY), Some(UnusableAuthority::Chain));
         assert_eq!(check(&format!("{CERTIFICATE}{KEY}"), KEY), Some(UnusableAuthority::NoCertificate));
         assert_eq!(check("", KEY), Some(UnusableAuthority::NoCertificate));
@@ -393,13 +393,13 @@ mod tests {
 
     #[test]
     fn clients_that_trust_an_authority_trust_its_successor() {
-        let first = successor(CERTIFICATE, &Redacted::new(KEY), "k3s-server-ca").unwrap();
+        let first = create_successor(CERTIFICATE, &Redacted::new(KEY), "k3s-server-ca").unwrap();
         // An authority that was created here can be replaced too.
-        let second = successor(&first.own, &first.key, "k3s-server-ca").unwrap();
+        let second = create_successor(&first.own, &first.key, "k3s-server-ca").unwrap();
         let between = format!("{}{}{CERTIFICATE}", first.vouched, first.own);
         assert!(Trust::of(&between).unwrap().former && !Trust::of(&first.own).unwrap().former);
-        assert_eq!(alone(&between).unwrap(), first.own);
-        assert!(matches!(alone(&first.vouched), Err(NotMade::NotAlone)));
+        assert_eq!(extract_standalone_certificate(&between).unwrap(), first.own);
+        assert!(matches!(extract_standalone_certificate(&first.vouched), Err(NotMade::NotAlone)));
         let Some(is_trusted) = accepts(CERTIFICATE, &first.vouched, &second.vouched) else {
             nix8s_lab::skipped("there is no openssl");
             return;
@@ -412,10 +412,10 @@ mod tests {
 
     #[test]
     fn a_key_of_another_authority_is_refused() {
-        let other = successor(CERTIFICATE, &Redacted::new(KEY), "other").unwrap();
+        let other = create_successor(CERTIFICATE, &Redacted::new(KEY), "other").unwrap();
         for key in [other.key.expose(), "", "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n"]
         {
-            let made = successor(CERTIFICATE, &Redacted::new(key), "x");
+            let made = create_successor(CERTIFICATE, &Redacted::new(key), "x");
             assert!(matches!(made, Err(NotMade::Key)), "{key:?}");
         }
     }
@@ -446,7 +446,7 @@ mod tests {
             );
             let read = |name| std::fs::read_to_string(directory.path().join(name)).unwrap();
             let (former, key) = (read("crt"), Redacted::new(read("key")));
-            let made = successor(&former, &key, "kubernetes").unwrap();
+            let made = create_successor(&former, &key, "kubernetes").unwrap();
             assert_eq!(accepts(&former, "", &made.vouched), Some(true), "{kind}");
             assert_eq!(accepts(&former, "", &made.own), Some(false), "{kind}");
         }

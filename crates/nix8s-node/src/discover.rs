@@ -12,14 +12,14 @@ use nix8s_core::tool::on_node::discover::parse_discovered;
 
 use super::failed;
 use super::machine::Machine;
-use super::report::report;
+use super::report::report_hardware;
 use crate::error::NodeError;
 
 /// The files there are much shorter, except for cpuinfo of a machine with many processors.
 const BYTES_MAX: u64 = 4 << 20;
 
 /// Prints the hardware as JSON, and reports it to the boot server that started this machine, if there is one.
-pub fn discover(machine: &Machine) -> Result<(), NodeError> {
+pub fn discover_hardware(machine: &Machine) -> Result<(), NodeError> {
     let root = machine.at("");
     let mut tree = Tree::new();
     for path in WANTED.iter().flat_map(|wanted| matching(&root, wanted)) {
@@ -35,7 +35,7 @@ pub fn discover(machine: &Machine) -> Result<(), NodeError> {
     }
     let found = parse_discovered(&tree, std::env::consts::ARCH).map_err(|error| failed(error.to_string()))?;
     println!("{}", serde_json::to_string_pretty(&found).expect("plain data"));
-    report(machine, found)?;
+    report_hardware(machine, found)?;
     Ok(())
 }
 

@@ -42,7 +42,7 @@ fn is_managed(path: &str) -> bool {
 }
 
 /// Writes a file.
-pub fn write(machine: &Machine, path: &str, bytes: &[u8]) -> Result<(), NodeError> {
+pub fn write_managed_file(machine: &Machine, path: &str, bytes: &[u8]) -> Result<(), NodeError> {
     if !is_managed(path) {
         return Err(NodeError::new(ErrorKind::Refused, format!("{path:?} is not below {MANAGED}")));
     }
@@ -77,7 +77,7 @@ fn wait_for_watchers(machine: &Machine) {
 }
 
 /// Prints a file.
-pub fn read(machine: &Machine, path: &str) -> Result<(), NodeError> {
+pub fn print_file(machine: &Machine, path: &str) -> Result<(), NodeError> {
     if !is_managed(path)
         && path != SAVED_TOKEN
         && !distribution::ROWS.iter().any(|row| row.kubeconfig == path)
@@ -107,7 +107,7 @@ fn holds_secrets(path: &str) -> bool {
 }
 
 /// Writes the secrets of this machine. A program that reads a file meanwhile gets either the old or the new version.
-pub fn deliver(machine: &Machine, payload: &Redacted) -> Result<(), NodeError> {
+pub fn write_secrets(machine: &Machine, payload: &Redacted) -> Result<(), NodeError> {
     let files =
         secrets::parse_files(payload).map_err(|error| NodeError::new(ErrorKind::Usage, error.to_string()))?;
     if let Some(other) = files.keys().find(|path| !holds_secrets(path)) {
@@ -129,7 +129,7 @@ pub fn deliver(machine: &Machine, payload: &Redacted) -> Result<(), NodeError> {
 }
 
 /// Writes the identity mark, and a copy on the EFI system partition, where an installer finds it.
-pub fn adopt(machine: &Machine, mark: &Mark) -> Result<(), NodeError> {
+pub fn write_identity_mark(machine: &Machine, mark: &Mark) -> Result<(), NodeError> {
     let text = serde_json::to_string(mark).expect("plain data");
     let esps = ESPS.iter().filter(|at| machine.at(at).join("EFI").is_dir());
     for path in esps.map(|at| format!("{at}/EFI/nix8s/identity.json")).chain([IDENTITY_FILE.to_owned()]) {

@@ -27,21 +27,21 @@ pub enum Turn {
 }
 
 /// Starts k0s as the first member of a new cluster.
-pub fn begin(machine: &Machine) -> Result<(), NodeError> {
+pub fn start_new_cluster(machine: &Machine) -> Result<(), NodeError> {
     write(machine, ROLE_FILE, "begin\n")?;
     start(machine)
 }
 
 /// Starts k0s so that it joins the cluster. The token is in memory, readable by root only, and the unit removes it when
 /// the machine has joined.
-pub fn join(machine: &Machine, token: &Redacted) -> Result<(), NodeError> {
+pub fn join_cluster(machine: &Machine, token: &Redacted) -> Result<(), NodeError> {
     write(machine, TOKEN_FILE, token.expose())?;
     write(machine, ROLE_FILE, "join\n")?;
     start(machine)
 }
 
 /// Makes k0s continue with its existing data whenever it starts.
-pub fn stay(machine: &Machine) -> Result<(), NodeError> {
+pub fn keep_existing_data(machine: &Machine) -> Result<(), NodeError> {
     write(machine, ROLE_FILE, "stay\n")
 }
 

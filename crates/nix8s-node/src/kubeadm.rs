@@ -20,16 +20,16 @@ use nix8s_core::tool::kubeadm::UNIT;
 use super::failed;
 use super::machine;
 use super::machine::Machine;
-use super::switch::program;
+use super::switch::find_own_program;
 use crate::error::NodeError;
 
 /// Runs kubeadm with these arguments: that of the running system, or of another system on this machine.
-pub fn kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[String]) -> Result<(), NodeError> {
+pub fn run_kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[String]) -> Result<(), NodeError> {
     is_free(machine)?;
     match arguments {
         [verb, ..] if verb == "init" => {
             let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-            return init(machine, &arguments);
+            return init_cluster(machine, &arguments);
         }
         [verb, how, ..] if verb == "upgrade" && how == "apply" => etcd::prepare_upgrade(machine)?,
         _ => {}
@@ -43,7 +43,7 @@ pub fn kubeadm(machine: &Machine, of: Option<&StorePath>, arguments: &[String]) 
 }
 
 /// Runs kubeadm with these arguments, which initialise a cluster.
-pub fn init(machine: &Machine, arguments: &[&str]) -> Result<(), NodeError> {
+pub fn init_cluster(machine: &Machine, arguments: &[&str]) -> Result<(), NodeError> {
     unit(machine, "init", &[&["sh", "-c", etcd::INIT, "sh"], arguments].concat(), &[])
 }
 
@@ -78,7 +78,7 @@ const WITH_SECRETS: &str = "/run/nix8s/kubeadm-join.json";
 
 /// Joins the cluster. The token is in a file that only root can read, for as long as joining takes, and in no process
 /// list and no unit.
-pub fn join(machine: &Machine, arguments: &str) -> Result<(), NodeError> {
+pub fn join_cluster(machine: &Machine, arguments: &str) -> Result<(), NodeError> {
     is_free(machine)?;
     // kubeadm starts the kubelet, but not the container runtime. Runtimes other than containerd have another unit.
     machine.status(&["systemctl", "start", "containerd.service"])?;
@@ -104,9 +104,9 @@ pub fn join(machine: &Machine, arguments: &str) -> Result<(), NodeError> {
 const RENEW: &str = include_str!("kubeadm/renew.sh");
 
 /// Renews the certificates of this control plane.
-pub fn renew(machine: &Machine) -> Result<(), NodeError> {
+pub fn renew_certificates(machine: &Machine) -> Result<(), NodeError> {
     is_free(machine)?;
-    unit(machine, "certs renew", &["sh", "-c", RENEW, "sh", &program()?], &[])
+    unit(machine, "certs renew", &["sh", "-c", RENEW, "sh", &find_own_program()?], &[])
 }
 
 /// Checks that kubeadm is not running. systemd also ensures that when it starts the unit.
@@ -129,10 +129,10 @@ fn run_with(machine: &Machine, argv: &[&str], properties: &[&str]) -> Result<(),
 
 fn unit(machine: &Machine, verb: &str, argv: &[&str], properties: &[&str]) -> Result<(), NodeError> {
     // A unit has systemd's own PATH, and kubeadm calls crictl, iptables, kubelet and more.
-    let path = format!("--setenv=PATH={}", machine::path(std::env::var("PATH").ok().as_deref()));
+    let path = format!("--setenv=PATH={}", machine::build_search_path(std::env::var("PATH").ok().as_deref()));
     // Whatever kubeadm wrote is completed, even if the connection is lost.
     let completes =
-        format!("--property=ExecStopPost=\"{}\" on-node kubeadm-authorities complete", program()?);
+        format!("--property=ExecStopPost=\"{}\" on-node kubeadm-authorities complete", find_own_program()?);
     let proxies = proxies(std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()));
     let given = [path.as_str(), completes.as_str()].into_iter().chain(proxies.iter().map(String::as_str));
     let given: Vec<&str> = given.chain(properties.iter().copied()).collect();

@@ -31,7 +31,7 @@ pub struct Asked {
 const KUBELET_UNITS: [&str; 5] = ["k3s", "k3s-agent", "kubelet", "k0s", "k0sworker"];
 
 /// Prints each failed health check, with its message.
-pub fn gates(machine: &Machine, asked: &Asked) -> Result<(), NodeError> {
+pub fn print_failed_health_checks(machine: &Machine, asked: &Asked) -> Result<(), NodeError> {
     let mut failed = run_checks_of_system(&machine.at(CHECKS));
     if asked.kubelet
         && !says(Command::new("systemctl").arg("is-active").args(KUBELET_UNITS))
@@ -159,11 +159,11 @@ const KUBEADM: [&str; 5] = [
 const NETWORKS: &str = "/etc/cni/net.d";
 
 /// Stops the distribution and removes its state.
-pub fn clean(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
+pub fn clean_distribution(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
     remove_state(machine, distribution, &[])
 }
 
-/// Like [`clean`], but keeps k3s's container images, because their registry may run in the cluster that is being restored.
+/// Like [`clean_distribution`], but keeps k3s's container images, because their registry may run in the cluster that is being restored.
 pub fn clean_for_rejoining(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
     remove_state(machine, distribution, &["containerd", "images"])
 }
@@ -241,7 +241,7 @@ fn empty(directory: &Path, kept: &[&str]) -> io::Result<()> {
 }
 
 /// Runs etcdctl with the certificates that kubeadm created for health checks.
-pub fn etcdctl(machine: &Machine, arguments: &[String]) -> Result<(), NodeError> {
+pub fn run_etcdctl(machine: &Machine, arguments: &[String]) -> Result<(), NodeError> {
     let script = format!("{}{ETCDCTL}", on_node::ETCD);
     let root = machine.at("/").display().to_string();
     let mut argv = vec!["sh", "-c", &script, "etcdctl", &root];

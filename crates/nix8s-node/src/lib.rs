@@ -307,12 +307,12 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
             println!("{probe}");
             Ok(())
         }
-        Verb::Discover => discover::discover(&machine),
+        Verb::Discover => discover::discover_hardware(&machine),
         Verb::Write { path } if path == RECORD_FILE => restore::write_procedure_record(&machine, &stdin()?),
-        Verb::Write { path } => files::write(&machine, path, stdin()?.as_bytes()),
-        Verb::Read { path } => files::read(&machine, path),
-        Verb::Adopt => files::adopt(&machine, &from_stdin::<Mark>("an identity mark")?),
-        Verb::Deliver => files::deliver(&machine, &stdin()?.into()),
+        Verb::Write { path } => files::write_managed_file(&machine, path, stdin()?.as_bytes()),
+        Verb::Read { path } => files::print_file(&machine, path),
+        Verb::Adopt => files::write_identity_mark(&machine, &from_stdin::<Mark>("an identity mark")?),
+        Verb::Deliver => files::write_secrets(&machine, &stdin()?.into()),
         Verb::SecretFiles => secret_files::write_parcel(&machine, &from_stdin("a list of files")?),
         Verb::StaleUnits { forget } => secret_files::settle_units(&machine, *forget),
         Verb::Confirm => confirm(&machine),
@@ -321,63 +321,67 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         }
         Verb::SendPaths => transfer::send_paths(from_stdin("an order for a transfer")?),
         Verb::ReceivePaths => transfer::receive_paths(&machine, from_stdin("an order for a transfer")?),
-        Verb::Switch(args) => switch::switch(&machine, args),
-        Verb::ConfirmSwitch { nonce } => switch::confirm(&machine, nonce),
+        Verb::Switch(args) => switch::switch_system(&machine, args),
+        Verb::ConfirmSwitch { nonce } => switch::confirm_switch(&machine, nonce),
         Verb::ConfirmBoot { system } => switch::confirm_boot(&machine, system),
         Verb::Activated { nonce } => {
             // systemd sets the name of a signal if one ended the process.
             let status = std::env::var("EXIT_STATUS").ok().and_then(|status| status.parse().ok());
-            switch::activated(&machine, nonce, status)
+            switch::handle_activation_end(&machine, nonce, status)
         }
         Verb::RollBack { nonce } => switch::roll_back(&machine, nonce),
-        Verb::Resume => switch::resume(&machine),
+        Verb::Resume => switch::resume_after_reboot(&machine),
         Verb::Reboot { boot } => power::reboot(&machine, boot),
         Verb::PowerOff => power::power_off(&machine),
-        Verb::Wake { mac, broadcast } => power::wake(*mac, *broadcast),
+        Verb::Wake { mac, broadcast } => power::send_wake_on_lan(*mac, *broadcast),
         Verb::Gates => {
             // The process that confirmed the last switch may have been killed before it cancelled the rollback.
-            if let Ok(Some(nonce)) = record::over(&machine) {
-                rollback::disarm(&machine, &nonce);
+            if let Ok(Some(nonce)) = record::read_finished_nonce(&machine) {
+                rollback::cancel_timers(&machine, &nonce);
             }
-            kubernetes::gates(&machine, &from_stdin("a list of gates")?)
+            kubernetes::print_failed_health_checks(&machine, &from_stdin("a list of gates")?)
         }
         Verb::StayOut => kubernetes::stay_out(&machine),
-        Verb::Stop { distribution } => restore::stop(&machine, *distribution),
+        Verb::Stop { distribution } => restore::stop_control_plane(&machine, *distribution),
         Verb::Clean { keep_data: true, distribution } => restore::set_aside(&machine, *distribution),
         Verb::Clean { keep_data: false, distribution } => {
-            kubernetes::clean(&machine, *distribution)?;
+            kubernetes::clean_distribution(&machine, *distribution)?;
             restore::delete_cluster_records(&machine)
         }
         Verb::BackUp => backup::back_up(&machine, &from_stdin("an order for a backup")?),
-        Verb::CheckBackup => restore::check(&machine),
-        Verb::Restore(Again { distribution, node }) => restore::restore(&machine, *distribution, node),
+        Verb::CheckBackup => restore::verify_backup(&machine),
+        Verb::Restore(Again { distribution, node }) => restore::restore_backup(&machine, *distribution, node),
         Verb::EncryptionKeys { check: true } => {
-            restore::keys::check(&machine, &from_stdin("a map of files")?)
+            restore::keys::ensure_keys_match(&machine, &from_stdin("a map of files")?)
         }
-        Verb::EncryptionKeys { check: false } => restore::keys::put(&machine, &from_stdin("a map of files")?),
-        Verb::EtcdEnd => restore::end(&machine),
+        Verb::EncryptionKeys { check: false } => {
+            restore::keys::write_missing_files(&machine, &from_stdin("a map of files")?)
+        }
+        Verb::EtcdEnd => restore::print_etcd_log_end(&machine),
         Verb::GoOnAlone(Again { distribution, node }) => restore::go_on_alone(&machine, *distribution, node),
-        Verb::Kubeadm { of, arguments } => kubeadm::kubeadm(&machine, of.as_ref(), arguments),
-        Verb::KubeadmRenew => kubeadm::renew(&machine),
+        Verb::Kubeadm { of, arguments } => kubeadm::run_kubeadm(&machine, of.as_ref(), arguments),
+        Verb::KubeadmRenew => kubeadm::renew_certificates(&machine),
         Verb::KubeadmEncryptionKey => kubeadm::keys::create_encryption_key(&machine),
         Verb::KubeadmOwnAuthority => {
             kubeadm::keys::put_authority(&machine, &from_stdin("a certificate and a key")?)
         }
         Verb::K3sRenew => kubernetes::renew_k3s(&machine),
-        Verb::K0s { turn: k0s::Turn::Begin } => k0s::begin(&machine),
-        Verb::K0s { turn: k0s::Turn::Join } => k0s::join(&machine, &stdin()?.into()),
-        Verb::K0s { turn: k0s::Turn::Stay } => k0s::stay(&machine),
+        Verb::K0s { turn: k0s::Turn::Begin } => k0s::start_new_cluster(&machine),
+        Verb::K0s { turn: k0s::Turn::Join } => k0s::join_cluster(&machine, &stdin()?.into()),
+        Verb::K0s { turn: k0s::Turn::Stay } => k0s::keep_existing_data(&machine),
         Verb::K0s { turn: k0s::Turn::LogInAgain } => k0s::log_in_again(&machine, &stdin()?.into()),
-        Verb::K0sAuthorities { take: false } => authority::k0s::next(),
-        Verb::K0sAuthorities { take: true } => authority::k0s::take(&machine),
-        Verb::K3sAuthorities { alone } => authority::k3s::change(&machine, goal(*alone)),
+        Verb::K0sAuthorities { take: false } => authority::k0s::print_new_authorities(),
+        Verb::K0sAuthorities { take: true } => authority::k0s::install_authorities(&machine),
+        Verb::K3sAuthorities { alone } => authority::k3s::replace_authorities(&machine, goal(*alone)),
         Verb::KubeadmAuthorities { verb } => match verb {
-            KubeadmAuthorities::Next { alone } => authority::kubeadm::next(&machine, goal(*alone)),
-            KubeadmAuthorities::Take => authority::kubeadm::take(&machine),
-            KubeadmAuthorities::Complete => authority::kubeadm::complete(&machine),
+            KubeadmAuthorities::Next { alone } => {
+                authority::kubeadm::print_new_authorities(&machine, goal(*alone))
+            }
+            KubeadmAuthorities::Take => authority::kubeadm::install_authorities(&machine),
+            KubeadmAuthorities::Complete => authority::kubeadm::complete_rotation_files(&machine),
         },
-        Verb::KubeadmJoin => kubeadm::join(&machine, &stdin()?),
-        Verb::Etcdctl { arguments } => kubernetes::etcdctl(&machine, arguments),
+        Verb::KubeadmJoin => kubeadm::join_cluster(&machine, &stdin()?),
+        Verb::Etcdctl { arguments } => kubernetes::run_etcdctl(&machine, arguments),
     }
 }
 

@@ -147,7 +147,7 @@ impl Machine {
     fn status_with(&self, argv: &[&str], stdout: Stdio) -> Result<i32, NodeError> {
         let cannot = |error| failed(format!("could not run {}", argv[0])).because(error);
         let mut command = Command::new(argv[0]);
-        command.args(&argv[1..]).env("PATH", path(std::env::var("PATH").ok().as_deref()));
+        command.args(&argv[1..]).env("PATH", build_search_path(std::env::var("PATH").ok().as_deref()));
         let ended = command.stdin(Stdio::null()).stdout(stdout).status();
         Ok(ended.map_err(cannot)?.code().unwrap_or(137))
     }
@@ -155,7 +155,7 @@ impl Machine {
     /// The output of a program; `None` if it fails.
     pub fn output_of(&self, argv: &[&str]) -> Option<String> {
         let mut command = Command::new(argv[0]);
-        command.args(&argv[1..]).env("PATH", path(std::env::var("PATH").ok().as_deref()));
+        command.args(&argv[1..]).env("PATH", build_search_path(std::env::var("PATH").ok().as_deref()));
         let output = command.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
         String::from_utf8(output.stdout).ok()
     }
@@ -226,7 +226,7 @@ impl Machine {
 const LINES: &str = "--lines=50";
 
 /// The PATH for programs; NixOS's own directories are last.
-pub fn path(of_this_process: Option<&str>) -> String {
+pub fn build_search_path(of_this_process: Option<&str>) -> String {
     match of_this_process {
         None | Some("") => PROGRAMS.to_owned(),
         Some(path) => format!("{path}:{PROGRAMS}"),
@@ -251,7 +251,10 @@ mod tests {
     #[test]
     fn the_directories_of_nixos_are_added_to_the_path_of_systemd() {
         let programs = "/run/current-system/sw/bin:/nix/var/nix/profiles/system/sw/bin";
-        assert_eq!(path(None), programs);
-        assert_eq!(path(Some("/nix/store/x-systemd/bin")), format!("/nix/store/x-systemd/bin:{programs}"));
+        assert_eq!(build_search_path(None), programs);
+        assert_eq!(
+            build_search_path(Some("/nix/store/x-systemd/bin")),
+            format!("/nix/store/x-systemd/bin:{programs}")
+        );
     }
 }

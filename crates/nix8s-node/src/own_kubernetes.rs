@@ -13,5 +13,5 @@ pub fn is_installed(machine: &Machine) -> bool {
 
 /// Lets the user's units create the cluster or join it.
 pub fn admit_machine(machine: &Machine) -> Result<(), NodeError> {
-    crate::files::write(machine, TURN_FILE, b"")
+    crate::files::write_managed_file(machine, TURN_FILE, b"")
 }

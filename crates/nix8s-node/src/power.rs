@@ -32,7 +32,7 @@ pub fn power_off(machine: &Machine) -> Result<(), NodeError> {
 }
 
 /// Broadcasts the magic packet: six bytes 0xff, and the MAC address 16 times. Nothing acknowledges the packet, so it is sent three times.
-pub fn wake(mac: MacAddr, broadcast: Ipv4Addr) -> Result<(), NodeError> {
+pub fn send_wake_on_lan(mac: MacAddr, broadcast: Ipv4Addr) -> Result<(), NodeError> {
     let bytes: Vec<u8> =
         mac.to_string().split(':').filter_map(|byte| u8::from_str_radix(byte, 16).ok()).collect();
     let packet = [vec![0xff; 6], bytes.repeat(16)].concat();

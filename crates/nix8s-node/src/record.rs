@@ -65,7 +65,11 @@ fn write<T: serde::Serialize>(machine: &Machine, path: &str, value: &T) -> Resul
 }
 
 /// Records how a switch ended. From then on it is no longer waiting for a confirmation.
-pub fn end(machine: &Machine, unconfirmed: &PendingSwitch, back: Option<String>) -> Result<(), NodeError> {
+pub fn record_switch_result(
+    machine: &Machine,
+    unconfirmed: &PendingSwitch,
+    back: Option<String>,
+) -> Result<(), NodeError> {
     let (nonce, to) = (unconfirmed.nonce.clone(), unconfirmed.to.clone());
     end_as(machine, &SwitchResult { nonce, to, back, lost: false })
 }
@@ -73,11 +77,11 @@ pub fn end(machine: &Machine, unconfirmed: &PendingSwitch, back: Option<String>)
 /// Records how a switch ended, with all details of the result.
 pub fn end_as(machine: &Machine, ended: &SwitchResult) -> Result<(), NodeError> {
     write(machine, ENDED, ended)?;
-    forget(machine)
+    remove_pending_switch(machine)
 }
 
 /// Removes the record of the unconfirmed switch.
-pub fn forget(machine: &Machine) -> Result<(), NodeError> {
+pub fn remove_pending_switch(machine: &Machine) -> Result<(), NodeError> {
     let path = machine.at(UNCONFIRMED);
     let removed = fs::remove_file(&path).and_then(|()| match path.parent() {
         // Otherwise the file could reappear after a power failure.
@@ -91,7 +95,7 @@ pub fn forget(machine: &Machine) -> Result<(), NodeError> {
 /// exists.
 pub fn pending_switch(machine: &Machine) -> Result<Option<PendingSwitch>, NodeError> {
     let Some(unconfirmed) = last_pending_switch(machine)? else { return Ok(None) };
-    let has_ended = ended(machine)?.is_some_and(|ended| ended.nonce == unconfirmed.nonce);
+    let has_ended = read_switch_result(machine)?.is_some_and(|ended| ended.nonce == unconfirmed.nonce);
     Ok((!has_ended).then_some(unconfirmed))
 }
 
@@ -101,17 +105,17 @@ pub fn last_pending_switch(machine: &Machine) -> Result<Option<PendingSwitch>, N
 }
 
 /// Records an unconfirmed switch.
-pub fn arm(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
+pub fn record_pending_switch(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
     write(machine, UNCONFIRMED, unconfirmed)
 }
 
 /// The nonce of the last switch, if no other has started since it ended.
-pub fn over(machine: &Machine) -> Result<Option<String>, NodeError> {
-    let ended = ended(machine)?;
+pub fn read_finished_nonce(machine: &Machine) -> Result<Option<String>, NodeError> {
+    let ended = read_switch_result(machine)?;
     Ok(if pending_switch(machine)?.is_none() { ended.map(|ended| ended.nonce) } else { None })
 }
 
 /// How the last switch ended.
-pub fn ended(machine: &Machine) -> Result<Option<SwitchResult>, NodeError> {
+pub fn read_switch_result(machine: &Machine) -> Result<Option<SwitchResult>, NodeError> {
     read(machine, ENDED)
 }

@@ -37,7 +37,7 @@ enum Next {
 }
 
 /// Reports, if the kernel's arguments contain the server's address.
-pub fn report(machine: &Machine, hardware: Discovered) -> Result<(), NodeError> {
+pub fn report_hardware(machine: &Machine, hardware: Discovered) -> Result<(), NodeError> {
     let read = |path| std::fs::read_to_string(machine.at(path));
     let arguments = read("/proc/cmdline").unwrap_or_default();
     let Some(to) = parse_receiver(&arguments) else { return Ok(()) };

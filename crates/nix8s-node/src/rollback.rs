@@ -3,27 +3,27 @@
 use nix8s_core::switch::PendingSwitch;
 
 use super::machine::Machine;
-use super::switch::program;
+use super::switch::find_own_program;
 use crate::error::NodeError;
 
 /// The timer for the whole window of a switch.
-pub fn timer(nonce: &str) -> String {
+pub fn window_timer_name(nonce: &str) -> String {
     format!("nix8s-roll-back-{nonce}")
 }
 
 /// The timer for a system that is activated and only needs its confirmation.
-pub fn soon(nonce: &str) -> String {
-    format!("{}-soon", timer(nonce))
+pub fn confirmation_timer_name(nonce: &str) -> String {
+    format!("{}-soon", window_timer_name(nonce))
 }
 
 /// Starts one of the timers.
-pub fn start(
+pub fn start_timer(
     machine: &Machine,
     unconfirmed: &PendingSwitch,
     unit: &str,
     seconds: u64,
 ) -> Result<(), NodeError> {
-    let program = program()?;
+    let program = find_own_program()?;
     machine.run(&[
         "systemd-run",
         "--quiet",
@@ -49,8 +49,9 @@ pub fn start(
 }
 
 /// Cancels the rollback of a switch.
-pub fn disarm(machine: &Machine, nonce: &str) {
+pub fn cancel_timers(machine: &Machine, nonce: &str) {
     // A timer that no longer exists needs no stopping.
-    let timers = [timer(nonce), soon(nonce)].map(|unit| format!("{unit}.timer"));
+    let timers =
+        [window_timer_name(nonce), confirmation_timer_name(nonce)].map(|unit| format!("{unit}.timer"));
     let _ = machine.status(&["systemctl", "stop", &timers[0], &timers[1]]);
 }

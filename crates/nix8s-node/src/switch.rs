@@ -78,21 +78,21 @@ fn activation(nonce: &str) -> String {
 const BACK: &str = "nix8s-activate-back";
 
 /// The path of this program, for units that run it later.
-pub(super) fn program() -> Result<String, NodeError> {
+pub(super) fn find_own_program() -> Result<String, NodeError> {
     let path = std::env::current_exe()
         .map_err(|error| failed("could not find the nix8s program file").because(error))?;
     Ok(path.display().to_string())
 }
 
 /// Sets up the rollback and activates a system; the confirmation is a separate command.
-pub fn switch(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeError> {
+pub fn switch_system(machine: &Machine, args: &SwitchArgs) -> Result<(), NodeError> {
     let to = &args.system;
     let activate = machine.at(to.as_str()).join("bin/switch-to-configuration");
     if !activate.is_file() {
         return Err(failed(format!("{to} is not a NixOS system, or is not on this machine")));
     }
     // The switch may have ended with a boot into a system that nix8s does not manage, which does not record that.
-    match resume(machine) {
+    match resume_after_reboot(machine) {
         Ok(_) => {}
         // A rollback to a working system must not depend on the state of another switch.
         Err(error) if args.without_rollback => eprintln!("{error}"),
@@ -141,11 +141,18 @@ fn arm(machine: &Machine, args: &SwitchArgs, nonce: &str, way: Way) -> Result<Pe
     };
     keep(machine, "from", &unconfirmed.from)?;
     keep(machine, "to", &unconfirmed.to)?;
-    record::arm(machine, &unconfirmed)?;
-    if let Err(error) =
-        rollback::start(machine, &unconfirmed, &rollback::timer(&unconfirmed.nonce), unconfirmed.window)
-    {
-        record::end(machine, &unconfirmed, Some("could not start the rollback timer".to_owned()))?;
+    record::record_pending_switch(machine, &unconfirmed)?;
+    if let Err(error) = rollback::start_timer(
+        machine,
+        &unconfirmed,
+        &rollback::window_timer_name(&unconfirmed.nonce),
+        unconfirmed.window,
+    ) {
+        record::record_switch_result(
+            machine,
+            &unconfirmed,
+            Some("could not start the rollback timer".to_owned()),
+        )?;
         return Err(error);
     }
     Ok(unconfirmed)
@@ -179,7 +186,7 @@ fn live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Resul
             let unconfirmed = PendingSwitch { way, ..unconfirmed.clone() };
             {
                 let _lock = record::lock(machine)?;
-                record::arm(machine, &unconfirmed)?;
+                record::record_pending_switch(machine, &unconfirmed)?;
             }
             boot(machine, &unconfirmed)
         }
@@ -193,17 +200,17 @@ fn live(machine: &Machine, unconfirmed: &PendingSwitch, reboot: Reboot) -> Resul
 /// Called by systemd when an activation has ended, even if the process that started it is gone. After a successful
 /// activation, a nix8s that reaches the machine confirms within seconds, so a shorter timer is started. The timer for
 /// the whole window keeps running, in case this one cannot be started.
-pub fn activated(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<(), NodeError> {
+pub fn handle_activation_end(machine: &Machine, nonce: &str, status: Option<i32>) -> Result<(), NodeError> {
     // If the lock is taken, another process is rolling back the switch, and waits for this activation to end.
     let Some(_lock) = record::try_lock(machine)? else { return Ok(()) };
     let unconfirmed = record::pending_switch(machine)?.filter(|unconfirmed| unconfirmed.nonce == nonce);
     let went_well = status.map(|status| switch::parse_activation_status(status, ""));
     if let (Some(unconfirmed), Some(Activated::Yes | Activated::WithFailedUnits)) = (unconfirmed, went_well) {
-        record::arm(machine, &PendingSwitch { activated: true, ..unconfirmed.clone() })?;
-        rollback::start(
+        record::record_pending_switch(machine, &PendingSwitch { activated: true, ..unconfirmed.clone() })?;
+        rollback::start_timer(
             machine,
             &unconfirmed,
-            &rollback::soon(nonce),
+            &rollback::confirmation_timer_name(nonce),
             unconfirmed.window.min(switch::CONFIRMED_WITHIN),
         )?;
     }
@@ -220,7 +227,8 @@ fn has_unconfirmed_switch(machine: &Machine, nonce: &str) -> Result<bool, NodeEr
 fn activate(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<Activated, NodeError> {
     let activate = format!("{}/bin/switch-to-configuration", unconfirmed.to);
     // With the minus sign, a failure to record the result does not make the activation fail.
-    let after = format!("--property=ExecStopPost=-{} on-node activated {}", program()?, unconfirmed.nonce);
+    let after =
+        format!("--property=ExecStopPost=-{} on-node activated {}", find_own_program()?, unconfirmed.nonce);
     let properties = [&VARIABLES[..], &[&after]].concat();
     let (status, log) =
         machine.service(&activation(&unconfirmed.nonce), &properties, &[&activate, "test"])?;
@@ -245,7 +253,7 @@ fn boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError>
         make_default(machine, &unconfirmed.default)?;
         return went_back(machine, unconfirmed);
     }
-    record::arm(machine, &PendingSwitch { once, ..unconfirmed.clone() })?;
+    record::record_pending_switch(machine, &PendingSwitch { once, ..unconfirmed.clone() })?;
     reboot_soon(machine)?;
     Ok(())
 }
@@ -270,7 +278,7 @@ fn start_with_next_boot(machine: &Machine, unconfirmed: &PendingSwitch) -> Resul
 
 /// The error of a switch that was rolled back, with the reason.
 fn went_back(machine: &Machine, unconfirmed: &PendingSwitch) -> Result<(), NodeError> {
-    let ended = record::ended(machine)?.filter(|ended| ended.nonce == unconfirmed.nonce);
+    let ended = record::read_switch_result(machine)?.filter(|ended| ended.nonce == unconfirmed.nonce);
     let why = ended.and_then(|ended| ended.back).unwrap_or_else(|| "it is rolling back".to_owned());
     Err(NodeError::new(ErrorKind::RolledBack, why))
 }
@@ -291,9 +299,9 @@ fn only_boot(machine: &Machine, to: &StorePath) -> Result<(), NodeError> {
 fn without_rollback(machine: &Machine, to: &StorePath, way: Way) -> Result<(), NodeError> {
     let _lock = record::lock(machine)?;
     if let Some(unconfirmed) = record::pending_switch(machine)? {
-        rollback::disarm(machine, &unconfirmed.nonce);
+        rollback::cancel_timers(machine, &unconfirmed.nonce);
         stop_activation(machine, &unconfirmed.nonce);
-        record::end(machine, &unconfirmed, Some("it was ordered to roll back".to_owned()))?;
+        record::record_switch_result(machine, &unconfirmed, Some("it was ordered to roll back".to_owned()))?;
     }
     make_default(machine, to)?;
     let activate = format!("{to}/bin/switch-to-configuration");
@@ -319,27 +327,27 @@ fn stop_activation(machine: &Machine, nonce: &str) {
 }
 
 /// Confirms the new system: it becomes the default for booting, and the rollback is cancelled.
-pub fn confirm(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
-    resume(machine)?;
+pub fn confirm_switch(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
+    resume_after_reboot(machine)?;
     let _lock = record::lock(machine)?;
-    let (unconfirmed, ended) = (record::pending_switch(machine)?, record::ended(machine)?);
+    let (unconfirmed, ended) = (record::pending_switch(machine)?, record::read_switch_result(machine)?);
     match switch::decide_confirmation(unconfirmed.as_ref(), ended.as_ref(), nonce, &machine.running()?) {
         Confirmed::Now => {
             let unconfirmed = unconfirmed.expect("only an unconfirmed switch can be confirmed");
             if !unconfirmed.test {
                 // If this is interrupted, the rollback restores the previous default.
-                record::arm(
+                record::record_pending_switch(
                     machine,
                     &PendingSwitch { confirming: true, once: false, ..unconfirmed.clone() },
                 )?;
                 make_default(machine, &unconfirmed.to)?;
             }
-            record::end(machine, &unconfirmed, None)?;
-            rollback::disarm(machine, nonce);
+            record::record_switch_result(machine, &unconfirmed, None)?;
+            rollback::cancel_timers(machine, nonce);
             Ok(())
         }
         Confirmed::Already => {
-            rollback::disarm(machine, nonce);
+            rollback::cancel_timers(machine, nonce);
             Ok(())
         }
         Confirmed::TooLate(why) => Err(NodeError::new(ErrorKind::RolledBack, why)),
@@ -351,14 +359,14 @@ pub fn confirm(machine: &Machine, nonce: &str) -> Result<(), NodeError> {
 
 /// Confirms a system whose switch was started by a run of nix8s that has ended.
 pub fn confirm_boot(machine: &Machine, system: &StorePath) -> Result<(), NodeError> {
-    resume(machine)?;
+    resume_after_reboot(machine)?;
     let running = machine.running()?;
     let unconfirmed = record::pending_switch(machine)?
         .filter(|unconfirmed| {
             unconfirmed.to == *system && switch::only_lacks_confirmation(unconfirmed, &running)
         })
         .ok_or_else(|| refused(format!("{system} is not waiting for confirmation")))?;
-    confirm(machine, &unconfirmed.nonce)
+    confirm_switch(machine, &unconfirmed.nonce)
 }
 
 /// Called by the timer, because there was no confirmation.
@@ -385,7 +393,7 @@ fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
                 loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
             }
             // If the disk is full, the next boot finds the result by itself.
-            let noted = record::end(machine, &unconfirmed, Some(why.to_owned()));
+            let noted = record::record_switch_result(machine, &unconfirmed, Some(why.to_owned()));
             if let Activated::NeedsBoot | Activated::No(_) = outcome {
                 // The previous system is the default for booting.
                 reboot_soon(machine)?;
@@ -394,11 +402,11 @@ fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
         }
         Back::Nothing => {
             loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
-            record::end(machine, &unconfirmed, Some(why.to_owned()))?;
+            record::record_switch_result(machine, &unconfirmed, Some(why.to_owned()))?;
         }
         Back::Reboot => {
             match loader::return_to(machine, &unconfirmed.default, &unconfirmed.to) {
-                Ok(()) => record::end(machine, &unconfirmed, Some(why.to_owned()))?,
+                Ok(()) => record::record_switch_result(machine, &unconfirmed, Some(why.to_owned()))?,
                 // A system that came up only partly may fail to write the boot loader: the previous one, which boots
                 // next, import it.
                 Err(error) if unconfirmed.once => eprintln!("{error}"),
@@ -407,13 +415,13 @@ fn go_back(machine: &Machine, nonce: &str, why: &str) -> Result<(), NodeError> {
             reboot_soon(machine)?;
         }
     }
-    rollback::disarm(machine, nonce);
+    rollback::cancel_timers(machine, nonce);
     Ok(())
 }
 
 /// Called at boot, and before every command that depends on a switch: if the machine has rebooted since the switch, the
 /// switch either waits once more for its confirmation, or was undone by the reboot itself.
-pub fn resume(machine: &Machine) -> Result<(), NodeError> {
+pub fn resume_after_reboot(machine: &Machine) -> Result<(), NodeError> {
     let boot = machine.boot_id()?;
     // This must not take the lock: an activation starts the boot units too, and the rollback, which holds the lock,
     // waits for the activation.
@@ -424,19 +432,19 @@ pub fn resume(machine: &Machine) -> Result<(), NodeError> {
     let Some(unconfirmed) = record::pending_switch(machine)? else {
         // The switch had ended, but the power failed before the removal of this file was durable.
         if record::last_pending_switch(machine)?.is_some() {
-            record::forget(machine)?;
+            record::remove_pending_switch(machine)?;
         }
         return Ok(());
     };
     match switch::decide_after_boot(&unconfirmed, &machine.running()?, &boot) {
         AfterBoot::Nothing => {}
         AfterBoot::Waits => {
-            let unit = rollback::timer(&unconfirmed.nonce);
+            let unit = rollback::window_timer_name(&unconfirmed.nonce);
             // The timer may run already, if an earlier call was interrupted.
             if machine.status(&["systemctl", "--quiet", "is-active", &format!("{unit}.timer")])? != 0 {
-                rollback::start(machine, &unconfirmed, &unit, unconfirmed.window)?;
+                rollback::start_timer(machine, &unconfirmed, &unit, unconfirmed.window)?;
             }
-            record::arm(machine, &PendingSwitch { boot, has_booted: true, ..unconfirmed })?;
+            record::record_pending_switch(machine, &PendingSwitch { boot, has_booted: true, ..unconfirmed })?;
         }
         AfterBoot::WentBack => {
             // If another system was made the default since then, that was on purpose.
@@ -446,7 +454,7 @@ pub fn resume(machine: &Machine) -> Result<(), NodeError> {
             {
                 loader::return_to(machine, &unconfirmed.default, &unconfirmed.to)?;
             }
-            let lost = switch::is_lost(&unconfirmed, record::ended(machine)?.as_ref());
+            let lost = switch::is_lost(&unconfirmed, record::read_switch_result(machine)?.as_ref());
             let why = match lost {
                 true => "the machine was booted before it was confirmed, which may happen once",
                 false if unconfirmed.way == Way::Boot && !unconfirmed.has_booted => "it did not come up",

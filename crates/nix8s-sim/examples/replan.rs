@@ -2,14 +2,14 @@
 //! `make bench`.
 
 use mimalloc::MiMalloc;
-use nix8s_sim::explore::scale::replan;
+use nix8s_sim::explore::scale::measure_replanning;
 
 /// The allocator of the binary, so that the measured time is that of the binary.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> std::io::Result<()> {
-    let took = replan(100, 100)?;
+    let took = measure_replanning(100, 100)?;
     println!("{{\"planNanos\":{},\"runNanos\":{}}}", took.plan.as_nanos(), took.run.as_nanos());
     Ok(())
 }

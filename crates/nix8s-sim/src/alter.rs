@@ -37,17 +37,17 @@ pub fn lose_data(world: &mut World, name: &MachineName) {
 
 /// Disconnects a machine from the computer that runs nix8s and from the other machines, each for a number of
 /// milliseconds.
-pub fn cut(world: &mut World, name: &MachineName, operator: Ms, peers: Ms) {
+pub fn disconnect_machine(world: &mut World, name: &MachineName, operator: Ms, peers: Ms) {
     world.cut(name, operator, peers);
 }
 
 /// Repairs the network of a machine.
-pub fn reconnect(world: &mut World, name: &MachineName) {
+pub fn reconnect_machine(world: &mut World, name: &MachineName) {
     world.reconnect(name);
 }
 
 /// The user cordons a node.
-pub fn cordon(world: &mut World, name: &MachineName) {
+pub fn cordon_node(world: &mut World, name: &MachineName) {
     let now = world.now;
     if let Some(node) = world.node_mut(name)
         && node.unschedulable.is_none()
@@ -57,7 +57,7 @@ pub fn cordon(world: &mut World, name: &MachineName) {
 }
 
 /// The user uncordons a node.
-pub fn uncordon(world: &mut World, name: &MachineName) {
+pub fn uncordon_node(world: &mut World, name: &MachineName) {
     if let Some(node) = world.node_mut(name) {
         node.unschedulable = None;
         node.annotations.remove(nix8s_core::observed::CORDON_ANNOTATION);
@@ -129,7 +129,7 @@ pub fn half_install(world: &mut World, name: &MachineName) {
 }
 
 /// Replaces a machine by another one at the same address, with other hardware and another host key.
-pub fn replace(world: &mut World, name: &MachineName) {
+pub fn replace_machine(world: &mut World, name: &MachineName) {
     if let Some(host) = world.host_mut(name) {
         host.key_known = false;
         host.uuid = format!("other-{}", host.uuid);
@@ -150,7 +150,7 @@ pub fn foreign_node(world: &mut World, name: &MachineName, like: &MachineName) {
 /// Replaces a machine by another one with blank disks, which answers as an installer.
 pub fn replace_blank(world: &mut World, machine: &nix8s_core::model::Machine) {
     let before = world.hosts.get(&machine.name);
-    let seed = world.seed.wrapping_add(crate::random::hash(before.map_or("", |m| &m.uuid)));
+    let seed = world.seed.wrapping_add(crate::random::hash_text(before.map_or("", |m| &m.uuid)));
     // Failures of systems are recorded by machine name, so they stay after the hardware was replaced, until
     // an installation.
     let failed = before.map(|m| m.failed.clone()).unwrap_or_default();

@@ -40,7 +40,7 @@ use nix8s_core::model::Version;
 use nix8s_core::platform;
 
 use crate::random::Random;
-use crate::random::hash;
+use crate::random::hash_text;
 
 /// The shape of a cluster.
 #[derive(Debug, Clone)]
@@ -63,7 +63,7 @@ fn name(text: &str) -> MachineName {
 }
 
 /// A machine of a cluster; its address is derived from `at`.
-pub fn machine(role: Role, at: u32) -> Machine {
+pub fn build_machine(role: Role, at: u32) -> Machine {
     let kind = match role {
         Role::ControlPlane => "cp",
         Role::Worker => "w",
@@ -72,7 +72,7 @@ pub fn machine(role: Role, at: u32) -> Machine {
     let member = format!("{kind}{at}");
     let own = at + 10_000 * role as u32;
     let ip = IpAddr::V4(Ipv4Addr::from(0x0a00_0000 + 256 + own));
-    let part = |what: &str| format!("{:016x}", hash(&format!("{what} {kind}")));
+    let part = |what: &str| format!("{:016x}", hash_text(&format!("{what} {kind}")));
     let full = name(&format!("sim-{member}"));
     Machine {
         ip: Some(ip),
@@ -84,13 +84,13 @@ pub fn machine(role: Role, at: u32) -> Machine {
 }
 
 /// A cluster with this shape, and defaults for everything else.
-pub fn cluster(shape: &Shape) -> Cluster {
+pub fn build_cluster(shape: &Shape) -> Cluster {
     let roles = [
         (Role::ControlPlane, shape.control_planes),
         (Role::Worker, shape.workers),
         (Role::None, shape.others),
     ];
-    let all = roles.into_iter().flat_map(|(role, count)| (1..=count).map(move |at| machine(role, at)));
+    let all = roles.into_iter().flat_map(|(role, count)| (1..=count).map(move |at| build_machine(role, at)));
     let machines: BTreeMap<MachineName, Arc<Machine>> = all.map(|m| (m.name.clone(), Arc::new(m))).collect();
     // A cluster of kubeadm without one never loses its first control plane.
     let is_kubeadm = shape.distribution == Distribution::Kubeadm;
@@ -100,7 +100,7 @@ pub fn cluster(shape: &Shape) -> Cluster {
         // Those with several control planes are upgraded with a backup first.
         backup: Backup { is_on: shape.control_planes > 1, ..Backup::default() },
         distribution: shape.distribution,
-        version: minor(shape.minor),
+        version: minor_version(shape.minor),
         ha: Ha {
             mode: if vip.is_some() { HaMode::Keepalived } else { HaMode::None },
             vip,
@@ -118,12 +118,12 @@ pub fn cluster(shape: &Shape) -> Cluster {
 }
 
 /// A version that matches any patch of a minor release.
-pub fn minor(minor: u32) -> Version {
+pub fn minor_version(minor: u32) -> Version {
     Version { major: 1, minor, patch: None, build: None }
 }
 
 /// A cluster from a seed: 1 to 30 machines, 1 to 5 control planes, any distribution.
-pub fn generate(random: &mut Random) -> Cluster {
+pub fn generate_cluster(random: &mut Random) -> Cluster {
     let control_planes = *random.pick(&[1, 1, 1, 2, 3, 3, 3, 3, 4, 5]).expect("not empty") as u32;
     let size = random.between(0, 9);
     let workers = match size {
@@ -142,7 +142,7 @@ pub fn generate(random: &mut Random) -> Cluster {
         },
         minor: random.between(31, 34) as u32,
     };
-    let mut cluster = cluster(&shape);
+    let mut cluster = build_cluster(&shape);
     let upgrade = &mut cluster.upgrade;
     upgrade.max_unavailable = *random.pick(&[1, 1, 1, 2, 3]).expect("not empty");
     upgrade.control_planes_first = random.chance(100);
@@ -161,14 +161,14 @@ pub fn generate(random: &mut Random) -> Cluster {
         vary(machine, random);
     }
     if random.chance(350) {
-        cluster.bootstrap.scripts = scripts(random, "1");
+        cluster.bootstrap.scripts = generate_scripts(random, "1");
     }
     cluster
 }
 
 /// Some scripts, in the order in which the configuration's resolution returns them: those of phases by the
 /// order of their phase.
-pub fn scripts(random: &mut Random, content: &str) -> Vec<Script> {
+pub fn generate_scripts(random: &mut Random, content: &str) -> Vec<Script> {
     let phases =
         BUILT_IN.iter().map(|(name, order)| Moment::Phase { name: (*name).to_owned(), order: *order });
     let hooks = HOOKS.iter().cloned();
@@ -234,12 +234,12 @@ fn vary(machine: &mut Machine, random: &mut Random) {
         machine.skip = true;
     }
     if random.chance(300) {
-        machine.node = Arc::new(metadata(random));
+        machine.node = Arc::new(generate_metadata(random));
     }
 }
 
 /// Some labels, taints and annotations.
-pub fn metadata(random: &mut Random) -> NodeMeta {
+pub fn generate_metadata(random: &mut Random) -> NodeMeta {
     let value = format!("v{}", random.between(1, 3));
     NodeMeta {
         labels: BTreeMap::from([("example.com/rack".to_owned(), value.clone())]),

@@ -251,7 +251,7 @@ mod tests {
 
     fn cluster() -> Arc<Cluster> {
         let distribution = nix8s_core::model::Distribution::K3s;
-        Arc::new(fleet::cluster(&fleet::Shape {
+        Arc::new(fleet::build_cluster(&fleet::Shape {
             control_planes: 1,
             workers: 1,
             others: 0,

@@ -1,7 +1,7 @@
 //! A simulated world behind the same ports as the real one: machines, disks, boot, networks, services, etcd,
 //! an API server, pods, time, and faults; all random values derive from one seed.
 //!
-//! [`open`] opens the world in a state directory (`--simulate`); [`Simulation::new`] creates one in memory.
+//! [`open_simulation`] opens the world in a state directory (`--simulate`); [`Simulation::new`] creates one in memory.
 //! `nix8s_engine` works through [`Simulation::ports`]. Time is that of tokio: without a pace the runtime must
 //! be current-thread with a paused clock, and time jumps whenever nothing runs; with a pace, one real second
 //! of waiting is [`clock::PACE`] virtual seconds times the pace.
@@ -80,7 +80,7 @@ pub struct Simulation {
 ///
 /// # Errors
 /// If the directory cannot be read or written, or its world is damaged.
-pub fn open(dir: &Path, fleet: &Arc<Cluster>, options: Options) -> io::Result<Simulation> {
+pub fn open_simulation(dir: &Path, fleet: &Arc<Cluster>, options: Options) -> io::Result<Simulation> {
     let mut world = match Journal::read(dir, fleet)? {
         Some(world) => world,
         None => make::world(fleet, options.seed, BEGINNING),
@@ -88,10 +88,10 @@ pub fn open(dir: &Path, fleet: &Arc<Cluster>, options: Options) -> io::Result<Si
     if let Some(at) = options.not_before {
         world.advance(at.as_millisecond());
     }
-    make::provide(&mut world);
+    make::add_missing_hosts(&mut world);
     world.begin_faults(options.faults, fault::HORIZON);
     // Each command gets other faults; otherwise a failed call would fail forever.
-    let faults = Faults::new(options.faults, random::mix(world.seed ^ world.fresh()));
+    let faults = Faults::new(options.faults, random::mix_bits(world.seed ^ world.fresh()));
     let journal = Journal::create(dir, &world)?;
     world.take_changed();
     let death = std::env::var("NIX8S_SIM_KILL_AT")

@@ -12,7 +12,7 @@ use nix8s_core::model::Role;
 
 use crate::alter;
 use crate::random::Random;
-use crate::random::hash;
+use crate::random::hash_text;
 use crate::world::Ms;
 use crate::world::World;
 use crate::world::host::Content;
@@ -36,9 +36,9 @@ pub fn host_for(seed: u64, machine: &Machine) -> Host {
         bits & 0xffff,
         bits & 0xfff,
         bits >> 52,
-        hash(machine.name.as_str()) >> 16
+        hash_text(machine.name.as_str()) >> 16
     );
-    let own = hash(machine.name.as_str()).to_be_bytes();
+    let own = hash_text(machine.name.as_str()).to_be_bytes();
     let mac = machine.mac.unwrap_or_else(|| MacAddr::new([0x52, 0x54, own[0], own[1], own[2], own[3]]));
     let disks = &machine.disks;
     let system = disks.erased(EraseScope::System).map(|path| (path.to_owned(), false));
@@ -97,7 +97,7 @@ pub fn host_for(seed: u64, machine: &Machine) -> Host {
 /// A world for a configuration: every machine answers as an installer and has blank disks.
 pub fn world(fleet: &Arc<Cluster>, seed: u64, now: Ms) -> World {
     let mut world = World::new(Arc::clone(fleet), seed, now);
-    provide(&mut world);
+    add_missing_hosts(&mut world);
     world.common_mut().workloads = workloads(fleet);
     world
 }
@@ -105,7 +105,7 @@ pub fn world(fleet: &Arc<Cluster>, seed: u64, now: Ms) -> World {
 /// Creates the hardware for machines that were added to the configuration. If nix8s does not install them,
 /// the user has installed NixOS. If the machine at the address still has a name that is no longer configured,
 /// no new one is created: after its removal it gets the new name.
-pub fn provide(world: &mut World) {
+pub fn add_missing_hosts(world: &mut World) {
     let fleet = Arc::clone(&world.fleet);
     world.awaits_name = false;
     for machine in fleet.machines.values() {

@@ -37,7 +37,7 @@ const OF_THE_CLUSTER: &[&str] = &[
 
 /// The output of `nix8s objects`: inline objects from the configuration, and one placeholder for those from
 /// files and charts, which the simulation does not read.
-pub fn printed(world: &World) -> Printed {
+pub fn render_objects(world: &World) -> Printed {
     let set = |set: &ObjectSet| {
         let objects = match &set.source {
             ObjectSource::Objects(objects) => objects.iter().cloned().map(without_secrets).collect(),

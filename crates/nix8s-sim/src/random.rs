@@ -1,7 +1,7 @@
 //! Random numbers that depend on a seed and a purpose, so that an additional call does not change any others.
 
 /// Mixes 64 bits (the finaliser of SplitMix64).
-pub fn mix(value: u64) -> u64 {
+pub fn mix_bits(value: u64) -> u64 {
     let mut z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -9,11 +9,11 @@ pub fn mix(value: u64) -> u64 {
 }
 
 /// A number that depends on every byte of a string (FNV-1a, then mixed).
-pub fn hash(text: &str) -> u64 {
+pub fn hash_text(text: &str) -> u64 {
     let fnv = text
         .bytes()
         .fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3));
-    mix(fnv)
+    mix_bits(fnv)
 }
 
 /// A stream of random numbers.
@@ -23,13 +23,13 @@ pub struct Random(u64);
 impl Random {
     /// The stream of a seed for one purpose.
     pub fn new(seed: u64, purpose: &str) -> Self {
-        Self(mix(seed) ^ hash(purpose))
+        Self(mix_bits(seed) ^ hash_text(purpose))
     }
 
     /// The next 64 bits.
     pub fn bits(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        mix(self.0)
+        mix_bits(self.0)
     }
 
     /// A number from `low` to `high`, including both.

@@ -122,8 +122,8 @@ fn read(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
 fn replay(seed: u64, settings: Settings, kept: Option<&Replay>) -> ExitCode {
     let settings = Settings { trace: Trace::Print, ..settings };
     let ended = match kept {
-        None => shrink::explore(seed, settings),
-        Some(kept) => shrink::again(seed, settings, kept),
+        None => shrink::explore_seed(seed, settings),
+        Some(kept) => shrink::replay_shrunk(seed, settings, kept),
     };
     match ended {
         Ok(report) => {
@@ -185,7 +185,7 @@ impl Hunt<'_> {
             if at >= self.args.seeds || is_late || self.stop.load(Ordering::Relaxed) {
                 return;
             }
-            match shrink::explore(self.args.first.wrapping_add(at), self.args.settings) {
+            match shrink::explore_seed(self.args.first.wrapping_add(at), self.args.settings) {
                 Ok(report) => drop(self.steps.fetch_add(report.steps as u64, Ordering::Relaxed)),
                 Err(finding) => self.tell(&finding),
             }
@@ -203,7 +203,7 @@ impl Hunt<'_> {
             let _voice = self.voice.lock().unwrap_or_else(PoisonError::into_inner);
             println!("FOUND {finding}\n");
         }
-        let shrunk = shrink::shrink(finding, self.args.settings, self.args.tries);
+        let shrunk = shrink::shrink_finding(finding, self.args.settings, self.args.tries);
         let _voice = self.voice.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(shrunk) = shrunk else {
             println!(
@@ -221,7 +221,7 @@ impl Hunt<'_> {
         );
         let settings = Settings { trace: Trace::Print, ..self.args.settings };
         // The reduced life shows the same problem again: that is its purpose.
-        if let Err(finding) = shrink::again(seed, settings, life) {
+        if let Err(finding) = shrink::replay_shrunk(seed, settings, life) {
             println!("{}", finding.problem);
         }
         let only = life.decisions.join("; ");

@@ -49,7 +49,7 @@ const OPTIONS: Options = Options { seed: 7, faults: Level::None, pace: None, not
 fn cluster(control_planes: u32) -> Arc<Cluster> {
     let shape =
         fleet::Shape { control_planes, workers: 0, others: 0, distribution: Distribution::K3s, minor: 34 };
-    Arc::new(fleet::cluster(&shape))
+    Arc::new(fleet::build_cluster(&shape))
 }
 
 /// Installs every machine and waits until all are up.
@@ -84,7 +84,7 @@ async fn a_world_opened_again_is_as_it_was_left() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = cluster(1);
     let machine = cluster.machines.values().next().unwrap();
-    let before = nix8s_sim::open(dir.path(), &cluster, OPTIONS).unwrap();
+    let before = nix8s_sim::open_simulation(dir.path(), &cluster, OPTIONS).unwrap();
     let ports = before.ports(Arc::new(Memory::new()));
     installed(&cluster, &ports).await;
     let init = ports.exec.run(&k3s::init_cluster(machine)).await.unwrap();
@@ -92,7 +92,7 @@ async fn a_world_opened_again_is_as_it_was_left() {
     let left = before.with(|w| w.hosts.clone());
     drop((before, ports));
 
-    let after = nix8s_sim::open(dir.path(), &cluster, OPTIONS).unwrap();
+    let after = nix8s_sim::open_simulation(dir.path(), &cluster, OPTIONS).unwrap();
     assert_eq!(after.with(|w| w.hosts.clone()), left);
     let ports = after.ports(Arc::new(Memory::new()));
     ports.clock.sleep(std::time::Duration::from_secs(120)).await;
@@ -104,7 +104,7 @@ async fn a_world_opened_again_is_as_it_was_left() {
 async fn every_byte_prefix_of_the_journal_opens() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = cluster(1);
-    let sim = nix8s_sim::open(dir.path(), &cluster, OPTIONS).unwrap();
+    let sim = nix8s_sim::open_simulation(dir.path(), &cluster, OPTIONS).unwrap();
     installed(&cluster, &sim.ports(Arc::new(Memory::new()))).await;
     let path = dir.path().join(nix8s_sim::journal::FILE);
     let whole = std::fs::read(&path).unwrap();
@@ -266,7 +266,7 @@ async fn converge(
 async fn a_cluster_without_upgrades_outlives_its_certificates() {
     for distribution in [Distribution::K3s, Distribution::Kubeadm, Distribution::K0s] {
         let shape = fleet::Shape { control_planes: 3, workers: 1, others: 0, distribution, minor: 34 };
-        let cluster = fleet::cluster(&shape);
+        let cluster = fleet::build_cluster(&shape);
         let made = nix8s_sim::make::world(&Arc::new(cluster.clone()), 7, nix8s_sim::BEGINNING);
         let sim = Simulation::new(made, OPTIONS);
         let store = Arc::new(Memory::new());

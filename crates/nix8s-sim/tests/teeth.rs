@@ -14,9 +14,9 @@ use nix8s_sim::explore::Problem;
 use nix8s_sim::explore::Scope;
 use nix8s_sim::explore::Settings;
 use nix8s_sim::explore::shrink::Shrunk;
-use nix8s_sim::explore::shrink::again;
-use nix8s_sim::explore::shrink::kind;
-use nix8s_sim::explore::shrink::shrink;
+use nix8s_sim::explore::shrink::classify_problem;
+use nix8s_sim::explore::shrink::replay_shrunk;
+use nix8s_sim::explore::shrink::shrink_finding;
 
 /// How many seeds are tried until a disabled rule is noticed.
 const SEEDS_MAX: u64 = 3000;
@@ -133,16 +133,16 @@ fn a_reduced_finding_still_breaks_the_same_rule() {
         let seed =
             (0..SEEDS_MAX).find(|seed| notice(row, *seed).is_some()).expect("the other test found one");
         let finding = explore::run(seed, Settings::default()).expect_err("it was just found");
-        let shrunk = shrink(&finding, Settings::default(), TRIES_MAX).expect("the seed shows it");
-        let again = again(seed, Settings::default(), &shrunk.life).expect_err("it still shows it");
+        let shrunk = shrink_finding(&finding, Settings::default(), TRIES_MAX).expect("the seed shows it");
+        let again = replay_shrunk(seed, Settings::default(), &shrunk.life).expect_err("it still shows it");
         take_out(None);
         let Shrunk { life, before, tried, .. } = shrunk;
         println!(
             "rule {}: seed {seed}: {before} decisions to {:?} in {tried} lives",
             row.number, life.decisions
         );
-        assert_eq!(kind(&again.problem), kind(&finding.problem));
-        assert_eq!(kind(&again.problem), format!("rule r{}", row.number));
+        assert_eq!(classify_problem(&again.problem), classify_problem(&finding.problem));
+        assert_eq!(classify_problem(&again.problem), format!("rule r{}", row.number));
         assert!(life.decisions.len() * 2 < before, "{} of {before} decisions are left", life.decisions.len());
         let machines = |decisions: &[String]| decisions.iter().filter(|d| d.starts_with("machine ")).count();
         assert!(machines(&life.decisions) <= MACHINES_MAX, "{:?}", life.decisions);

@@ -32,7 +32,7 @@ use crate::context::systems;
 use crate::context::vault;
 use crate::context::vm_records;
 use crate::error::CliError;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 fn open_journal(world: &World) -> io::Result<Journal> {
     Journal::open(Arc::clone(&world.ports.store), Arc::clone(&world.ports.clock), world.run.clone())
@@ -150,7 +150,7 @@ pub fn prepare_run(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDir>) -
 }
 
 fn warn(cx: &Cx<'_>, text: &str) {
-    cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), clean(text)));
+    cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(text)));
 }
 
 /// Observes a running cluster that this computer has never observed.

@@ -329,7 +329,7 @@ impl Repository {
         let check = match self.find_credential("known_hosts") {
             Some(hosts) => {
                 let text = format!("{}\n", hosts.expose().trim_end());
-                file::replace(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
+                file::replace_private_files(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
                 "yes"
             }
             None => "accept-new",
@@ -342,7 +342,7 @@ impl Repository {
         let Some(key) = self.find_credential("ssh-privatekey") else { return Ok(None) };
         let path = directory.with_extension("key");
         let text = format!("{}\n", key.expose().trim_end());
-        file::replace(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
+        file::replace_private_files(&[(path.clone(), text.as_bytes())], Durability::PageCache)?;
         Ok(Some(path))
     }
 }

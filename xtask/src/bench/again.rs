@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::Report;
 use super::hosts;
-use super::measure::middle;
+use super::measure::compute_median;
 use super::scratch::Scratch;
-use super::scratch::build;
+use super::scratch::build_program;
 
 /// The script with the measurement, which runs in its own lab.
 const SCRIPT: &str = include_str!("script/again.sh");
@@ -24,9 +24,9 @@ const LIMIT: Duration = Duration::from_secs(3);
 const MISSING: i32 = 5;
 
 /// Runs the measurement, if this computer can run a lab.
-pub fn again(scratch: &Scratch, report: &mut Report) {
+pub fn measure_second_apply(scratch: &Scratch, report: &mut Report) {
     let what = format!("apply again, {HOSTS} hosts with k3s");
-    let ran = build("nix8s-lab").and_then(|lab| {
+    let ran = build_program("nix8s-lab").and_then(|lab| {
         let me = std::env::current_exe().map_err(|why| format!("where is this program? {why}"))?;
         Command::new("bash")
             .args(["-c", SCRIPT, "again"])
@@ -43,7 +43,8 @@ pub fn again(scratch: &Scratch, report: &mut Report) {
         match output.status.code() {
             Some(0) => {
                 let output = String::from_utf8_lossy(&output.stdout);
-                middle(output.lines().map(|cost| hosts::read("apply", cost)).collect()).map(Some)
+                compute_median(output.lines().map(|cost| hosts::parse_cost("apply", cost)).collect())
+                    .map(Some)
             }
             Some(MISSING) => {
                 println!("SKIPPED {what}: {stderr}");

@@ -23,7 +23,7 @@ const PROGRAMS: &[(&str, &str)] = &[
 ];
 
 /// Runs the measurements, if this computer has the programs.
-pub fn boot(scratch: &Scratch, report: &mut Report) {
+pub fn measure_network_boot(scratch: &Scratch, report: &mut Report) {
     if !is_possible("boot", PROGRAMS) {
         return;
     }

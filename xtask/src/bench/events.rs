@@ -72,12 +72,16 @@ fn measure_readers(scratch: &Scratch) -> Result<[[Cost; 3]; 2], Failure> {
         for ((config, state), [page, events, report]) in logs.iter().zip(&mut costs) {
             let command = |words: &[&str]| scratch.simulated(config, state, words);
             page.push(Ok(measure_page(command(&["run", "--pace", "0.02"]))?));
-            events.push(measure::once(&command(&["events", "--last", "20"]), &[0]));
-            report.push(measure::once(&command(&["report"]), &[0]));
+            events.push(measure::measure_once(&command(&["events", "--last", "20"]), &[0]));
+            report.push(measure::measure_once(&command(&["report"]), &[0]));
         }
     }
     let [month, decade] = costs.map(|[page, events, report]| {
-        Ok::<_, Failure>([measure::middle(page)?, measure::middle(events)?, measure::middle(report)?])
+        Ok::<_, Failure>([
+            measure::compute_median(page)?,
+            measure::compute_median(events)?,
+            measure::compute_median(report)?,
+        ])
     });
     Ok([month?, decade?])
 }
@@ -85,7 +89,8 @@ fn measure_readers(scratch: &Scratch) -> Result<[[Cost; 3]; 2], Failure> {
 /// Installs and updates a simulated cluster, and repeats the events of the update for each month. Returns the configuration.
 fn write_history(scratch: &Scratch, state: &str, months: usize) -> Result<String, Failure> {
     let config = scratch.config(state, FLEET);
-    let apply = || measure::once(&scratch.simulated(&config, state, &["apply", "--yes", "--quiet"]), &[0]);
+    let apply =
+        || measure::measure_once(&scratch.simulated(&config, state, &["apply", "--yes", "--quiet"]), &[0]);
     let path = scratch.state(state).join(format!("{}.sim/events.jsonl", FLEET.last_cluster()));
     let explain = |error: io::Error| format!("{}: {error}", path.display());
     apply()?;

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::Report;
 use super::measure::Cost;
 use super::measure::Failure;
-use super::measure::middle;
+use super::measure::compute_median;
 use super::scratch::Scratch;
 use super::table::Figure;
 
@@ -46,7 +46,7 @@ pub const NAMESPACES: [&str; 6] = ["--mount", "--net", "--pid", "--fork", "--kil
 type Costs = BTreeMap<(String, String), Vec<Result<Cost, Failure>>>;
 
 /// Runs the measurements, if this computer has the programs.
-pub fn hosts(scratch: &Scratch, report: &mut Report) {
+pub fn measure_hosts(scratch: &Scratch, report: &mut Report) {
     if !is_possible("hosts", PROGRAMS) {
         return;
     }
@@ -58,7 +58,7 @@ pub fn hosts(scratch: &Scratch, report: &mut Report) {
     match tried(scratch, MANY, 1) {
         Ok(costs) => {
             for ((_, how), costs) in costs {
-                let cost = middle(costs);
+                let cost = compute_median(costs);
                 report.row(&format!("{what}, {how}"), cost.clone().map(|cost| Figure::Time(cost.time)), None);
                 let memory = cost.map(|cost| Figure::Bytes(cost.memory));
                 report.row(&format!("{what}, {how}, peak memory"), memory, None);
@@ -85,7 +85,8 @@ pub fn is_possible(group: &str, programs: &[(&str, &str)]) -> bool {
 }
 
 fn compared(costs: Costs, report: &mut Report) {
-    let middles: BTreeMap<_, _> = costs.into_iter().map(|(key, costs)| (key, middle(costs))).collect();
+    let middles: BTreeMap<_, _> =
+        costs.into_iter().map(|(key, costs)| (key, compute_median(costs))).collect();
     let of = |what: &str, how: &str| {
         let found = middles.get(&(what.to_owned(), how.to_owned())).cloned();
         found.unwrap_or_else(|| Err(format!("{what} was not tried")))
@@ -131,13 +132,13 @@ fn tried(scratch: &Scratch, hosts: usize, times: usize) -> Result<Costs, Failure
         let (Some(what), Some(how), Some(cost)) = (words.next(), words.next(), words.next()) else {
             continue;
         };
-        costs.entry((what.to_owned(), how.to_owned())).or_default().push(read(what, cost));
+        costs.entry((what.to_owned(), how.to_owned())).or_default().push(parse_cost(what, cost));
     }
     Ok(costs)
 }
 
 /// Parses the output of `cargo xtask measure`.
-pub fn read(what: &str, cost: &str) -> Result<Cost, Failure> {
+pub fn parse_cost(what: &str, cost: &str) -> Result<Cost, Failure> {
     let cost: Value = serde_json::from_str(cost).map_err(|why| format!("{what}: {why}: {cost}"))?;
     let of = |name: &str| cost[name].as_u64().unwrap_or_default();
     match cost["status"].as_i64() {

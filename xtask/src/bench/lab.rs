@@ -3,7 +3,7 @@
 use super::Report;
 use super::measure::Failure;
 use super::scratch::Scratch;
-use super::scratch::cargo;
+use super::scratch::run_cargo;
 use super::table::Figure;
 
 /// The promised limit for the time of a restore, relative to the steps by hand.
@@ -12,7 +12,7 @@ const RESTORE_RATIO_MAX: f64 = 1.2;
 /// Runs an ignored test of one test file, and returns its output; `None` if this computer cannot run the test.
 fn run_lab_test(file: &str, name: &str, settings: &[&str]) -> Option<Result<String, Failure>> {
     let test = ["--workspace", "--test", file, "--", "--ignored", "--nocapture", name];
-    let output = cargo(&[&["test"], settings, &test].concat());
+    let output = run_cargo(&[&["test"], settings, &test].concat());
     let text =
         output.map(|output| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned());
     let skipped = text.as_ref().ok().and_then(|text| text.lines().find(|line| line.contains("SKIPPED")));

@@ -30,12 +30,12 @@ pub type Failure = String;
 ///
 /// Each run is measured in a separate process (`cargo xtask measure`), because the peak memory of children is
 /// the maximum over all children that a process ever had.
-pub fn median<S: AsRef<str>>(times: usize, command: &[S], accepted: &[i32]) -> Result<Cost, Failure> {
-    middle((0..times).map(|_| once(command, accepted)).collect())
+pub fn measure_median<S: AsRef<str>>(times: usize, command: &[S], accepted: &[i32]) -> Result<Cost, Failure> {
+    compute_median((0..times).map(|_| measure_once(command, accepted)).collect())
 }
 
 /// The median of each cost, or the first failure.
-pub fn middle(costs: Vec<Result<Cost, Failure>>) -> Result<Cost, Failure> {
+pub fn compute_median(costs: Vec<Result<Cost, Failure>>) -> Result<Cost, Failure> {
     let costs = costs.into_iter().collect::<Result<Vec<Cost>, Failure>>()?;
     let mut times: Vec<Duration> = costs.iter().map(|cost| cost.time).collect();
     let mut processors: Vec<Duration> = costs.iter().map(|cost| cost.processor).collect();
@@ -48,7 +48,7 @@ pub fn middle(costs: Vec<Result<Cost, Failure>>) -> Result<Cost, Failure> {
 }
 
 /// Runs a command once.
-pub fn once<S: AsRef<str>>(command: &[S], accepted: &[i32]) -> Result<Cost, Failure> {
+pub fn measure_once<S: AsRef<str>>(command: &[S], accepted: &[i32]) -> Result<Cost, Failure> {
     let command: Vec<&str> = command.iter().map(AsRef::as_ref).collect();
     let me = std::env::current_exe().map_err(|e| format!("where is this program? {e}"))?;
     let output = Command::new(me)
@@ -84,7 +84,7 @@ fn shown(command: &[&str]) -> String {
 
 /// The measuring process: runs the command and prints its cost as JSON. Discards its output, and keeps its
 /// error messages.
-pub fn measure(command: &[&str]) -> io::Result<()> {
+pub fn run_and_print_cost(command: &[&str]) -> io::Result<()> {
     let (program, arguments) = command.split_first().ok_or_else(|| io::Error::other("nothing to measure"))?;
     let start = Instant::now();
     let status = Command::new(program).args(arguments).stdout(Stdio::null()).status()?;

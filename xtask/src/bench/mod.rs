@@ -56,13 +56,13 @@ const GROUPS: &[Group] = &[
     Group { name: "converged", run: converged },
     Group { name: "converging", run: converging },
     Group { name: "events", run: events::compare_log_lengths },
-    Group { name: "hosts", run: hosts::hosts },
-    Group { name: "again", run: again::again },
+    Group { name: "hosts", run: hosts::measure_hosts },
+    Group { name: "again", run: again::measure_second_apply },
     Group { name: "evaluation", run: lab::measure_evaluation },
     Group { name: "restore", run: lab::compare_restores },
     Group { name: "charts", run: lab::measure_charts },
     Group { name: "peers", run: lab::count_sent_bytes },
-    Group { name: "boot", run: boot::boot },
+    Group { name: "boot", run: boot::measure_network_boot },
 ];
 
 /// Runs these groups of measurements, or all, with the binary that `make bench` created.
@@ -146,7 +146,7 @@ fn small(scratch: &Scratch, report: &mut Report) {
         scratch.binary_size().map(Figure::Bytes),
         Some(Figure::Bytes(25 * MIB)),
     );
-    let version = measure::median(21, &[scratch.binary(), "--version"], &[0]);
+    let version = measure::measure_median(21, &[scratch.binary(), "--version"], &[0]);
     report.row(
         "nix8s --version",
         version.map(|cost| Figure::Time(cost.time)),
@@ -163,15 +163,15 @@ fn cold(scratch: &Scratch, report: &mut Report) {
     ] {
         let config = scratch.config("cold", fleet);
         let what = format!("validate {} machines in {} clusters", fleet.machines(), fleet.clusters);
-        let validate = measure::median(times_run, &scratch.command(&config, &["validate"]), &[0]);
+        let validate = measure::measure_median(times_run, &scratch.command(&config, &["validate"]), &[0]);
         report.cost(&what, &validate, limit, memory);
         let what = format!("plan {} blank machines in {} clusters", fleet.machines(), fleet.clusters);
         let mut plans = Vec::new();
         for _ in 0..times_run {
             scratch.forget("cold");
-            plans.push(measure::once(&scratch.simulated(&config, "cold", &["plan"]), PLANNED));
+            plans.push(measure::measure_once(&scratch.simulated(&config, "cold", &["plan"]), PLANNED));
         }
-        let plan = measure::middle(plans);
+        let plan = measure::compute_median(plans);
         report.cost(&what, &plan, limit, memory);
         times.push([validate, plan]);
     }
@@ -187,7 +187,7 @@ fn cold(scratch: &Scratch, report: &mut Report) {
 
 /// Measures what the loop does for ten thousand machines if nothing has changed, in one process.
 fn replan(_scratch: &Scratch, report: &mut Report) {
-    let took = scratch::example("replan");
+    let took = scratch::run_example("replan");
     let figure = |name: &str| {
         let nanos = took.clone().map(|document| document[name].as_u64().unwrap_or(u64::MAX));
         nanos.map(|nanos| Figure::Time(Duration::from_nanos(nanos)))
@@ -204,15 +204,18 @@ fn converged(scratch: &Scratch, report: &mut Report) {
         let cluster = fleet::cluster_name(cluster);
         let apply =
             scratch.simulated(&config, "many", &["apply", &cluster, "--yes", "--quiet", "--timeout", LONG]);
-        if let Err(why) = measure::once(&apply, &[0]) {
+        if let Err(why) = measure::measure_once(&apply, &[0]) {
             report.row("converging 100 clusters, to measure on", Err(why), None);
             return;
         }
     }
-    let status = measure::median(11, &scratch.simulated(&config, "many", &["status"]), &[0]);
+    let status = measure::measure_median(11, &scratch.simulated(&config, "many", &["status"]), &[0]);
     report.cost("status of 10000 machines", &status, Duration::from_millis(150), None);
-    let plan =
-        measure::median(11, &scratch.simulated(&config, "many", &["plan", "--detailed-exitcode"]), &[0]);
+    let plan = measure::measure_median(
+        11,
+        &scratch.simulated(&config, "many", &["plan", "--detailed-exitcode"]),
+        &[0],
+    );
     // This opens a hundred simulated worlds, which the loop never does: the promise is about planning, see
     // `replan`.
     report.cost("plan again in a new process, 10000 machines without change", &plan, REPLAN_COLD, None);
@@ -236,9 +239,9 @@ fn converging(scratch: &Scratch, report: &mut Report) {
         for _ in 0..times_run {
             scratch.forget(&state);
             let apply = ["apply", &fleet.last_cluster(), "--yes", "--quiet", "--timeout", LONG];
-            costs.push(measure::once(&scratch.simulated(&config, &state, &apply), &[0]));
+            costs.push(measure::measure_once(&scratch.simulated(&config, &state, &apply), &[0]));
         }
-        times.push(measure::middle(costs));
+        times.push(measure::compute_median(costs));
     }
     let limit = Duration::from_secs(10);
     report.cost("converging 1000 machines from blank", &times[0], limit, None);

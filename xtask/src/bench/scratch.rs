@@ -119,15 +119,15 @@ fn subjects(document: &Value, machines: &mut BTreeSet<String>) {
 }
 
 /// Builds and runs an example of the simulation, and parses its output.
-pub fn example(name: &str) -> Result<Value, Failure> {
-    let output = cargo(&["run", "--release", "-p", "nix8s-sim", "--example", name])?;
+pub fn run_example(name: &str) -> Result<Value, Failure> {
+    let output = run_cargo(&["run", "--release", "-p", "nix8s-sim", "--example", name])?;
     serde_json::from_slice(&output.stdout)
         .map_err(|e| format!("the example {name}: {e}: {}", String::from_utf8_lossy(&output.stderr)))
 }
 
 /// Builds a program of the workspace that is only for tests, and returns its path.
-pub fn build(name: &str) -> Result<PathBuf, Failure> {
-    let output = cargo(&["build", "--release", "-p", name])?;
+pub fn build_program(name: &str) -> Result<PathBuf, Failure> {
+    let output = run_cargo(&["build", "--release", "-p", name])?;
     if output.status.success() {
         Ok(built("release")?.join(name))
     } else {
@@ -136,7 +136,7 @@ pub fn build(name: &str) -> Result<PathBuf, Failure> {
 }
 
 /// Runs a Cargo command in this workspace.
-pub fn cargo(arguments: &[&str]) -> Result<Output, Failure> {
+pub fn run_cargo(arguments: &[&str]) -> Result<Output, Failure> {
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let manifest = concat!(env!("CARGO_MANIFEST_DIR"), "/../Cargo.toml");
     Command::new(cargo)

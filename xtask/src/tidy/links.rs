@@ -10,8 +10,8 @@ use crate::repository::Repository;
 pub fn check(repository: &Repository) -> Vec<String> {
     let mut complaints = Vec::new();
     for file in repository.ending(".md") {
-        for (line, number) in prose(&file.text) {
-            for target in targets(line) {
+        for (line, number) in prose_lines(&file.text) {
+            for target in find_link_targets(line) {
                 if let Some(why) = wrong(repository, &file.path, target) {
                     complaints.push(format!("{}:{number}: {target}: {why}", file.path));
                 }
@@ -22,7 +22,7 @@ pub fn check(repository: &Repository) -> Vec<String> {
 }
 
 /// Lines outside fenced code, with their numbers.
-pub fn prose(text: &str) -> impl Iterator<Item = (&str, usize)> {
+pub fn prose_lines(text: &str) -> impl Iterator<Item = (&str, usize)> {
     let mut fenced = false;
     text.lines().zip(1..).filter(move |(line, _)| {
         let fence = line.trim_start().starts_with("```");
@@ -32,7 +32,7 @@ pub fn prose(text: &str) -> impl Iterator<Item = (&str, usize)> {
 }
 
 /// The targets of `[text](target)`.
-pub fn targets(line: &str) -> impl Iterator<Item = &str> {
+pub fn find_link_targets(line: &str) -> impl Iterator<Item = &str> {
     line.split("](").skip(1).filter_map(|rest| rest.split_once(')').map(|(target, _)| target))
 }
 
@@ -73,7 +73,7 @@ pub fn relative_to(from: &str, path: &str) -> PathBuf {
 /// Anchors of a document's headings, as code hosts generate them: lower case, dashes for spaces, no
 /// punctuation.
 fn headings(text: &str) -> impl Iterator<Item = String> {
-    prose(text).filter(|(line, _)| line.starts_with('#')).map(|(line, _)| {
+    prose_lines(text).filter(|(line, _)| line.starts_with('#')).map(|(line, _)| {
         let title = line.trim_start_matches('#').trim().to_lowercase();
         let kept = title.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
         kept.map(|c| if c == ' ' { '-' } else { c }).collect()

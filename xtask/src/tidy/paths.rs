@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::links::prose;
+use super::links::prose_lines;
 use crate::repository::Repository;
 
 /// Documents about the code. Other documents name files of users and machines.
@@ -16,7 +16,7 @@ pub fn check(repository: &Repository) -> Vec<String> {
     let known = known(repository);
     let mut complaints = Vec::new();
     for file in DOCUMENTS.iter().filter_map(|name| repository.file(name)) {
-        for (line, number) in prose(&file.text) {
+        for (line, number) in prose_lines(&file.text) {
             let wrong = line.split('`').skip(1).step_by(2).filter(|word| is_path(word));
             let wrong = wrong.filter(|path| !known.contains(path.trim_end_matches('/')));
             complaints.extend(wrong.map(|path| format!("{}:{number}: there is no {path}", file.path)));

@@ -1,8 +1,8 @@
 //! The book's table of contents has every page in docs exactly once.
 
-use super::links::prose;
+use super::links::find_link_targets;
+use super::links::prose_lines;
 use super::links::relative_to;
-use super::links::targets;
 use crate::repository::Repository;
 
 /// The path of the table of contents.
@@ -13,8 +13,8 @@ pub fn check(repository: &Repository) -> Vec<String> {
     let Some(summary) = repository.file(SUMMARY) else {
         return vec![format!("there is no {SUMMARY}")];
     };
-    let named: Vec<String> = prose(&summary.text)
-        .flat_map(|(line, _)| targets(line))
+    let named: Vec<String> = prose_lines(&summary.text)
+        .flat_map(|(line, _)| find_link_targets(line))
         .map(|target| relative_to(SUMMARY, target).to_string_lossy().into_owned())
         .collect();
     let pages =

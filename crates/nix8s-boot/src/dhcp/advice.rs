@@ -33,7 +33,7 @@ fn bytes(number: u16) -> String {
 
 /// The lines for the configuration of another server. iPXE sends a DHCP request of its own, and must get the script:
 /// with the loader again, it would load itself for ever.
-pub fn settings(other: Other, server: Ipv4Addr, http_port: u16, files: &Loaders) -> String {
+pub fn render_server_settings(other: Other, server: Ipv4Addr, http_port: u16, files: &Loaders) -> String {
     let script = format!("http://{server}:{http_port}/autoexec.ipxe");
     // UEFI HTTP boot wants a URL, and an answer with its own class.
     let http = files.of(HTTP_BOOT).map(|file| format!("http://{server}:{http_port}/loader/{file}"));

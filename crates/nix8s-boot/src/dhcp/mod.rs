@@ -93,7 +93,12 @@ impl Answer {
 }
 
 /// Answers a message.
-pub fn answer(request: &Request<'_>, settings: &Settings, leases: &mut Leases, now: Timestamp) -> Answer {
+pub fn answer_request(
+    request: &Request<'_>,
+    settings: &Settings,
+    leases: &mut Leases,
+    now: Timestamp,
+) -> Answer {
     let packet = request.packet;
     if packet.from_server {
         return Answer::default();

@@ -48,7 +48,7 @@ impl Server {
     fn ask(&mut self, packet: &Packet, port: Port, file: Option<&str>) -> Answer {
         let from = SocketAddrV4::new(packet.client, 68);
         let request = Request { packet, from, port, file };
-        answer(&request, &self.settings, &mut self.leases, Timestamp::UNIX_EPOCH)
+        answer_request(&request, &self.settings, &mut self.leases, Timestamp::UNIX_EPOCH)
     }
 
     fn reply(

@@ -27,7 +27,7 @@ const FILES_EACH: u64 = 4;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Serves each connection in a task of its own, until the future is dropped.
-pub async fn each<F>(
+pub async fn serve_connections<F>(
     server: &Server,
     listener: TcpListener,
     serve: impl Fn(TcpStream, Client) -> F,

@@ -33,7 +33,7 @@ const REPORT_MAX: usize = 64 << 10;
 struct Refusal(StatusCode, Problem, String);
 
 /// Answers a report.
-pub async fn discovered(
+pub async fn handle_discovery_report(
     State(server): State<Arc<Server>>,
     Extension(Client(from)): Extension<Client>,
     Path((mac, token)): Path<(String, String)>,

@@ -51,7 +51,7 @@ const LINGER: Duration = Duration::from_secs(2);
 pub struct Client(pub IpAddr);
 
 /// Serves HTTP. Errors only end the connection: the client tries again.
-pub async fn plain(mut stream: TcpStream, client: Client, routes: Router) {
+pub async fn serve_http(mut stream: TcpStream, client: Client, routes: Router) {
     limit(&stream);
     let (handover, routes) = (&Handover::default(), TowerToHyperService::new(routes));
     let service = service_fn(|mut request: Request<Incoming>| {
@@ -91,7 +91,7 @@ pub async fn plain(mut stream: TcpStream, client: Client, routes: Router) {
 }
 
 /// Serves HTTPS.
-pub async fn secure(handshake: Accept<TcpStream>, client: Client, routes: Router) {
+pub async fn serve_https(handshake: Accept<TcpStream>, client: Client, routes: Router) {
     handshake.get_ref().inspect(|stream| limit(stream));
     let Ok(Ok(mut stream)) = tokio::time::timeout(PATIENCE, handshake).await else { return };
     let routes = TowerToHyperService::new(routes);

@@ -19,7 +19,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::range::Part;
-use super::range::part;
+use super::range::parse_range;
 
 /// How much is sent before other connections get their turn. More delays boot scripts, and less slows downloads.
 const TURN: u64 = 256 << 10;
@@ -61,7 +61,7 @@ fn send_some(file: &File, at: u64, count: usize, stream: &TcpStream) -> io::Resu
 }
 
 /// Answers a request for a file.
-pub fn file(path: &Path, method: &Method, headers: &HeaderMap) -> Response {
+pub fn serve_file(path: &Path, method: &Method, headers: &HeaderMap) -> Response {
     match answer(path, method, headers) {
         Ok(response) => response,
         Err(error) if error.kind() == io::ErrorKind::NotFound => StatusCode::NOT_FOUND.into_response(),
@@ -82,7 +82,7 @@ fn answer(path: &Path, method: &Method, headers: &HeaderMap) -> io::Result<Respo
     }
     // If the file has changed, a part of it does not match the rest that the client has.
     let is_same = header_value(header::IF_RANGE).is_none_or(|known| known == tag);
-    let wanted = part(header_value(header::RANGE).filter(|_| is_same), size);
+    let wanted = parse_range(header_value(header::RANGE).filter(|_| is_same), size);
     let (status, from, to) = match wanted {
         Part::Whole => (StatusCode::OK, 0, size),
         Part::Some(from, to) => (StatusCode::PARTIAL_CONTENT, from, to),

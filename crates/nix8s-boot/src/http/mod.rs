@@ -39,24 +39,27 @@ use crate::state::Booting;
 use crate::tls::Identity;
 
 /// Serves what machines boot.
-pub async fn files(server: Arc<Server>, listener: TcpListener) -> io::Result<()> {
+pub async fn serve_boot_files(server: Arc<Server>, listener: TcpListener) -> io::Result<()> {
     let routes = Router::new()
         .route("/autoexec.ipxe", get(first))
         .route("/boot/{mac}", get(script))
         .route("/image/{name}/{part}", get(image))
         .route("/loader/{*name}", get(loader))
         .with_state(Arc::clone(&server));
-    accept::each(&server, listener, |stream, client| connection::plain(stream, client, routes.clone())).await
+    accept::serve_connections(&server, listener, |stream, client| {
+        connection::serve_http(stream, client, routes.clone())
+    })
+    .await
 }
 
 /// Accepts the reports of installers.
-pub async fn reports(server: Arc<Server>, listener: TcpListener, identity: Identity) -> io::Result<()> {
+pub async fn serve_reports(server: Arc<Server>, listener: TcpListener, identity: Identity) -> io::Result<()> {
     let routes = Router::new()
-        .route("/v1/nodes/{mac}/{token}/discovered", post(callback::discovered))
+        .route("/v1/nodes/{mac}/{token}/discovered", post(callback::handle_discovery_report))
         .with_state(Arc::clone(&server));
     let tls = TlsAcceptor::from(identity.config);
-    accept::each(&server, listener, |stream, client| {
-        connection::secure(tls.accept(stream), client, routes.clone())
+    accept::serve_connections(&server, listener, |stream, client| {
+        connection::serve_https(tls.accept(stream), client, routes.clone())
     })
     .await
 }
@@ -114,7 +117,7 @@ async fn image(
 ) -> Response {
     let path = Part::of(&part).and_then(|part| server.with(|state| state.images.path(&name, part)));
     match path {
-        Some(path) => file::file(&path, &method, &headers),
+        Some(path) => file::serve_file(&path, &method, &headers),
         None => StatusCode::NOT_FOUND.into_response(),
     }
 }

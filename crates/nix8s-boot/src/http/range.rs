@@ -12,7 +12,7 @@ pub enum Part {
 }
 
 /// Parses `Range` for a file of this size. Invalid and multiple ranges are answered with the whole file, as the RFC allows.
-pub fn part(header: Option<&str>, size: u64) -> Part {
+pub fn parse_range(header: Option<&str>, size: u64) -> Part {
     let Some((first, last)) = header.and_then(|text| text.strip_prefix("bytes=")?.split_once('-')) else {
         return Part::Whole;
     };
@@ -48,10 +48,10 @@ mod tests {
             (Some("lines=1-2"), Part::Whole),
             (Some("bytes=18446744073709551615-18446744073709551615"), Part::None),
         ] {
-            assert_eq!(part(header, 10), expected, "{header:?}");
+            assert_eq!(parse_range(header, 10), expected, "{header:?}");
         }
         for header in ["bytes=-5", "bytes=0-", "bytes=0-0"] {
-            assert_eq!(part(Some(header), 0), Part::None, "{header} of an empty file");
+            assert_eq!(parse_range(Some(header), 0), Part::None, "{header} of an empty file");
         }
     }
 }

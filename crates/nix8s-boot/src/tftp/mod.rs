@@ -42,7 +42,7 @@ impl Transfers {
     ) -> Option<News> {
         let news = |got: String, why: &str| News::new("TFTP", got, why).at(from.ip());
         let mut refuse = |name: &str, code, why| {
-            send(&packet::error(code, why));
+            send(&packet::encode_error(code, why));
             news(format!("no {}", shown(name)), why)
         };
         match Packet::parse(bytes) {

@@ -71,18 +71,18 @@ impl<'a> Packet<'a> {
 const OPTIONS_MAX: usize = 16;
 
 /// A packet with a block of a file.
-pub fn data(block: u16, bytes: &[u8]) -> Vec<u8> {
+pub fn encode_data(block: u16, bytes: &[u8]) -> Vec<u8> {
     [&[0, 3], &block.to_be_bytes()[..], bytes].concat()
 }
 
 /// A packet with the accepted options.
-pub fn granted(options: &[(&str, usize)]) -> Vec<u8> {
+pub fn encode_option_ack(options: &[(&str, usize)]) -> Vec<u8> {
     let texts = options.iter().map(|(name, value)| format!("{name}\0{value}\0"));
     [vec![0, 6], texts.collect::<String>().into_bytes()].concat()
 }
 
 /// A packet with an error.
-pub fn error(code: Code, text: &str) -> Vec<u8> {
+pub fn encode_error(code: Code, text: &str) -> Vec<u8> {
     [&[0, 5, 0, code as u8], text.as_bytes(), &[0]].concat()
 }
 

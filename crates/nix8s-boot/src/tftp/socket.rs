@@ -25,7 +25,7 @@ const TICK: Duration = Duration::from_millis(50);
 const BATCH: usize = 64;
 
 /// Answers requests until the future is dropped.
-pub async fn serve(server: Arc<Server>, socket: UdpSocket) -> io::Result<()> {
+pub async fn serve_requests(server: Arc<Server>, socket: UdpSocket) -> io::Result<()> {
     socket.set_nonblocking(false)?;
     socket.set_read_timeout(Some(TICK))?;
     let alive = Arc::new(());

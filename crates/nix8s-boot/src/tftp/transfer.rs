@@ -74,7 +74,7 @@ impl Transfer {
             block: block.unwrap_or(512),
             window: window.unwrap_or(1),
             patience: seconds.map_or(PATIENCE, |seconds| Duration::from_secs(seconds as u64)),
-            granted: (!granted.is_empty()).then(|| packet::granted(&granted)),
+            granted: (!granted.is_empty()).then(|| packet::encode_option_ack(&granted)),
             had: 0,
             sent: 0,
             tries: 0,
@@ -160,10 +160,10 @@ impl Transfer {
         let last = (self.had + self.window).min(self.blocks());
         for at in self.sent..last {
             let Some(bytes) = self.file.part(at * self.block, self.block) else {
-                return send(&packet::error(packet::Code::Access, "the file cannot be read"));
+                return send(&packet::encode_error(packet::Code::Access, "the file cannot be read"));
             };
             // Block numbers start at 1, and wrap around to 0.
-            send(&packet::data((at + 1) as u16, &bytes));
+            send(&packet::encode_data((at + 1) as u16, &bytes));
         }
         self.sent = last;
     }

@@ -19,7 +19,7 @@ use crate::world::World;
 /// Fetches the admin kubeconfig from a control plane that nix8s has installed, preferably from a control plane with quorum.
 pub async fn find_kubeconfig(world: &World) -> Option<String> {
     let names: Vec<_> = world.cluster.managed_control_planes().map(|machine| &machine.name).collect();
-    let answers = join_all(names.iter().map(|name| machine::inspect(world, name))).await;
+    let answers = join_all(names.iter().map(|name| machine::inspect_machine(world, name))).await;
     let installed =
         names.into_iter().zip(answers).filter(|(name, seen)| sharing::is_installed(world, name, seen));
     let members =

@@ -43,7 +43,7 @@ pub enum LoopEnd {
 ///
 /// # Errors
 /// When the state directory cannot be read or written. Running steps are dropped; the next run resumes them.
-pub async fn keep(
+pub async fn keep_converged(
     world: &World,
     wake: &Wake,
     stop: &mut Stop,
@@ -53,7 +53,7 @@ pub async fn keep(
     let (sender, settled) = watch::channel(BTreeSet::new());
     let (queue, queued) = mpsc::channel(webhook::QUEUE);
     let notified = webhook::send_notifications(world, queued, tell.clone());
-    let supervised = user_reconcilers::supervise(world, settled, wake.touches(), tell);
+    let supervised = user_reconcilers::supervise_reconcilers(world, settled, wake.touches(), tell);
     let kept = async {
         let mut hear = ForwardingObserver { hear, messages, settled: Some(sender) };
         // Users' reconcilers end with the loop, because it drops the sender that they listen to.

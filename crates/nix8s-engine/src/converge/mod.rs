@@ -60,14 +60,14 @@ use claim::Claim;
 pub use claim::Exclusive;
 use claim::LeaseState;
 pub use keep::LoopEnd;
-pub use keep::keep;
+pub use keep::keep_converged;
 use nix8s_core::approval::Task;
 use patience::Patience;
-use patience::expected;
+use patience::decide_patience;
 use patience::given_up;
 use patience::next_observation;
-use patience::patience;
-use patience::signed;
+use patience::schedule_next_observation;
+use patience::to_signed_duration;
 use records::Records;
 use waiting::Waiting;
 
@@ -154,7 +154,7 @@ pub async fn converge(
 /// Runs users' one-shots once: their work is part of the desired state.
 async fn reconcilers(world: &World, hear: &mut dyn Observer) -> Vec<ReconcilerStatus> {
     let (tell, mut messages) = mpsc::channel(user_reconcilers::MESSAGES);
-    let outcome = user_reconcilers::once(world, &tell).await;
+    let outcome = user_reconcilers::run_one_shots(world, &tell).await;
     while let Ok(text) = messages.try_recv() {
         hear.hear(&Progress::Warning { text });
     }
@@ -433,7 +433,7 @@ impl<'a> Run<'a> {
             self.moved = now;
         }
         let settings = &self.world.cluster.reconciler;
-        let mut limit = patience(&plan.waits, settings.interval, self.patience);
+        let mut limit = decide_patience(&plan.waits, settings.interval, self.patience);
         if self.report.done > 0 {
             limit = limit.allow_for_new_kinds(&plan.waits);
         }
@@ -443,7 +443,7 @@ impl<'a> Run<'a> {
                 let waits: Vec<Wait> = waits.collect();
                 return Some(if waits.is_empty() { Ending::Converged } else { Ending::InPart { waits } });
             }
-            Patience::For(limit) if now.duration_since(self.moved) >= signed(limit) => {
+            Patience::For(limit) if now.duration_since(self.moved) >= to_signed_duration(limit) => {
                 return Some(given_up(plan.waits.clone()));
             }
             Patience::For(_) | Patience::UntilTimeout => {}
@@ -452,7 +452,8 @@ impl<'a> Run<'a> {
             return Some(Ending::TimedOut { waits: plan.waits.clone() });
         }
         let until = next_observation(&plan.waits, now, settings.interval).min(self.deadline);
-        let until = expected(&plan.waits, self.moved, probed, now).map_or(until, |at| at.min(until));
+        let until =
+            schedule_next_observation(&plan.waits, self.moved, probed, now).map_or(until, |at| at.min(until));
         hear.hear(&Progress::Waiting { waits: Arc::new(plan.waits.clone()), until });
         self.pause(Duration::try_from(until.duration_since(now)).unwrap_or_default(), stop).await
     }

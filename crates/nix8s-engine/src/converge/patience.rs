@@ -48,7 +48,7 @@ impl Patience {
 }
 
 /// How long these waits are worth waiting for.
-pub(super) fn patience(waits: &[Wait], interval: Duration, patience: Duration) -> Patience {
+pub(super) fn decide_patience(waits: &[Wait], interval: Duration, patience: Duration) -> Patience {
     // What concerns the whole cluster blocks everything else.
     let blocks_all = |wait: &Wait| {
         let is_for_all =
@@ -130,13 +130,13 @@ fn resolves_itself(cause: Cause) -> bool {
 }
 
 /// A duration for arithmetic with timestamps.
-pub(super) fn signed(duration: Duration) -> SignedDuration {
+pub(super) fn to_signed_duration(duration: Duration) -> SignedDuration {
     SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX)
 }
 
 /// When to observe again while machines are expected: soon after the last change, then less and less often, so that
 /// observing takes at most half of the time. `None` if no machine is expected, or its time is known.
-pub(super) fn expected(
+pub(super) fn schedule_next_observation(
     waits: &[Wait],
     moved: Timestamp,
     probed: Timestamp,
@@ -186,7 +186,7 @@ mod tests {
         let (name, now): (MachineName, _) = ("cp2".parse().unwrap(), Timestamp::UNIX_EPOCH);
         let reason = Reason::MayRecover { name: name.clone(), why: nix8s_core::plan::Purpose::NotReady };
         let wait = Wait::new(Some(name), reason, Some(now + Duration::from_secs(30)));
-        assert_eq!(expected(&[wait], now, now, now), Some(now + EXPECTED_MIN));
+        assert_eq!(schedule_next_observation(&[wait], now, now, now), Some(now + EXPECTED_MIN));
     }
 
     #[test]
@@ -196,8 +196,8 @@ mod tests {
         let cluster = Wait::new(None, Reason::NotAllWereSeen { silent: [&name].into_iter().collect() }, None);
         let key = Reason::HostKeyUnknown { name: name.clone(), fingerprint: "SHA256:a".to_owned() };
         let mut waits = [cluster, Wait::new(Some(name), key, None)];
-        assert_eq!(patience(&waits, PAUSE_MIN, minutes), Patience::For(Duration::ZERO));
+        assert_eq!(decide_patience(&waits, PAUSE_MIN, minutes), Patience::For(Duration::ZERO));
         waits[1].cause = Cause::NotThereYet;
-        assert_eq!(patience(&waits, PAUSE_MIN, minutes), Patience::For(minutes));
+        assert_eq!(decide_patience(&waits, PAUSE_MIN, minutes), Patience::For(minutes));
     }
 }

@@ -47,7 +47,7 @@ impl Records {
         if let Err(error) = self.overviews.write(store, &world.cluster, seen, plan, &world.approval) {
             hear.hear(&Progress::Warning { text: format!("writing {}: {error}", layout::OVERVIEW) });
         }
-        if let Err(error) = last_observation::keep(store, seen) {
+        if let Err(error) = last_observation::save(store, seen) {
             hear.hear(&Progress::Warning { text: format!("writing {}: {error}", layout::LAST_OBSERVATION) });
         }
     }

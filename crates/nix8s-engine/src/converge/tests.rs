@@ -15,8 +15,8 @@ use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 
 use super::patience::Patience;
+use super::patience::decide_patience;
 use super::patience::next_observation;
-use super::patience::patience;
 use super::*;
 use crate::port::ExecError;
 use crate::port::Store;
@@ -95,7 +95,7 @@ async fn a_run_ends_with_its_time() {
 #[tokio::test(start_paused = true)]
 async fn a_waiting_run_stops_at_once() {
     let fakes = silent();
-    let (stopper, mut stop) = stop::pair();
+    let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(100)).await;
         stopper.ask();
@@ -194,7 +194,7 @@ fn wait(cause: Cause, until: Option<i64>) -> Wait {
 #[test]
 fn patience_follows_what_could_still_happen() {
     let interval = Duration::from_secs(30);
-    let limit = |waits: &[Wait]| patience(waits, interval, PATIENCE);
+    let limit = |waits: &[Wait]| decide_patience(waits, interval, PATIENCE);
     assert_eq!(limit(&[]), Patience::NoneLeft);
     assert_eq!(limit(&[wait(Cause::Skipped, None)]), Patience::NoneLeft);
     assert_eq!(limit(&[wait(Cause::GivenUp, None)]), Patience::For(Duration::ZERO));
@@ -212,7 +212,7 @@ fn patience_follows_what_could_still_happen() {
 fn an_expected_machine_is_checked_soon_and_then_less_often() {
     let at = |second: i64| Timestamp::from_second(second).unwrap();
     let after = |waits: &[Wait], probed: i64, now: i64| {
-        expected(waits, at(0), at(probed), at(now)).map(|next| next.as_second() - now)
+        schedule_next_observation(waits, at(0), at(probed), at(now)).map(|next| next.as_second() - now)
     };
     let boots = [wait(Cause::Silent, None), wait(Cause::Earlier, None)];
     assert_eq!([0, 3, 10, 60].map(|now| after(&boots, now, now)), [Some(2), Some(2), Some(5), Some(30)]);
@@ -253,14 +253,14 @@ async fn kept(
 ) -> (LoopEnd, Vec<String>, Timestamp) {
     let world = fakes.world(cluster(Distribution::K3s, &[]));
     let mut heard = Heard::default();
-    let kept = keep(&world, &caller.listen(), stop, &mut heard).await.unwrap();
+    let kept = keep_converged(&world, &caller.listen(), stop, &mut heard).await.unwrap();
     (kept, heard.0, world.ports.clock.now())
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_loop_continues_where_apply_would_end_and_records_no_idle_runs() {
     let fakes = silent();
-    let (caller, (stopper, mut stop)) = (crate::wake::Caller::new(), stop::pair());
+    let (caller, (stopper, mut stop)) = (crate::wake::Caller::new(), stop::channel());
     let ask = async {
         tokio::time::sleep(Duration::from_secs(100_000)).await;
         stopper.ask();
@@ -296,7 +296,7 @@ async fn a_loop_is_woken_and_begins_again_with_another_configuration() {
 #[tokio::test(start_paused = true)]
 async fn the_work_of_a_loop_is_recorded() {
     let fakes = blank();
-    let (caller, (stopper, mut stop)) = (crate::wake::Caller::new(), stop::pair());
+    let (caller, (stopper, mut stop)) = (crate::wake::Caller::new(), stop::channel());
     let ask = async {
         tokio::time::sleep(Duration::from_secs(1000)).await;
         stopper.ask();

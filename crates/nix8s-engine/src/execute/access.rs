@@ -6,18 +6,21 @@ use nix8s_core::event::Failure;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 
-use super::failure::hint;
 use super::failure::permanent;
+use super::failure::with_hint;
 use crate::world::World;
 
 /// How to reach a machine.
 ///
 /// # Errors
 /// When it is neither in the configuration nor in the state directory.
-pub fn machine<'a>(world: &'a World, name: &MachineName) -> Result<&'a Arc<Machine>, Failure> {
+pub fn find_machine<'a>(world: &'a World, name: &MachineName) -> Result<&'a Arc<Machine>, Failure> {
     world.machine(name).ok_or_else(|| {
         let lost =
             permanent(format!("the address of {name} is neither in the configuration nor in the state"));
-        hint(lost, format!("add it to the configuration again, or run `nix8s node delete --lost {name}`"))
+        with_hint(
+            lost,
+            format!("add it to the configuration again, or run `nix8s node delete --lost {name}`"),
+        )
     })
 }

@@ -15,10 +15,10 @@ use nix8s_core::tool::bmc::Resource;
 use nix8s_core::tool::last_lines;
 use serde_json::Value;
 
-use super::failure::hint;
 use super::failure::no_answer;
 use super::failure::permanent;
 use super::failure::transient;
+use super::failure::with_hint;
 use crate::user_secrets::resolve_with;
 use crate::world::World;
 
@@ -83,7 +83,7 @@ impl<'a> Session<'a> {
             (None, _) => return Ok(false),
         };
         let message = format!("the BMC at {} belongs to another machine: {difference}", self.bmc.address);
-        Err(hint(
+        Err(with_hint(
             permanent(message),
             format!("correct `power.address`, then run `nix8s node retry {}`", machine.name),
         ))
@@ -107,7 +107,7 @@ impl<'a> Session<'a> {
             members => {
                 let message = format!("the BMC at {} manages {} systems", self.bmc.address, members.len());
                 let example = members.first().map_or("/redfish/v1/Systems/1", |member| &member.path);
-                Err(hint(
+                Err(with_hint(
                     permanent(message),
                     format!("add the path of one system to `power.address`, such as {example}"),
                 ))
@@ -153,7 +153,7 @@ impl<'a> Session<'a> {
             CURL_DISTRUSTS => {
                 let advice =
                     "set `power.ca` to a file with the BMC's certificate, or set `power.insecure: true`";
-                return Err(hint(self.explain("has a TLS certificate that is not trusted"), advice));
+                return Err(with_hint(self.explain("has a TLS certificate that is not trusted"), advice));
             }
             _ => return Err(self.explain(&format!("could not be reached: {}", last_lines(&output.stderr)))),
         }
@@ -190,7 +190,7 @@ impl<'a> Session<'a> {
     /// The login is not retried, because BMCs lock an account after a few wrong passwords.
     fn explain_refused_login(&self) -> Failure {
         let message = format!("the BMC at {} refused the user name or the password", self.bmc.address);
-        hint(
+        with_hint(
             permanent(message),
             "correct `power.username` or the secret in `power.password`, then run `nix8s node retry`",
         )

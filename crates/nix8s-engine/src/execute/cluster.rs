@@ -15,11 +15,11 @@ use nix8s_core::tool::on_node;
 use nix8s_core::tool::secrets;
 
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::failure::from_kube;
 use super::failure::run;
 use super::failure::transient;
-use super::join::rejoins;
+use super::join::set_rejoin_server;
 use crate::observe;
 use crate::state::layout::BACKUP;
 use crate::world::REQUEST;
@@ -43,10 +43,10 @@ pub async fn write_membership(
         return Err(transient("the membership data has changed since the plan was made"));
     }
     let command =
-        on_node::write_file(machine(world, name)?, on_node::MEMBERSHIP_FILE, membership.content.clone());
+        on_node::write_file(find_machine(world, name)?, on_node::MEMBERSHIP_FILE, membership.content.clone());
     run(world, "writing membership data", &command).await?;
     if let Some(server) = server {
-        rejoins(world, name, server).await?;
+        set_rejoin_server(world, name, server).await?;
     }
     Ok(None)
 }

@@ -13,7 +13,7 @@ use nix8s_core::tool::nix;
 use nix8s_core::tool::nix::Transfer;
 
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::failure::run;
 use super::failure::transient;
 use crate::world::World;
@@ -31,7 +31,7 @@ pub async fn copy_system(
     system: &StorePath,
     peer: Option<&MachineName>,
 ) -> StepResult {
-    let receiver = machine(world, name)?;
+    let receiver = find_machine(world, name)?;
     let note = match peer {
         Some(peer) => transfer_from_peer(world, peer, receiver, system).await.unwrap_or_else(|failure| {
             Some(format!(
@@ -52,7 +52,7 @@ async fn transfer_from_peer(
     receiver: &Machine,
     system: &StorePath,
 ) -> StepResult {
-    let sender = machine(world, peer)?;
+    let sender = find_machine(world, peer)?;
     let port = PORTS.start + u16::try_from(world.ports.rng.next() % PORTS.len() as u64).expect("a remainder");
     let (source, target) = (find_address(sender, port)?, find_address(receiver, port)?);
     let described = run(world, "listing the files of the system", &nix::describe_closure(system)).await?;

@@ -23,12 +23,12 @@ use nix8s_core::tool::terraform::CHANGES;
 use nix8s_core::tool::terraform::find_cloud;
 
 use super::StepResult;
-use super::failure::hint;
 use super::failure::no_answer;
 use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
 use super::failure::unknown_output;
+use super::failure::with_hint;
 use crate::state::created;
 use crate::state::layout;
 use crate::user_secrets;
@@ -39,7 +39,11 @@ const TERRAFORM_README: &[u8] = b"Written by nix8s. If the configuration names n
 which servers are yours: keep it.\n";
 
 /// Asks Terraform what it would change, and records the answer.
-pub async fn plan(world: &World, digest: &str, machines: &BTreeMap<MachineName, VmSettings>) -> StepResult {
+pub async fn plan_machines(
+    world: &World,
+    digest: &str,
+    machines: &BTreeMap<MachineName, VmSettings>,
+) -> StepResult {
     let terraform = terraform_of(world)?;
     let at = at(world, terraform);
     let machines = described(world, terraform, machines)?;
@@ -59,7 +63,7 @@ pub async fn plan(world: &World, digest: &str, machines: &BTreeMap<MachineName, 
     let asked = Some(world.ports.clock.now());
     if planned.status == CHANGES {
         let shown = ran(world, "reading Terraform's plan", &at.show(), &[0]).await?;
-        let known = recorded(world)?.machines;
+        let known = read_record(world)?.machines;
         let is_machine = |name: &MachineName| machines.contains_key(name) || known.contains_key(name);
         let shown = terraform::parse_plan(&shown.stdout, is_machine).map_err(|e| permanent(e.to_string()))?;
         let (changes, known) = (shown.changes, shown.known);
@@ -73,23 +77,23 @@ pub async fn plan(world: &World, digest: &str, machines: &BTreeMap<MachineName, 
         }
         let count = changes.len();
         let planned = Some(TerraformPlan { digest: digest.to_owned(), changes, known, dir: at.dir });
-        change(world, |record| (record.asked, record.planned) = (asked, planned))?;
+        update_record(world, |record| (record.asked, record.planned) = (asked, planned))?;
         return Ok(Some(format!("it would change {count} of its resources")));
     }
     record_outputs(world, &at, &machines).await?;
     let applied = Some(digest.to_owned());
-    change(world, |record| (record.asked, record.applied, record.planned) = (asked, applied, None))?;
+    update_record(world, |record| (record.asked, record.applied, record.planned) = (asked, applied, None))?;
     Ok(Some("everything is there".to_owned()))
 }
 
 /// Lets Terraform carry out its plan, and records where the machines are. After a failure, it is asked again.
-pub async fn apply(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> StepResult {
+pub async fn create_machines(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> StepResult {
     let at = at(world, terraform_of(world)?);
-    if recorded(world)?.planned.as_ref().is_none_or(|plan| plan.digest != digest) {
+    if read_record(world)?.planned.as_ref().is_none_or(|plan| plan.digest != digest) {
         return Err(transient("Terraform's plan has changed since it was checked"));
     }
     // On record before they exist: what exists after a failure is managed by nix8s.
-    change(world, |record| {
+    update_record(world, |record| {
         record.planned = None;
         record.ordered.extend(new.iter().cloned());
     })?;
@@ -97,7 +101,7 @@ pub async fn apply(world: &World, digest: &str, new: &BTreeSet<MachineName>) -> 
     let probed = record_outputs(world, &at, &BTreeMap::new()).await;
     applied?;
     probed?;
-    change(world, |record| record.applied = Some(digest.to_owned()))?;
+    update_record(world, |record| record.applied = Some(digest.to_owned()))?;
     Ok(None)
 }
 
@@ -109,7 +113,7 @@ async fn record_outputs(
 ) -> Result<(), Failure> {
     let output = ran(world, "reading Terraform's outputs", &at.output(), &[0]).await?;
     let places = terraform::parse_addresses(&output.stdout).map_err(|e| permanent(e.to_string()))?;
-    change(world, |record| {
+    update_record(world, |record| {
         // Those of Lima have a port on this computer.
         let before = std::mem::take(&mut record.machines);
         let (of_lima, before): (BTreeMap<_, _>, BTreeMap<_, _>) =
@@ -125,12 +129,12 @@ async fn record_outputs(
             record.machines.insert(name, CreatedMachine { is_managed, settings, ..place });
         }
     })?;
-    accept(world).await
+    accept_host_keys(world).await
 }
 
 /// Accepts the host keys that new machines were given, at the addresses in the record.
-pub(super) async fn accept(world: &World) -> Result<(), Failure> {
-    let Created { machines, ordered, .. } = recorded(world)?;
+pub(super) async fn accept_host_keys(world: &World) -> Result<(), Failure> {
+    let Created { machines, ordered, .. } = read_record(world)?;
     let there: BTreeSet<&MachineName> = ordered.iter().filter(|name| machines.contains_key(*name)).collect();
     if there.is_empty() {
         return Ok(());
@@ -141,7 +145,7 @@ pub(super) async fn accept(world: &World) -> Result<(), Failure> {
         &secrets::accept_first_boot_keys(&world.cluster.name, &there),
     )
     .await?;
-    change(world, |record| record.ordered.retain(|name| !there.contains(name)))
+    update_record(world, |record| record.ordered.retain(|name| !there.contains(name)))
 }
 
 fn terraform_of(world: &World) -> Result<&Terraform, Failure> {
@@ -197,16 +201,16 @@ fn about(world: &World, name: &MachineName, settings: &VmSettings) -> VmSettings
     settings
 }
 
-pub(super) fn recorded(world: &World) -> Result<Created, Failure> {
+pub(super) fn read_record(world: &World) -> Result<Created, Failure> {
     created::read(&*world.ports.store)
         .map_err(|error| transient(format!("reading {}: {error}", layout::CREATED)))
 }
 
 /// Changes the record as it is now: steps for other machines change it, too.
-pub(super) fn change(world: &World, change: impl FnOnce(&mut Created)) -> Result<(), Failure> {
-    let mut record = recorded(world)?;
+pub(super) fn update_record(world: &World, change: impl FnOnce(&mut Created)) -> Result<(), Failure> {
+    let mut record = read_record(world)?;
     change(&mut record);
-    created::keep(&*world.ports.store, &record)
+    created::save(&*world.ports.store, &record)
         .map_err(|error| transient(format!("writing {}: {error}", layout::CREATED)))
 }
 
@@ -245,7 +249,7 @@ async fn ran(world: &World, doing: &str, command: &Command, good: &[i32]) -> Res
         Some(known) => {
             let unlock = terraform::suggest_unlock_command(command, &output.stderr);
             let advice = unlock.map(|unlock| format!("{}: if none does now, run `{unlock}`", known.hint));
-            Failure { class: known.class, ..hint(failure, advice.as_deref().unwrap_or(known.hint)) }
+            Failure { class: known.class, ..with_hint(failure, advice.as_deref().unwrap_or(known.hint)) }
         }
         None => failure,
     })

@@ -31,7 +31,7 @@ pub fn bad_system(system: &StorePath, message: impl Into<String>) -> Failure {
 }
 
 /// Adds advice to a failure.
-pub fn hint(failure: Failure, hint: impl Into<String>) -> Failure {
+pub fn with_hint(failure: Failure, hint: impl Into<String>) -> Failure {
     Failure { hint: Some(hint.into()), ..failure }
 }
 
@@ -40,14 +40,14 @@ pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
     let message = format!("{doing}: {error}");
     match error {
         ExecError::Missing { program } => {
-            hint(permanent(message), format!("install {program}; `nix8s doctor` lists what is needed"))
+            with_hint(permanent(message), format!("install {program}; `nix8s doctor` lists what is needed"))
         }
-        ExecError::WrongKey { .. } | ExecError::UnknownKey { .. } => hint(
+        ExecError::WrongKey { .. } | ExecError::UnknownKey { .. } => with_hint(
             permanent(message),
             "compare it with what the machine's console shows; then run again with `--accept-host-key NODE=FINGERPRINT`",
         ),
         ExecError::Denied { message: ssh_message } => {
-            hint(permanent(message), nix8s_core::tool::ssh::choose_denied_hint(ssh_message))
+            with_hint(permanent(message), nix8s_core::tool::ssh::choose_denied_hint(ssh_message))
         }
         ExecError::Refused
         | ExecError::TimedOut
@@ -62,9 +62,9 @@ pub fn from_kube(doing: &str, error: &KubeError) -> Failure {
     let failure = transient(format!("{doing}: {error}"));
     match error {
         KubeError::NotAccepted { .. } => {
-            hint(failure, "its certificate may have expired: `nix8s kubeconfig` fetches a new one")
+            with_hint(failure, "its certificate may have expired: `nix8s kubeconfig` fetches a new one")
         }
-        KubeError::Forbidden { .. } => hint(
+        KubeError::Forbidden { .. } => with_hint(
             failure,
             "use the administrator's kubeconfig (`nix8s kubeconfig` fetches it), and check the cluster's admission policies",
         ),
@@ -82,10 +82,10 @@ pub fn from_output(doing: &str, command: &Command, output: &Output) -> Failure {
         None => unknown_output(doing, output),
     };
     match find_known_message(command, output) {
-        Some(known) => Failure { class: known.class, ..hint(failure, known.hint) },
+        Some(known) => Failure { class: known.class, ..with_hint(failure, known.hint) },
         None if nix::is_refused(&output.stderr) => {
             let failure = Failure { class: FailureClass::Permanent, ..failure };
-            hint(failure, "fix the configuration or its modules, then `nix8s node retry`")
+            with_hint(failure, "fix the configuration or its modules, then `nix8s node retry`")
         }
         None => failure,
     }

@@ -24,11 +24,11 @@ use serde::Serialize;
 
 use super::POLL;
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::blocked::ObstacleReporter;
 use super::failure::bad_system;
-use super::failure::hint;
 use super::failure::transient;
+use super::failure::with_hint;
 use crate::user_secrets;
 use crate::world::REQUEST;
 use crate::world::World;
@@ -57,7 +57,10 @@ pub struct HealthCheck {
 
 /// Runs every health check once, on every machine that is neither skipped nor removed, to display the results:
 /// it waits for nothing, and nothing depends on the answers.
-pub async fn ask(world: &World, history: &History) -> BTreeMap<MachineName, Vec<HealthCheck>> {
+pub async fn run_health_checks_once(
+    world: &World,
+    history: &History,
+) -> BTreeMap<MachineName, Vec<HealthCheck>> {
     let machines = world.cluster.machines.values();
     let machines = machines.filter(|machine| !machine.skip && !history.is_removed(&machine.name));
     stream::iter(machines)
@@ -91,19 +94,19 @@ async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
         all.push(gate("Ready", ready(world, machine).await));
         all.extend((machine.role == Role::ControlPlane).then(|| gate("etcd", votes(&probe, &machine.name))));
     }
-    all.extend(users::each(world, machine).await);
+    all.extend(users::run_user_checks(world, machine).await);
     all
 }
 
 /// Repeats the health checks until all pass and still pass after the soak; fails if that takes more tries than
 /// configured.
-pub async fn check(
+pub async fn wait_until_healthy(
     world: &World,
     name: &MachineName,
     system: &StorePath,
     hold: &mut ObstacleReporter,
 ) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     let gates = &world.cluster.gates;
     let tries = gates.retries.max(1);
     let mut last = Answer::NotAsked("it was not asked".to_owned());
@@ -120,7 +123,7 @@ pub async fn check(
         }
         Answer::NotAsked(why) => {
             let failure = transient(format!("its health checks could not be run: {why}"));
-            Err(hint(failure, "this does not count as a failure; nix8s tries again"))
+            Err(with_hint(failure, "this does not count as a failure; nix8s tries again"))
         }
     }
 }
@@ -299,7 +302,7 @@ mod tests {
         fakes.exec.on("cp1: nix8s on-node gates", [fails(1, "no such program")]);
         fakes.api.set("w1", node("1"));
         let world = fakes.world(cluster);
-        assert_eq!(describe_checks(&ask(&world, &History::default()).await), EXPECTED);
+        assert_eq!(describe_checks(&run_health_checks_once(&world, &History::default()).await), EXPECTED);
         assert_eq!(fakes.exec.ran("w2: ").len(), 1, "nothing is put on a machine that is not installed");
     }
 

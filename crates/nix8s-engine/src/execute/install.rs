@@ -31,14 +31,14 @@ use nix8s_core::tool::secrets;
 use nix8s_core::tool::unlock::RECOVERY_KEY;
 
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::failure::from_output;
-use super::failure::hint;
 use super::failure::no_answer;
 use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
 use super::failure::unknown_output;
+use super::failure::with_hint;
 use super::join;
 use super::system::ensure_planned_system;
 use super::system::find_derivation;
@@ -71,8 +71,8 @@ pub struct Install<'a> {
 }
 
 /// Erases and installs a machine, after the machine itself has confirmed that it is the planned one (rules 2 and 15).
-pub async fn install(world: &World, name: &MachineName, install: Install<'_>) -> StepResult {
-    let machine = machine(world, name)?;
+pub async fn install_machine(world: &World, name: &MachineName, install: Install<'_>) -> StepResult {
+    let machine = find_machine(world, name)?;
     if !install.provisioner.is_by_anywhere() {
         let kind = install.provisioner.as_str();
         return Err(permanent(format!("{kind} does not install machines in this version of nix8s")));
@@ -133,7 +133,7 @@ async fn boot_installer(
     if host_key.is_empty() {
         let message =
             "it has no SSH host key in /etc/ssh, and an installer would show a new one, which is not known";
-        return Err(hint(permanent(message), "boot an installer yourself, then `nix8s node retry`"));
+        return Err(with_hint(permanent(message), "boot an installer yourself, then `nix8s node retry`"));
     }
     // The installer uses the machine's host key, at a port for which none may be known. The machine reported the key
     // itself over a verified connection, so from now on no other key is accepted.
@@ -175,7 +175,7 @@ async fn ensure_system_fits(
     }
     // The failure is transient: the next plan sees the installer, and stays blocked until the cause is corrected.
     let advice = "nothing was erased. The machine runs an installer now; a restart boots its previous system";
-    Err(hint(transient(format!("{} {}", machine.name, MisfitList(misfits))), advice))
+    Err(with_hint(transient(format!("{} {}", machine.name, MisfitList(misfits))), advice))
 }
 
 /// The script that partitions the machine's disks, and its system, which must be the planned one; `None` if the machine
@@ -253,7 +253,7 @@ async fn confirm(world: &World, machine: &Machine, install: &Install<'_>) -> Res
         Ok(output) if output.status == 0 => Ok(output.stdout.trim().to_owned()),
         Ok(output) if output.status == on_node::NOT_CONFIRMED => {
             let advice = "nothing was erased; check the machine, then run `nix8s node retry`";
-            Err(hint(permanent(unknown_output(doing, &output).message), advice))
+            Err(with_hint(permanent(unknown_output(doing, &output).message), advice))
         }
         Ok(output) => Err(from_output(doing, &command, &output)),
         Err(error) => Err(no_answer(doing, &error)),
@@ -267,8 +267,13 @@ fn erased(world: &World, machine: &Machine, scope: EraseScope) -> Vec<String> {
 }
 
 /// Gives a machine that already runs NixOS its secrets and its identity mark.
-pub async fn adopt(world: &World, name: &MachineName, installation: &str, hardware: &Hardware) -> StepResult {
-    let machine = machine(world, name)?;
+pub async fn adopt_machine(
+    world: &World,
+    name: &MachineName,
+    installation: &str,
+    hardware: &Hardware,
+) -> StepResult {
+    let machine = find_machine(world, name)?;
     let mark = Mark { booted: true, ..mark(world, name, installation) };
     let expected = on_node::Expected {
         hardware: hardware.clone(),
@@ -289,7 +294,8 @@ pub async fn adopt(world: &World, name: &MachineName, installation: &str, hardwa
     }
     // The mark says that the machine has everything it needs, so it is written last.
     let secrets = secrets_of(world, name, None).await?;
-    join::stay(world, machine, secrets.get(&format!("{SECRETS}/{}", Secret::Token))).await?;
+    join::keep_running_kubernetes(world, machine, secrets.get(&format!("{SECRETS}/{}", Secret::Token)))
+        .await?;
     run(world, "writing its secrets", &on_node::deliver_secrets(machine, &secrets)).await?;
     run(world, "writing the identity mark", &on_node::write_mark(machine, &mark)).await?;
     Ok(None)

@@ -22,11 +22,11 @@ use nix8s_core::tool::on_node;
 
 use super::POLL;
 use super::StepResult;
-use super::access::machine;
-use super::failure::hint;
+use super::access::find_machine;
 use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
+use super::failure::with_hint;
 use super::kubeconfig::fetch_kubeconfig;
 use crate::port::KubeError;
 use crate::user_secrets;
@@ -40,8 +40,8 @@ const APPEAR: Duration = Duration::from_secs(600);
 const ASKS_WHY: Duration = Duration::from_secs(60);
 
 /// Initialises the cluster, unless the machine turns out to have a datastore (rule 3, checked again right before).
-pub async fn init(world: &World, name: &MachineName) -> StepResult {
-    let machine = machine(world, name)?;
+pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
+    let machine = find_machine(world, name)?;
     if probed(world, machine, "checking whether it has a datastore").await?.datastore {
         return Err(transient("a datastore has appeared since the plan was made, and is used"));
     }
@@ -106,7 +106,11 @@ async fn probed(world: &World, machine: &Machine, doing: &str) -> Result<Probe, 
 /// Keeps the Kubernetes that runs on a machine when nix8s takes it over: our system's unit of k3s or k0s does not start
 /// until it has a role. `token` is the one that the machine will get: a k3s server starts only with its cluster's own
 /// token.
-pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Result<(), Failure> {
+pub async fn keep_running_kubernetes(
+    world: &World,
+    machine: &Machine,
+    token: Option<&File>,
+) -> Result<(), Failure> {
     match world.cluster.distribution {
         _ if machine.role == Role::None => Ok(()),
         Distribution::K3s => stay_in_k3s(world, machine, token).await,
@@ -116,7 +120,7 @@ pub async fn stay(world: &World, machine: &Machine, token: Option<&File>) -> Res
             if probe.datastore && probe.running.is_none_or(|system| system.foundation.is_none()) {
                 let message =
                     "a running kubeadm cluster cannot get pki, network.mesh or secrets.encryptionAtRest";
-                return Err(hint(permanent(message), "remove these keys, then `nix8s node retry`"));
+                return Err(with_hint(permanent(message), "remove these keys, then `nix8s node retry`"));
             }
             Ok(())
         }
@@ -142,7 +146,7 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
     }
     if machine.role == Role::ControlPlane && !probe.datastore {
         let message = "its k3s uses an external database, which nix8s does not support";
-        return Err(hint(
+        return Err(with_hint(
             permanent(message),
             "move the cluster to etcd first, or leave the machine alone: `skip: true`",
         ));
@@ -156,9 +160,9 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
             "replace it with the one in /var/lib/rancher/k3s/server/token: `nix8s secrets edit {}`",
             world.cluster.name
         );
-        return Err(hint(permanent(message), advice));
+        return Err(with_hint(permanent(message), advice));
     }
-    let first = self::machine(world, &world.cluster.ha.first_server)?;
+    let first = self::find_machine(world, &world.cluster.ha.first_server)?;
     let server = match machine.role {
         Role::Worker => Some(api(first)?),
         Role::ControlPlane | Role::None => None,
@@ -173,8 +177,8 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
 }
 
 /// Joins a machine. Join tokens of kubeadm and k0s are created, used and dropped in this function (rule 13).
-pub async fn join(world: &World, name: &MachineName, role: Role, via: &MachineName) -> StepResult {
-    let (machine, via) = (machine(world, name)?, machine(world, via)?);
+pub async fn join_machine(world: &World, name: &MachineName, role: Role, via: &MachineName) -> StepResult {
+    let (machine, via) = (find_machine(world, name)?, find_machine(world, via)?);
     ensure_images_are_reachable(world, machine).await?;
     if role == Role::ControlPlane {
         super::platform::admit_control_plane(world, machine).await?;
@@ -195,8 +199,12 @@ fn api(server: &Machine) -> Result<String, Failure> {
 }
 
 /// Tells a k3s server that has joined which server to join again if it loses its data.
-pub async fn rejoins(world: &World, name: &MachineName, server: &MachineName) -> Result<(), Failure> {
-    let command = k3s::write_server_url(machine(world, name)?, &api(machine(world, server)?)?);
+pub async fn set_rejoin_server(
+    world: &World,
+    name: &MachineName,
+    server: &MachineName,
+) -> Result<(), Failure> {
+    let command = k3s::write_server_url(find_machine(world, name)?, &api(find_machine(world, server)?)?);
     run(world, "telling k3s which server to join if it loses its data", &command).await?;
     Ok(())
 }
@@ -305,14 +313,14 @@ async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>)
             {
                 let program = world.cluster.distribution;
                 let failure = transient(format!("it does not join; its {program} says: {now}"));
-                return Err(hint(failure, advice(world, name, now)));
+                return Err(with_hint(failure, advice(world, name, now)));
             }
             (refused, observation) = (now, world.ports.clock.now() + ASKS_WHY);
         }
         if world.ports.clock.now() >= deadline {
             let last = if last.is_empty() { last } else { format!(" ({last})") };
             let failure = transient(format!("it did not appear within 10 minutes: {seen}{last}"));
-            return Err(hint(failure, format!("`nix8s logs {name}` shows what its kubelet says")));
+            return Err(with_hint(failure, format!("`nix8s logs {name}` shows what its kubelet says")));
         }
         // Control planes join one at a time, so every second between two checks prolongs a restore.
         let is_control_plane = world.machine(name).is_some_and(|machine| machine.role == Role::ControlPlane);

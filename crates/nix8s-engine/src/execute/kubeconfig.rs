@@ -6,11 +6,11 @@ use nix8s_core::model::MachineName;
 use nix8s_core::tool::on_node;
 
 use super::StepResult;
-use super::access::machine;
-use super::failure::hint;
+use super::access::find_machine;
 use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
+use super::failure::with_hint;
 use crate::kubeconfig;
 use crate::state::layout::KUBECONFIG;
 use crate::world::World;
@@ -26,7 +26,7 @@ pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
             }
             Distribution::K3s | Distribution::K0s => "restarting it there renews it",
         };
-        return Err(hint(same, format!("its certificate may have expired: {renews}")));
+        return Err(with_hint(same, format!("its certificate may have expired: {renews}")));
     }
     let written = world.ports.store.write(KUBECONFIG, text.as_bytes());
     written.map_err(|e| transient(format!("writing {KUBECONFIG} into the state directory: {e}")))?;
@@ -38,11 +38,11 @@ pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
 /// # Errors
 /// When it could not be fetched.
 pub async fn fetched_kubeconfig(world: &World, via: &MachineName) -> Result<String, Failure> {
-    let via = machine(world, via)?;
+    let via = find_machine(world, via)?;
     let path = world.cluster.distribution.row().kubeconfig;
     let output = run(world, "reading the admin kubeconfig", &on_node::read_file(via, path)).await?;
-    let server = kubeconfig::server(&world.cluster, via);
+    let server = kubeconfig::choose_server_url(&world.cluster, via);
     let server = server.ok_or_else(|| transient("the API server has no address yet"))?;
-    let prepared = kubeconfig::prepared(&output.stdout, &server, world.cluster.name.as_str());
+    let prepared = kubeconfig::rewrite_for_client(&output.stdout, &server, world.cluster.name.as_str());
     prepared.map_err(|why| permanent(format!("{path} on {}: {why}", via.name)))
 }

@@ -8,11 +8,11 @@ use nix8s_core::tool::etcd;
 use nix8s_core::tool::on_node;
 
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::failure::from_kube;
-use super::failure::hint;
 use super::failure::run;
 use super::failure::transient;
+use super::failure::with_hint;
 use crate::world::REQUEST;
 use crate::world::World;
 
@@ -27,8 +27,12 @@ pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, th
     match world.cluster.distribution {
         Distribution::K3s => {
             if there {
-                run(world, "telling k3s not to rejoin", &on_node::prevent_k3s_restart(machine(world, name)?))
-                    .await?;
+                run(
+                    world,
+                    "telling k3s not to rejoin",
+                    &on_node::prevent_k3s_restart(find_machine(world, name)?),
+                )
+                .await?;
             }
             let result = world.kube(LEAVES, world.ports.kube.remove_etcd_member(name)).await;
             result.map_err(|e| from_kube("removing it from etcd", &e))?;
@@ -39,7 +43,7 @@ pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, th
 }
 
 async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) -> StepResult {
-    let via = machine(world, via)?;
+    let via = find_machine(world, via)?;
     let asked = run(world, &format!("asking {} for etcd's members", via.name), &on_node::probe(via)).await?;
     let probe = on_node::parse_probe(&asked.stdout).map_err(|e| transient(e.to_string()))?;
     let Some(members) = probe.etcd else {
@@ -54,8 +58,8 @@ async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) 
 }
 
 /// Stops the distribution and removes its state; data disks are untouched.
-pub async fn clean(world: &World, name: &MachineName) -> StepResult {
-    let command = on_node::remove_kubernetes_state(machine(world, name)?, world.cluster.distribution);
+pub async fn clean_machine(world: &World, name: &MachineName) -> StepResult {
+    let command = on_node::remove_kubernetes_state(find_machine(world, name)?, world.cluster.distribution);
     run(world, "removing the distribution's state", &command).await?;
     Ok(None)
 }
@@ -79,7 +83,7 @@ pub async fn delete_node(world: &World, name: &MachineName, uid: &str) -> StepRe
                 transient("the node is deleted, but a finalizer has kept it for a minute".to_owned());
             let advice =
                 format!("`kubectl get node {name} -o yaml` shows which; its controller has to remove it");
-            return Err(hint(failure, advice));
+            return Err(with_hint(failure, advice));
         }
         world.sleep(Duration::from_secs(1)).await;
     }

@@ -12,36 +12,36 @@ use nix8s_core::tool::lima::Ports;
 use nix8s_core::tool::secrets;
 
 use super::StepResult;
-use super::creation::accept;
-use super::creation::change;
-use super::creation::recorded;
+use super::creation::accept_host_keys;
+use super::creation::read_record;
+use super::creation::update_record;
 use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
 use crate::world::World;
 
 /// Creates a machine, or starts it.
-pub async fn start(world: &World, name: &MachineName, settings: &VmSettings) -> StepResult {
+pub async fn start_machine(world: &World, name: &MachineName, settings: &VmSettings) -> StepResult {
     let listed = run(world, "asking Lima for its machines", &lima::list_vms()).await?;
     let all = lima::parse_vms(&listed.stdout).map_err(|error| transient(error.to_string()))?;
     if !all.contains_key(name) {
         create(world, name, settings).await?;
-    } else if !recorded(world)?.machines.contains_key(name) {
+    } else if !read_record(world)?.machines.contains_key(name) {
         let ports = lima::parse_ports(&listed.stdout, name);
         let ports = ports.ok_or_else(|| permanent(format!("Lima names no port of SSH for {name}")))?;
-        change(world, |record| drop(record.machines.insert(name.clone(), machine(ports, settings))))?;
+        update_record(world, |record| drop(record.machines.insert(name.clone(), machine(ports, settings))))?;
     }
-    let known = recorded(world)?.machines.remove(name).unwrap_or_default().settings;
+    let known = read_record(world)?.machines.remove(name).unwrap_or_default().settings;
     if all.get(name) == Some(&VmState::Stopped) && lima::has_other_size(&known, settings) {
         run(world, "changing its size with Lima", &lima::resize_vm(name, settings)).await?;
-        change(world, |record| {
+        update_record(world, |record| {
             record.machines.entry(name.clone()).and_modify(|machine| machine.settings = settings.clone());
         })?;
     }
     if all.get(name) != Some(&VmState::Runs) {
         run(world, "starting it with Lima", &lima::start_vm(name)).await?;
     }
-    accept(world).await?;
+    accept_host_keys(world).await?;
     Ok(None)
 }
 
@@ -61,13 +61,13 @@ async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Res
     let output = run(world, "making its first host key", &command).await?;
     let mut scripts =
         secrets::parse_first_boot(&output.stdout.into()).map_err(|error| transient(error.to_string()))?;
-    let record = recorded(world)?;
+    let record = read_record(world)?;
     let is_used = |port: u16| record.machines.values().any(|machine| machine.port == Some(port));
     let ports = Ports::free(name, is_used);
     let instance = lima::render_instance(name, settings, ports, &scripts.remove(name).unwrap_or_default());
     // On record before it exists: one that is not would count as another user's.
     let machine = CreatedMachine { is_managed: true, ..machine(ports, settings) };
-    change(world, |record| {
+    update_record(world, |record| {
         record.ordered.insert(name.clone());
         record.machines.insert(name.clone(), machine);
     })?;
@@ -76,8 +76,8 @@ async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Res
 }
 
 /// Destroys a machine, with its disks.
-pub async fn delete(world: &World, name: &MachineName) -> StepResult {
+pub async fn delete_machine(world: &World, name: &MachineName) -> StepResult {
     run(world, "destroying it with Lima", &lima::delete_vm(name)).await?;
-    change(world, |record| drop(record.machines.remove(name)))?;
+    update_record(world, |record| drop(record.machines.remove(name)))?;
     Ok(None)
 }

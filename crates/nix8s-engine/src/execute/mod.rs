@@ -38,7 +38,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 pub use gates::Answer;
 pub use gates::HealthCheck;
-pub use gates::ask as ask_gates;
+pub use gates::run_health_checks_once;
 use jiff::Timestamp;
 pub use kubeconfig::fetched_kubeconfig;
 use nix8s_core::approval::Risk;
@@ -50,7 +50,7 @@ use nix8s_core::model::OnFailure;
 use nix8s_core::plan::Plan;
 use nix8s_core::plan::Step;
 pub use pods::NotPaused;
-pub use pods::pause;
+pub use pods::pause_node;
 use running::RunningSteps;
 use schedule::Schedule;
 
@@ -276,10 +276,12 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         | Effect::Forget { .. }
         | Effect::BeginShutdown
         | Effect::EndShutdown => Ok(None),
-        Effect::PlanMachines { digest, machines } => creation::plan(world, digest, machines).await,
-        Effect::ApplyMachines { digest, new, changes: _ } => creation::apply(world, digest, new).await,
-        Effect::StartMachine { machine, settings } => lima::start(world, machine, settings).await,
-        Effect::DeleteMachine { machine } => lima::delete(world, machine).await,
+        Effect::PlanMachines { digest, machines } => creation::plan_machines(world, digest, machines).await,
+        Effect::ApplyMachines { digest, new, changes: _ } => {
+            creation::create_machines(world, digest, new).await
+        }
+        Effect::StartMachine { machine, settings } => lima::start_machine(world, machine, settings).await,
+        Effect::DeleteMachine { machine } => lima::delete_machine(world, machine).await,
         Effect::Install {
             machine,
             system,
@@ -305,18 +307,18 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
                 needs: needs.as_deref(),
                 provisioner: *provisioner,
             };
-            install::install(world, machine, install).await
+            install::install_machine(world, machine, install).await
         }
         Effect::Adopt { machine, installation, hardware } => {
-            install::adopt(world, machine, installation, hardware).await
+            install::adopt_machine(world, machine, installation, hardware).await
         }
         Effect::WriteMembership { machine, digest, server } => {
             cluster::write_membership(world, machine, digest, server.as_ref()).await
         }
-        Effect::Init { machine } => join::init(world, machine).await,
-        Effect::Join { machine, role, via } => join::join(world, machine, *role, via).await,
+        Effect::Init { machine } => join::init_cluster(world, machine).await,
+        Effect::Join { machine, role, via } => join::join_machine(world, machine, *role, via).await,
         Effect::Build { machine, system, version, remote: false } => {
-            system::build(world, machine, system, version).await
+            system::build_system(world, machine, system, version).await
         }
         Effect::Build { machine, system, version, remote: true } => {
             system::build_on_machine(world, machine, system, version).await
@@ -324,8 +326,8 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
         Effect::Copy { machine, system, peer } => {
             copy::copy_system(world, machine, system, peer.as_ref()).await
         }
-        Effect::Cordon { machine } => pods::cordon(world, machine).await,
-        Effect::Drain { machine, timeout } => pods::drain(world, machine, *timeout, hold).await,
+        Effect::Cordon { machine } => pods::cordon_node(world, machine).await,
+        Effect::Drain { machine, timeout } => pods::drain_node(world, machine, *timeout, hold).await,
         Effect::UpgradeComponents { machine, system, version, apply } => {
             system::upgrade_components(world, machine, system, version, *apply).await
         }
@@ -333,34 +335,40 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
             system::set_boot(world, machine, system).await
         }
         Effect::Switch { machine, system, reboot, action, restarts: _ } => {
-            system::switch(world, machine, system, *reboot, *action).await
+            system::switch_system(world, machine, system, *reboot, *action).await
         }
         Effect::Confirm { machine, system } => system::confirm_boot(world, machine, system).await,
-        Effect::CheckGates { machine, system } => gates::check(world, machine, system, hold).await,
-        Effect::Rollback { machine, to } => system::rollback(world, machine, to).await,
-        Effect::Uncordon { machine } => pods::uncordon(world, machine).await,
-        Effect::Restart { machine, voted, renew } => system::restart(world, machine, *voted, *renew).await,
+        Effect::CheckGates { machine, system } => {
+            gates::wait_until_healthy(world, machine, system, hold).await
+        }
+        Effect::Rollback { machine, to } => system::roll_back_system(world, machine, to).await,
+        Effect::Uncordon { machine } => pods::uncordon_node(world, machine).await,
+        Effect::Restart { machine, voted, renew } => {
+            system::restart_if_safe(world, machine, *voted, *renew).await
+        }
         Effect::WriteSecretFiles { machine, digest } => {
             secret_files::write_files(world, machine, digest.as_ref()).await
         }
         Effect::RestartUnits { machine, .. } => secret_files::restart_units(world, machine, hold).await,
         Effect::LeaveEtcd { machine, via, there } => leave::leave_etcd(world, machine, via, *there).await,
-        Effect::Clean { machine, orphan: _ } => leave::clean(world, machine).await,
+        Effect::Clean { machine, orphan: _ } => leave::clean_machine(world, machine).await,
         Effect::DeleteNode { machine, uid } => leave::delete_node(world, machine, uid).await,
         Effect::SetMetadata { machine, patch } => cluster::set_metadata(world, machine, patch).await,
         Effect::FetchKubeconfig { via } => kubeconfig::fetch_kubeconfig(world, via).await,
-        Effect::InstallPlatform { platform, version } => platform::install(world, platform, version).await,
+        Effect::InstallPlatform { platform, version } => {
+            platform::install_platform(world, platform, version).await
+        }
         Effect::ApplyObjects { set, digest, changes, wait, method } => {
             let planned = objects::Changes { digest, changes, wait: *wait, method };
-            objects::apply(world, set, planned, hold).await
+            objects::apply_set(world, set, planned, hold).await
         }
         Effect::DeleteObjects { set, objects, stay, ends } => {
             let gone = objects::LeftoverObjects { objects, stay, ends: *ends };
-            objects::delete(world, set, gone).await
+            objects::delete_objects(world, set, gone).await
         }
         Effect::BackUp { via } => cluster::back_up(world, via).await,
         Effect::CheckBackup => cluster::check_backup(world).await,
-        Effect::Reboot { machine, boot } => power::reboot(world, machine, boot).await,
+        Effect::Reboot { machine, boot } => power::reboot_machine(world, machine, boot).await,
         Effect::PowerOff { machine } => power::power_off(world, machine).await,
         Effect::PowerOn { machine, uuid, netboot } => {
             power::power_on(world, machine, uuid.as_deref(), *netboot).await
@@ -370,7 +378,7 @@ async fn effect(world: &World, effect: &Effect, hold: &mut ObstacleReporter) -> 
             unlock::enrol_disks(world, machine, system, *finish).await
         }
         Effect::Unlock { machine } => unlock::unlock_disks(world, machine).await,
-        Effect::Defragment { machine } => system::defragment(world, machine).await,
+        Effect::Defragment { machine } => system::defragment_etcd(world, machine).await,
         Effect::Procedure { machine, action } => procedure::run_action(world, machine, action, hold).await,
         Effect::RunScript { script, machine, digest, .. } => {
             script::run(world, script, machine.as_ref(), digest).await

@@ -39,9 +39,9 @@ use super::failure::from_kube;
 use super::failure::transient;
 use crate::objects::AT_ONCE;
 use crate::objects::Live;
-use crate::objects::inventory;
 use crate::objects::is_taken_over;
-use crate::objects::keep_inventory;
+use crate::objects::read_inventory;
+use crate::objects::store_inventory;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::wanted::Wanted;
@@ -50,7 +50,7 @@ use crate::wanted::WantedSet;
 use crate::world::REQUEST;
 use crate::world::World;
 pub use delete::LeftoverObjects;
-pub use delete::delete;
+pub use delete::delete_objects;
 use ready::Unready;
 
 /// How long it may take until a new kind is served, or until an object that is replaced is gone.
@@ -70,7 +70,7 @@ pub struct Changes<'p> {
 }
 
 /// Applies the changes of a set, and waits until all its objects are ready.
-pub async fn apply(
+pub async fn apply_set(
     world: &World,
     name: &str,
     planned: Changes<'_>,
@@ -82,7 +82,7 @@ pub async fn apply(
     let (Some(set), Some(settings)) = (set, settings) else {
         return Err(transient(format!("{name} has changed since the plan was made")));
     };
-    let before = inventory(world, name)
+    let before = read_inventory(world, name)
         .await
         .map_err(|error| from_kube(&format!("reading what {name} has applied"), &error))?
         .unwrap_or_default();
@@ -119,7 +119,7 @@ pub async fn apply(
 }
 
 async fn save_inventory(world: &World, set: &str, inventory: &Inventory) -> Result<(), Failure> {
-    keep_inventory(world, set, Some(inventory))
+    store_inventory(world, set, Some(inventory))
         .await
         .map_err(|error| from_kube(&format!("recording what {set} applies"), &error))
 }
@@ -134,7 +134,7 @@ async fn apply_directly(
     let Apply { world, set, settings, .. } = *apply;
 
     if settings.rollback && planned.wait.is_some() && before.during() == During::Upgrade {
-        kept.earlier = rollback::earlier(world, before, set, planned.changes).await?;
+        kept.earlier = rollback::read_earlier_objects(world, before, set, planned.changes).await?;
     }
     save_inventory(world, &set.name, &kept).await?;
     let mut digests = BTreeMap::new();
@@ -157,7 +157,7 @@ async fn apply_directly(
     let mut ready = applied;
     if let (Ok(()), Some(limit)) = (&ready, planned.wait) {
         save_inventory(world, &set.name, &kept).await?;
-        ready = ready::until_ready(world, &ready::telling(set), limit, hold).await;
+        ready = ready::until_ready(world, &ready::list_objects_with_status(set), limit, hold).await;
     }
     let result = match ready {
         Ok(()) => {

@@ -11,7 +11,7 @@ use nix8s_core::platform::read_operator_version;
 use super::StepResult;
 use super::failure::from_kube;
 use super::failure::transient;
-use crate::observe::platform::unready;
+use crate::observe::platform::explain_unready_platform;
 use crate::port::ApplyOptions;
 use crate::port::KubeError;
 use crate::world::REQUEST;
@@ -19,7 +19,7 @@ use crate::world::World;
 
 /// Applies the objects of the operator. An upgrade is planned when all packages are ready; that is checked again right
 /// before.
-pub async fn install(world: &World, name: &str, wanted: &str) -> StepResult {
+pub async fn install_platform(world: &World, name: &str, wanted: &str) -> StepResult {
     let platform =
         world.cluster.platform.as_ref().filter(|known| known.name == name && known.version == wanted);
     let Some(platform) = platform else {
@@ -29,7 +29,7 @@ pub async fn install(world: &World, name: &str, wanted: &str) -> StepResult {
     let objects = world.ports.kube.objects();
     let running = world.kube(REQUEST, objects.get(&operator_id())).await.map_err(doing)?;
     if running.as_ref().and_then(read_operator_version).is_some_and(|running| running != wanted)
-        && let Some(why) = unready(world, Releases::All).await
+        && let Some(why) = explain_unready_platform(world, Releases::All).await
     {
         return Err(transient(format!("its packages are no longer ready: {why}")));
     }

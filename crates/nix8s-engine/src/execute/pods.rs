@@ -15,8 +15,8 @@ use super::StepResult;
 use super::blocked;
 use super::blocked::ObstacleReporter;
 use super::failure::from_kube;
-use super::failure::hint;
 use super::failure::transient;
+use super::failure::with_hint;
 use crate::port::Evicted;
 use crate::port::KubeError;
 use crate::port::Pod;
@@ -24,7 +24,7 @@ use crate::world::REQUEST;
 use crate::world::World;
 
 /// Marks a node unschedulable, with this run's name in an annotation.
-pub async fn cordon(world: &World, name: &MachineName) -> StepResult {
+pub async fn cordon_node(world: &World, name: &MachineName) -> StepResult {
     world
         .kube(REQUEST, world.ports.kube.cordon(name, &world.run))
         .await
@@ -33,14 +33,14 @@ pub async fn cordon(world: &World, name: &MachineName) -> StepResult {
 }
 
 /// Makes a node schedulable that nix8s cordoned.
-pub async fn uncordon(world: &World, name: &MachineName) -> StepResult {
+pub async fn uncordon_node(world: &World, name: &MachineName) -> StepResult {
     world.kube(REQUEST, world.ports.kube.uncordon(name)).await.map_err(|e| from_kube("uncordoning", &e))?;
     Ok(None)
 }
 
 /// Evicts the pods of a node. If that does not succeed within `timeout`, the node is uncordoned and the failure names
 /// the obstacle.
-pub async fn drain(
+pub async fn drain_node(
     world: &World,
     name: &MachineName,
     timeout: Duration,
@@ -61,7 +61,7 @@ pub async fn drain(
     }
 }
 
-/// How far [`pause`] came, and why not further.
+/// How far [`pause_node`] came, and why not further.
 #[derive(Debug)]
 pub enum NotPaused {
     /// The node was not cordoned, and no pod was evicted.
@@ -75,7 +75,7 @@ pub enum NotPaused {
 ///
 /// # Errors
 /// With the obstacle.
-pub async fn pause(
+pub async fn pause_node(
     world: &World,
     name: &MachineName,
     timeout: Duration,
@@ -125,7 +125,7 @@ async fn evict_all(
         if world.ports.clock.now() + POLL > deadline {
             let message = format!("not drained within {} s: {obstacle}", timeout.as_secs());
             let advice = "raise upgrade.drainTimeout, or let the budget allow a disruption";
-            return Err(hint(transient(message), advice));
+            return Err(with_hint(transient(message), advice));
         }
         hold.is(&obstacle, world.ports.clock.now());
         world.sleep(POLL).await;
@@ -207,7 +207,7 @@ async fn queued<'p>(
 fn blocked(pod: &Pod) -> Failure {
     let id = format!("{}/{}", pod.namespace, pod.name);
     let message = format!("pod {id} has no controller: evicting it would lose it");
-    hint(
+    with_hint(
         transient(message),
         format!("delete it yourself: kubectl delete pod -n {} {}", pod.namespace, pod.name),
     )

@@ -13,14 +13,14 @@ use nix8s_core::tool::on_node;
 
 use super::POLL;
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::bmc::Session;
-use super::failure::hint;
 use super::failure::no_answer;
 use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
 use super::failure::unknown_output;
+use super::failure::with_hint;
 use super::system::COMES_BACK;
 use super::system::check_restart;
 use super::unlock::unlock_if_locked;
@@ -33,8 +33,8 @@ use crate::world::World;
 const SHUTS_DOWN: Duration = Duration::from_secs(300);
 
 /// Reboots a machine, and waits for its next boot. Rule 4 is checked again first, because the drain may have taken minutes.
-pub async fn reboot(world: &World, name: &MachineName, boot: &str) -> StepResult {
-    let machine = machine(world, name)?;
+pub async fn reboot_machine(world: &World, name: &MachineName, boot: &str) -> StepResult {
+    let machine = find_machine(world, name)?;
     match check_restart(world, machine, true).await? {
         (probe, _) if probe.boot_id.as_deref() != Some(boot) => {
             return Ok(Some("the machine had rebooted already".to_owned()));
@@ -58,7 +58,7 @@ pub async fn reboot(world: &World, name: &MachineName, boot: &str) -> StepResult
             Err(_) => drop(unlock_if_locked(world, machine).await?),
         }
     }
-    Err(hint(
+    Err(with_hint(
         transient("the machine did not answer within 30 minutes after the reboot"),
         "check the machine's console",
     ))
@@ -66,7 +66,7 @@ pub async fn reboot(world: &World, name: &MachineName, boot: &str) -> StepResult
 
 /// Shuts a machine down. sshd stops after the pods have ended, so a machine that no longer answers has no workloads left.
 pub async fn power_off(world: &World, name: &MachineName) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     match world.exec(&on_node::power_off(machine)).await {
         Ok(output) if output.status != 0 => return Err(unknown_output("shutting down", &output)),
         Ok(_) | Err(ExecError::Lost | ExecError::TimedOut) => {}
@@ -82,7 +82,7 @@ pub async fn power_off(world: &World, name: &MachineName) -> StepResult {
             return Ok(await_power_off(world, machine, deadline).await.err().map(|failure| failure.message));
         }
     }
-    Err(hint(
+    Err(with_hint(
         transient("the machine still answers 5 minutes after the order to shut down"),
         format!("`nix8s logs {name}` shows the cause"),
     ))
@@ -102,7 +102,7 @@ async fn await_power_off(world: &World, machine: &Machine, deadline: Timestamp) 
 
 /// Switches a machine on. A machine that is on already is left alone.
 pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, netboot: bool) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     let bmc = match (machine.power.as_deref(), machine.mac) {
         (Some(Power::Bmc(bmc)), _) => bmc,
         (Some(Power::WakeOnLan { address }), Some(mac)) => {
@@ -127,7 +127,7 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
 
 /// Cuts the power of a machine that is still silent, after the BMC has proved that it belongs to that machine.
 pub async fn cycle_power(world: &World, name: &MachineName, uuid: Option<&str>) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     let bmc = machine.bmc().ok_or_else(|| permanent("the machine has no BMC"))?;
     let session = Session::open(world, bmc).await?;
     if !session.identify(machine, uuid).await? {
@@ -135,7 +135,7 @@ pub async fn cycle_power(world: &World, name: &MachineName, uuid: Option<&str>) 
             "the BMC at {} reports no UUID or MAC address that identifies {name}, so the power was not cut",
             bmc.address
         );
-        return Err(hint(permanent(message), "reset the machine by hand"));
+        return Err(with_hint(permanent(message), "reset the machine by hand"));
     }
     if !session.is_on {
         return Ok(Some("the machine is switched off, and stays off until you run `nix8s start`".to_owned()));

@@ -12,7 +12,7 @@ use nix8s_core::tool::script;
 use nix8s_core::tool::script::ScriptContext;
 
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::failure::no_answer;
 use super::failure::permanent;
 use super::failure::unknown_output;
@@ -30,7 +30,7 @@ pub async fn run(world: &World, name: &str, about: Option<&MachineName>, digest:
     };
     let name = about.or(script.on.as_ref());
     let machine = match (name, script.place) {
-        (Some(name), RunsOn::Node) => Some(machine(world, name)?),
+        (Some(name), RunsOn::Node) => Some(find_machine(world, name)?),
         // A script that runs on this computer needs no address of the machine.
         (Some(name), RunsOn::Local) => world.machine(name),
         (None, _) => None,

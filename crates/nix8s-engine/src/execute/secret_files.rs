@@ -5,7 +5,7 @@ use nix8s_core::secret::user_files::render_parcel;
 use nix8s_core::tool::on_node;
 
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::blocked::ObstacleReporter;
 use super::failure::run;
 use super::failure::transient;
@@ -23,14 +23,15 @@ pub async fn write_files(world: &World, name: &MachineName, digest: Option<&Stri
     if parcel.digest.as_ref() != digest {
         return Err(transient("a secret has changed since the plan was made"));
     }
-    run(world, "writing secret files", &on_node::write_secret_files(machine(world, name)?, &parcel)).await?;
+    run(world, "writing secret files", &on_node::write_secret_files(find_machine(world, name)?, &parcel))
+        .await?;
     Ok(None)
 }
 
 /// Restarts the units. They count as stale until the health checks pass, so a wrong secret stops at the first machine. A failure
 /// does not count against the system, because a rollback would not bring the previous secret back.
 pub async fn restart_units(world: &World, name: &MachineName, hold: &mut ObstacleReporter) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     if let (_, Some(why)) = system::check_restart(world, machine, true).await? {
         return Err(transient(why));
     }

@@ -28,17 +28,17 @@ use nix8s_core::tool::on_node;
 
 use super::POLL;
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::failure::bad_system;
-use super::failure::hint;
 use super::failure::no_answer;
 use super::failure::permanent;
 use super::failure::run;
 use super::failure::transient;
 use super::failure::unknown_output;
+use super::failure::with_hint;
 use super::kubelet::renew_certificate;
 use super::unlock::unlock_if_locked;
-use crate::observe::machine::inspect;
+use crate::observe::machine::inspect_machine;
 use crate::port::ExecError;
 use crate::state::evaluations::find_evaluation;
 use crate::state::layout;
@@ -49,7 +49,12 @@ use crate::world::World;
 pub(super) const COMES_BACK: Duration = Duration::from_secs(1800);
 
 /// Builds a system on this computer; the result must be the planned one.
-pub async fn build(world: &World, name: &MachineName, system: &StorePath, version: &Version) -> StepResult {
+pub async fn build_system(
+    world: &World,
+    name: &MachineName,
+    system: &StorePath,
+    version: &Version,
+) -> StepResult {
     let command = match find_derivation(world, name, system).await {
         Some(derivation) => nix::build_derivation(&derivation),
         None => nix::build_system(&world.flake, &world.cluster.name, name, version),
@@ -68,7 +73,7 @@ pub async fn build_on_machine(
     system: &StorePath,
     version: &Version,
 ) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     let derivation = match find_derivation(world, name, system).await {
         Some(derivation) => derivation,
         None => {
@@ -102,23 +107,23 @@ pub fn ensure_planned_system(
         return Ok(());
     }
     // The next plan must not reuse the system. If the files stay, the same error names the same advice again.
-    for file in [layout::evaluations(name), layout::EVALUATED.to_owned()] {
+    for file in [layout::evaluations_path(name), layout::EVALUATED.to_owned()] {
         let _ = world.ports.store.remove(&file);
     }
     let message = format!("evaluating gave {planned} and building gave {built}");
-    Err(hint(permanent(message), "make the configuration pure if it is not, then `nix8s node retry`"))
+    Err(with_hint(permanent(message), "make the configuration pure if it is not, then `nix8s node retry`"))
 }
 
 /// Activates a copied system with automatic rollback: unless it is confirmed over a new connection, the machine rolls
 /// back by itself (rule 12).
-pub async fn switch(
+pub async fn switch_system(
     world: &World,
     name: &MachineName,
     system: &StorePath,
     reboot: Reboot,
     action: Action,
 ) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     let nonce = world.ports.rng.next();
     match world.exec(&on_node::switch_system(machine, system, reboot, action, nonce)).await {
         Ok(output) if output.status == 0 => {}
@@ -143,13 +148,14 @@ pub async fn switch(
 
 /// Makes a copied system the one that boots next.
 pub async fn set_boot(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
-    run(world, "making it the system to boot", &on_node::set_boot(machine(world, name)?, system)).await?;
+    run(world, "making it the system to boot", &on_node::set_boot(find_machine(world, name)?, system))
+        .await?;
     Ok(None)
 }
 
 /// Confirms a system that was booted by a nix8s that no longer runs.
 pub async fn confirm_boot(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
-    let command = on_node::confirm_boot(machine(world, name)?, system);
+    let command = on_node::confirm_boot(find_machine(world, name)?, system);
     run(world, "confirming the switch over a new connection", &command).await?;
     Ok(None)
 }
@@ -192,8 +198,8 @@ fn rolled_back(system: &StorePath, stderr: &str) -> Failure {
 }
 
 /// Rolls back to a system that worked.
-pub async fn rollback(world: &World, name: &MachineName, to: &StorePath) -> StepResult {
-    run(world, "going back", &on_node::roll_back(machine(world, name)?, to)).await?;
+pub async fn roll_back_system(world: &World, name: &MachineName, to: &StorePath) -> StepResult {
+    run(world, "going back", &on_node::roll_back(find_machine(world, name)?, to)).await?;
     Ok(None)
 }
 
@@ -205,14 +211,15 @@ pub async fn upgrade_components(
     version: &Version,
     apply: bool,
 ) -> StepResult {
-    run(world, "kubeadm upgrade", &kubeadm::upgrade(machine(world, name)?, system, version, apply)).await?;
+    run(world, "kubeadm upgrade", &kubeadm::upgrade(find_machine(world, name)?, system, version, apply))
+        .await?;
     Ok(None)
 }
 
 /// Restarts k3s, k0s or the kubelet. Rule 4 is checked again right before: an etcd member that has recovered is not
 /// restarted, nor is one whose vote is, or may be, needed now.
-pub async fn restart(world: &World, name: &MachineName, voted: bool, renew: bool) -> StepResult {
-    let machine = machine(world, name)?;
+pub async fn restart_if_safe(world: &World, name: &MachineName, voted: bool, renew: bool) -> StepResult {
+    let machine = find_machine(world, name)?;
     match check_restart(world, machine, voted).await? {
         // A node that was not Ready may have recovered; expired certificates have not.
         (_, Some(why)) if renew => Err(transient(why)),
@@ -276,8 +283,8 @@ async fn worker_token(world: &World) -> Result<Redacted, Failure> {
 
 /// Defragments an etcd member, which does not answer for some seconds. If the database is full, earlier revisions are removed
 /// first, and the last member that gains by it clears the alarm.
-pub async fn defragment(world: &World, name: &MachineName) -> StepResult {
-    let machine = machine(world, name)?;
+pub async fn defragment_etcd(world: &World, name: &MachineName) -> StepResult {
+    let machine = find_machine(world, name)?;
     let databases = async || {
         let status =
             run(world, "asking etcd for the size of its databases", &etcd::print_status(machine)).await?;
@@ -342,6 +349,6 @@ async fn why_not(
 /// The member list from the first other control plane that knows it.
 pub async fn members_by_another(world: &World, name: &MachineName) -> Option<Vec<EtcdMember>> {
     let others = world.cluster.managed_control_planes().filter(|machine| machine.name != *name);
-    let asked: FuturesUnordered<_> = others.map(|machine| inspect(world, &machine.name)).collect();
+    let asked: FuturesUnordered<_> = others.map(|machine| inspect_machine(world, &machine.name)).collect();
     pin!(asked.filter_map(async |seen| seen.probe?.etcd)).next().await
 }

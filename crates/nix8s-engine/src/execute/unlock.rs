@@ -10,7 +10,7 @@ use nix8s_core::tool::on_node;
 use nix8s_core::tool::unlock;
 
 use super::StepResult;
-use super::access::machine;
+use super::access::find_machine;
 use super::failure::no_answer;
 use super::failure::run;
 use super::failure::transient;
@@ -22,7 +22,7 @@ const SSH_FAILED: i32 = 255;
 
 /// Enrols the configured method and the recovery key.
 pub async fn enrol_disks(world: &World, name: &MachineName, system: &StorePath, finish: bool) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     let mut keys = initrd::load_keys(world, machine).await.map_err(transient)?;
     let marker = machine.unlock().filter(|_| finish).map(Unlock::name_marker);
     let enrol = unlock::enrol_disks(machine, system, marker.as_deref(), &keys);
@@ -37,7 +37,7 @@ pub async fn enrol_disks(world: &World, name: &MachineName, system: &StorePath, 
 
 /// Sends the recovery key to the initrd.
 pub async fn unlock_disks(world: &World, name: &MachineName) -> StepResult {
-    let machine = machine(world, name)?;
+    let machine = find_machine(world, name)?;
     let keys = initrd::load_keys(world, machine).await.map_err(transient)?;
     let command = unlock::send_key(machine, &keys)
         .ok_or_else(|| transient("the machine has no address, or no initrd key"))?;

@@ -43,7 +43,7 @@ use crate::redaction::redact_in_place;
 use crate::wanted::Wanted;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
-use crate::wanted::name;
+use crate::wanted::format_unversioned_name;
 use crate::world::REQUEST;
 use crate::world::World;
 
@@ -273,7 +273,7 @@ impl Comparison<'_> {
         } else {
             "add a Namespace to the manifests"
         };
-        match self.wanted.owners.get(&name(&identify_namespace(namespace))) {
+        match self.wanted.owners.get(&format_unversioned_name(&identify_namespace(namespace))) {
             Some(set) => seen.needs.extend((*set != self.set.name).then(|| set.clone())),
             None => seen.lacks.push(format!("there is no namespace {namespace}: {advice}")),
         }
@@ -322,7 +322,10 @@ pub fn is_taken_over(
     id: &ObjectId,
     live: &Value,
 ) -> Result<bool, String> {
-    if settings.force_conflicts || wanted.applied.contains(&name(id)) || is_applied_by_nix8s(live) {
+    if settings.force_conflicts
+        || wanted.applied.contains(&format_unversioned_name(id))
+        || is_applied_by_nix8s(live)
+    {
         return Ok(true);
     }
     let namespace = settings.namespace.as_deref().unwrap_or("default");

@@ -34,20 +34,20 @@ const COMPRESSED_FROM: usize = 256 * 1024;
 const GZIP: [u8; 2] = [0x1f, 0x8b];
 
 /// Every inventory, by the name of its set.
-pub async fn all(world: &World) -> Result<BTreeMap<String, Inventory>, KubeError> {
+pub async fn read_inventories(world: &World) -> Result<BTreeMap<String, Inventory>, KubeError> {
     let id = Inventory::id("");
     let owned = world.ports.kube.objects().owned(&id.kind, id.namespace.as_deref());
     let names = world.kube(REQUEST, owned).await?.into_keys();
     let sets = names.filter_map(|name| name.strip_prefix(PREFIX).map(str::to_owned));
     let with_name = |set: String| async move {
-        Ok::<_, KubeError>(read(world, &set).await?.map(|inventory| (set, inventory)))
+        Ok::<_, KubeError>(read_inventory(world, &set).await?.map(|inventory| (set, inventory)))
     };
     let all: Vec<_> = stream::iter(sets).map(with_name).buffered(AT_ONCE).try_collect().await?;
     Ok(all.into_iter().flatten().collect())
 }
 
 /// The inventory of a set, if there is one.
-pub async fn read(world: &World, set: &str) -> Result<Option<Inventory>, KubeError> {
+pub async fn read_inventory(world: &World, set: &str) -> Result<Option<Inventory>, KubeError> {
     let id = Inventory::id(set);
     let Some(secret) = world.kube(REQUEST, world.ports.kube.objects().get(&id)).await? else {
         return Ok(None);
@@ -63,7 +63,11 @@ pub async fn read(world: &World, set: &str) -> Result<Option<Inventory>, KubeErr
 }
 
 /// Saves the inventory of a set; `None` deletes it.
-pub async fn keep(world: &World, set: &str, inventory: Option<&Inventory>) -> Result<(), KubeError> {
+pub async fn store_inventory(
+    world: &World,
+    set: &str,
+    inventory: Option<&Inventory>,
+) -> Result<(), KubeError> {
     let (objects, id) = (world.ports.kube.objects(), Inventory::id(set));
     let Some(inventory) = inventory else {
         let Some(there) = world.kube(REQUEST, objects.get(&id)).await? else { return Ok(()) };

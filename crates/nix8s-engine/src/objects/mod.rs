@@ -15,15 +15,15 @@ mod sets;
 mod unready;
 
 pub use compare::is_taken_over;
-pub use inventory::all as inventories;
-pub use inventory::keep as keep_inventory;
-pub use inventory::read as inventory;
+pub use inventory::read_inventories;
+pub use inventory::read_inventory;
+pub use inventory::store_inventory;
 pub use live::Live;
 pub use place::read_object;
 pub use print::read_sources;
 pub use render::render_wanted_objects;
 pub use sets::compare_sets;
-pub use unready::explain;
+pub use unready::explain_why_not_ready;
 
 /// How many requests about objects run at once. By default, an API server handles 200 changes at once and refuses more.
 pub const AT_ONCE: usize = 16;

@@ -17,7 +17,7 @@ use super::print::print_sets;
 use crate::port::KubeError;
 use crate::wanted::Wanted;
 use crate::wanted::WantedSet;
-use crate::wanted::name;
+use crate::wanted::format_unversioned_name;
 use crate::world::World;
 
 /// Why the wanted objects are unknown.
@@ -58,7 +58,8 @@ pub async fn render_wanted_objects(
         if settings.hand_over {
             // No other set may prune an object that has moved to this set.
             let objects = place_set(world, set, settings, defined).await?.objects;
-            handed_over.extend(objects.iter().map(|wanted| (name(&wanted.id), set.name.clone())));
+            handed_over
+                .extend(objects.iter().map(|wanted| (format_unversioned_name(&wanted.id), set.name.clone())));
         }
         sets.push(match &set.chart {
             _ if settings.hand_over && is_installed => {
@@ -88,7 +89,7 @@ pub async fn render_wanted_objects(
         sets,
         printed: rendered,
         owners,
-        applied: applied.map(|applied| name(&applied.id)).collect(),
+        applied: applied.map(|applied| format_unversioned_name(&applied.id)).collect(),
     })
 }
 
@@ -119,7 +120,7 @@ fn assign_owners(
                 true if applied.contains_key(&wanted.id.key()) => Claim::AppliedFirst,
                 true => Claim::Shared,
             };
-            claims.entry(name(&wanted.id)).or_default().push((claim, index, position));
+            claims.entry(format_unversioned_name(&wanted.id)).or_default().push((claim, index, position));
         }
     }
     let (mut owners, mut yielded) = (BTreeMap::new(), BTreeSet::new());

@@ -11,7 +11,7 @@ use crate::world::REQUEST;
 use crate::world::World;
 
 /// Why an object is not ready, with its name; `None` if it is ready.
-pub async fn explain(world: &World, id: &ObjectId, live: &Value) -> Option<String> {
+pub async fn explain_why_not_ready(world: &World, id: &ObjectId, live: &Value) -> Option<String> {
     let why = check_readiness(id, live)?;
     let pods = match format_pod_selector(live) {
         Some(labels) => {

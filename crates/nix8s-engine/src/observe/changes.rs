@@ -19,7 +19,7 @@ use nix8s_core::observed::is_healthy_voter;
 use crate::world::World;
 
 /// Events for what has changed. `seen.history` is the history before this observation.
-pub fn changes(world: &World, seen: &Observed) -> Vec<What> {
+pub fn detect_changes(world: &World, seen: &Observed) -> Vec<What> {
     let mut changes = Vec::new();
     if seen.history.initialized.is_none() && cluster_exists(world, seen) {
         changes.push(What::ClusterFound);

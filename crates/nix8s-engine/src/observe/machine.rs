@@ -11,7 +11,7 @@ use crate::world::World;
 use nix8s_core::tool::last_lines;
 
 /// Observes one machine. A failure is a result too: it says how the machine was unreachable.
-pub async fn inspect(world: &World, name: &MachineName) -> MachineSeen {
+pub async fn inspect_machine(world: &World, name: &MachineName) -> MachineSeen {
     inspect_with_cause(world, name).await.0
 }
 

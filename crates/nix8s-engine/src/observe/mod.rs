@@ -95,7 +95,7 @@ pub async fn observe(
     for text in warnings {
         hear.hear(&Progress::Warning { text });
     }
-    let changes: Vec<What> = changes::changes(world, &seen);
+    let changes: Vec<What> = changes::detect_changes(world, &seen);
     if !changes.is_empty() {
         journal.record(changes)?;
         seen.history = journal.history().clone();
@@ -105,7 +105,7 @@ pub async fn observe(
 }
 
 /// Observes everything and records nothing, for commands that only read; also returns warnings for the user.
-pub async fn inspect(world: &World, history: &History) -> (Observed, Vec<String>) {
+pub async fn inspect_cluster(world: &World, history: &History) -> (Observed, Vec<String>) {
     let (mut seen, warnings) = inspect_and_report(world, history, Watching::QUIETLY).await;
     seen.apply_hold();
     (seen, warnings)
@@ -123,7 +123,7 @@ async fn inspect_and_report(
     }
     if world.approval.destroy {
         // The cluster is being taken down, so neither systems nor secrets are needed.
-        let (machines, api) = join(machines(world, history), api(world)).await;
+        let (machines, api) = join(inspect_machines(world, history), api(world)).await;
         return (Observed { machines, api, ..unasked(world, history, at) }, Vec::new());
     }
     if world.approval.task.is_some() {
@@ -139,14 +139,14 @@ async fn inspect_and_report(
         join(probes, async {
             let api = api(world).await;
             let systems = find_wanted_systems(world, &api, states, watching);
-            let (systems, objects) = join(systems, objects::inspect(world, history, &api)).await;
+            let (systems, objects) = join(systems, objects::inspect_object_sets(world, history, &api)).await;
             (api, systems, objects)
         }),
         join(
             asked(world, secrets::list_secrets(&cluster.name), secrets::parse_existing_secrets),
             asked(world, secrets::check_kubeconfig(&cluster.name), secrets::parse_kubeconfig_check),
         ),
-        build_platforms::inspect(world),
+        build_platforms::inspect_build_platforms(world),
     )
     .await;
     let mut warnings = Vec::new();
@@ -205,7 +205,7 @@ fn created(world: &World) -> Created {
 
 /// The last observation of machines and of the API server, with facts that this computer knows itself: nothing else is
 /// contacted, and nothing is recorded.
-pub async fn recall(
+pub async fn recall_last_observation(
     world: &World,
     history: &History,
     observation: LastObservation,
@@ -221,7 +221,8 @@ pub async fn recall(
     let mut states = classify_machines(world, history, &machines);
     Arc::make_mut(&mut states).retain(|_, state| state.running().is_none());
     let systems = find_wanted_systems(world, &api, watch::channel(Some(states)).1, Watching::QUIETLY);
-    let (systems, secrets, build_platforms) = join3(systems, secrets, build_platforms::inspect(world)).await;
+    let (systems, secrets, build_platforms) =
+        join3(systems, secrets, build_platforms::inspect_build_platforms(world)).await;
     let mut warnings = Vec::new();
     let outside = Outside { at, machines, api, kubeconfig };
     let seen = together(outside, systems, secrets, history, &mut warnings);
@@ -329,7 +330,7 @@ pub fn observed_machines<'a>(cluster: &'a Cluster, history: &'a History) -> BTre
 }
 
 /// Looks at the machines, and at nothing else.
-pub async fn machines(world: &World, history: &History) -> BTreeMap<MachineName, MachineSeen> {
+pub async fn inspect_machines(world: &World, history: &History) -> BTreeMap<MachineName, MachineSeen> {
     probe_machines(world, history, Watching::QUIETLY).await
 }
 
@@ -342,7 +343,7 @@ async fn probe_machines(
     let names = observed_machines(&world.cluster, history);
     let at_once = world.cluster.concurrency().observe.max(1);
     let mut probes = stream::iter(names.iter().copied())
-        .map(|name| async move { (name.clone(), machine::inspect(world, name).await) })
+        .map(|name| async move { (name.clone(), machine::inspect_machine(world, name).await) })
         .buffer_unordered(at_once);
     let (mut seen, mut patience, mut is_patient) = (BTreeMap::new(), pin!(world.sleep(PATIENCE)), true);
     loop {
@@ -373,7 +374,7 @@ async fn api(world: &World) -> Known<ApiSeen> {
             probed = world.kube(REQUEST, world.ports.kube.inspect()).await;
         }
         let mut api = probed?;
-        platform::inspect(world, &mut api).await?;
+        platform::inspect_platform(world, &mut api).await?;
         Ok::<_, KubeError>(api)
     };
     observation.await.map_or(Known::Unknown, Known::Known)

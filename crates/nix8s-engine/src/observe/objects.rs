@@ -9,12 +9,12 @@ use nix8s_core::observed::ApiSeen;
 use nix8s_core::observed::Known;
 
 use crate::objects::compare_sets;
-use crate::objects::inventories;
+use crate::objects::read_inventories;
 use crate::objects::render_wanted_objects;
 use crate::world::World;
 
 /// Observes every set that is or was configured. An error becomes a warning, and the state of those objects is unknown.
-pub async fn inspect(
+pub async fn inspect_object_sets(
     world: &World,
     history: &History,
     api: &Known<ApiSeen>,
@@ -23,7 +23,7 @@ pub async fn inspect(
         return Ok(BTreeMap::new());
     }
     let explain = |error| format!("comparing objects of the cluster: {error}");
-    let inventories = inventories(world).await.map_err(explain)?;
+    let inventories = read_inventories(world).await.map_err(explain)?;
     let wanted = render_wanted_objects(world, &inventories).await.map_err(|error| error.to_string())?;
     let compared = compare_sets(world, &wanted, &inventories).await.map_err(explain);
     world.know_objects(Arc::new(wanted));

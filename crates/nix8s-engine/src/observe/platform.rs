@@ -5,13 +5,13 @@ use nix8s_core::observed::ApiSeen;
 use nix8s_core::platform;
 use nix8s_core::platform::Releases;
 
-use crate::objects::explain;
+use crate::objects::explain_why_not_ready;
 use crate::port::KubeError;
 use crate::world::REQUEST;
 use crate::world::World;
 
 /// Adds the state of the platform, if the cluster has one.
-pub async fn inspect(world: &World, api: &mut ApiSeen) -> Result<(), KubeError> {
+pub async fn inspect_platform(world: &World, api: &mut ApiSeen) -> Result<(), KubeError> {
     let Some(wanted) = &world.cluster.platform else { return Ok(()) };
     let id = platform::operator_id();
     let Some(operator) = world.kube(REQUEST, world.ports.kube.objects().get(&id)).await? else {
@@ -19,15 +19,15 @@ pub async fn inspect(world: &World, api: &mut ApiSeen) -> Result<(), KubeError> 
     };
     let Some(running) = platform::read_operator_version(&operator) else { return Ok(()) };
     api.unready_packages = if running != wanted.version {
-        unready(world, Releases::All).await
-    } else if let Some(why) = explain(world, &id, &operator).await {
+        explain_unready_platform(world, Releases::All).await
+    } else if let Some(why) = explain_why_not_ready(world, &id, &operator).await {
         Some(why)
     } else {
         let migrations =
             world.kube(REQUEST, world.ports.kube.objects().get(&platform::migrations_id())).await?;
         let left = migrations.and_then(|migrations| platform::check_migrations(&running, &migrations));
         let all: Vec<String> =
-            left.into_iter().chain(unready(world, Releases::OfThePlatform).await).collect();
+            left.into_iter().chain(explain_unready_platform(world, Releases::OfThePlatform).await).collect();
         (!all.is_empty()).then(|| all.join("; "))
     };
     api.platforms.insert(wanted.name.clone(), running);
@@ -35,7 +35,7 @@ pub async fn inspect(world: &World, api: &mut ApiSeen) -> Result<(), KubeError> 
 }
 
 /// Why the Package or one of these releases is not ready, or why that is not known.
-pub async fn unready(world: &World, which: Releases) -> Option<String> {
+pub async fn explain_unready_platform(world: &World, which: Releases) -> Option<String> {
     let (objects, id) = (world.ports.kube.objects(), platform::package_id());
     let package = match world.kube(REQUEST, objects.get(&id)).await {
         Ok(package) => package.and_then(|live| check_readiness(&id, &live)),

@@ -273,13 +273,13 @@ async fn the_last_observation_is_recalled_without_contacting_anything() {
     silent(&fakes);
     let cluster = cluster(Distribution::K3s, &["w1"]);
     let (seen, ..) = planned_with(&fakes, cluster.clone(), &[]).await;
-    crate::state::last_observation::keep(&*fakes.store, &seen).unwrap();
+    crate::state::last_observation::save(&*fakes.store, &seen).unwrap();
 
     let away = Fakes { exec: std::sync::Arc::default(), ..fakes };
     *away.api.is_away.lock().unwrap() = true;
     let world = away.world(cluster);
     let (last, begun) = crate::state::last_observation::read(&*away.store).unwrap().unwrap();
-    let (recalled, _) = super::recall(&world, &seen.history, last).await;
+    let (recalled, _) = super::recall_last_observation(&world, &seen.history, last).await;
     assert_eq!((&recalled.machines, &recalled.api, begun), (&seen.machines, &seen.api, 0));
     assert_eq!(away.exec.ran("on-node probe"), [""; 0]);
     assert_eq!(away.exec.ran("kubeconfig"), [""; 0]);

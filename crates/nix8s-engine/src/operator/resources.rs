@@ -127,7 +127,8 @@ impl Resources {
     /// # Errors
     /// When there are neither, or they cannot be used.
     pub async fn connect(instance: &str) -> Result<Self, KubeError> {
-        let not_reached = |why: &dyn std::error::Error| KubeError::NotReached { why: failure::chain(why) };
+        let not_reached =
+            |why: &dyn std::error::Error| KubeError::NotReached { why: failure::format_error_chain(why) };
         // Outside a pod, only its cause matters, which is about the kubeconfig.
         let is_in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
         let mut config = Config::infer().await.map_err(|error| match std::error::Error::source(&error) {
@@ -171,13 +172,15 @@ impl Resources {
         before: &Value,
         after: &Value,
     ) -> Result<bool, KubeError> {
-        let Some(changes) = difference(before, after) else { return Ok(false) };
+        let Some(changes) = compute_merge_patch(before, after) else { return Ok(false) };
         let patch = Patch::Merge(json!({ "metadata": { "uid": about.metadata.uid }, "status": changes }));
         let api = self.api(about.kind, &about.metadata.namespace);
         let patched = in_time(api.patch_status(&about.metadata.name, &PatchParams::default(), &patch)).await;
         self.written.add(
             about.kind,
-            strip_managed_fields(patched.map_err(|error| failure::of(&about.to_string(), &error))?),
+            strip_managed_fields(
+                patched.map_err(|error| failure::classify_error(&about.to_string(), &error))?,
+            ),
         );
         Ok(true)
     }
@@ -235,7 +238,7 @@ impl Resources {
                 kube::Error::Api(status) if status.code == CHANGED => {
                     KubeError::Refused { message: format!("the {field} of {about} were changed meanwhile") }
                 }
-                error => failure::of(&about.to_string(), &error),
+                error => failure::classify_error(&about.to_string(), &error),
             }
         })
     }
@@ -254,10 +257,9 @@ impl Resources {
         let params = PatchParams::apply(MANAGER).force();
         let api = self.api(kind, namespace);
         let applied = in_time(api.patch(name, &params, &Patch::Apply(object))).await;
-        applied
-            .map(strip_managed_fields)
-            .inspect(|object| self.written.add(kind, object.clone()))
-            .map_err(|error| failure::of(&format!("{} {namespace}/{name}", kind.row().kind), &error))
+        applied.map(strip_managed_fields).inspect(|object| self.written.add(kind, object.clone())).map_err(
+            |error| failure::classify_error(&format!("{} {namespace}/{name}", kind.row().kind), &error),
+        )
     }
 
     /// Deletes an object; a missing one is no error.
@@ -271,7 +273,10 @@ impl Resources {
             ..DeleteParams::default()
         };
         let api = self.api(about.kind, &about.metadata.namespace);
-        gone(in_time(api.delete(&about.metadata.name, &params)).await.map(drop), &about.to_string())
+        ignore_not_found(
+            in_time(api.delete(&about.metadata.name, &params)).await.map(drop),
+            &about.to_string(),
+        )
     }
 
     /// The content of a Secret, if there is one.
@@ -285,7 +290,8 @@ impl Resources {
     ) -> Result<Option<BTreeMap<String, Redacted>>, KubeError> {
         let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
         let found = in_time(api.get_opt(name)).await;
-        let found = found.map_err(|error| failure::of(&format!("the Secret {namespace}/{name}"), &error))?;
+        let found = found
+            .map_err(|error| failure::classify_error(&format!("the Secret {namespace}/{name}"), &error))?;
         let text = |value: ByteString| Redacted::from(String::from_utf8_lossy(&value.0).into_owned());
         Ok(found
             .map(|secret| secret.data.unwrap_or_default().into_iter().map(|(k, v)| (k, text(v))).collect()))
@@ -314,7 +320,9 @@ impl Resources {
         let api = Api::<Secret>::namespaced(self.client.clone(), namespace);
         let params = PatchParams::apply(MANAGER).force();
         let applied = in_time(api.patch(name, &params, &Patch::Apply(&secret))).await;
-        applied.map(drop).map_err(|error| failure::of(&format!("the Secret {namespace}/{name}"), &error))
+        applied
+            .map(drop)
+            .map_err(|error| failure::classify_error(&format!("the Secret {namespace}/{name}"), &error))
     }
 
     /// Records an Event about an object. Nothing depends on it, so a failure is not an error.
@@ -364,7 +372,7 @@ impl Resources {
     /// When the API server refuses.
     pub async fn list(&self, kind: Kind, namespace: &str) -> Result<Vec<Value>, KubeError> {
         let listed = self.api(kind, namespace).list(&ListParams::default()).await;
-        let listed = listed.map_err(|error| failure::of(kind.row().plural, &error))?;
+        let listed = listed.map_err(|error| failure::classify_error(kind.row().plural, &error))?;
         Ok(listed.items.into_iter().map(strip_managed_fields).collect())
     }
 
@@ -374,7 +382,7 @@ impl Resources {
         let patch = Patch::Merge(json!({ "metadata": { "finalizers": null } }));
         match in_time(api.patch(name, &PatchParams::default(), &patch)).await {
             Ok(_) => Ok(true),
-            Err(error) => match failure::of(&format!("the Secret {namespace}/{name}"), &error) {
+            Err(error) => match failure::classify_error(&format!("the Secret {namespace}/{name}"), &error) {
                 KubeError::NotFound { .. } => Ok(false),
                 other => Err(other),
             },
@@ -417,20 +425,20 @@ fn resource(kind: Kind) -> ApiResource {
     ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(row.group, VERSION, row.kind), row.plural)
 }
 
-pub(super) fn gone(result: Result<(), kube::Error>, what: &str) -> Result<(), KubeError> {
-    match result.map_err(|error| failure::of(what, &error)) {
+pub(super) fn ignore_not_found(result: Result<(), kube::Error>, what: &str) -> Result<(), KubeError> {
+    match result.map_err(|error| failure::classify_error(what, &error)) {
         Err(KubeError::NotFound { .. }) => Ok(()),
         other => other,
     }
 }
 
 /// The merge patch (RFC 7386) from one value to another; `None` if they are the same.
-pub fn difference(before: &Value, after: &Value) -> Option<Value> {
+pub fn compute_merge_patch(before: &Value, after: &Value) -> Option<Value> {
     match (before, after) {
         (Value::Object(old), Value::Object(new)) => {
             let set = new.iter().filter_map(|(key, value)| {
                 let changed = match old.get(key) {
-                    Some(old) => difference(old, value)?,
+                    Some(old) => compute_merge_patch(old, value)?,
                     None => value.clone(),
                 };
                 Some((key.clone(), changed))
@@ -451,9 +459,9 @@ mod tests {
     #[test]
     fn only_what_differs_is_written() {
         let before = json!({ "phase": "Ready", "plan": { "steps": ["a"] }, "conditions": [1] });
-        assert_eq!(difference(&before, &before), None);
+        assert_eq!(compute_merge_patch(&before, &before), None);
         let after = json!({ "phase": "Updating", "conditions": [1, 2], "new": {} });
         let expected = json!({ "phase": "Updating", "plan": null, "conditions": [1, 2], "new": {} });
-        assert_eq!(difference(&before, &after), Some(expected));
+        assert_eq!(compute_merge_patch(&before, &after), Some(expected));
     }
 }

@@ -11,7 +11,7 @@ const PAUSES_MS: [u64; 7] = [100, 300, 1000, 2000, 4000, 8000, 15_000];
 static TURNS: Semaphore = Semaphore::const_new(16);
 
 /// Repeats a request while the API server is overloaded, fails or does not answer.
-pub async fn patiently<T, F: Future<Output = Result<T, kube::Error>>>(
+pub async fn retry_request<T, F: Future<Output = Result<T, kube::Error>>>(
     request: impl Fn() -> F,
 ) -> Result<T, kube::Error> {
     let is_passing = |error: &kube::Error| !matches!(error, kube::Error::Api(status) if status.code < 500 && status.code != 429);

@@ -26,7 +26,7 @@ use super::resources::About;
 use super::resources::Resources;
 use super::resources::in_time;
 use super::resources::owned_by;
-use super::retry::patiently;
+use super::retry::retry_request;
 use crate::port::KubeError;
 use crate::real::failure;
 use crate::state::dir::Durability;
@@ -129,7 +129,7 @@ pub struct Opening {
 ///
 /// # Errors
 /// When the API server does not take it.
-pub async fn push(opening: Opening) -> io::Result<()> {
+pub async fn push_state(opening: Opening) -> io::Result<()> {
     let Opening { resources, runtime, owner, writer, roots } = opening;
     let log = roots.first().map(|root| root.path.join(layout::LOG));
     let kept = SavedState { resources, runtime, owner, writer, roots, written: Mutex::default() };
@@ -162,7 +162,7 @@ pub async fn push(opening: Opening) -> io::Result<()> {
 ///
 /// # Errors
 /// When the API server refuses.
-pub async fn release(resources: &Resources, about: About<'_>) -> Result<(), KubeError> {
+pub async fn release_state(resources: &Resources, about: About<'_>) -> Result<(), KubeError> {
     let Metadata { namespace, name: object, .. } = about.metadata;
     for what in ["log", "files"] {
         let (name, mut count) = (|number| name(about.kind, object, what, number), 0);
@@ -218,7 +218,7 @@ impl SavedState {
         }
         for (path, bytes) in &files {
             path.parent().map_or(Ok(()), file::make_directory)?;
-            file::replace(&[(path.clone(), bytes.as_slice())], Durability::PageCache)?;
+            file::replace_private_files(&[(path.clone(), bytes.as_slice())], Durability::PageCache)?;
         }
         written.seen = kept.seen()?;
         *kept.lock() = Some(written);
@@ -348,7 +348,8 @@ impl SavedState {
 
     async fn read(&self, name: &str) -> io::Result<Option<Secret>> {
         let api = Api::<Secret>::namespaced(self.resources.client.clone(), &self.owner.1.namespace);
-        let found = patiently(|| in_time(api.get_opt(name))).await.map_err(|error| failed(name, &error))?;
+        let found =
+            retry_request(|| in_time(api.get_opt(name))).await.map_err(|error| failed(name, &error))?;
         let uid = &self.owner.1.uid;
         // Until its machines are released, it is the state of a running cluster: also if the object was deleted by force, or
         // restored from a backup.
@@ -380,7 +381,7 @@ impl SavedState {
         secret.metadata.owner_references = Some(vec![owner]);
         secret.metadata.finalizers = Some(vec![KEPT.to_owned()]);
         let name = secret.metadata.name.clone().unwrap_or_default();
-        match patiently(|| self.resources.replace_secret(&self.owner.1.namespace, &secret)).await {
+        match retry_request(|| self.resources.replace_secret(&self.owner.1.namespace, &secret)).await {
             // An earlier attempt may have been carried out although its answer was lost.
             Err(error) if is_conflict(&error) => {
                 let content =
@@ -493,7 +494,7 @@ fn content<'a>(secret: &'a Secret, key: &str) -> &'a [u8] {
 }
 
 fn failed(name: &str, error: &kube::Error) -> io::Error {
-    let why =
-        if is_conflict(error) { "another instance has written it".to_owned() } else { failure::chain(error) };
+    let conflict = "another instance has written it";
+    let why = if is_conflict(error) { conflict.to_owned() } else { failure::format_error_chain(error) };
     io::Error::other(format!("the state in the Secret {name} could not be used: {why}"))
 }

@@ -54,7 +54,7 @@ fn convert_event(event: Result<Event<DynamicObject>, Error>) -> Option<Change> {
         // Versions expire routinely, and the watcher lists the objects again.
         Err(Error::WatchError(status)) if status.code == EXPIRED => return None,
         Err(Error::InitialListFailed(cause) | Error::WatchStartFailed(cause) | Error::WatchFailed(cause)) => {
-            Change::Failed(failure::chain(&cause))
+            Change::Failed(failure::format_error_chain(&cause))
         }
         Err(error) => Change::Failed(error.to_string()),
     })

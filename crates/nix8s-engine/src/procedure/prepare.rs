@@ -55,7 +55,7 @@ pub struct Prepared {
 /// # Panics
 /// If the world lacks the supplies that the request needs.
 pub async fn prepare_procedure(world: &World, request: &Request) -> Result<Prepared, ProcedureError> {
-    let history = snapshot::read(&*world.ports.store)?.history;
+    let history = snapshot::read_history(&*world.ports.store)?.history;
     prepare_with_history(world, request, &history, WayBack::default()).await
 }
 
@@ -133,12 +133,11 @@ pub(super) async fn prepare_with_history(
 
 /// The machines that the user has removed or declared lost, also since the last run.
 fn list_gone_machines(world: &World, history: &History) -> io::Result<BTreeSet<MachineName>> {
-    let marked =
-        marker::pending(&*world.ports.store, &world.cluster, history)?.into_iter().filter_map(|what| {
-            match what {
-                What::MarkedDelete { machine, lost: true, .. } => Some(machine),
-                _ => None,
-            }
+    let marked = marker::read_pending_events(&*world.ports.store, &world.cluster, history)?
+        .into_iter()
+        .filter_map(|what| match what {
+            What::MarkedDelete { machine, lost: true, .. } => Some(machine),
+            _ => None,
         });
     let recorded = history.machines.iter().filter(|(_, history)| history.lost || history.removed);
     Ok(recorded.map(|(name, _)| name.clone()).chain(marked).collect())

@@ -24,7 +24,7 @@ use crate::converge::Exclusive;
 use crate::ending::Ending;
 use crate::execute::Limits;
 use crate::execute::execute;
-use crate::observe::inspect;
+use crate::observe::inspect_cluster;
 use crate::observe::survey;
 use crate::progress::Observer;
 use crate::progress::Progress;
@@ -116,7 +116,7 @@ impl Run<'_> {
         };
         let mut world = self.world.clone();
         world.cluster = skip_lost_machines(&world.cluster, &record.lost);
-        let (seen, _) = unless_stopped(self.stop, inspect(&world, self.journal.history())).await?;
+        let (seen, _) = unless_stopped(self.stop, inspect_cluster(&world, self.journal.history())).await?;
         Ok(procedure_plan::plan_way_back(&world.cluster, &seen, &record.on)?)
     }
 

@@ -30,7 +30,7 @@ impl OnRecord {
         finishes_in: Option<Duration>,
     ) -> io::Result<Self> {
         let id = leader.as_raw_nonzero().get();
-        let path = layout::running(id);
+        let path = layout::running_process_path(id);
         let mut entry = began(id).unwrap_or_default();
         if let Some(time) = finishes_in {
             entry.push_str(&format!("\n{}", time.as_secs()));
@@ -54,12 +54,12 @@ impl Drop for OnRecord {
 ///
 /// # Errors
 /// When the record could not be read.
-pub fn end(store: &dyn Store, waits: impl FnOnce()) -> io::Result<usize> {
+pub fn end_leftover_programs(store: &dyn Store, waits: impl FnOnce()) -> io::Result<usize> {
     let mut left = Vec::new();
     let mut patience = GRACE;
     for name in store.list(layout::RUNNING)? {
         let Ok(id) = name.parse::<i32>() else { continue };
-        let recorded = store.read(&layout::running(id))?.unwrap_or_default();
+        let recorded = store.read(&layout::running_process_path(id))?.unwrap_or_default();
         // Another process may have its id now: the start time shows that.
         let recorded = String::from_utf8_lossy(&recorded);
         let mut recorded = recorded.lines();
@@ -67,7 +67,7 @@ pub fn end(store: &dyn Store, waits: impl FnOnce()) -> io::Result<usize> {
             began(id).is_some_and(|began| !began.is_empty() && recorded.next() == Some(began.as_str()));
         let finishes_in = recorded.next().and_then(|time| time.parse().ok()).map(Duration::from_secs);
         let Some(group) = Pid::from_raw(id).filter(|_| is_it) else {
-            store.remove(&layout::running(id))?;
+            store.remove(&layout::running_process_path(id))?;
             continue;
         };
         let asked = match finishes_in {
@@ -81,7 +81,7 @@ pub fn end(store: &dyn Store, waits: impl FnOnce()) -> io::Result<usize> {
         if asked.is_ok() {
             left.push(group);
         }
-        store.remove(&layout::running(id))?;
+        store.remove(&layout::running_process_path(id))?;
     }
     if patience > GRACE {
         waits();
@@ -94,7 +94,7 @@ pub fn end(store: &dyn Store, waits: impl FnOnce()) -> io::Result<usize> {
         // Its child processes may have ignored the signal, or may have ended too.
         let _ = kill_process_group(*group, Signal::KILL);
     }
-    private::sweep();
+    private::remove_abandoned_directories();
     Ok(left.len())
 }
 

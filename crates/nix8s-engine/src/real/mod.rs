@@ -25,7 +25,7 @@ use async_trait::async_trait;
 pub use group::end_running_programs;
 use jiff::Timestamp;
 pub use kube::Api;
-pub use kube::check as check_kubeconfig;
+pub use kube::check_kubeconfig;
 pub(crate) use kube::failure;
 pub use login::AcceptHostKey;
 pub use login::LoginCredentials;
@@ -43,7 +43,7 @@ use crate::port::Store;
 /// environment), and accepted host keys are in the state directory `state`. The API server is asked with the kubeconfig
 /// in `store`, or at `servers` if the one in the kubeconfig does not answer; `given` holds further credentials for SSH
 /// and sudo.
-pub fn ports(
+pub fn create_ports(
     directory: PathBuf,
     state: PathBuf,
     store: Arc<dyn Store>,

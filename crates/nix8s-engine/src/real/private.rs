@@ -65,7 +65,7 @@ impl Private {
                     make(&directory, directory_mode(&name[..at]))?;
                 }
             }
-            write(&private.root.join(name), file)?;
+            write_new_file(&private.root.join(name), file)?;
         }
         Ok(private)
     }
@@ -106,7 +106,7 @@ fn held(directory: &Path) -> Option<Open> {
 }
 
 /// Removes the directories of this user's processes that were killed, with the secrets in them.
-pub fn sweep() {
+pub fn remove_abandoned_directories() {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     // A directory that cannot be read or removed is still private.
     for entry in fs::read_dir(above()).into_iter().flatten().flatten() {
@@ -135,7 +135,7 @@ fn make(directory: &Path, mode: u32) -> io::Result<()> {
 ///
 /// # Errors
 /// When it exists, or cannot be written.
-pub fn write(path: &Path, file: &File) -> io::Result<()> {
+pub fn write_new_file(path: &Path, file: &File) -> io::Result<()> {
     let mut to = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     to.write_all(file.text.expose().as_bytes())?;
     set(path, file.mode)
@@ -165,10 +165,10 @@ mod tests {
         }
         let mine = Private::new().unwrap();
         let held = held(&left).unwrap();
-        sweep();
+        remove_abandoned_directories();
         assert!(left.exists() && mine.path().exists());
         drop(held);
-        sweep();
+        remove_abandoned_directories();
         assert!(!left.exists() && shared.exists() && mine.path().exists());
         fs::remove_dir_all(shared).unwrap();
     }

@@ -68,13 +68,13 @@ pub fn import_facts(world: &World, journal: &mut Journal, mut facts: Vec<Fact>) 
         match fact {
             // The marker of an earlier `node delete` would undo a `node undelete` from another computer.
             Fact::Removal(name, _) => {
-                if *fact == fact.to_empty() && store.read(&layout::delete(name))?.is_some() {
+                if *fact == fact.to_empty() && store.read(&layout::delete_marker_path(name))?.is_some() {
                     store.warn(format!("another computer has cancelled the removal of {name}: repeat `nix8s node delete {name}` if you still want it"));
                 }
-                store.remove(&layout::delete(name))?;
+                store.remove(&layout::delete_marker_path(name))?;
             }
             // The machine may leave the configuration before this computer has applied anything.
-            Fact::Contact(name, Some(_)) if store.read(&layout::config(name))?.is_none() => {
+            Fact::Contact(name, Some(_)) if store.read(&layout::config_path(name))?.is_none() => {
                 world.machine(name).map_or(Ok(()), |machine| export::save_former(store, machine))?;
             }
             Fact::StateVersion(name, Some(version)) if (form::STATE_VERSION.check)(version).is_ok() => {

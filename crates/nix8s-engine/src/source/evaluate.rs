@@ -46,7 +46,7 @@ pub enum EvaluateError {
 ///
 /// # Errors
 /// When nix is missing, refuses, takes too long, or prints no JSON.
-pub async fn evaluate(command: &Command, exec: &dyn Exec) -> Result<String, EvaluateError> {
+pub async fn run_evaluation(command: &Command, exec: &dyn Exec) -> Result<String, EvaluateError> {
     let ended = tokio::time::timeout(command.timeout, exec.run(command)).await;
     let output = ended.unwrap_or(Err(ExecError::TimedOut)).map_err(|error| match error {
         ExecError::TimedOut => EvaluateError::TooLong { minutes: command.timeout.as_secs() / 60 },
@@ -100,20 +100,21 @@ mod tests {
 
     async fn fails(script: &str) -> String {
         let command = Command::here(["sh", "-c", script], Duration::from_secs(60));
-        evaluate(&command, &here()).await.expect_err("it cannot be read").to_string()
+        run_evaluation(&command, &here()).await.expect_err("it cannot be read").to_string()
     }
 
     #[tokio::test]
     async fn what_nix_prints_is_the_document() {
         let command = Command::here(["sh", "-c", "echo a warning >&2; echo '{}'"], Duration::from_secs(60));
-        assert_eq!(evaluate(&command, &here()).await.expect("it is JSON"), "{}\n");
+        assert_eq!(run_evaluation(&command, &here()).await.expect("it is JSON"), "{}\n");
     }
 
     #[tokio::test]
     async fn the_last_lines_of_a_refusal_are_kept() {
         let script = "for i in 1 2 3 4 5 6 7 8 9 10 11; do echo \"line $i\"; echo; done >&2; exit 1";
         let command = Command::here(["sh", "-c", script], Duration::from_secs(60));
-        let Err(EvaluateError::Refused { why: Refusal::Other, words }) = evaluate(&command, &here()).await
+        let Err(EvaluateError::Refused { why: Refusal::Other, words }) =
+            run_evaluation(&command, &here()).await
         else {
             panic!("it refuses");
         };
@@ -129,9 +130,9 @@ mod tests {
     async fn evaluations_have_limits_for_time_and_size() {
         let command = nix::evaluate_document("/x");
         let to_message = |error: EvaluateError| error.to_string();
-        let slow = evaluate(&command, &Odd(None)).await.map_err(to_message);
+        let slow = run_evaluation(&command, &Odd(None)).await.map_err(to_message);
         assert_eq!(slow, Err("nix was not done after 30 minutes".to_owned()));
-        let large = evaluate(&command, &Odd(Some(SOURCE_MAX + 1))).await.map_err(to_message);
+        let large = run_evaluation(&command, &Odd(Some(SOURCE_MAX + 1))).await.map_err(to_message);
         assert_eq!(large, Err("the document is larger than the limit of 64 MiB".to_owned()));
     }
 }

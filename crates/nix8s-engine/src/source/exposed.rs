@@ -18,7 +18,7 @@ const LOOKED_AT: u64 = 1 << 20;
 
 /// The private keys in a flake's directory that Nix would copy: files that look like a key, and files that the flake's
 /// own source names as one.
-pub fn keys(flake: &Path) -> Vec<PathBuf> {
+pub fn find_exposed_keys(flake: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     if is_copied_whole(flake) {
         search_below(flake, flake, &mut found);
@@ -29,7 +29,7 @@ pub fn keys(flake: &Path) -> Vec<PathBuf> {
 }
 
 /// The key files named in a configuration that are in the part of a flake's directory that Nix copies.
-pub fn named<'a>(flake: &Path, names: impl IntoIterator<Item = &'a str>) -> Vec<PathBuf> {
+pub fn find_exposed_named_keys<'a>(flake: &Path, names: impl IntoIterator<Item = &'a str>) -> Vec<PathBuf> {
     let names = names.into_iter().filter(|_| is_copied_whole(flake));
     let mut found: Vec<PathBuf> = names.filter_map(|name| inside(flake, &flake.join(name))).collect();
     found.sort();
@@ -133,10 +133,10 @@ mod tests {
         let directory = directory();
         let all =
             ["keys/admin", "keys/age", "keys/disk", "keys/id", "keys/id.ppk", "keys/marked", "keys/wide"];
-        assert_eq!(names(directory.path(), &keys(directory.path())), all);
+        assert_eq!(names(directory.path(), &find_exposed_keys(directory.path())), all);
         fs::create_dir(directory.path().join(".git")).expect("it can be made");
-        assert_eq!(keys(directory.path()), Vec::<PathBuf>::new(), "Nix copies what Git knows");
-        assert_eq!(keys(&directory.path().join("keys")), Vec::<PathBuf>::new());
+        assert_eq!(find_exposed_keys(directory.path()), Vec::<PathBuf>::new(), "Nix copies what Git knows");
+        assert_eq!(find_exposed_keys(&directory.path().join("keys")), Vec::<PathBuf>::new());
     }
 
     #[test]
@@ -148,6 +148,9 @@ mod tests {
         });
         let files = key_files(&document);
         assert_eq!(files.len(), 4);
-        assert_eq!(names(directory.path(), &named(directory.path(), files)), ["keys/admin", "keys/disk"]);
+        assert_eq!(
+            names(directory.path(), &find_exposed_named_keys(directory.path(), files)),
+            ["keys/admin", "keys/disk"]
+        );
     }
 }

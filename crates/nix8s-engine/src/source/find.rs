@@ -72,8 +72,8 @@ impl ConfigLocation {
 ///
 /// # Errors
 /// When there is none, more than one, or one that cannot be read.
-pub fn find(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceError> {
-    let found = match place(search)? {
+pub fn find_configuration(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceError> {
+    let found = match locate_configuration(search)? {
         None => {
             let bytes = read_limited(stdin, "<stdin>")?;
             if is_blank(&bytes) {
@@ -104,7 +104,7 @@ pub fn find(search: &Search<'_>, stdin: &mut dyn Read) -> Result<Found, SourceEr
 ///
 /// # Errors
 /// When there is no configuration, or the user named only a part of one.
-pub fn place(search: &Search<'_>) -> Result<Option<ConfigLocation>, SourceError> {
+pub fn locate_configuration(search: &Search<'_>) -> Result<Option<ConfigLocation>, SourceError> {
     match search.config {
         Some(path) if path == Path::new("-") => Ok(None),
         Some(path) => place_named(&search.from.join(path), path).map(Some),

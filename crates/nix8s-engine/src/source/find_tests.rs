@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use nix8s_core::input::At;
 
 use super::Search;
-use super::find;
-use super::place;
+use super::find_configuration;
+use super::locate_configuration;
 
 fn put(dir: &Path, name: &str, text: &str) {
     let path = dir.join(name);
@@ -19,7 +19,7 @@ fn put(dir: &Path, name: &str, text: &str) {
 
 fn read_in(dir: &Path, config: Option<&str>) -> Result<Vec<(String, At)>, String> {
     let search = Search { config: config.map(Path::new), from: dir };
-    let found = find(&search, &mut &b"from: stdin"[..]).map_err(|error| error.to_string())?;
+    let found = find_configuration(&search, &mut &b"from: stdin"[..]).map_err(|error| error.to_string())?;
     let flake = found.flake.map(|flake| (flake.name, At::Flake));
     Ok(flake.into_iter().chain(found.texts.into_iter().map(|text| (text.name, text.at))).collect())
 }
@@ -96,7 +96,7 @@ fn what_cannot_be_read_is_an_error_and_never_passed_over() {
         link(nowhere, dir.path(), name);
         for config in [None, Some("."), Some("nix8s.yaml")] {
             let search = Search { config: config.map(Path::new), from: dir.path() };
-            let error = find(&search, &mut io::empty()).expect_err("it cannot be read");
+            let error = find_configuration(&search, &mut io::empty()).expect_err("it cannot be read");
             assert!(error.to_string().ends_with(name), "{error}");
             let why = std::error::Error::source(&error).expect("it says why").to_string();
             assert_eq!(why, format!("it is a link to {nowhere}, and nothing is there"));
@@ -254,11 +254,12 @@ fn the_directory_is_that_of_the_configuration() {
     ] {
         let from = dir.path().join(from);
         let search = Search { config: config.map(Path::new), from: &from };
-        let place = place(&search).expect("there is one").expect("it has a place");
+        let place = locate_configuration(&search).expect("there is one").expect("it has a place");
         let real = |path: &Path| path.canonicalize().expect("it is there");
         assert_eq!(real(&place.dir), real(&dir.path().join(is_in)), "{} {config:?}", from.display());
         assert_eq!(place.own_file(), own.map(Path::new), "{} {config:?}", from.display());
-        for text in find(&search, &mut io::empty()).map(|found| found.texts).unwrap_or_default() {
+        for text in find_configuration(&search, &mut io::empty()).map(|found| found.texts).unwrap_or_default()
+        {
             assert!(real(&from.join(&text.name)).starts_with(real(&place.dir)), "{}", text.name);
         }
     }
@@ -271,7 +272,8 @@ fn manifests_are_noted_and_what_only_looks_like_one_is_read() {
     put(dir.path(), "clusters/flux.yaml", "apiVersion: v1\nkind: Namespace\nmetadata: {}\n");
     put(dir.path(), "clusters/dev.yaml", "apiVersion: v1\nmembers: {}\n");
     put(dir.path(), "policy.yaml", "apiVersion: nix8s/v1\nkind: Policy\ninterrupt: false\n");
-    let found = find(&Search { config: None, from: dir.path() }, &mut io::empty()).expect("it can be read");
+    let found = find_configuration(&Search { config: None, from: dir.path() }, &mut io::empty())
+        .expect("it can be read");
     assert_eq!(found.manifests, ["clusters/flux.yaml"]);
     let names: Vec<String> = found.texts.into_iter().map(|text| text.name).collect();
     assert_eq!(names, ["nix8s.yaml", "clusters/dev.yaml", "policy.yaml"]);
@@ -286,13 +288,13 @@ fn yaml_wins_over_a_flake_next_to_it_unless_that_is_named() {
     assert_eq!(read_in(dir.path(), Some(".")), Ok(vec![document("./nix8s.yaml")]));
     assert_eq!(read_in(dir.path(), Some("flake.nix")), Ok(vec![("flake.nix".to_owned(), At::Flake)]));
     let search = Search { config: None, from: dir.path() };
-    let found = find(&search, &mut io::empty()).expect("it can be read");
+    let found = find_configuration(&search, &mut io::empty()).expect("it can be read");
     assert_eq!(found.passed_over, Some(PathBuf::from("flake.nix")));
 }
 
 #[test]
 fn endless_input_is_cut_off() {
     let search = Search { config: Some(Path::new("-")), from: Path::new("/") };
-    let error = find(&search, &mut io::repeat(b'a')).expect_err("it never ends");
+    let error = find_configuration(&search, &mut io::repeat(b'a')).expect_err("it never ends");
     assert_eq!(error.to_string(), "<stdin> is larger than the limit of 64 MiB");
 }

@@ -21,8 +21,8 @@ use evaluate::EvaluateError;
 
 pub use find::ConfigLocation;
 pub use find::Form;
-pub use find::find;
-pub use find::place;
+pub use find::find_configuration;
+pub use find::locate_configuration;
 
 /// File names that are searched for in the current directory and its parents, in this order.
 const NAMES: &[&str] = &["nix8s.yaml", "nix8s.yml", "nix8s.json"];
@@ -157,7 +157,7 @@ pub struct Flake {
 ///
 /// # Errors
 /// When the evaluation fails.
-pub async fn read(found: Found, exec: &dyn Exec) -> Result<Vec<Source>, SourceError> {
+pub async fn read_sources(found: Found, exec: &dyn Exec) -> Result<Vec<Source>, SourceError> {
     let Found { mut texts, flake, .. } = found;
     if let Some(flake) = flake {
         texts.insert(0, evaluated(&flake, exec).await?);
@@ -175,14 +175,14 @@ pub fn keep_private(keys: &[PathBuf]) -> Result<(), SourceError> {
 }
 
 async fn evaluated(flake: &Flake, exec: &dyn Exec) -> Result<Source, SourceError> {
-    keep_private(&exposed::keys(&flake.dir))?;
+    keep_private(&exposed::find_exposed_keys(&flake.dir))?;
     let fail = |source| SourceError::Flake { name: flake.name.clone(), source };
     let dir = flake.dir.to_str().filter(|dir| !dir.contains(['#', '?']));
     let dir = dir.ok_or_else(|| fail(EvaluateError::Name))?;
-    let text = evaluate::evaluate(&nix::evaluate_document(dir), exec).await.map_err(fail)?;
+    let text = evaluate::run_evaluation(&nix::evaluate_document(dir), exec).await.map_err(fail)?;
     // Keys that only the evaluated configuration names.
     let document = serde_json::from_str(&text).unwrap_or_default();
-    keep_private(&exposed::named(&flake.dir, exposed::key_files(&document)))?;
+    keep_private(&exposed::find_exposed_named_keys(&flake.dir, exposed::key_files(&document)))?;
     Ok(Source { name: flake.name.clone(), at: At::Flake, bytes: text.into_bytes() })
 }
 

@@ -16,7 +16,7 @@ const LEFT_OUT: &[&str] = &[layout::LOCK, layout::KIND, layout::LOG, "runs", lay
 ///
 /// # Errors
 /// When a file cannot be read, or the event log is damaged.
-pub fn copy(root: &Path) -> io::Result<Memory> {
+pub fn copy_into_memory(root: &Path) -> io::Result<Memory> {
     let mut files = BTreeMap::new();
     read_directory(root, "", &mut files)?;
     let log = match fs::read(root.join(layout::LOG)) {
@@ -68,7 +68,7 @@ mod tests {
         {
             fs::write(dir.path().join(path), text).unwrap();
         }
-        let memory = copy(dir.path()).unwrap();
+        let memory = copy_into_memory(dir.path()).unwrap();
         assert_eq!(memory.list("nodes/w1").unwrap(), ["DELETE"]);
         assert_eq!(memory.read("overview.json").unwrap().as_deref(), Some(&b"{}"[..]));
         assert_eq!(memory.read("lock").unwrap(), None);
@@ -89,7 +89,7 @@ mod tests {
     fn a_damaged_log_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("events.jsonl"), "no event\nno event\n").unwrap();
-        assert!(copy(dir.path()).is_err());
-        assert!(copy(&dir.path().join("nowhere")).is_ok());
+        assert!(copy_into_memory(dir.path()).is_err());
+        assert!(copy_into_memory(&dir.path().join("nowhere")).is_ok());
     }
 }

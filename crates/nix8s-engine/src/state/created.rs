@@ -44,19 +44,19 @@ fn of(read: impl Fn(&str) -> io::Result<Option<Vec<u8>>>) -> io::Result<Created>
 ///
 /// # Errors
 /// When a file cannot be read or written.
-pub fn report(state: &Path, machine: &MachineName, ip: IpAddr) -> io::Result<()> {
+pub fn record_reported_address(state: &Path, machine: &MachineName, ip: IpAddr) -> io::Result<()> {
     let mut addresses: BTreeMap<MachineName, IpAddr> = read_in(state)?.reported_addresses;
     if addresses.insert(machine.clone(), ip) == Some(ip) {
         return Ok(());
     }
     let text = serde_json::to_vec_pretty(&addresses).map_err(io::Error::other)?;
-    file::replace(&[(state.join(layout::REPORTED), &text)], Durability::Fsync)
+    file::replace_private_files(&[(state.join(layout::REPORTED), &text)], Durability::Fsync)
 }
 
 /// Writes the record of created machines.
 ///
 /// # Errors
 /// When it could not be written.
-pub fn keep(store: &dyn Store, created: &Created) -> io::Result<()> {
+pub fn save(store: &dyn Store, created: &Created) -> io::Result<()> {
     store.write(layout::CREATED, &serde_json::to_vec_pretty(created).map_err(io::Error::other)?)
 }

@@ -155,7 +155,8 @@ impl StateDir {
                 }
                 if found.is_none() {
                     let word: &[u8] = if kind == StateKind::Real { b"real\n" } else { b"simulated\n" };
-                    file::replace(&[(root.join(layout::KIND), word)], durability).map_err(failed)?;
+                    file::replace_private_files(&[(root.join(layout::KIND), word)], durability)
+                        .map_err(failed)?;
                 }
                 Some(lock)
             }
@@ -258,7 +259,8 @@ impl Store for StateDir {
         if log.file.is_none() {
             let path = self.root.join(layout::LOG);
             let is_new = !path.exists();
-            let file = file::private().truncate(false).open(&path).map_err(self.of(layout::LOG))?;
+            let file =
+                file::private_open_options().truncate(false).open(&path).map_err(self.of(layout::LOG))?;
             // Bytes after the last complete event were never reported as done.
             file.set_len(end.offset).map_err(self.of(layout::LOG))?;
             if is_new && self.durability == Durability::Fsync {
@@ -319,31 +321,32 @@ impl Store for StateDir {
     }
 
     fn read(&self, path: &str) -> io::Result<Option<Vec<u8>>> {
-        read_if_there(&file::below(&self.root, path)?).map_err(self.of(path))
+        read_if_there(&file::resolve_below(&self.root, path)?).map_err(self.of(path))
     }
 
     fn exists(&self, path: &str) -> io::Result<bool> {
-        file::below(&self.root, path)?.try_exists()
+        file::resolve_below(&self.root, path)?.try_exists()
     }
 
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
         self.may_write(path)?;
-        file::replace(&[(file::below(&self.root, path)?, bytes)], self.durability).map_err(self.of(path))
+        file::replace_private_files(&[(file::resolve_below(&self.root, path)?, bytes)], self.durability)
+            .map_err(self.of(path))
     }
 
     fn write_all(&self, files: &[(String, Vec<u8>)]) -> io::Result<()> {
         let mut below = Vec::with_capacity(files.len());
         for (path, bytes) in files {
             self.may_write(path)?;
-            below.push((file::below(&self.root, path)?, bytes.as_slice()));
+            below.push((file::resolve_below(&self.root, path)?, bytes.as_slice()));
         }
-        file::replace(&below, self.durability)
+        file::replace_private_files(&below, self.durability)
             .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", self.root.display())))
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
         self.may_write(path)?;
-        let path = file::below(&self.root, path)?;
+        let path = file::resolve_below(&self.root, path)?;
         let removed = match fs::symlink_metadata(&path) {
             Ok(meta) if meta.is_dir() => fs::remove_dir(&path),
             Ok(_) => fs::remove_file(&path),
@@ -356,7 +359,7 @@ impl Store for StateDir {
     }
 
     fn list(&self, path: &str) -> io::Result<Vec<String>> {
-        let entries = match fs::read_dir(file::below(&self.root, path)?) {
+        let entries = match fs::read_dir(file::resolve_below(&self.root, path)?) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(error),

@@ -59,7 +59,7 @@ impl Evaluation {
 
 /// Reads a machine's evaluations, with the newest first.
 pub fn read_evaluations(state: &Path, machine: &MachineName) -> Vec<Evaluation> {
-    read_json(&state.join(layout::evaluations(machine)))
+    read_json(&state.join(layout::evaluations_path(machine)))
 }
 
 /// Finds the evaluation that has produced a system.
@@ -77,7 +77,7 @@ pub fn add_evaluation(state: &Path, machine: &MachineName, new: Evaluation, runn
         count += 1;
         count <= EVALUATIONS_MAX || running.is_some_and(|path| evaluation.has_path(path))
     });
-    write_json(&state.join(layout::evaluations(machine)), &all);
+    write_json(&state.join(layout::evaluations_path(machine)), &all);
 }
 
 /// The current system of each machine, so that an unchanged flake costs one file read.
@@ -140,5 +140,5 @@ fn read_json<T: DeserializeOwned + Default>(path: &Path) -> T {
 
 fn write_json(path: &Path, value: &impl Serialize) {
     let bytes = serde_json::to_vec(value).expect("the cache is plain data");
-    let _ = file::replace(&[(path.to_owned(), &bytes)], Durability::PageCache);
+    let _ = file::replace_private_files(&[(path.to_owned(), &bytes)], Durability::PageCache);
 }

@@ -106,14 +106,17 @@ struct Written {
 /// # Errors
 /// When the state directory could not be read. An unreadable file is ignored: the machine's address is then unknown,
 /// which its removal reports.
-pub fn former(store: &dyn Store, cluster: &Cluster) -> io::Result<BTreeMap<MachineName, Arc<Machine>>> {
+pub fn read_former_machines(
+    store: &dyn Store,
+    cluster: &Cluster,
+) -> io::Result<BTreeMap<MachineName, Arc<Machine>>> {
     let mut former = BTreeMap::new();
     for name in store.list(layout::NODES)? {
         let Ok(name) = name.parse::<MachineName>() else { continue };
         if cluster.machines.contains_key(&name) {
             continue;
         }
-        let Some(bytes) = store.read(&layout::config(&name))? else { continue };
+        let Some(bytes) = store.read(&layout::config_path(&name))? else { continue };
         let Ok(config) = serde_json::from_slice::<Config<Machine>>(&bytes) else { continue };
         if config.schema == SCHEMA && config.machine.name == name {
             former.insert(name, Arc::new(config.machine));
@@ -127,7 +130,7 @@ pub fn former(store: &dyn Store, cluster: &Cluster) -> io::Result<BTreeMap<Machi
 /// # Errors
 /// When the file could not be written.
 pub fn save_former(store: &dyn Store, machine: &Machine) -> io::Result<()> {
-    store.write(&layout::config(&machine.name), &json(&Config { schema: SCHEMA, machine }))
+    store.write(&layout::config_path(&machine.name), &json(&Config { schema: SCHEMA, machine }))
 }
 
 /// The last recorded state of a machine.
@@ -143,10 +146,10 @@ pub struct Recorded {
 ///
 /// # Errors
 /// When the state directory could not be read.
-pub fn recorded(store: &dyn Store, name: &MachineName) -> io::Result<Recorded> {
-    let config = store.read(&layout::config(name))?;
+pub fn read_machine_record(store: &dyn Store, name: &MachineName) -> io::Result<Recorded> {
+    let config = store.read(&layout::config_path(name))?;
     let config = config.and_then(|bytes| serde_json::from_slice::<Config<Machine>>(&bytes).ok());
-    let state = store.read(&layout::seen(name))?;
+    let state = store.read(&layout::observation_path(name))?;
     let state = state.and_then(|bytes| serde_json::from_slice::<State>(&bytes).ok());
     Ok(Recorded {
         machine: config.filter(|config| config.schema == SCHEMA).map(|config| config.machine),
@@ -162,7 +165,7 @@ pub fn removed_hash(store: &dyn Store, name: &MachineName) -> io::Result<Option<
     if store.exists(&layout::config_hash(name))? {
         return Ok(None);
     }
-    let Some(bytes) = store.read(&layout::seen(name))? else { return Ok(None) };
+    let Some(bytes) = store.read(&layout::observation_path(name))? else { return Ok(None) };
     let state: Option<State> = serde_json::from_slice(&bytes).ok();
     Ok(state.and_then(|state| state.config_hash).map(|hash| (name.clone(), hash)))
 }
@@ -206,7 +209,7 @@ impl Exporter {
     /// Reads what an earlier run wrote for a machine.
     fn recall(&mut self, store: &dyn Store, machine: &Machine) -> io::Result<()> {
         if !self.machines.contains_key(&machine.name) {
-            let bytes = store.read(&layout::seen(&machine.name))?;
+            let bytes = store.read(&layout::observation_path(&machine.name))?;
             let state = bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok());
             self.machines.insert(machine.name.clone(), Written { state, ..Written::default() });
         }
@@ -218,7 +221,7 @@ impl Exporter {
         let name = &machine.name;
         let written = self.machines.entry(name.clone()).or_default();
         if !written.machine.as_ref().is_some_and(|before| Arc::ptr_eq(before, machine)) {
-            out.push((layout::config(name), json(&Config { schema: SCHEMA, machine: &**machine })));
+            out.push((layout::config_path(name), json(&Config { schema: SCHEMA, machine: &**machine })));
             written.machine = Some(machine.clone());
         }
         let wanted = seen.wanted.known().and_then(|systems| systems.get(name));
@@ -234,7 +237,7 @@ impl Exporter {
             let bytes = json(&desired);
             written.desired_hash = Some(digest::of(&bytes));
             written.system = Some(wanted.path.clone());
-            out.push((layout::desired(name), bytes));
+            out.push((layout::desired_state_path(name), bytes));
         }
         let running = seen.machines.get(name).and_then(|m| m.probe.as_ref()?.running.as_ref());
         let runs_wanted =
@@ -243,7 +246,7 @@ impl Exporter {
         let hash = if runs_wanted { written.desired_hash.clone() } else { before };
         let state = state(seen, name, hash);
         if written.state.as_ref() != Some(&state) {
-            out.push((layout::seen(name), json(&state)));
+            out.push((layout::observation_path(name), json(&state)));
             out.extend(state.config_hash.clone().map(|hash| (layout::config_hash(name), hash.into_bytes())));
             written.state = Some(state);
         }
@@ -271,12 +274,12 @@ impl Exporter {
                 history.joined.as_ref().filter(|j| self.members.get(machine) != Some(&j.role))
             {
                 let member = Member { schema: SCHEMA, machine: machine.clone(), role: joined.role };
-                out.push((layout::member(machine), json(&member)));
+                out.push((layout::member_path(machine), json(&member)));
             }
         }
         if let Some(version) = seen.api.known().and_then(|api| api.platforms.get("cozystack")) {
-            out.push((layout::platform("cozystack", "installed"), b"true".to_vec()));
-            out.push((layout::platform("cozystack", "version"), version.clone().into_bytes()));
+            out.push((layout::platform_path("cozystack", "installed"), b"true".to_vec()));
+            out.push((layout::platform_path("cozystack", "version"), version.clone().into_bytes()));
         }
     }
 
@@ -315,7 +318,7 @@ impl Exporter {
         };
         self.members_were_listed = true;
         for name in left {
-            let path = layout::member(&name);
+            let path = layout::member_path(&name);
             let is_managed =
                 store.read(&path)?.and_then(|bytes| serde_json::from_slice::<Member>(&bytes).ok());
             if is_managed.is_some_and(|member| member.machine == name) {
@@ -331,9 +334,9 @@ impl Exporter {
 /// Removes the export about Cozystack when the API server reports that it is not installed.
 fn platform_that_left(store: &dyn Store, seen: &Observed) -> io::Result<()> {
     let is_absent = seen.api.known().is_some_and(|api| !api.platforms.contains_key("cozystack"));
-    let installed = layout::platform("cozystack", "installed");
+    let installed = layout::platform_path("cozystack", "installed");
     if is_absent && store.read(&installed)?.is_some_and(|bytes| bytes == b"true") {
-        store.remove(&layout::platform("cozystack", "version"))?;
+        store.remove(&layout::platform_path("cozystack", "version"))?;
         store.remove(&installed)?;
     }
     Ok(())
@@ -347,18 +350,18 @@ fn forget(
     history: &History,
 ) -> io::Result<()> {
     for name in former.keys().filter(|name| !history.machines.contains_key(*name)) {
-        if store.read(&layout::config(name))?.is_none() {
+        if store.read(&layout::config_path(name))?.is_none() {
             continue;
         }
-        store.remove(&layout::desired(name))?;
-        store.remove(&layout::seen(name))?;
+        store.remove(&layout::desired_state_path(name))?;
+        store.remove(&layout::observation_path(name))?;
         store.remove(&layout::config_hash(name))?;
-        store.remove(&layout::delete(name))?;
-        store.remove(&layout::undelete(name))?;
+        store.remove(&layout::delete_marker_path(name))?;
+        store.remove(&layout::undelete_marker_path(name))?;
         // This file is removed last, because it shows that the others belong to nix8s.
-        store.remove(&layout::config(name))?;
-        if store.list(&layout::node(name))?.is_empty() {
-            store.remove(&layout::node(name))?;
+        store.remove(&layout::config_path(name))?;
+        if store.list(&layout::node_directory(name))?.is_empty() {
+            store.remove(&layout::node_directory(name))?;
         }
     }
     Ok(())

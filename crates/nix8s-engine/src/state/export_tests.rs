@@ -77,7 +77,7 @@ fn seen(cluster: &Cluster) -> Observed {
 }
 
 fn export_once(store: &dyn Store, cluster: &Cluster, seen: &Observed) {
-    let former = export::former(store, cluster).unwrap();
+    let former = export::read_former_machines(store, cluster).unwrap();
     Exporter::default().export(store, cluster, &former, seen).unwrap();
 }
 
@@ -115,13 +115,16 @@ fn a_machine_that_left_the_configuration_is_reached_as_it_was_until_it_is_forgot
     let mut seen = seen(&before);
     export_once(&memory, &before, &seen);
     let after = cluster(Distribution::K3s, &["w2"]);
-    let former = export::former(&memory, &after).unwrap();
+    let former = export::read_former_machines(&memory, &after).unwrap();
     assert_eq!(former[&name("w1")].ssh.host.as_deref(), Some("w1.test"));
     export_once(&memory, &after, &seen);
-    assert!(export::former(&memory, &after).unwrap().contains_key(&name("w1")), "it is still a member");
+    assert!(
+        export::read_former_machines(&memory, &after).unwrap().contains_key(&name("w1")),
+        "it is still a member"
+    );
     seen.history.machines.clear();
     export_once(&memory, &after, &seen);
-    assert!(export::former(&memory, &after).unwrap().is_empty());
+    assert!(export::read_former_machines(&memory, &after).unwrap().is_empty());
     assert_eq!(memory.list("nodes").unwrap(), ["cp1", "w2"]);
     assert_eq!(text(&memory, "k8s/members/w1"), None);
 }
@@ -165,15 +168,15 @@ async fn delete_is_recorded_once_and_undelete_withdraws_it() {
     let fakes = Fakes::new();
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::delete(store, &name("w1"), Leaving::InOrder).unwrap();
+    marker::mark_for_removal(store, &name("w1"), Leaving::InOrder).unwrap();
     for _ in 0..3 {
         marker::take_in(store, &cluster, &mut journal).unwrap();
     }
     assert_eq!(recorded(&fakes), [What::MarkedDelete { machine: name("w1"), lost: false, replace: false }]);
-    marker::delete(store, &name("w1"), Leaving::Lost).unwrap();
+    marker::mark_for_removal(store, &name("w1"), Leaving::Lost).unwrap();
     marker::take_in(store, &cluster, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].lost);
-    marker::undelete(store, &name("w1")).unwrap();
+    marker::withdraw_removal(store, &name("w1")).unwrap();
     for _ in 0..3 {
         marker::take_in(store, &cluster, &mut journal).unwrap();
     }
@@ -196,7 +199,7 @@ async fn a_tombstone_keeps_its_marker_until_the_member_leaves_the_configuration(
     let fakes = Fakes::new();
     let (store, with) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::delete(store, &name("w1"), Leaving::InOrder).unwrap();
+    marker::mark_for_removal(store, &name("w1"), Leaving::InOrder).unwrap();
     marker::take_in(store, &with, &mut journal).unwrap();
     let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
     journal.record([What::Done { effect, took_ms: 0, note: None }]).unwrap();
@@ -213,7 +216,7 @@ async fn a_replaced_machine_leaves_no_tombstone() {
     let fakes = Fakes::new();
     let (store, with) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let mut journal = journal(&fakes);
-    marker::delete(store, &name("w1"), Leaving::Replaced).unwrap();
+    marker::mark_for_removal(store, &name("w1"), Leaving::Replaced).unwrap();
     marker::take_in(store, &with, &mut journal).unwrap();
     assert!(journal.history().machines[&name("w1")].lost);
     let effect = nix8s_core::effect::Effect::Forget { machine: name("w1"), tombstone: true };
@@ -250,10 +253,11 @@ async fn requests_are_recorded_once_and_in_order_even_after_a_kill() {
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let machine = || name("w1");
     let erase = |scope| What::Reinstall { machine: machine(), scope };
-    marker::ask(store, "2", &[erase(None)]).unwrap();
-    marker::ask(store, "1", &[erase(Some(EraseScope::All)), What::Retry { machine: machine() }]).unwrap();
+    marker::record_request(store, "2", &[erase(None)]).unwrap();
+    marker::record_request(store, "1", &[erase(Some(EraseScope::All)), What::Retry { machine: machine() }])
+        .unwrap();
     let mut journal = journal(&fakes);
-    let pending = marker::pending(store, &cluster, journal.history()).unwrap();
+    let pending = marker::read_pending_events(store, &cluster, journal.history()).unwrap();
     assert_eq!(pending, [erase(Some(EraseScope::All)), What::Retry { machine: machine() }, erase(None)]);
     // Killed after the events were recorded, before the files were removed: they are recorded again.
     journal.record(pending).unwrap();
@@ -270,7 +274,7 @@ async fn only_requests_that_users_may_make_are_recorded() {
     let fakes = Fakes::new();
     let (store, cluster) = (&*fakes.store, cluster(Distribution::K3s, &["w1"]));
     let forged = What::MarkedDelete { machine: name("w1"), lost: true, replace: false };
-    assert!(marker::ask(store, "1", std::slice::from_ref(&forged)).is_err());
+    assert!(marker::record_request(store, "1", std::slice::from_ref(&forged)).is_err());
     for text in [serde_json::to_string(&[forged]).unwrap(), "x".to_owned()] {
         store.write("asked/1.json", text.as_bytes()).unwrap();
         let error = marker::take_in(store, &cluster, &mut journal(&fakes)).unwrap_err().to_string();

@@ -25,7 +25,7 @@ pub enum Durability {
 const FSYNCS_MAX: usize = 16;
 
 /// The absolute path of a relative one, which may consist of plain names only.
-pub fn below(root: &Path, path: &str) -> io::Result<PathBuf> {
+pub fn resolve_below(root: &Path, path: &str) -> io::Result<PathBuf> {
     let plain = |name: &str| {
         !name.is_empty()
             && name.len() <= 255
@@ -60,7 +60,7 @@ impl Drop for LockedFile {
 }
 
 /// Locks a directory until the value is dropped or the process ends: for files that are read, changed and replaced.
-pub fn hold(directory: &Path) -> io::Result<File> {
+pub fn lock_directory(directory: &Path) -> io::Result<File> {
     make_directory(directory)?;
     let held = File::open(directory)?;
     rustix::fs::flock(&held, rustix::fs::FlockOperation::LockExclusive)?;
@@ -72,11 +72,11 @@ pub const PRIVATE: u32 = 0o600;
 
 /// Replaces files that only their owner can read: writes all temporary files, makes them durable, renames them, and
 /// makes the directories durable. Only one file is open at a time.
-pub fn replace(files: &[(PathBuf, &[u8])], durability: Durability) -> io::Result<()> {
+pub fn replace_private_files(files: &[(PathBuf, &[u8])], durability: Durability) -> io::Result<()> {
     replace_as(PRIVATE, files, durability)
 }
 
-/// [`replace`] with other permissions, which the files have from the moment that they appear under their names.
+/// [`replace_private_files`] with other permissions, which the files have from the moment that they appear under their names.
 pub fn replace_as(mode: u32, files: &[(PathBuf, &[u8])], durability: Durability) -> io::Result<()> {
     let replaced = replace_all(mode, files, durability);
     if let Err(error) = &replaced
@@ -103,7 +103,7 @@ fn replace_all(mode: u32, files: &[(PathBuf, &[u8])], durability: Durability) ->
             directories.push(directory);
         }
         let temporary = temporary(path);
-        let mut file = private().truncate(true).open(&temporary)?;
+        let mut file = private_open_options().truncate(true).open(&temporary)?;
         if mode != PRIVATE {
             file.set_permissions(fs::Permissions::from_mode(mode))?;
         }
@@ -139,7 +139,7 @@ enum Sync {
 }
 
 /// Options to open a file for writing, creating it if needed, readable by its owner only.
-pub fn private() -> OpenOptions {
+pub fn private_open_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.create(true).write(true).mode(PRIVATE);
     options

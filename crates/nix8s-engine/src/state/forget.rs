@@ -30,7 +30,7 @@ const STAYS: [&str; 10] = [
 ///
 /// # Errors
 /// When the directory cannot be read.
-pub fn remembered(state: &StateDir) -> io::Result<Vec<String>> {
+pub fn list_entries_to_move(state: &StateDir) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(state.root()) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -55,7 +55,7 @@ pub fn put_aside(state: &StateDir, directory: &Path) -> io::Result<Vec<String>> 
     if !state.is_locked() {
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the lock is not held"));
     }
-    let names = remembered(state)?;
+    let names = list_entries_to_move(state)?;
     if directory.exists() {
         return Err(io::Error::new(
             io::ErrorKind::AlreadyExists,
@@ -101,17 +101,17 @@ mod tests {
         }
         fs::create_dir_all(state.root().join("nodes/w1")).unwrap();
         let goes = ["nodes", "overview.json", "zebra", "events.jsonl"];
-        assert_eq!(remembered(&state).unwrap(), goes);
+        assert_eq!(list_entries_to_move(&state).unwrap(), goes);
         let aside = base.path().join("aside");
         let unlocked = put_aside(&open(base.path(), Access::Read), &aside).unwrap_err();
         assert_eq!(unlocked.kind(), io::ErrorKind::PermissionDenied);
         assert_eq!(put_aside(&state, base.path()).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
-        assert_eq!(remembered(&state).unwrap(), goes, "nothing was moved");
+        assert_eq!(list_entries_to_move(&state).unwrap(), goes, "nothing was moved");
 
         assert_eq!(put_aside(&state, &aside).unwrap(), goes);
         assert_eq!(fs::read_to_string(aside.join("events.jsonl")).unwrap(), "e");
         assert!(aside.join("nodes/w1").is_dir());
-        assert!(remembered(&state).unwrap().is_empty());
+        assert!(list_entries_to_move(&state).unwrap().is_empty());
         let stays: std::collections::BTreeSet<String> = fs::read_dir(state.root())
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())

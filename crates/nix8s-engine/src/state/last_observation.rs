@@ -16,7 +16,7 @@ use serde::Deserialize;
 use serde::Serialize;
 
 use super::layout;
-use super::overview::since;
+use super::overview::read_events_since;
 use crate::port::Store;
 use crate::port::StoreLocation;
 
@@ -43,7 +43,7 @@ pub struct LastObservation<M = BTreeMap<MachineName, MachineSeen>, A = Known<Api
 ///
 /// # Errors
 /// When it could not be written.
-pub fn keep(store: &dyn Store, seen: &Observed) -> io::Result<()> {
+pub fn save(store: &dyn Store, seen: &Observed) -> io::Result<()> {
     // Without a position in the log, later events could not be identified.
     let Some(place) = store.end() else { return Ok(()) };
     let Observed { at, machines, api, kubeconfig, .. } = seen;
@@ -63,7 +63,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<(LastObservation, usize)>> {
         .ok()
         .filter(|observation| observation.schema == SCHEMA);
     let Some(observation) = observation else { return Ok(None) };
-    let events = since(store, observation.place)?;
+    let events = read_events_since(store, observation.place)?;
     let begun = events.iter().filter(|event| matches!(event.what, What::Started { .. })).count();
     Ok(Some((observation, begun)))
 }

@@ -79,37 +79,37 @@ pub const RELEASES: &str = "releases.json";
 pub const FLAKE: &str = "flake";
 
 /// The status of a user's own reconciler.
-pub fn reconciler(name: &str) -> String {
+pub fn reconciler_status_path(name: &str) -> String {
     format!("{RECONCILERS}/{name}.json")
 }
 
 /// The recent evaluations of a machine.
-pub fn evaluations(machine: &MachineName) -> String {
+pub fn evaluations_path(machine: &MachineName) -> String {
     format!("{EVALUATIONS}/{machine}.json")
 }
 
 /// Such a program, by its process id.
-pub fn running(process: i32) -> String {
+pub fn running_process_path(process: i32) -> String {
     format!("{RUNNING}/{process}")
 }
 
 /// The desired state of a machine.
-pub fn desired(machine: &MachineName) -> String {
+pub fn desired_state_path(machine: &MachineName) -> String {
     format!("desired/{machine}.json")
 }
 
 /// One request; the names sort by time.
-pub fn asked(name: &str) -> String {
+pub fn request_path(name: &str) -> String {
     format!("{ASKED}/{name}.json")
 }
 
 /// A machine's directory.
-pub fn node(machine: &MachineName) -> String {
+pub fn node_directory(machine: &MachineName) -> String {
     format!("{NODES}/{machine}")
 }
 
 /// The last configuration of a machine: how to reach it when it has left the configuration.
-pub fn config(machine: &MachineName) -> String {
+pub fn config_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/config.json")
 }
 
@@ -119,7 +119,7 @@ pub fn install_log(machine: &MachineName) -> String {
 }
 
 /// The last observation of a machine.
-pub fn seen(machine: &MachineName) -> String {
+pub fn observation_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/state.json")
 }
 
@@ -130,22 +130,22 @@ pub fn config_hash(machine: &MachineName) -> String {
 }
 
 /// Requests a member's removal; stays as its tombstone.
-pub fn delete(machine: &MachineName) -> String {
+pub fn delete_marker_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/DELETE")
 }
 
 /// Withdraws a DELETE.
-pub fn undelete(machine: &MachineName) -> String {
+pub fn undelete_marker_path(machine: &MachineName) -> String {
     format!("{NODES}/{machine}/UNDELETE")
 }
 
 /// A member.
-pub fn member(machine: &MachineName) -> String {
+pub fn member_path(machine: &MachineName) -> String {
     format!("{MEMBERS}/{machine}")
 }
 
 /// A file with the state of a platform.
-pub fn platform(name: &str, file: &str) -> String {
+pub fn platform_path(name: &str, file: &str) -> String {
     format!("{name}/{file}")
 }
 

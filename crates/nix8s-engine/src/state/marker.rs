@@ -43,12 +43,12 @@ pub enum Leaving {
 ///
 /// # Errors
 /// When the marker could not be written.
-pub fn delete(store: &dyn Store, machine: &MachineName, leaving: Leaving) -> io::Result<()> {
-    store.remove(&layout::undelete(machine))?;
+pub fn mark_for_removal(store: &dyn Store, machine: &MachineName, leaving: Leaving) -> io::Result<()> {
+    store.remove(&layout::undelete_marker_path(machine))?;
     let replace = leaving == Leaving::Replaced;
     let marker = Delete { lost: replace || leaving == Leaving::Lost, replace };
     let bytes = serde_json::to_vec(&marker).map_err(io::Error::other)?;
-    store.write(&layout::delete(machine), &bytes)?;
+    store.write(&layout::delete_marker_path(machine), &bytes)?;
     store.write(layout::WAKE, b"")
 }
 
@@ -56,8 +56,8 @@ pub fn delete(store: &dyn Store, machine: &MachineName, leaving: Leaving) -> io:
 ///
 /// # Errors
 /// When the marker could not be written.
-pub fn undelete(store: &dyn Store, machine: &MachineName) -> io::Result<()> {
-    store.write(&layout::undelete(machine), b"{}")?;
+pub fn withdraw_removal(store: &dyn Store, machine: &MachineName) -> io::Result<()> {
+    store.write(&layout::undelete_marker_path(machine), b"{}")?;
     store.write(layout::WAKE, b"")
 }
 
@@ -65,14 +65,14 @@ pub fn undelete(store: &dyn Store, machine: &MachineName) -> io::Result<()> {
 ///
 /// # Errors
 /// When it could not be written, or is not a request that users may make.
-pub fn ask(store: &dyn Store, name: &str, whats: &[What]) -> io::Result<()> {
+pub fn record_request(store: &dyn Store, name: &str, whats: &[What]) -> io::Result<()> {
     if let Some(other) = whats.iter().find(|what| !is_ask(what)) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             format!("{other:?} is not for a person to ask"),
         ));
     }
-    store.write(&layout::asked(name), &serde_json::to_vec(whats).map_err(io::Error::other)?)?;
+    store.write(&layout::request_path(name), &serde_json::to_vec(whats).map_err(io::Error::other)?)?;
     store.write(layout::WAKE_ASKED, b"")
 }
 
@@ -92,7 +92,7 @@ fn asked(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
     let (mut whats, mut paths) = (Vec::new(), Vec::new());
     for file in store.list(layout::ASKED)? {
         let Some(name) = file.strip_suffix(".json") else { continue };
-        let path = layout::asked(name);
+        let path = layout::request_path(name);
         let Some(bytes) = store.read(&path)? else { continue };
         let unreadable = |why: String| {
             let message = format!("{path} is not a valid request ({why}): remove it, and repeat the command");
@@ -113,7 +113,7 @@ fn asked(store: &dyn Store) -> io::Result<(Vec<What>, Vec<String>)> {
 ///
 /// # Errors
 /// When a marker could not be read.
-pub fn pending(store: &dyn Store, cluster: &Cluster, history: &History) -> io::Result<Vec<What>> {
+pub fn read_pending_events(store: &dyn Store, cluster: &Cluster, history: &History) -> io::Result<Vec<What>> {
     let mut events = Vec::new();
     for name in names(store, cluster, history)? {
         events.extend(read(store, cluster, history, name)?.map(|(what, _)| what));
@@ -137,7 +137,7 @@ pub fn take_in(store: &dyn Store, cluster: &Cluster, journal: &mut Journal) -> i
             settled.extend(paths);
         }
         if is_gone(cluster, journal.history(), name) {
-            settled.push(layout::delete(name));
+            settled.push(layout::delete_marker_path(name));
         }
         // A machine that nix8s never installed, recognised or joined has no hash yet.
         let history = journal.history().machines.get(name);
@@ -187,20 +187,20 @@ fn read(
 ) -> io::Result<Option<(What, Vec<String>)>> {
     let machine = name.clone();
     let known = history.machines.get(name);
-    if store.exists(&layout::undelete(name))? {
-        let paths = vec![layout::delete(name), layout::undelete(name)];
+    if store.exists(&layout::undelete_marker_path(name))? {
+        let paths = vec![layout::delete_marker_path(name), layout::undelete_marker_path(name)];
         return Ok(Some((What::Undeleted { machine }, paths)));
     }
     if known.is_some_and(|history| history.removed) || is_gone(cluster, history, name) {
         return Ok(None);
     }
-    let Some(bytes) = store.read(&layout::delete(name))? else { return Ok(None) };
+    let Some(bytes) = store.read(&layout::delete_marker_path(name))? else { return Ok(None) };
     // cozystack-bootstrap and users create an empty file; an unreadable one does not confirm that the machine is lost.
     let Delete { lost, replace } =
         serde_json::from_slice(&bytes).unwrap_or(Delete { lost: false, replace: false });
     if replace {
         // This is not a tombstone: the next machine with this name should stay.
-        let settled = vec![layout::delete(name)];
+        let settled = vec![layout::delete_marker_path(name)];
         return Ok(Some((What::MarkedDelete { machine, lost, replace }, settled)));
     }
     let is_known = known.is_some_and(|history| history.delete && history.lost == lost && !history.replace);

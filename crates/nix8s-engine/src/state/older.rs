@@ -17,7 +17,7 @@ const FILES_MAX: usize = 200_000;
 ///
 /// # Errors
 /// When the directory does not exist, or a part of it cannot be read.
-pub fn read(dir: &Path) -> io::Result<Files> {
+pub fn read_files(dir: &Path) -> io::Result<Files> {
     let mut files = Files::new();
     below(dir, "", DEPTH_MAX, &mut files)?;
     Ok(files)
@@ -55,10 +55,10 @@ mod tests {
         fs::create_dir_all(dir.path().join("nodes/cp1")).expect("a directory");
         fs::write(dir.path().join("nodes/cp1/config.json"), "{}").expect("a file");
         fs::write(dir.path().join("log"), vec![b'a'; 70_000]).expect("a file");
-        let files = read(dir.path()).expect("it can be read");
+        let files = read_files(dir.path()).expect("it can be read");
         let files: Vec<(&str, &str)> =
             files.iter().map(|(path, text)| (path.as_str(), text.as_str())).collect();
         assert_eq!(files, [("log", ""), ("nodes/cp1/config.json", "{}")]);
-        assert!(read(&dir.path().join("none")).is_err());
+        assert!(read_files(&dir.path().join("none")).is_err());
     }
 }

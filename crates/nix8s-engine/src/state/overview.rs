@@ -215,7 +215,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
         store.warn(format!("{} cannot be understood: `nix8s apply` writes it again", path.display()));
         return Ok(None);
     };
-    for event in &since(store, overview.place)? {
+    for event in &read_events_since(store, overview.place)? {
         overview.take_in(event);
     }
     overview.reconcilers = read_statuses(store)?;
@@ -244,14 +244,14 @@ pub fn set_paused(store: &dyn Store, name: &MachineName, is_paused: bool) -> io:
 ///
 /// # Errors
 /// When the log cannot be read.
-pub fn since(store: &dyn Store, place: StoreLocation) -> io::Result<Vec<Event>> {
+pub fn read_events_since(store: &dyn Store, place: StoreLocation) -> io::Result<Vec<Event>> {
     match store.events_after(place) {
         Ok((events, _)) => Ok(events),
         // Reading the whole log shows whether it is damaged.
         Err(_) => {
             let (_, end) = store.events_after(StoreLocation::default())?;
             if place.seq > end.seq {
-                truncation::warn(store, place.seq, end, &[]);
+                truncation::warn_about_truncation(store, place.seq, end, &[]);
             }
             Ok(Vec::new())
         }
@@ -285,7 +285,7 @@ impl Keeper {
         }
         // A machine may have been updated, and may have recovered, between two observations.
         if let Some(last) = &mut self.last {
-            since(store, last.place)?.iter().for_each(|event| last.take_in(event));
+            read_events_since(store, last.place)?.iter().for_each(|event| last.take_in(event));
         }
         let overview = overview(cluster, seen, plan, approval, place, self.last.as_ref());
         let written =

@@ -49,12 +49,12 @@ pub struct Read {
 ///
 /// # Errors
 /// When the event log cannot be read or is damaged.
-pub fn read(store: &dyn Store) -> io::Result<Read> {
-    let known = truncation::known(store);
+pub fn read_history(store: &dyn Store) -> io::Result<Read> {
+    let known = truncation::read_known_event_count(store);
     let mut read = read_log(store)?;
     if known > read.end.seq {
-        let orders = truncation::orders(store, &read.history)?;
-        truncation::warn(store, known, read.end, &orders);
+        let orders = truncation::build_withdrawal_events(store, &read.history)?;
+        truncation::warn_about_truncation(store, known, read.end, &orders);
         for (what, seq) in orders.iter().cloned().zip(read.end.seq + 1..) {
             let event = Event { v: EVENT_VERSION, seq, at: Timestamp::UNIX_EPOCH, run: String::new(), what };
             read.history.apply(&event);
@@ -88,12 +88,12 @@ fn load(store: &dyn Store) -> Option<(History, StoreLocation)> {
 ///
 /// # Errors
 /// When it could not be written.
-pub fn refresh(store: &dyn Store, history: &History, snapshot: u64) -> io::Result<u64> {
+pub fn save_if_due(store: &dyn Store, history: &History, snapshot: u64) -> io::Result<u64> {
     let Some(end) = store.end() else { return Ok(snapshot) };
     if end.seq - snapshot < EVENTS_AFTER_MAX {
         return Ok(snapshot);
     }
-    keep(store, history)?;
+    save(store, history)?;
     Ok(end.seq)
 }
 
@@ -101,7 +101,7 @@ pub fn refresh(store: &dyn Store, history: &History, snapshot: u64) -> io::Resul
 ///
 /// # Errors
 /// When it could not be written.
-pub fn keep(store: &dyn Store, history: &History) -> io::Result<()> {
+pub fn save(store: &dyn Store, history: &History) -> io::Result<()> {
     let place = store.end().unwrap_or_default();
     let nix8s = env!("CARGO_PKG_VERSION").to_owned();
     let content = Snapshot { schema: VERSION, nix8s, place, history };

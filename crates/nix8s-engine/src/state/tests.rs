@@ -130,14 +130,14 @@ fn a_shortened_log_is_reported_once_and_repeats_no_request() {
     };
     let asked = What::Reinstall { machine: again.clone(), scope: Some(EraseScope::System) };
     journal(&store).record([asked.clone(), deleted(&leaves), deleted(&stays)]).unwrap();
-    store.write(&layout::delete(&leaves), b"{}").unwrap();
+    store.write(&layout::delete_marker_path(&leaves), b"{}").unwrap();
     let place = |seq: u64| format!("{{\"schema\":1,\"place\":{{\"offset\":9999,\"seq\":{seq}}},\"kept\":1}}");
     store.write(layout::OVERVIEW, place(3).as_bytes()).unwrap();
     assert_eq!(journal(&store).history().machines[&again].reinstall, Some(EraseScope::System));
     assert!(store.take_warnings().is_empty(), "nothing is missing");
 
     store.write(layout::OVERVIEW, place(90).as_bytes()).unwrap();
-    for history in [snapshot::read(&*store).unwrap().history, journal(&store).history().clone()] {
+    for history in [snapshot::read_history(&*store).unwrap().history, journal(&store).history().clone()] {
         let machines = &history.machines;
         assert_eq!(machines[&again].reinstall, None);
         assert!(machines[&leaves].delete, "its marker is there");
@@ -230,7 +230,7 @@ fn without_the_lock_nothing_is_written_but_markers() {
     let reader = StateDir::open(base.path(), &c(), StateKind::Real, Access::Read).unwrap();
     assert!(reader.append(&events(1, 1)).is_err());
     assert!(reader.write("k8s/initialized", b"x").is_err());
-    reader.write(&layout::delete(&name("w1")), b"{}").unwrap();
+    reader.write(&layout::delete_marker_path(&name("w1")), b"{}").unwrap();
 }
 
 #[test]
@@ -306,7 +306,7 @@ async fn the_snapshot_has_the_same_history_as_the_events() {
     first.keep_snapshot().unwrap();
     first.record(events(1501, 7).into_iter().map(|event| event.what)).unwrap();
     assert!(store.read(layout::SNAPSHOT).unwrap().is_some());
-    let read = snapshot::read(&*store).unwrap();
+    let read = snapshot::read_history(&*store).unwrap();
     assert_eq!((read.snapshot, read.end.seq), (1500, 1507));
     assert_eq!(read.history, History::from_events(&store.events().unwrap()));
     assert_eq!(&read.history, journal(&store).history());
@@ -326,7 +326,7 @@ async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_even
     let older = text.replacen("\"schema\":", "\"schema\":1", 1).into_bytes();
     for damaged in [Vec::new(), b"rubbish".to_vec(), good[..good.len() / 2].to_vec(), shifted, older] {
         store.write(layout::SNAPSHOT, &damaged).unwrap();
-        let read = snapshot::read(&*store).unwrap();
+        let read = snapshot::read_history(&*store).unwrap();
         assert_eq!((read.snapshot, read.history), (0, whole.clone()));
     }
     // The log was restored from a backup that is older than the snapshot: the log counts.
@@ -334,7 +334,7 @@ async fn a_snapshot_that_is_missing_damaged_or_ahead_is_made_again_from_the_even
     drop((first, store));
     let path = base.path().join("c.sim").join(layout::LOG);
     fs::write(&path, log::encode(&events(1, 3))).unwrap();
-    let read = snapshot::read(&planner(&base, StateKind::Simulated)).unwrap();
+    let read = snapshot::read_history(&planner(&base, StateKind::Simulated)).unwrap();
     assert_eq!((read.end.seq, read.history.machines.len()), (3, 3));
 }
 

@@ -23,7 +23,7 @@ struct Placed {
 
 /// The number of events according to the files next to the log. To be called before the log is read, because another
 /// process may be writing.
-pub fn known(store: &dyn Store) -> u64 {
+pub fn read_known_event_count(store: &dyn Store) -> u64 {
     let place = |path: &&str| serde_json::from_slice::<Placed>(&store.read(path).ok()??).ok();
     KNOW.iter().find_map(place).map_or(0, |placed| placed.place.seq)
 }
@@ -32,13 +32,13 @@ pub fn known(store: &dyn Store) -> u64 {
 ///
 /// # Errors
 /// When the state directory cannot be read.
-pub fn orders(store: &dyn Store, history: &History) -> io::Result<Vec<What>> {
+pub fn build_withdrawal_events(store: &dyn Store, history: &History) -> io::Result<Vec<What>> {
     let mut taken_back = Vec::new();
     for (machine, known) in &history.machines {
         if known.reinstall.is_some() {
             taken_back.push(What::Reinstall { machine: machine.clone(), scope: None });
         }
-        if known.delete && !known.removed && !store.exists(&layout::delete(machine))? {
+        if known.delete && !known.removed && !store.exists(&layout::delete_marker_path(machine))? {
             taken_back.push(What::Undeleted { machine: machine.clone() });
         }
     }
@@ -46,7 +46,7 @@ pub fn orders(store: &dyn Store, history: &History) -> io::Result<Vec<What>> {
 }
 
 /// Adds a warning for the user.
-pub fn warn(store: &dyn Store, known: u64, end: StoreLocation, orders: &[What]) {
+pub fn warn_about_truncation(store: &dyn Store, known: u64, end: StoreLocation, orders: &[What]) {
     let log = store.root().map_or_else(|| layout::LOG.into(), |root| root.join(layout::LOG));
     let log = log.display();
     let is = match end.seq {
@@ -72,7 +72,7 @@ pub fn warn(store: &dyn Store, known: u64, end: StoreLocation, orders: &[What]) 
 ///
 /// # Errors
 /// When they cannot be written.
-pub fn settle(store: &dyn Store, end: StoreLocation) -> io::Result<()> {
+pub fn record_log_end(store: &dyn Store, end: StoreLocation) -> io::Result<()> {
     for path in KNOW {
         let Some(bytes) = store.read(path)? else { continue };
         let Ok(mut content) = serde_json::from_slice::<serde_json::Value>(&bytes) else { continue };

@@ -45,7 +45,7 @@ async fn during(fakes: &Fakes, cluster: Cluster, caller: &Caller, secs: u64, set
         tokio::time::sleep(Duration::from_secs(secs - settles)).await;
         drop(sender);
     };
-    tokio::join!(supervise(&world, settled, caller.listen().touches(), tell), loop_);
+    tokio::join!(supervise_reconcilers(&world, settled, caller.listen().touches(), tell), loop_);
     let mut all_messages = Vec::new();
     while let Ok(text) = messages.try_recv() {
         all_messages.push(text);
@@ -124,7 +124,7 @@ async fn apply_starts_one_shots_once_in_their_order() {
     let a = UserReconciler { after: vec!["b".to_owned()], ..one_shot("./a", 60) };
     let world = fakes.world(with(&[("a", a), ("b", one_shot("./b", 60)), ("c", long("./c"))]));
     let (tell, mut messages) = mpsc::channel(MESSAGES);
-    let outcome = once(&world, &tell).await;
+    let outcome = run_one_shots(&world, &tell).await;
     let states: Vec<_> =
         outcome.iter().map(|outcome| (outcome.name.as_str(), outcome.state, outcome.status)).collect();
     assert_eq!(states, [("b", State::Done, Some(0)), ("a", State::Failed, Some(4))]);
@@ -149,7 +149,7 @@ async fn a_one_shot_that_hangs_is_ended() {
     let fakes = Fakes::new();
     fakes.exec.on("NIX8S_RECONCILER=sync", [Reply::Hangs]);
     let world = fakes.world(with(&[("sync", one_shot("./sync", 60))]));
-    let outcome = once(&world, &mpsc::channel(MESSAGES).0).await;
+    let outcome = run_one_shots(&world, &mpsc::channel(MESSAGES).0).await;
     assert_eq!(outcome[0].state, State::Failed);
     assert_eq!(outcome[0].message.as_deref(), Some("it did not end within 3600 s"));
 }

@@ -20,7 +20,7 @@ use nix8s_core::tool;
 use nix8s_core::tool::Output;
 use nix8s_engine::execute::Limits;
 use nix8s_engine::execute::execute;
-use nix8s_engine::observe::inspect;
+use nix8s_engine::observe::inspect_cluster;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 use nix8s_engine::port::Ports;
@@ -90,11 +90,11 @@ fn in_the_lab() {
         let mut history = History::default();
         history.objects.insert("manifests.a".to_owned(), None);
         if let Ok(deleted) = std::env::var("DELETED_AFTER_A_LOOK") {
-            inspect(&world, &history).await;
+            inspect_cluster(&world, &history).await;
             kinds::delete(&Api::new(store.clone()), &serde_json::from_str(&deleted).unwrap()).await;
         }
         let began = std::time::Instant::now();
-        let (seen, _) = inspect(&world, &history).await;
+        let (seen, _) = inspect_cluster(&world, &history).await;
         println!("=> looked in {} ms", began.elapsed().as_millis());
         let now = ports.clock.now();
         let mut plan: Plan = reconcile::plan(&cluster, &seen, now, &world.approval);

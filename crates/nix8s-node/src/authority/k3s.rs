@@ -32,7 +32,7 @@ const DIRECTORY: &str = "/var/lib/nix8s/authorities";
 const TOKENS: [&str; 2] = ["/var/lib/nix8s/secrets/token", "/var/lib/nix8s/secrets/agent-token"];
 
 /// Replaces the authorities of this server's cluster. Servers use the new ones after their next start.
-pub fn change(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
+pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
     names_no_authority(machine)?;
     let directory = Directory::new(machine, DIRECTORY)?;
     let cannot = |what: String| move |error: io::Error| failed(format!("could not {what}")).because(error);
@@ -81,11 +81,11 @@ fn next(
 ) -> Result<(String, Redacted), certificate::NotMade> {
     match goal {
         Goal::New => {
-            let made = certificate::successor(now, &key, called)?;
+            let made = certificate::create_successor(now, &key, called)?;
             // k3s signs with the first one, and adds the chain to what it signs, so clients that trust only the
             // previous one accept it too.
             Ok((format!("{}{}{now}", made.vouched, made.own), made.key))
         }
-        Goal::NewAlone => Ok((certificate::alone(now)?, key)),
+        Goal::NewAlone => Ok((certificate::extract_standalone_certificate(now)?, key)),
     }
 }

@@ -72,7 +72,7 @@ const PRIVATE: u32 = 0o600;
 type Files = BTreeMap<String, Redacted>;
 
 /// Prints the authorities with which this goal is reached: those of this control plane, if it has reached it already.
-pub fn next(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
+pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
     let mut files = Files::new();
     for Authority { file, name, .. } in AUTHORITIES {
         let Some(certificates) = read(machine, &format!("{PKI}/{file}.crt"))? else { continue };
@@ -85,9 +85,10 @@ pub fn next(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
         };
         let is_rotated = Trust::of(&certificates).is_some_and(|trust| trust.former);
         let (certificates, key) = match (goal, is_rotated) {
-            (Goal::New, false) => certificate::successor(&certificates, &Redacted::new(key), name)
+            (Goal::New, false) => certificate::create_successor(&certificates, &Redacted::new(key), name)
                 .map(|made| (format!("{}{}{certificates}", made.own, made.vouched), made.key)),
-            (Goal::NewAlone, true) => certificate::alone(&certificates).map(|own| (own, Redacted::new(key))),
+            (Goal::NewAlone, true) => certificate::extract_standalone_certificate(&certificates)
+                .map(|own| (own, Redacted::new(key))),
             (Goal::New, true) | (Goal::NewAlone, false) => Ok((certificates, Redacted::new(key))),
         }
         .map_err(|error| failed(format!("could not change the authority {PKI}/{file}.crt")).because(error))?;
@@ -102,7 +103,7 @@ pub fn next(machine: &Machine, goal: Goal) -> Result<(), NodeError> {
 
 /// Puts the authorities that were sent here in place, if there are any. The file of the former ones says until the end of the
 /// renewal that this machine does not use the new ones yet.
-pub fn take(machine: &Machine) -> Result<(), NodeError> {
+pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
     let Some(sent) = read(machine, NEXT_AUTHORITIES)? else { return Ok(()) };
     let files: BTreeMap<String, String> = serde_json::from_str(&sent).map_err(|_| {
         failed(format!("{NEXT_AUTHORITIES} has no authorities: run `nix8s certs rotate` again"))
@@ -125,7 +126,7 @@ pub fn take(machine: &Machine) -> Result<(), NodeError> {
 
 /// Completes what kubeadm has written on this machine: while the former authorities are trusted, programs that only know those
 /// have to accept new certificates, and new kubeconfigs have to accept machines with former ones.
-pub fn complete(machine: &Machine) -> Result<(), NodeError> {
+pub fn complete_rotation_files(machine: &Machine) -> Result<(), NodeError> {
     for Authority { file, signs, .. } in AUTHORITIES {
         let trusted = read(machine, &format!("{PKI}/{file}.crt"))?.unwrap_or_default();
         let Some([own, vouched]) = rotated(&trusted) else { continue };

@@ -26,7 +26,7 @@ pub fn create_encryption_key(machine: &Machine) -> Result<(), NodeError> {
         "kind": "EncryptionConfiguration",
         "resources": [{ "resources": ["secrets"], "providers": providers }],
     });
-    crate::files::write(machine, ENCRYPTION_FILE, configuration.to_string().as_bytes())
+    crate::files::write_managed_file(machine, ENCRYPTION_FILE, configuration.to_string().as_bytes())
 }
 
 /// Writes the user's CA where kubeadm looks for an existing CA.

@@ -18,7 +18,7 @@ use crate::k0s;
 use crate::machine::Machine;
 
 /// Restores etcd's data and the authorities, from which k0s creates everything else when it starts.
-pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
+pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
     set_aside(machine, Distribution::K0s)?;
     put_authorities(machine, directory, "/var/lib/k0s/pki")?;
     super::keys::put_unpacked(machine, directory)?;
@@ -49,7 +49,7 @@ fn member(machine: &Machine) -> Result<(String, String), NodeError> {
 
 /// Starts k0s with its existing data, for which it needs no token.
 fn go_on(machine: &Machine) -> Result<(), NodeError> {
-    k0s::stay(machine)?;
+    k0s::keep_existing_data(machine)?;
     machine.run(&["systemctl", "start", "k0s.service"])
 }
 
@@ -74,7 +74,7 @@ kill $!
 wait $! || true"#;
 
 /// Makes this machine the only member of etcd, and starts k0s.
-pub fn reset(machine: &Machine, name: &str) -> Result<(), NodeError> {
+pub fn reset_etcd_membership(machine: &Machine, name: &str) -> Result<(), NodeError> {
     machine.run(&["systemctl", "stop", "k0s.service"])?;
     let (script, root) =
         (format!("{ETCD}is_alone() {{ {ALONE}; }}{FORGET}"), machine.at("/").display().to_string());

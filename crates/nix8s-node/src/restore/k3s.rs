@@ -23,7 +23,7 @@ use crate::machine::Machine;
 const IDENTITY: [&str; 3] = ["tls", "cred", "token"];
 
 /// Restores k3s's own snapshot, with the token of that time.
-pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
+pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not prepare the snapshot").because(error);
     let (restored, snapshot) = (directory.at("restored"), directory.at("snapshot"));
     restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
@@ -40,11 +40,11 @@ pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), NodeError
     let token = Redacted::new(token.map_err(cannot)?);
     machine.write(k3s::SAVED_TOKEN, token.expose().as_bytes()).map_err(cannot)?;
     machine.write(TOKEN, k3s::extract_password(&token).as_bytes()).map_err(cannot)?;
-    reset(machine, Some(&snapshot))
+    reset_etcd_membership(machine, Some(&snapshot))
 }
 
 /// The snapshots of k3s's own, the data that it has replaced in earlier restores, and the token without which these cannot be read.
-pub fn copies(machine: &Machine) -> Vec<PathBuf> {
+pub fn list_data_copies(machine: &Machine) -> Vec<PathBuf> {
     let entries = fs::read_dir(machine.at("/var/lib/rancher/k3s/server/db")).into_iter().flatten().flatten();
     let is_copy = |name: &str| name == "snapshots" || name.starts_with("etcd-old-");
     let copies = entries.filter(|entry| is_copy(&entry.file_name().to_string_lossy()));
@@ -68,7 +68,7 @@ const ROLE: &str = k3s::ROLE_FILE;
 
 /// Makes this server the only member of etcd, and starts it. The reset is a setting in a file, so that all other
 /// settings of the unit still apply.
-pub fn reset(machine: &Machine, snapshot: Option<&Path>) -> Result<(), NodeError> {
+pub fn reset_etcd_membership(machine: &Machine, snapshot: Option<&Path>) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed("could not configure k3s to reset the cluster").because(error);
     // It starts k3s when the file below changes. A second start would restore the snapshot once more.
     let turn = |verb| machine.status(&["systemctl", verb, "nix8s-turn.path"]);
@@ -111,7 +111,8 @@ pub fn reset(machine: &Machine, snapshot: Option<&Path>) -> Result<(), NodeError
     machine.run(&["systemctl", "start", "k3s.service"])
 }
 
-/// Undoes the changes to systemd of a [`reset`] that was killed. Otherwise k3s would neither start for a join nor restart after a crash.
+/// Undoes the changes to systemd of a [`reset_etcd_membership`] that was killed. Otherwise k3s would neither start for a join
+/// nor restart after a crash.
 pub fn undo_killed_reset(machine: &Machine) -> Result<(), NodeError> {
     if fs::remove_file(machine.at(ONCE)).is_ok() {
         machine.run(&["systemctl", "daemon-reload"])?;

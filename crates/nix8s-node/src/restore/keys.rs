@@ -21,7 +21,7 @@ pub type Files = BTreeMap<String, String>;
 
 /// Fails if this machine has a file without all keys in these: they were replaced since the backup. Otherwise it prints the digest of the
 /// keys that it will have after the restore, which have to be the same on all control planes.
-pub fn check(machine: &Machine, files: &Files) -> Result<(), NodeError> {
+pub fn ensure_keys_match(machine: &Machine, files: &Files) -> Result<(), NodeError> {
     // The path changes with the content if the file is in the Nix store.
     let configured =
         [Distribution::Kubeadm, Distribution::K0s].into_iter().find_map(|it| encryption_keys(machine, it));
@@ -51,7 +51,7 @@ fn secrets(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Writes those of these files that this machine does not have.
-pub fn put(machine: &Machine, files: &Files) -> Result<(), NodeError> {
+pub fn write_missing_files(machine: &Machine, files: &Files) -> Result<(), NodeError> {
     // What is in the Nix store comes with the system.
     for (path, text) in files.iter().filter(|(path, _)| !path.starts_with("/nix/store/")) {
         let at = machine.at(path);
@@ -86,7 +86,7 @@ pub fn put_unpacked(machine: &Machine, directory: &Directory) -> Result<(), Node
     {
         let _ = fs::remove_file(machine.at(path));
     }
-    put(machine, &files).map(drop)
+    write_missing_files(machine, &files).map(drop)
 }
 
 #[cfg(test)]
@@ -123,13 +123,13 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let machine = Machine::new(root.path().to_owned());
         let then = Files::from([("/keys".to_owned(), "keys:\n- name: a\n  secret: b2xk+/==\n".to_owned())]);
-        assert!(check(&machine, &then).is_ok());
+        assert!(ensure_keys_match(&machine, &then).is_ok());
         let both = r#"{"keys": [{"secret": "bmV3"}, {"secret": "b2xk+/=="}]}"#;
         fs::write(machine.at("/keys"), both).unwrap();
-        assert!(check(&machine, &then).is_ok() && put(&machine, &then).is_ok());
+        assert!(ensure_keys_match(&machine, &then).is_ok() && write_missing_files(&machine, &then).is_ok());
         assert_eq!(fs::read_to_string(machine.at("/keys")).unwrap(), both);
         fs::write(machine.at("/keys"), "keys: [{ secret: bmV3 }]").unwrap();
-        let why = check(&machine, &then).unwrap_err().to_string();
+        let why = ensure_keys_match(&machine, &then).unwrap_err().to_string();
         assert!(why.contains("/keys does not have all keys") && !why.contains("b2xk"), "{why}");
     }
 }

@@ -23,7 +23,7 @@ use crate::kubeadm::etcd::MANIFEST;
 use crate::machine::Machine;
 
 /// Restores etcd's data and the authorities, from which kubeadm creates everything else.
-pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
+pub fn restore_backup(machine: &Machine, directory: &Directory) -> Result<(), NodeError> {
     set_aside(machine, Distribution::Kubeadm)?;
     put_authorities(machine, directory, "/etc/kubernetes/pki")?;
     super::keys::put_unpacked(machine, directory)?;
@@ -41,7 +41,7 @@ pub fn restore(machine: &Machine, directory: &Directory) -> Result<(), NodeError
         "--skip-token-print",
         "--ignore-preflight-errors=DirAvailable--var-lib-etcd",
     ];
-    kubeadm::init(machine, &words)
+    kubeadm::init_cluster(machine, &words)
 }
 
 /// The machine's configuration for initialising a cluster: JSON documents.
@@ -62,7 +62,7 @@ fn member(machine: &Machine) -> Result<(String, String), NodeError> {
 }
 
 /// Stops every program that uses etcd's data.
-pub fn stop(machine: &Machine) -> Result<(), NodeError> {
+pub fn stop_control_plane(machine: &Machine) -> Result<(), NodeError> {
     kubeadm::is_free(machine)?;
     machine.run(&["systemctl", "stop", "kubelet.service"])?;
     // Containers are removed through containerd, so it has to run; this does not matter for other runtimes.
@@ -71,7 +71,7 @@ pub fn stop(machine: &Machine) -> Result<(), NodeError> {
 }
 
 /// Starts etcd once with the flag to remove its other members, and then without it.
-pub fn reset(machine: &Machine) -> Result<(), NodeError> {
+pub fn reset_etcd_membership(machine: &Machine) -> Result<(), NodeError> {
     let cannot = |error: io::Error| failed(format!("could not change {MANIFEST}")).because(error);
     let text = fs::read_to_string(machine.at(MANIFEST)).map_err(cannot)?;
     let usual: String =

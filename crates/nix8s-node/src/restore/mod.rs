@@ -99,7 +99,7 @@ fn status(machine: &Machine, database: &Path) -> Result<String, NodeError> {
 }
 
 /// Restores the backup that was sent to this machine with etcd's own program, and prints how many keys it contains.
-pub fn check(machine: &Machine) -> Result<(), NodeError> {
+pub fn verify_backup(machine: &Machine) -> Result<(), NodeError> {
     let directory = unpack(machine)?;
     let restored = directory.at("restored");
     restore_etcd(machine, &directory.at(archive::ETCD), &restored, &[])?;
@@ -109,12 +109,12 @@ pub fn check(machine: &Machine) -> Result<(), NodeError> {
 
 /// Restores the backup that was sent to this machine and starts its cluster, with this machine as its only control
 /// plane.
-pub fn restore(machine: &Machine, distribution: Distribution, name: &str) -> Result<(), NodeError> {
+pub fn restore_backup(machine: &Machine, distribution: Distribution, name: &str) -> Result<(), NodeError> {
     let directory = unpack(machine)?;
     match distribution {
-        Distribution::K3s => k3s::restore(machine, &directory)?,
-        Distribution::Kubeadm => kubeadm::restore(machine, &directory)?,
-        Distribution::K0s => k0s::restore(machine, &directory)?,
+        Distribution::K3s => k3s::restore_backup(machine, &directory)?,
+        Distribution::Kubeadm => kubeadm::restore_backup(machine, &directory)?,
+        Distribution::K0s => k0s::restore_backup(machine, &directory)?,
     }
     forget_others(machine, distribution, name)?;
     // `apply` and `run` hold the Lease while they make a backup. Another computer would wait a minute for that run.
@@ -161,9 +161,9 @@ fn keep(machine: &Machine, paths: &[PathBuf]) -> Result<(), NodeError> {
 }
 
 /// Stops every program that uses the data of etcd on this control plane.
-pub fn stop(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
+pub fn stop_control_plane(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
     match distribution {
-        Distribution::Kubeadm => kubeadm::stop(machine)?,
+        Distribution::Kubeadm => kubeadm::stop_control_plane(machine)?,
         Distribution::K3s => machine.run(&["systemctl", "stop", "k3s.service"])?,
         Distribution::K0s => machine.run(&["systemctl", "stop", "k0s.service"])?,
     }
@@ -172,12 +172,13 @@ pub fn stop(machine: &Machine, distribution: Distribution) -> Result<(), NodeErr
 
 /// Stops this control plane and removes its state, but keeps its copies of etcd's data.
 pub fn set_aside(machine: &Machine, distribution: Distribution) -> Result<(), NodeError> {
-    stop(machine, distribution)?;
+    stop_control_plane(machine, distribution)?;
     // Cleaning would delete the keys without which the kept data cannot be read.
     let keys = super::backup::encryption_keys(machine, distribution)
         .filter(|path| path.starts_with("/etc/kubernetes/pki/") || path.starts_with("/var/lib/k0s/"));
     let data = machine.at(distribution.row().etcd_data).join("member");
-    let kept = keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::copies(machine));
+    let kept =
+        keys.map(|path| machine.at(&path)).into_iter().chain([data]).chain(k3s::list_data_copies(machine));
     keep(machine, &kept.collect::<Vec<_>>())?;
     kubernetes::clean_for_rejoining(machine, distribution)?;
     if distribution == Distribution::K3s { k3s::undo_killed_reset(machine) } else { Ok(()) }
@@ -190,7 +191,7 @@ pub fn write_procedure_record(machine: &Machine, text: &str) -> Result<(), NodeE
     {
         delete_backup_copies(machine)?;
     }
-    crate::files::write(machine, RECORD_FILE, text.as_bytes())
+    crate::files::write_managed_file(machine, RECORD_FILE, text.as_bytes())
 }
 
 /// Deletes the copies of a backup that a killed restore has left. They contain the cluster's keys in clear text.
@@ -223,7 +224,7 @@ pub fn delete_cluster_records(machine: &Machine) -> Result<(), NodeError> {
 }
 
 /// Prints the end of the log of this machine's etcd; `null` if it has none that a cluster could continue with.
-pub fn end(machine: &Machine) -> Result<(), NodeError> {
+pub fn print_etcd_log_end(machine: &Machine) -> Result<(), NodeError> {
     let directories = ROWS.iter().map(|row| row.etcd_data);
     let logs = directories.map(|data| machine.at(data).join("member/wal")).find(|logs| logs.is_dir());
     let mut files: Vec<PathBuf> = logs
@@ -243,9 +244,9 @@ pub fn end(machine: &Machine) -> Result<(), NodeError> {
 /// Makes this machine the only member of etcd.
 pub fn go_on_alone(machine: &Machine, distribution: Distribution, name: &str) -> Result<(), NodeError> {
     match distribution {
-        Distribution::K3s => k3s::reset(machine, None)?,
-        Distribution::Kubeadm => kubeadm::reset(machine)?,
-        Distribution::K0s => k0s::reset(machine, name)?,
+        Distribution::K3s => k3s::reset_etcd_membership(machine, None)?,
+        Distribution::Kubeadm => kubeadm::reset_etcd_membership(machine)?,
+        Distribution::K0s => k0s::reset_etcd_membership(machine, name)?,
     }
     forget_others(machine, distribution, name)
 }

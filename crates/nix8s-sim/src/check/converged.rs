@@ -27,7 +27,7 @@ const MANAGED_PREFIX: &str = "example.com/";
 
 /// Every contradiction between the waits and the world. `away`: members that were removed by command and are
 /// still configured.
-pub fn untrue(world: &World, waits: &[Wait], away: &BTreeSet<MachineName>) -> Vec<String> {
+pub fn find_false_waits(world: &World, waits: &[Wait], away: &BTreeSet<MachineName>) -> Vec<String> {
     let nodes = world.nodes.iter().map(|(name, node)| (name.clone(), node.seen())).collect();
     let membership = membership::render(&world.fleet, Some(&ApiSeen { nodes, ..ApiSeen::default() })).digest;
     let blocking: Vec<&Wait> = waits
@@ -214,7 +214,7 @@ fn not_as_wanted(world: &World, machine: &Machine, membership: &str, blocked: bo
     }
     let on_the_way = blocked
         && (1..world.fleet.version.minor).any(|m| {
-            let below = world.system_of(name, &crate::fleet::minor(m));
+            let below = world.system_of(name, &crate::fleet::minor_version(m));
             below.is_some_and(|k| host.running() == Some(&k.system.path))
         });
     if on_the_way {

@@ -131,7 +131,7 @@ impl World {
 }
 
 /// The phase that a command starts, and the machine.
-pub(crate) fn begins(command: &Command) -> Option<(&'static str, MachineName)> {
+pub(crate) fn find_started_phase(command: &Command) -> Option<(&'static str, MachineName)> {
     let words: Vec<&str> = command.argv.iter().map(String::as_str).collect();
     match (words.as_slice(), &command.on) {
         (["nix8s", "on-node", "kubeadm", "init", ..], Host::Machine { name, .. }) => {

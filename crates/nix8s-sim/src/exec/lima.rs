@@ -67,7 +67,7 @@ impl SimExec {
 }
 
 /// Makes the API server of a machine answer on the operator's computer.
-pub(super) fn forward(world: &mut World, name: &str) -> Output {
+pub(super) fn forward_api_port(world: &mut World, name: &str) -> Output {
     let now = world.now;
     match name.parse::<MachineName>() {
         Ok(name) if world.hosts.get(&name).is_some_and(|host| host.answers(now)) => {
@@ -109,7 +109,7 @@ fn turn(world: &mut World, verb: &str, name: &MachineName) {
 }
 
 /// Replaces the address of a machine of Lima in a command by the one that it has in this world.
-pub(super) fn resolved<'c>(world: &World, command: &'c Command) -> Cow<'c, Command> {
+pub(super) fn resolve_address<'c>(world: &World, command: &'c Command) -> Cow<'c, Command> {
     let reached = match &command.on {
         Host::Machine { name, ssh } => Some((name, ssh)),
         Host::Here => command.reaches.as_ref().map(|(name, ssh)| (name, ssh)),

@@ -31,7 +31,7 @@ use nix8s_core::tool::script::is_user_command;
 use nix8s_engine::port::Exec;
 use nix8s_engine::port::ExecError;
 
-use crate::check::script::begins;
+use crate::check::script::find_started_phase;
 use crate::fault::CallFault;
 use crate::shared::Shared;
 use crate::world::Ms;
@@ -75,7 +75,7 @@ impl Exec for SimExec {
         self.shared.moment().await;
         self.shared.with(|w| {
             if w.awaits_name {
-                crate::make::provide(w);
+                crate::make::add_missing_hosts(w);
             }
         });
         if let (Host::Machine { ssh, .. }, [.., SHARED_FILE]) = (&command.on, words(command).as_slice()) {
@@ -106,10 +106,10 @@ impl Exec for SimExec {
             Some(CallFault::Slow) => self.shared.pass(15 * SECOND).await,
             Some(CallFault::LostAfter) | None => {}
         }
-        if let Some((phase, name)) = begins(command) {
+        if let Some((phase, name)) = find_started_phase(command) {
             self.shared.with(|w| w.phase_begins(phase, &name));
         }
-        let resolved = self.shared.with(|w| lima::resolved(w, command));
+        let resolved = self.shared.with(|w| lima::resolve_address(w, command));
         let command = &*resolved;
         let result = match &command.on {
             _ if is_user_command(command) => self.users(command).await,

@@ -34,8 +34,8 @@ use super::SimExec;
 use super::complained;
 use super::prints;
 use super::reach;
-use super::remote_build::realise;
-use super::this_computer::certificate;
+use super::remote_build::realise_derivation;
+use super::this_computer::format_authority_line;
 use super::unknown;
 use super::words;
 use crate::world::Ms;
@@ -87,7 +87,7 @@ impl SimExec {
             ["systemctl", "restart", unit] => self.effect(&to, (1, 3), |w, m| restart(w, m, unit)).await,
             ["nix8s", "on-node", "k3s-renew"] => self.effect(&to, (1, 3), renew).await,
             ["nix-store", "--realise", derivation, "--add-root", _] => {
-                self.effect(&to, (40, 120), |w, m| realise(w, m, derivation)).await
+                self.effect(&to, (40, 120), |w, m| realise_derivation(w, m, derivation)).await
             }
             ["cat", path] if path.ends_with(DESCRIPTION) => {
                 let system = StorePath::new(path.trim_end_matches(DESCRIPTION));
@@ -201,7 +201,7 @@ fn probe(world: &mut World, name: &MachineName) -> Output {
             .switch
             .as_ref()
             .is_some_and(|s| s.state == crate::world::host::SwitchState::Unconfirmed),
-        unconfirmed: super::switch::unconfirmed(host).is_some(),
+        unconfirmed: super::switch::find_unconfirmed_switch(host).is_some(),
         kubelet: kube.active,
         datastore: kube.datastore.is_some(),
         sqlite: false,
@@ -324,7 +324,7 @@ fn read(world: &World, name: &MachineName, path: &str) -> Output {
     match path {
         _ if distribution::ROWS.iter().any(|row| row.kubeconfig == path) => {
             let Some(id) = host.kube.datastore else { return missing() };
-            let ca = certificate(id);
+            let ca = format_authority_line(id);
             prints(format!(
                 "apiVersion: v1\nkind: Config\nclusters:\n- name: default\n  cluster:\n    {ca}\n    server: https://127.0.0.1:6443\n\
                  contexts:\n- name: default\n  context:\n    cluster: default\n    user: default\ncurrent-context: default\n\

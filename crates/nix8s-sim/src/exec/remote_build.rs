@@ -32,7 +32,7 @@ pub(super) fn refuse_architecture(world: &World, attribute: &str) -> Option<Outp
 }
 
 /// Writes the derivation of a system to the store of the simulated computer.
-pub(super) fn instantiate(world: &mut World, system: BuiltSystem) -> Output {
+pub(super) fn instantiate_system(world: &mut World, system: BuiltSystem) -> Output {
     let path = system.system.path.clone();
     let derivation = Derivation { file: StorePath::new(&format!("{path}.drv")), system: path };
     world.know_system(system);
@@ -41,7 +41,7 @@ pub(super) fn instantiate(world: &mut World, system: BuiltSystem) -> Output {
 }
 
 /// `nix-store --realise` on a machine, which must have the derivation.
-pub(super) fn realise(world: &mut World, name: &MachineName, derivation: &str) -> Output {
+pub(super) fn realise_derivation(world: &mut World, name: &MachineName, derivation: &str) -> Output {
     let now = world.now;
     let Some(host) = world.host_mut(name).filter(|host| host.os == Running::NixOs) else {
         return complained(127, "nix-store: command not found");

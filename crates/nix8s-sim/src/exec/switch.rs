@@ -166,14 +166,14 @@ fn without_rollback(world: &mut World, name: &MachineName, path: &StorePath) -> 
 }
 
 /// The switch whose system is running and that only needs its confirmation.
-pub(super) fn unconfirmed(host: &Host) -> Option<&Switch> {
+pub(super) fn find_unconfirmed_switch(host: &Host) -> Option<&Switch> {
     let waits = |switch: &&Switch| switch.state == SwitchState::Unconfirmed && switch.back != switch.to;
     host.switch.as_ref().filter(waits).filter(|switch| host.running() == Some(&switch.to))
 }
 
 /// Confirms the switch of an earlier run.
 pub(super) fn confirm_boot(world: &mut World, name: &MachineName, system: &StorePath) -> Output {
-    let waits = world.hosts.get(name).and_then(unconfirmed).filter(|switch| switch.to == *system);
+    let waits = world.hosts.get(name).and_then(find_unconfirmed_switch).filter(|switch| switch.to == *system);
     match waits.map(|switch| switch.nonce.clone()) {
         Some(nonce) => confirm(world, name, &nonce),
         None => complained(NO_SUCH_SWITCH, format!("error: {system} does not wait for a confirmation")),

@@ -26,7 +26,7 @@ use nix8s_engine::port::ExecError;
 
 use super::SimExec;
 use super::complained;
-use super::lima::forward;
+use super::lima::forward_api_port;
 use super::prints;
 use super::reach;
 use super::remote_build;
@@ -54,7 +54,7 @@ impl SimExec {
             ["nix", "eval", _, _, "--json", "--apply", _, attribute] => {
                 self.take("instantiate", (3, 10)).await;
                 self.shared.with(|w| match system_in(w, attribute) {
-                    Some(system) => remote_build::instantiate(w, system),
+                    Some(system) => remote_build::instantiate_system(w, system),
                     None => complained(1, format!("error: {attribute} is not an attribute of this flake")),
                 })
             }
@@ -116,8 +116,9 @@ impl SimExec {
             }
             ["nix8s", "-o", "json", "objects", _, "--reveal"] => {
                 self.take("objects", (0, 2)).await;
-                self.shared
-                    .with(|w| prints(serde_json::to_string(&object::printed(w)).expect("JSON is JSON")))
+                self.shared.with(|w| {
+                    prints(serde_json::to_string(&object::render_objects(w)).expect("JSON is JSON"))
+                })
             }
             // Takes no time: the file is on this computer.
             ["nix8s", "-o", "json", "secrets", "files", _, machine, ..] => {
@@ -131,7 +132,7 @@ impl SimExec {
             ["head", "-c", _, "--", _] => prints("a simulated certificate authority"),
             ["limactl", "--version"] => prints("limactl version 2.2.0\n"),
             ["limactl", _, rest @ ..] => self.lima(rest, command).await,
-            ["sh", "-c", _, "nix8s-forward", name, _] => self.shared.with(|w| forward(w, name)),
+            ["sh", "-c", _, "nix8s-forward", name, _] => self.shared.with(|w| forward_api_port(w, name)),
             ["terraform" | "tofu", "version"] => prints("OpenTofu v1.10.7\n"),
             ["terraform" | "tofu", _, rest @ ..] => self.terraform(rest, command).await,
             ["nix8s", "-o", "json", "backup", "now", _, "--from", machine] => {
@@ -262,12 +263,12 @@ impl SimExec {
             let is_configured = server.is_some_and(|server| {
                 // Ports of Lima lead from this computer to its machines.
                 let is_forwarded = !w.common.lima.is_empty() && server.starts_with("https://127.0.0.1:");
-                is_forwarded || kubeconfig::servers(&w.fleet).contains(&server)
+                is_forwarded || kubeconfig::list_server_urls(&w.fleet).contains(&server)
             });
             // A changed address works once a control plane has the system for it.
             let has_moved =
                 !is_configured && w.fleet.control_planes().any(|machine| w.runs_wanted(&machine.name));
-            let fits = kept.contains(&certificate(etcd.id)) && !has_moved;
+            let fits = kept.contains(&format_authority_line(etcd.id)) && !has_moved;
             if !fits {
                 prints("\"stale\"")
             } else if w.api_answers() {
@@ -384,7 +385,7 @@ fn within_limits(world: &World, command: &Command) -> f64 {
 }
 
 /// The line of a kubeconfig that identifies the cluster.
-pub(super) fn certificate(etcd: u64) -> String {
+pub(super) fn format_authority_line(etcd: u64) -> String {
     format!("certificate-authority-data: c2ltdWxhdGVk{etcd:08}")
 }
 

@@ -54,7 +54,7 @@ pub(super) fn first_damage(life: &mut Life) {
 }
 
 /// Changes the configuration in one or two ways.
-pub(super) fn change(life: &mut Life, phase: u32) {
+pub(super) fn change_configuration(life: &mut Life, phase: u32) {
     life.begin(|| format!("change {phase}"));
     let permille = *life.random.pick(&[0, 0, 0, 30, 200]).expect("not empty");
     let permille = if life.happens(|| format!("bad systems {phase}")) { permille } else { 0 };
@@ -77,7 +77,7 @@ pub(super) fn change(life: &mut Life, phase: u32) {
     let fleet = Arc::clone(&life.fleet);
     life.sim.with(|w| {
         w.set_fleet(fleet);
-        make::provide(w);
+        make::add_missing_hosts(w);
     });
 }
 
@@ -87,7 +87,7 @@ fn one_change(life: &mut Life, fleet: &mut Cluster, tag: &str) {
     match draw {
         0..=2 => {
             let minor = fleet.version.minor + life.random.between(1, 2) as u32;
-            fleet.version = fleet::minor(minor.min(38));
+            fleet.version = fleet::minor_version(minor.min(38));
         }
         3 => parts(fleet, |p| p.kernel = format!("kernel {tag}")),
         4 => parts(fleet, |p| p.rest = format!("rest {tag}")),
@@ -102,7 +102,7 @@ fn one_change(life: &mut Life, fleet: &mut Cluster, tag: &str) {
         13 => lose(life, fleet),
         14 => undelete(life),
         15 => skip(life, fleet),
-        16 | 17 => fleet.bootstrap.scripts = fleet::scripts(&mut life.random, tag),
+        16 | 17 => fleet.bootstrap.scripts = fleet::generate_scripts(&mut life.random, tag),
         _ => {
             if let Some(name) = pick(life, fleet, Role::Worker) {
                 let machine = Arc::make_mut(fleet.machines.get_mut(&name).expect("just picked"));
@@ -127,9 +127,9 @@ fn one_part(life: &mut Life, fleet: &mut Cluster, tag: &str) {
 
 fn add(life: &mut Life, fleet: &mut Cluster, role: Role) {
     for _ in 0..life.random.between(1, 3) {
-        let at =
-            1 + (1..).find(|at| !life.known.contains_key(&fleet::machine(role, *at).name)).unwrap_or(999);
-        let mut new = fleet::machine(role, at);
+        let at = 1
+            + (1..).find(|at| !life.known.contains_key(&fleet::build_machine(role, *at).name)).unwrap_or(999);
+        let mut new = fleet::build_machine(role, at);
         // It gets the system that similar machines have by now.
         if let Some(fellow) = fleet.machines.values().find(|m| m.role == role) {
             new.parts = Arc::clone(&fellow.parts);
@@ -166,7 +166,7 @@ fn metadata(life: &mut Life, fleet: &mut Cluster) {
     let names: Vec<MachineName> = fleet.machines.keys().cloned().collect();
     for name in names {
         if life.random.chance(500) {
-            let node = fleet::metadata(&mut life.random);
+            let node = fleet::generate_metadata(&mut life.random);
             Arc::make_mut(fleet.machines.get_mut(&name).expect("just listed")).node = Arc::new(node);
         }
     }
@@ -238,7 +238,7 @@ pub(super) fn settle_first_server(fleet: &mut Cluster) {
 }
 
 /// Machines fail and users interfere.
-pub(super) fn damage(life: &mut Life, phase: u32) {
+pub(super) fn inject_damage(life: &mut Life, phase: u32) {
     life.sim.with(heal_some);
     life.begin(|| format!("damage {phase}"));
     if life.random.chance(400) {
@@ -256,10 +256,10 @@ pub(super) fn damage(life: &mut Life, phase: u32) {
     life.say(|| format!("damage {draw} to {name}"));
     life.sim.with(|w| match draw {
         0 => alter::power_off(w, &name),
-        1 => alter::cordon(w, &name),
+        1 => alter::cordon_node(w, &name),
         2 if !control_plane => alter::delete_node(w, &name),
         3 if !control_plane => alter::foreign_os(w, &name, "Debian GNU/Linux 13"),
-        4 if !control_plane => alter::replace(w, &name),
+        4 if !control_plane => alter::replace_machine(w, &name),
         5 => alter::foreign_node(w, &"stranger".parse().expect("a label"), &name),
         6 => w.reboot(&name),
         7 => w.cut(&name, 0, 120_000),
@@ -291,7 +291,7 @@ fn heal_some(world: &mut World) {
     for name in world.nodes.keys().cloned().collect::<Vec<_>>() {
         let foreign = world.nodes[&name].cordon() == nix8s_core::observed::Cordon::Foreign;
         if foreign && world.random("heal").chance(500) {
-            alter::uncordon(world, &name);
+            alter::uncordon_node(world, &name);
         }
     }
 }

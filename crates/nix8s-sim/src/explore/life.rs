@@ -39,13 +39,13 @@ use crate::BEGINNING;
 use crate::Options;
 use crate::Simulation;
 use crate::alter;
-use crate::check::converged::untrue;
+use crate::check::converged::find_false_waits;
 use crate::fault::HORIZON;
 use crate::fault::Level;
 use crate::fleet;
 use crate::make;
 use crate::random::Random;
-use crate::random::mix;
+use crate::random::mix_bits;
 use crate::shared::Death;
 
 /// A life in progress.
@@ -81,11 +81,11 @@ pub(super) struct Script {
     pub(super) salt: u64,
 }
 
-pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Result<Report, Box<Finding>> {
+pub(super) async fn run_life(seed: u64, settings: Settings, script: Script) -> Result<Report, Box<Finding>> {
     let Script { tape, salt } = script;
     let mut random = Random::new(seed, "life");
     let mut fleet = match settings.scope {
-        Scope::WholeLife | Scope::Team => fleet::generate(&mut random),
+        Scope::WholeLife | Scope::Team => fleet::generate_cluster(&mut random),
         Scope::Procedures => procedure::generate_small_fleet(&mut random),
     };
     if let Some(tape) = &tape {
@@ -94,7 +94,8 @@ pub(super) async fn live(seed: u64, settings: Settings, script: Script) -> Resul
     let fleet = Arc::new(fleet);
     let drawn = *random.pick(&[Level::None, Level::Some, Level::Some, Level::Many]).expect("not empty");
     let level = settings.faults.unwrap_or(drawn);
-    let mut world = make::world(&fleet, if salt == 0 { seed } else { mix(seed ^ mix(salt)) }, BEGINNING);
+    let mut world =
+        make::world(&fleet, if salt == 0 { seed } else { mix_bits(seed ^ mix_bits(salt)) }, BEGINNING);
     if Random::new(seed, "volumes").chance(300) {
         world.common_mut().volumes =
             ["pvc-1", "pvc-2", "pvc-3"].map(|name| (name.to_owned(), BTreeMap::new())).into();
@@ -150,8 +151,8 @@ async fn live_through_changes(life: &mut Life, phases: u32) -> Result<(), (u32, 
         }
         if phase > 1 {
             life.approval.nodes = None;
-            change::change(life, phase);
-            change::damage(life, phase);
+            change::change_configuration(life, phase);
+            change::inject_damage(life, phase);
             life.sim.with(|w| w.begin_faults(level, HORIZON));
         }
         life.say(|| format!("--- phase {phase}, faults {level:?}"));
@@ -237,7 +238,7 @@ impl Life {
             }
             calm += 1;
             if calm >= 2 {
-                let wrong = self.sim.with(|w| untrue(w, &waits, &self.away));
+                let wrong = self.sim.with(|w| find_false_waits(w, &waits, &self.away));
                 if wrong.is_empty() {
                     return Ok(());
                 }

@@ -135,11 +135,11 @@ impl std::fmt::Display for Problem {
 /// # Errors
 /// If a rule was broken, or it did not converge.
 pub fn run(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
-    paused().block_on(life::live(seed, settings, Script::default()))
+    build_paused_runtime().block_on(life::run_life(seed, settings, Script::default()))
 }
 
 /// A runtime whose clock jumps ahead whenever nothing runs.
-pub(crate) fn paused() -> tokio::runtime::Runtime {
+pub(crate) fn build_paused_runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)

@@ -22,7 +22,7 @@ use nix8s_engine::stop::Stop;
 use super::Problem;
 use super::life::Life;
 use super::life::Run;
-use crate::check::converged::untrue;
+use crate::check::converged::find_false_waits;
 use crate::fault::HORIZON;
 use crate::fault::Level;
 use crate::fleet;
@@ -41,7 +41,7 @@ const ATTEMPTS_MAX: u32 = 7;
 const CALM: Ms = 700 * SECOND;
 
 pub(super) fn generate_small_fleet(random: &mut Random) -> Cluster {
-    fleet::cluster(&Shape {
+    fleet::build_cluster(&Shape {
         control_planes: *random.pick(&[1, 1, 2, 3, 3, 3, 3, 5]).expect("not empty"),
         workers: random.between(0, 2) as u32,
         others: 0,
@@ -94,7 +94,7 @@ fn is_healthy(world: &World) -> bool {
     };
     world.common.poison.is_empty()
         && world.fleet.machines.keys().all(is_well)
-        && untrue(world, &[], &BTreeSet::new()).is_empty()
+        && find_false_waits(world, &[], &BTreeSet::new()).is_empty()
 }
 
 async fn converge_again(life: &mut Life) -> Result<(), Problem> {
@@ -103,9 +103,9 @@ async fn converge_again(life: &mut Life) -> Result<(), Problem> {
     if !matches!(life.run(Death::Never).await?, Run::Ended(Ending::Converged)) {
         life.settle(0).await?;
     }
-    let wrong = life
-        .sim
-        .with(|world| [untrue(world, &[], &BTreeSet::new()), world.list_stale_credentials()].concat());
+    let wrong = life.sim.with(|world| {
+        [find_false_waits(world, &[], &BTreeSet::new()), world.list_stale_credentials()].concat()
+    });
     if wrong.is_empty() { Ok(()) } else { Err(Problem::NotConverged(wrong)) }
 }
 

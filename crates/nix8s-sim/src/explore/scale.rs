@@ -64,7 +64,7 @@ pub struct Replanned {
 }
 
 /// Converges this number of clusters, and then plans each of them again in the same process.
-pub fn replan(clusters: u32, machines: u32) -> std::io::Result<Replanned> {
+pub fn measure_replanning(clusters: u32, machines: u32) -> std::io::Result<Replanned> {
     let mut took = Replanned::default();
     for _ in 0..clusters {
         runtime()?.block_on(async {
@@ -102,7 +102,7 @@ fn blank(machines: u32) -> std::io::Result<(Simulation, World)> {
         distribution: Distribution::K3s,
         minor: 34,
     };
-    let cluster = Arc::new(fleet::cluster(&shape));
+    let cluster = Arc::new(fleet::build_cluster(&shape));
     let world = make::world(&cluster, 1, BEGINNING);
     let sim = Simulation::new(world, Options { seed: 1, faults: Level::None, pace: None, not_before: None });
     let ports = sim.ports(Arc::new(Memory::new()));

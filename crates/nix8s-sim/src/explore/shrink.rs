@@ -52,7 +52,7 @@ const KINDS: &[&str] =
     &["call ", "world fault", "kill ", "begins ", "bad systems", "damage", "change", "phase"];
 
 /// The kind of a problem, which must stay the same when it is reduced.
-pub fn kind(problem: &Problem) -> String {
+pub fn classify_problem(problem: &Problem) -> String {
     match problem {
         Problem::Rule(violation) => format!("rule {}", violation.rule),
         Problem::OwnCheck(text) => {
@@ -76,7 +76,7 @@ fn first_words(text: &str) -> String {
 ///
 /// # Errors
 /// If a rule was broken, it did not converge, or something panicked.
-pub fn explore(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
+pub fn explore_seed(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
     lived(seed, settings, Script::default())
 }
 
@@ -84,7 +84,7 @@ pub fn explore(seed: u64, settings: Settings) -> Result<Report, Box<Finding>> {
 ///
 /// # Errors
 /// If a rule was broken, it did not converge, or something panicked.
-pub fn again(seed: u64, settings: Settings, kept: &Replay) -> Result<Report, Box<Finding>> {
+pub fn replay_shrunk(seed: u64, settings: Settings, kept: &Replay) -> Result<Report, Box<Finding>> {
     let silent = Settings { trace: Trace::Off, ..settings };
     let (recording, _) = record(seed, silent);
     let (_, ended) = once_more(seed, settings, recording, kept);
@@ -92,12 +92,12 @@ pub fn again(seed: u64, settings: Settings, kept: &Replay) -> Result<Report, Box
 }
 
 /// Reduces a finding with a limited number of lives. `None` if the seed does not reproduce it.
-pub fn shrink(finding: &Finding, settings: Settings, tries_max: u32) -> Option<Shrunk> {
+pub fn shrink_finding(finding: &Finding, settings: Settings, tries_max: u32) -> Option<Shrunk> {
     let settings = Settings { trace: Trace::Off, ..settings };
     let (recording, ended) = record(finding.seed, settings);
     let found = ended.err()?;
-    let wanted = kind(&finding.problem);
-    if kind(&found.problem) != wanted {
+    let wanted = classify_problem(&finding.problem);
+    if classify_problem(&found.problem) != wanted {
         return None;
     }
     let before = recording.decisions.len();
@@ -161,7 +161,7 @@ impl Search {
             let (asked, ended) =
                 once_more(self.best.finding.seed, self.settings, self.recording.clone(), &kept);
             if let Err(finding) = ended
-                && kind(&finding.problem) == self.wanted
+                && classify_problem(&finding.problem) == self.wanted
             {
                 // Decisions that never came up need not be kept.
                 self.best.life = Replay { decisions: asked.decisions, salt };
@@ -194,7 +194,7 @@ fn taped(seed: u64, settings: Settings, tape: Tape, salt: u64) -> (Recording, En
 }
 
 fn lived(seed: u64, settings: Settings, script: Script) -> Ended {
-    let life = || super::paused().block_on(life::live(seed, settings, script));
+    let life = || super::build_paused_runtime().block_on(life::run_life(seed, settings, script));
     catch_unwind(AssertUnwindSafe(life)).unwrap_or_else(|panic| {
         let problem = Problem::Panicked(text_of(&*panic));
         Err(Box::new(Finding { seed, scope: settings.scope, phase: 0, problem }))
@@ -216,12 +216,13 @@ mod tests {
     #[test]
     fn a_life_is_the_same_with_and_without_a_tape() {
         for seed in 0..SEEDS {
-            let without = super::super::run(seed, Settings::default()).map_err(|f| kind(&f.problem));
+            let without =
+                super::super::run(seed, Settings::default()).map_err(|f| classify_problem(&f.problem));
             let (recording, ended) = record(seed, Settings::default());
-            assert_eq!(ended.map_err(|f| kind(&f.problem)), without, "seed {seed}");
+            assert_eq!(ended.map_err(|f| classify_problem(&f.problem)), without, "seed {seed}");
             let all = Replay { decisions: recording.decisions.clone(), salt: 0 };
             let (asked, ended) = once_more(seed, Settings::default(), recording, &all);
-            assert_eq!(ended.map_err(|f| kind(&f.problem)), without, "seed {seed} once more");
+            assert_eq!(ended.map_err(|f| classify_problem(&f.problem)), without, "seed {seed} once more");
             assert_eq!(asked.decisions, all.decisions, "seed {seed}");
         }
     }
@@ -229,17 +230,17 @@ mod tests {
     #[test]
     fn a_life_without_events_has_one_machine() {
         for seed in 0..SEEDS {
-            let report = again(seed, Settings::default(), &Replay::default()).unwrap();
+            let report = replay_shrunk(seed, Settings::default(), &Replay::default()).unwrap();
             assert_eq!((report.machines, report.phases, report.kills), (1, 1, 0), "seed {seed}");
         }
     }
 
     #[test]
     fn the_kind_of_a_finding_does_not_depend_on_machine_names() {
-        let not = |text: &str| kind(&Problem::NotConverged(vec![text.to_owned()]));
+        let not = |text: &str| classify_problem(&Problem::NotConverged(vec![text.to_owned()]));
         assert_eq!(not("w1: its Node is not Ready, and nothing"), not("w22: its Node is not Ready"));
         assert_ne!(not("w1: its Node is not Ready"), not("w1: it runs None"));
         let own = "[Violation { rule: EtcdQuorum, step: \"drain:cp1\" }]";
-        assert_eq!(kind(&Problem::OwnCheck(own.to_owned())), "own check EtcdQuorum");
+        assert_eq!(classify_problem(&Problem::OwnCheck(own.to_owned())), "own check EtcdQuorum");
     }
 }

@@ -95,7 +95,7 @@ pub fn find_lost_volumes(
 /// Carries out a drill in memory, without faults.
 pub fn run_drill(disaster: Disaster, observer: &mut dyn Observer) -> Drill {
     let Disaster { mut world, store, lost, backup } = disaster;
-    make::provide(&mut world);
+    make::add_missing_hosts(&mut world);
     // A real backup is not opened: a backup of the present world takes its name.
     let member = world.common.etcd.as_ref().and_then(|etcd| etcd.voters().next().cloned());
     if let (Some(name), Some(member)) =
@@ -126,7 +126,7 @@ pub fn run_drill(disaster: Disaster, observer: &mut dyn Observer) -> Drill {
             ..drill
         };
     };
-    crate::explore::paused().block_on(async {
+    crate::explore::build_paused_runtime().block_on(async {
         let (began, options) =
             (world.now, Options { seed: world.seed, faults: Level::None, pace: None, not_before: None });
         let mut user =
@@ -184,7 +184,8 @@ impl User<'_> {
                         alter::install_by_hand(world, name);
                     }
                 });
-                marker::delete(&*self.store, name, Leaving::Replaced).map_err(|error| error.to_string())
+                marker::mark_for_removal(&*self.store, name, Leaving::Replaced)
+                    .map_err(|error| error.to_string())
             }
             Task::Recover(lost) => {
                 self.run_procedure(&Request::Recover(Restart { lost: lost.clone(), on: None }), None).await
@@ -272,7 +273,7 @@ mod tests {
     async fn a_volume_is_lost_unless_a_survivor_has_an_up_to_date_copy() {
         let shape =
             Shape { control_planes: 1, workers: 3, others: 0, distribution: Distribution::K3s, minor: 34 };
-        let cluster = Arc::new(fleet::cluster(&shape));
+        let cluster = Arc::new(fleet::build_cluster(&shape));
         let options = Options { seed: 1, faults: Level::None, pace: None, not_before: None };
         let ports = Simulation::new(make::world(&cluster, 1, crate::BEGINNING), options)
             .ports(Arc::new(Memory::new()));

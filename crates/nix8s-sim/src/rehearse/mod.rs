@@ -80,7 +80,7 @@ pub fn rehearse(
                     if at >= settings.runs || stop.level() != StopLevel::Go {
                         return;
                     }
-                    let run = once(start, settings, at, stop, &mut Silent);
+                    let run = rehearse_once(start, settings, at, stop, &mut Silent);
                     let mut ended = ended.lock().unwrap_or_else(PoisonError::into_inner);
                     (ended.1)(&run);
                     ended.0.push((at, run));
@@ -98,8 +98,14 @@ pub fn rehearse(
 
 /// Carries out one run, and reports everything to an observer. The same run with the same settings always has
 /// the same result.
-pub fn once(start: &Start, settings: Settings, at: u32, stop: &Stop, story: &mut dyn Observer) -> Run {
-    crate::explore::paused().block_on(run::run(
+pub fn rehearse_once(
+    start: &Start,
+    settings: Settings,
+    at: u32,
+    stop: &Stop,
+    story: &mut dyn Observer,
+) -> Run {
+    crate::explore::build_paused_runtime().block_on(run::run(
         start,
         settings.seed_of(at),
         settings.faults,

@@ -43,7 +43,7 @@ use crate::world::host::Running;
 use crate::world::host::SecretFiles;
 use crate::world::node::Node;
 use crate::world::system::BuiltSystem;
-use crate::world::system::evaluate;
+use crate::world::system::evaluate_system;
 
 /// The start of a rehearsal.
 pub struct Like {
@@ -62,8 +62,12 @@ const SETTLED: Ms = 3_600_000;
 ///
 /// # Errors
 /// If the state directory could not be read.
-pub fn like(cluster: &Arc<Cluster>, store: &dyn Store, seed: u64) -> io::Result<Option<Like>> {
-    let history = snapshot::read(store)?.history;
+pub fn build_world_from_records(
+    cluster: &Arc<Cluster>,
+    store: &dyn Store,
+    seed: u64,
+) -> io::Result<Option<Like>> {
+    let history = snapshot::read_history(store)?.history;
     if history == History::default() {
         return Ok(None);
     }
@@ -84,7 +88,7 @@ pub fn like(cluster: &Arc<Cluster>, store: &dyn Store, seed: u64) -> io::Result<
     let names: BTreeSet<MachineName> = cluster.machines.keys().chain(remembered).cloned().collect();
     maker.etcd = maker.etcd(&names);
     for name in &names {
-        maker.machine(name, &export::recorded(store, name)?);
+        maker.machine(name, &export::read_machine_record(store, name)?);
     }
     maker.cluster_state(store)?;
     let Maker { world, mut history, unknown, .. } = maker;
@@ -92,9 +96,12 @@ pub fn like(cluster: &Arc<Cluster>, store: &dyn Store, seed: u64) -> io::Result<
     history.affected.clear();
     history.installed.clear();
     let kept = Memory::new();
-    snapshot::keep(&kept, &history)?;
+    snapshot::save(&kept, &history)?;
     for name in &names {
-        for path in [nix8s_engine::state::layout::config(name), nix8s_engine::state::layout::delete(name)] {
+        for path in [
+            nix8s_engine::state::layout::config_path(name),
+            nix8s_engine::state::layout::delete_marker_path(name),
+        ] {
             if let Some(bytes) = store.read(&path)? {
                 kept.write(&path, &bytes)?;
             }
@@ -228,8 +235,8 @@ impl Maker<'_> {
         }
         let node = recorded.state.as_ref().and_then(|state| state.node.as_ref());
         let runs = node.map(|node| &node.version).filter(|version| !self.cluster.version.is_met_by(version));
-        evaluate(foundation, &was, &self.cluster.nixpkgs, runs.unwrap_or(&self.cluster.version))
-            .or_else(|| evaluate(foundation, &was, &self.cluster.nixpkgs, &self.cluster.version))
+        evaluate_system(foundation, &was, &self.cluster.nixpkgs, runs.unwrap_or(&self.cluster.version))
+            .or_else(|| evaluate_system(foundation, &was, &self.cluster.nixpkgs, &self.cluster.version))
     }
 
     fn installed(&mut self, host: &mut Host, history: &MachineHistory, kind: &BuiltSystem) {
@@ -349,7 +356,7 @@ impl Maker<'_> {
             self.assume(None, "what runs on the cluster is not recorded: some pods with their budgets");
         }
         if let Some(platform) = &self.cluster.platform {
-            let path = nix8s_engine::state::layout::platform(&platform.name, "version");
+            let path = nix8s_engine::state::layout::platform_path(&platform.name, "version");
             if let Some(version) = store.read(&path)?.and_then(|bytes| String::from_utf8(bytes).ok()) {
                 let version = version.trim().to_owned();
                 self.world.common_mut().platforms.insert(platform.name.clone(), version);

@@ -157,7 +157,7 @@ pub(super) async fn run(
     };
     // From here on, the random values of the copy depend on the seed of the run.
     world.seed = seed;
-    make::provide(&mut world);
+    make::add_missing_hosts(&mut world);
     world.watch = Some(Box::default());
     let began = world.now;
     let sim = Simulation::new(world, Options { seed, faults, pace: None, not_before: None });

@@ -34,7 +34,7 @@ fn percentile(sorted: &[Ms], percent: usize) -> Ms {
 }
 
 /// The distribution of these durations; `None` if there are none.
-pub fn durations(mut took: Vec<Ms>) -> Option<Durations> {
+pub fn summarise_durations(mut took: Vec<Ms>) -> Option<Durations> {
     took.sort_unstable();
     let (min_ms, max_ms) = (*took.first()?, *took.last()?);
     Some(Durations {

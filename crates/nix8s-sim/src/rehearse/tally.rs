@@ -20,7 +20,7 @@ use super::run::End;
 use super::run::Noticed;
 use super::run::Run;
 use super::spread::Durations;
-use super::spread::durations;
+use super::spread::summarise_durations;
 use crate::fault::Level;
 use crate::watch::Outages;
 use crate::world::Ms;
@@ -216,11 +216,11 @@ pub struct BugRow {
 }
 
 /// Summarises runs.
-pub fn tally(start: &Start, settings: Settings, runs: &[Run]) -> Rehearsal {
+pub fn summarise_runs(start: &Start, settings: Settings, runs: &[Run]) -> Rehearsal {
     let mut endings = BTreeMap::new();
     let mut rolled_back = BTreeMap::new();
     for run in runs {
-        *endings.entry(ending(&run.end)).or_default() += 1;
+        *endings.entry(ending_name(&run.end)).or_default() += 1;
         for machine in &run.rolled_back {
             *rolled_back.entry(machine.clone()).or_default() += 1;
         }
@@ -245,13 +245,13 @@ pub fn tally(start: &Start, settings: Settings, runs: &[Run]) -> Rehearsal {
         converged: converged.len(),
         stopped_by_rollback: runs.iter().filter(|run| is_stopped_by_rollback(run)).count(),
         endings,
-        durations: durations(converged),
+        durations: summarise_durations(converged),
         steps_done: runs.iter().map(|run| run.done).sum(),
         applies_max: runs.iter().map(|run| run.applies).max().unwrap_or(0),
-        worst: worst(runs).map(|run| Worst {
+        worst: find_worst_run(runs).map(|run| Worst {
             seed: run.seed,
             replay: String::new(),
-            ending: ending(&run.end),
+            ending: ending_name(&run.end),
             took_ms: run.took,
             applies: run.applies,
             steps: steps(run),
@@ -269,7 +269,7 @@ pub fn tally(start: &Start, settings: Settings, runs: &[Run]) -> Rehearsal {
 }
 
 /// The most interesting run. If several are equal it is the first, so that the result is always the same.
-pub fn worst(runs: &[Run]) -> Option<&Run> {
+pub fn find_worst_run(runs: &[Run]) -> Option<&Run> {
     let rank = |run: &Run| match run.end {
         End::Bug(_) => 3,
         End::TimedOut(_) | End::Waits(_) | End::StateFailed(_) | End::Interrupted => 2,
@@ -280,7 +280,7 @@ pub fn worst(runs: &[Run]) -> Option<&Run> {
 }
 
 /// The name of an ending in JSON.
-pub fn ending(end: &End) -> &'static str {
+pub fn ending_name(end: &End) -> &'static str {
     match end {
         End::Converged => "converged",
         End::NeedsApproval(_) => "needs-permit",
@@ -293,7 +293,7 @@ pub fn ending(end: &End) -> &'static str {
 }
 
 /// The rule that blocks steps with this cause, if there is one.
-pub fn rule(cause: Cause) -> Option<Rule> {
+pub fn find_blocking_rule(cause: Cause) -> Option<Rule> {
     match cause {
         Cause::Unknown => Some(Rule::UnknownIsNotAbsent),
         Cause::NeedsErase | Cause::NotOurMachine => Some(Rule::NeverErasedTwice),
@@ -394,13 +394,13 @@ fn failures(runs: &[Run]) -> Vec<FailureRow> {
 fn rules(runs: &[Run], waits: &[WaitRow]) -> Vec<RuleRow> {
     let mut rows: BTreeMap<Rule, RuleRow> = BTreeMap::new();
     for wait in waits {
-        let Some(rule) = rule(wait.cause) else { continue };
+        let Some(rule) = find_blocking_rule(wait.cause) else { continue };
         let row = rows.entry(rule).or_insert_with(|| RuleRow {
             number: rule.row().number,
             name: rule.row().name,
             runs: runs
                 .iter()
-                .filter(|run| run.waited.keys().any(|key| self::rule(key.0) == Some(rule)))
+                .filter(|run| run.waited.keys().any(|key| self::find_blocking_rule(key.0) == Some(rule)))
                 .count(),
             total_ms: 0,
             machines: BTreeSet::new(),
@@ -445,7 +445,7 @@ fn not_converged(run: &Run) -> Option<NotConverged> {
         End::StateFailed(why) => (Vec::new(), Some(why.clone())),
         End::Interrupted => (Vec::new(), None),
     };
-    Some(NotConverged { seed: run.seed, ending: ending(&run.end), left, note })
+    Some(NotConverged { seed: run.seed, ending: ending_name(&run.end), left, note })
 }
 
 fn bug(run: &Run) -> Option<BugRow> {

@@ -8,7 +8,7 @@ use nix8s_core::model::MachineName;
 use nix8s_core::model::Version;
 use nix8s_core::observed::EtcdMember;
 use nix8s_core::tool::etcd_wal::LogEnd;
-use nix8s_engine::kubeconfig::server;
+use nix8s_engine::kubeconfig::choose_server_url;
 use serde::Deserialize;
 use serde::Serialize;
 
@@ -132,7 +132,8 @@ impl World {
         let id = self.fresh();
         let member = self.member_id();
         let version = self.version_on(name);
-        let endpoint = self.fleet.machines.get(name).and_then(|machine| server(&self.fleet, machine));
+        let endpoint =
+            self.fleet.machines.get(name).and_then(|machine| choose_server_url(&self.fleet, machine));
         let is_kubeadm = self.fleet.distribution == Distribution::Kubeadm;
         let endpoint = endpoint.filter(|_| is_kubeadm).map(|server| server.replace("https://", ""));
         self.common_mut().etcd = Some(Etcd {

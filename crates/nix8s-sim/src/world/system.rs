@@ -20,8 +20,8 @@ use super::Key;
 use super::World;
 use super::equipment::DISK_DRIVER;
 use crate::random::Random;
-use crate::random::hash;
-use crate::random::mix;
+use crate::random::hash_text;
+use crate::random::mix_bits;
 
 /// A system, and what it was built for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +52,7 @@ const PATCHES: &[(u32, u32)] =
     &[(28, 15), (29, 15), (30, 14), (31, 14), (32, 11), (33, 7), (34, 3), (35, 1), (36, 2), (37, 0), (38, 0)];
 
 /// The version of the package that matches a wanted version, in the notation of the distribution.
-pub fn packaged(distribution: Distribution, wanted: &Version) -> Option<Version> {
+pub fn find_packaged_version(distribution: Distribution, wanted: &Version) -> Option<Version> {
     let patch = match wanted.patch {
         Some(patch) => patch,
         None => PATCHES.iter().find(|(minor, _)| *minor == wanted.minor)?.1,
@@ -75,7 +75,7 @@ pub fn known_minors() -> String {
 /// 64 characters of hash in Nix' alphabet would be too long to read; real ones have 32.
 fn store_path(text: &str, name: &MachineName, nixpkgs: &str) -> StorePath {
     const ALPHABET: &[u8; 32] = b"0123456789abcdfghijklmnpqrsvwxyz";
-    let (mut low, mut high) = (hash(text), mix(hash(text) ^ 1));
+    let (mut low, mut high) = (hash_text(text), mix_bits(hash_text(text) ^ 1));
     let mut out = String::with_capacity(96);
     out.push_str("/nix/store/");
     for at in 0..32 {
@@ -96,7 +96,7 @@ pub fn release_of(path: &StorePath) -> &str {
 }
 
 /// The system of a machine with this branch of nixpkgs and this version.
-pub fn evaluate(
+pub fn evaluate_system(
     foundation: &Foundation,
     machine: &Machine,
     nixpkgs: &str,
@@ -105,11 +105,11 @@ pub fn evaluate(
     let distribution = foundation.distribution;
     let version = match machine.role {
         Role::None => None,
-        Role::ControlPlane | Role::Worker => Some(packaged(distribution, version)?),
+        Role::ControlPlane | Role::Worker => Some(find_packaged_version(distribution, version)?),
     };
     let mut parts = (*machine.parts).clone();
     if let Some(version) = &version {
-        parts.kubernetes = format!("{:016x}", hash(&format!("{} {version}", parts.kubernetes)));
+        parts.kubernetes = format!("{:016x}", hash_text(&format!("{} {version}", parts.kubernetes)));
     }
     let (path, parts) = (path_of(machine, &parts, distribution, nixpkgs), Arc::new(parts));
     let foundation = Some(foundation.clone()).filter(|_| machine.role != Role::None);
@@ -160,8 +160,8 @@ impl World {
         let mut first_alike: Option<(&Machine, BuiltSystem)> = None;
         for machine in fleet.machines.values() {
             if first_alike.as_ref().is_none_or(|(other, _)| !are_alike(machine, other)) {
-                first_alike =
-                    evaluate(&foundation, machine, &fleet.nixpkgs, version).map(|kind| (&**machine, kind));
+                first_alike = evaluate_system(&foundation, machine, &fleet.nixpkgs, version)
+                    .map(|kind| (&**machine, kind));
             }
             let Some(mut kind) = first_alike.as_ref().map(|(_, kind)| kind.clone()) else {
                 return Err(self.no_package(version));
@@ -179,8 +179,8 @@ impl World {
     pub fn has_package(&self, version: &Version) -> Result<(), String> {
         let foundation = Foundation::of(&self.fleet);
         let mut machines = self.fleet.machines.values();
-        let is_there =
-            machines.all(|machine| evaluate(&foundation, machine, &self.fleet.nixpkgs, version).is_some());
+        let is_there = machines
+            .all(|machine| evaluate_system(&foundation, machine, &self.fleet.nixpkgs, version).is_some());
         if is_there { Ok(()) } else { Err(self.no_package(version)) }
     }
 
@@ -246,6 +246,11 @@ impl World {
 
     /// The system of a configured machine with this version.
     pub fn system_of(&self, name: &MachineName, version: &Version) -> Option<BuiltSystem> {
-        evaluate(&Foundation::of(&self.fleet), self.fleet.machines.get(name)?, &self.fleet.nixpkgs, version)
+        evaluate_system(
+            &Foundation::of(&self.fleet),
+            self.fleet.machines.get(name)?,
+            &self.fleet.nixpkgs,
+            version,
+        )
     }
 }

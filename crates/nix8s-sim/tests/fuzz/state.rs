@@ -70,11 +70,11 @@ impl Target for State {
     fn check(&self, input: &Damaged) {
         let store = Memory::holding(log::encode(&input.events), input.files.clone()).unwrap();
         // The snapshot is a cache: whatever it contains, the history can be read.
-        let history: History = snapshot::read(&store).unwrap().history;
+        let history: History = snapshot::read_history(&store).unwrap().history;
         drop(overview::read(&store));
-        drop(marker::pending(&store, &self.cluster, &history));
+        drop(marker::read_pending_events(&store, &self.cluster, &history));
         // An unreadable export is ignored.
-        drop(export::former(&store, &self.cluster).unwrap());
+        drop(export::read_former_machines(&store, &self.cluster).unwrap());
     }
 
     fn smaller(&self, input: &Damaged) -> Vec<Damaged> {
@@ -97,7 +97,7 @@ impl Target for State {
 fn left_behind() -> (Arc<Cluster>, Vec<(String, Vec<u8>)>) {
     let shape =
         fleet::Shape { control_planes: 1, workers: 2, others: 0, distribution: Distribution::K3s, minor: 34 };
-    let all = fleet::cluster(&shape);
+    let all = fleet::build_cluster(&shape);
     let store = converged(&Arc::new(all.clone()));
     // One machine was removed from the configuration since: its files are read as well.
     let mut cluster = all;
@@ -106,8 +106,8 @@ fn left_behind() -> (Arc<Cluster>, Vec<(String, Vec<u8>)>) {
     let name = cluster.machines.keys().next().unwrap().clone();
     let mut good: Vec<(String, Vec<u8>)> = store.files().into_iter().collect();
     good.retain(|(path, _)| !path.starts_with("runs/"));
-    good.push((layout::delete(&name), br#"{"lost":true}"#.to_vec()));
-    good.push((layout::undelete(&gone), b"{}".to_vec()));
+    good.push((layout::delete_marker_path(&name), br#"{"lost":true}"#.to_vec()));
+    good.push((layout::undelete_marker_path(&gone), b"{}".to_vec()));
     (Arc::new(cluster), good)
 }
 

@@ -153,9 +153,9 @@ fn encrypt_again(
     temporary: &Path,
 ) -> io::Result<()> {
     let keys = [Box::new(key) as Box<dyn age::Identity>];
-    archive::read(archive::decrypted(File::open(path)?, &keys)?)?;
-    let mut encrypted = encryptor.wrap_output(file::private().open(temporary)?)?;
-    io::copy(&mut archive::decrypted(File::open(path)?, &keys)?, &mut encrypted)?;
+    archive::read_backup(archive::open_decrypted(File::open(path)?, &keys)?)?;
+    let mut encrypted = encryptor.wrap_output(file::private_open_options().open(temporary)?)?;
+    io::copy(&mut archive::open_decrypted(File::open(path)?, &keys)?, &mut encrypted)?;
     encrypted.finish()?;
     fs::rename(temporary, path)
 }
@@ -169,7 +169,7 @@ struct WorkDirectory {
 impl WorkDirectory {
     fn lock(cx: &Cx<'_>, cluster: &Cluster) -> Result<Self, CliError> {
         let path = state_dir::find_state_base(cx.global)?.join(format!("{}.backups", cluster.name));
-        let lock = file::hold(&path).map_err(|error| {
+        let lock = file::lock_directory(&path).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not create {}", path.display())).because(error)
         })?;
         let work = Self { path, _lock: lock };
@@ -239,7 +239,7 @@ fn fetch_backup(
         });
         let cause = match outcome? {
             Ok(Ok(output)) if output.status == 0 => {
-                let arrived = archive::digest(into).map_err(|error| {
+                let arrived = archive::hash_file(into).map_err(|error| {
                     CliError::new(ErrorKind::File, "could not read the received backup").because(error)
                 })?;
                 if parse_digest(&output.stderr) == Some(arrived.as_str()) {

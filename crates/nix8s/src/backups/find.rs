@@ -247,7 +247,7 @@ fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliEr
             .unwrap_or_default(),
     );
     let file = File::open(path).map_err(|error| explain_unreadable(path, error))?;
-    archive::decrypted(file, &keys).map_err(|error| {
+    archive::open_decrypted(file, &keys).map_err(|error| {
         explain_unreadable(path, error)
             .hint("It is no backup, is damaged, or was encrypted for others.")
             .hint(identity::suggest_copying_identity())
@@ -256,7 +256,7 @@ fn decrypt_file(cx: &Cx<'_>, path: &Path) -> Result<impl io::Read + use<>, CliEr
 
 /// Reads a file completely.
 pub fn read_archive(cx: &Cx<'_>, path: &Path) -> Result<BackupContent, CliError> {
-    archive::read(decrypt_file(cx, path)?).map_err(|error| {
+    archive::read_backup(decrypt_file(cx, path)?).map_err(|error| {
         let hint = match error.kind() {
             io::ErrorKind::Unsupported => "Update nix8s to open this backup.",
             _ => "It is damaged or incomplete. `nix8s backup list` shows others.",

@@ -37,7 +37,7 @@ pub fn save_last_backup(cx: &Cx<'_>, cluster: &Cluster, last: &LastBackup) -> Re
         return Ok(());
     }
     let bytes = serde_json::to_vec(last).expect("plain data");
-    file::replace(&[(path, &bytes)], Durability::Fsync)
+    file::replace_private_files(&[(path, &bytes)], Durability::Fsync)
         .map_err(|error| CliError::new(ErrorKind::File, "could not record the last backup").because(error))
 }
 

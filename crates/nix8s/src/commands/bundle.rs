@@ -15,7 +15,7 @@ use crate::json::clusters::BundleOutput;
 use crate::operations::bundle::create_bundle;
 use crate::operations::bundle::load_bundle;
 use crate::output::Format;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -69,7 +69,7 @@ pub fn run(cx: &Cx<'_>, args: &BundleArgs) -> Result<Exit, CliError> {
         Format::Json => cx.out.json(&BundleOutput { cluster: &cluster.name, path, systems, charts, images }),
         Format::Text => {
             let [systems, charts, images] =
-                [count(systems, "system"), count(charts, "chart"), count(images.len(), "image")];
+                [pluralise(systems, "system"), pluralise(charts, "chart"), pluralise(images.len(), "image")];
             cx.out.report(&format!("{verb} {systems}, {charts} and {images}.\n{next}\n"));
         }
     }

@@ -21,7 +21,7 @@ use crate::json::secrets::CertsCheckOutput;
 use crate::operations::requests;
 use crate::output::Format;
 use crate::report::json::VERSION;
-use crate::report::names::natural;
+use crate::report::names::compare_naturally;
 use crate::report::table;
 use crate::report::table::Cell;
 
@@ -90,7 +90,7 @@ fn check(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         )
         .hint("`nix8s apply` checks them."));
     }
-    all.sort_by(|(a, ..), (b, ..)| natural(a.as_str(), b.as_str()));
+    all.sort_by(|(a, ..), (b, ..)| compare_naturally(a.as_str(), b.as_str()));
     match cx.out.format {
         Format::Json => {
             let machines: Vec<_> =

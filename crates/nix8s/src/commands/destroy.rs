@@ -27,7 +27,7 @@ use crate::operations::reset;
 use crate::output::Format;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::waits;
 
 const EXAMPLES: &str = "\
@@ -83,7 +83,7 @@ pub fn run(cx: &Cx<'_>, args: &DestroyArgs) -> Result<Exit, CliError> {
             directory: &directory,
         }),
         Format::Text => {
-            let machines = count(cleaned, "machine");
+            let machines = pluralise(cleaned, "machine");
             cx.out.data(&format!("{name} is destroyed: Kubernetes was removed from {machines}.\n"));
             cx.out.say(&format!("Its former state is in {}", directory.display()));
             // One that has left the configuration has no machines there.
@@ -134,6 +134,6 @@ fn left(cx: &Cx<'_>, cluster: &Cluster, open: &[Wait]) -> CliError {
     let name = &cluster.name;
     let message = format!("{name} was only partly destroyed, and its state was kept");
     CliError::new(ErrorKind::NotConverged, message)
-        .with_output(waits::lines(open, cx.out.detail, crate::output::Paint::PLAIN))
+        .with_output(waits::render_lines(open, cx.out.detail, crate::output::Paint::PLAIN))
         .hint(format!("Run `nix8s destroy {name}` again to continue."))
 }

@@ -60,7 +60,7 @@ fn render_events(cx: &Cx<'_>, events: &[(ClusterName, Event)], several: bool) ->
             }
             Format::Text => {
                 let prefix = if several { format!("{} ", cx.out.paint.dim(cluster)) } else { String::new() };
-                text.push_str(&format!("{prefix}{}", event::line(event, cx.out.paint)));
+                text.push_str(&format!("{prefix}{}", event::render_line(event, cx.out.paint)));
             }
         }
         text.push('\n');

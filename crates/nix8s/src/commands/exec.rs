@@ -22,9 +22,9 @@ use crate::json::machines::ExecResult;
 use crate::operations::exec::Outcome;
 use crate::operations::exec::run_on_machines;
 use crate::output::Format;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::json::VERSION;
-use crate::report::names::natural;
+use crate::report::names::compare_naturally;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -94,7 +94,7 @@ pub fn run(cx: &Cx<'_>, args: &ExecArgs) -> Result<Exit, CliError> {
         .filter(|machine| is_meant(machine.role) && selected.contains(&machine.name))
         .map(|machine| (machine.name.clone(), access::build_user_command(machine, &command, timeout)))
         .collect();
-    commands.sort_by(|(a, _), (b, _)| natural(a.as_str(), b.as_str()));
+    commands.sort_by(|(a, _), (b, _)| compare_naturally(a.as_str(), b.as_str()));
     if commands.is_empty() {
         return Err(CliError::new(ErrorKind::Usage, format!("{} has no such machines", cluster.name)));
     }
@@ -128,13 +128,13 @@ fn show(cx: &Cx<'_>, name: &MachineName, outcome: &Outcome) {
     let head = match outcome {
         Outcome::Ran(output) if output.status == 0 => String::new(),
         Outcome::Ran(output) => paint.red(format!(" exit code {}", output.status)),
-        Outcome::NotReached(why) => format!(" {} {}", paint.red("not reached:"), clean(why)),
+        Outcome::NotReached(why) => format!(" {} {}", paint.red("not reached:"), escape_controls(why)),
         Outcome::Stopped => paint.red(" stopped"),
     };
     let mut text = format!("{}{head}\n", paint.bold(name));
     if let Outcome::Ran(Output { stdout, stderr, .. }) = outcome {
         for line in stdout.lines().chain(stderr.lines()) {
-            text.push_str(&format!("  {}\n", clean(line)));
+            text.push_str(&format!("  {}\n", escape_controls(line)));
         }
     }
     cx.out.data(&text);

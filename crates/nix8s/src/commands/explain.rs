@@ -39,11 +39,11 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
     let ExplainArgs { what } = args;
     let word = what.join(" ");
     if word.trim().is_empty() {
-        let mut pages = explain::all();
+        let mut pages = explain::build_all_pages();
         match cx.out.format {
             Format::Text => {
                 pages.retain(|page| page.title != explain::OLDER);
-                cx.out.data(&page::list(&pages, cx.out.paint));
+                cx.out.data(&page::render_list(&pages, cx.out.paint));
             }
             Format::Json => {
                 let listed: Vec<_> = pages
@@ -70,12 +70,12 @@ pub fn run(cx: &Cx<'_>, args: &ExplainArgs) -> Result<Exit, CliError> {
 }
 
 fn found(word: &str) -> Result<Vec<Page>, CliError> {
-    let pages = explain::find(word);
+    let pages = explain::find_pages(word);
     if !pages.is_empty() {
         return Ok(pages);
     }
     let error = CliError::new(ErrorKind::Usage, format!("there is no explanation of {word:?}"));
-    let hint = match suggest::find_nearest_name(&word.to_lowercase(), &explain::names(word)) {
+    let hint = match suggest::find_nearest_name(&word.to_lowercase(), &explain::list_page_names(word)) {
         Some(near) => format!("Did you mean {near}?"),
         None => "`nix8s explain` lists all topics.".to_owned(),
     };

@@ -81,7 +81,7 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
                 "reconcilers are the same for every cluster: leave out its name",
             ));
         }
-        Subject::Reconcilers => graph::reconcilers::reconcilers(),
+        Subject::Reconcilers => graph::reconcilers::build_reconciler_graph(),
         Subject::Topology => topology(cx, cluster.as_deref())?,
         Subject::Plan => planned(cx, cluster.as_deref())?,
     };
@@ -101,9 +101,9 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
             let document = GraphOutput { version: VERSION, graph: &graph }.to_value();
             format!("{document:#}\n")
         }
-        (Format::Text, Drawing::Svg) => graph::svg(&graph),
-        (Format::Text, Drawing::Dot) => graph::dot(&graph),
-        (Format::Text, Drawing::Mermaid) => graph::mermaid(&graph),
+        (Format::Text, Drawing::Svg) => graph::render_svg(&graph),
+        (Format::Text, Drawing::Dot) => graph::render_dot(&graph),
+        (Format::Text, Drawing::Mermaid) => graph::render_mermaid(&graph),
     };
     match out.as_ref().filter(|path| path.as_os_str() != "-") {
         None => cx.out.data(&text),
@@ -115,12 +115,12 @@ pub fn run(cx: &Cx<'_>, args: &GraphArgs) -> Result<Exit, CliError> {
 fn topology(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
     let fleet = project::load_fleet(cx)?;
     project::select_clusters(&fleet, cluster)?;
-    Ok(graph::topology::topology(&fleet, cluster))
+    Ok(graph::topology::build_topology_graph(&fleet, cluster))
 }
 
 fn planned(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Graph, CliError> {
     let fleet = project::load_fleet(cx)?;
     let cluster = project::select_cluster(&fleet, cluster)?;
     let planned = plan::plan_with_flags(cx, &cluster, &ApprovalArgs::default())?;
-    Ok(graph::plan::plan(planned.view(&cluster)))
+    Ok(graph::plan::build_plan_graph(planned.view(&cluster)))
 }

@@ -78,7 +78,9 @@ pub fn run(cx: &Cx<'_>, args: &KubeconfigArgs) -> Result<Exit, CliError> {
     }
     if let (Some(name), Some(path)) = (user, out) {
         let text = issue_kubeconfig(cx, &cluster, &User { name, groups, lifetime: *ttl })?;
-        let end = kubeconfig::ends(&text).map(|end| format!(" It expires at {end}.")).unwrap_or_default();
+        let end = kubeconfig::read_certificate_expiry(&text)
+            .map(|end| format!(" It expires at {end}."))
+            .unwrap_or_default();
         return deliver(
             cx,
             &cluster,

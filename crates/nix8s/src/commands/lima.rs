@@ -23,7 +23,7 @@ use crate::operations::lima::read_vm_states;
 use crate::operations::lima::stop_vms;
 use crate::output::Format;
 use crate::report::json::VERSION;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -104,7 +104,10 @@ fn down(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Exit, CliError> {
     }
     cx.out.data(&match stopped {
         0 => "No virtual machine was running.\n".to_owned(),
-        _ => format!("{} shut down: `nix8s lima up` starts them again.\n", count(stopped, "virtual machine")),
+        _ => format!(
+            "{} shut down: `nix8s lima up` starts them again.\n",
+            pluralise(stopped, "virtual machine")
+        ),
     });
     Ok(Exit::Done)
 }

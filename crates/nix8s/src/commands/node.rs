@@ -21,7 +21,7 @@ use crate::json::machines::ListedMachine;
 use crate::json::machines::NodeListOutput;
 use crate::output::Format;
 use crate::report::json::VERSION;
-use crate::report::names::natural;
+use crate::report::names::compare_naturally;
 use crate::report::status;
 use crate::report::table;
 use crate::report::table::Cell;
@@ -155,7 +155,7 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
     let mut rows = Vec::new();
     for overview in &overviews {
         let mut machines: Vec<_> = overview.machines.iter().collect();
-        machines.sort_by(|(a, _), (b, _)| natural(a.as_str(), b.as_str()));
+        machines.sort_by(|(a, _), (b, _)| compare_naturally(a.as_str(), b.as_str()));
         rows.extend(machines.into_iter().map(|(name, machine)| {
             vec![
                 Cell::new(name.as_str()),
@@ -163,12 +163,12 @@ fn list(cx: &Cx<'_>, args: &ListArgs) -> Result<Exit, CliError> {
                 Cell::new(match machine.role {
                     Some(role) => {
                         let before = machine.joined_as.map(|is| format!("{is} -> ")).unwrap_or_default();
-                        format!("{before}{role}{}", status::leaves(machine))
+                        format!("{before}{role}{}", status::removal_suffix(machine))
                     }
                     None => "leaves".to_owned(),
                 }),
                 Cell::new(machine.stage.as_str()),
-                Cell::new(status::since(machine, overview.at)),
+                Cell::new(status::format_time_in_stage(machine, overview.at)),
                 Cell::new(machine.version.as_ref().map(ToString::to_string).unwrap_or_default()),
             ]
         }));

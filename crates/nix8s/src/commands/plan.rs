@@ -157,10 +157,10 @@ fn print_plans(
         Format::Text if is_markdown => {
             let headlines: Vec<String> =
                 texts.iter().filter_map(PlanText::headline).map(str::to_owned).collect();
-            let text = plans::join(texts, cx.out.detail, Paint::PLAIN) + &notes;
+            let text = plans::join_texts(texts, cx.out.detail, Paint::PLAIN) + &notes;
             cx.out.data(&render_markdown(&headlines, &text, cx.global.simulate));
         }
-        Format::Text => cx.out.report(&(plans::join(texts, cx.out.detail, cx.out.paint) + &notes)),
+        Format::Text => cx.out.report(&(plans::join_texts(texts, cx.out.detail, cx.out.paint) + &notes)),
         Format::Json => cx.out.json(&PlanOutput { version: VERSION, plans: documents, gone }),
     }
 }

@@ -27,7 +27,7 @@ use crate::operations::task::TaskArgs;
 use crate::operations::task::TaskRequest;
 use crate::operations::task::lock_cluster;
 use crate::operations::task::run_task;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -85,10 +85,10 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
     if left > 0 {
         cx.out.say(&format!(
             "Continuing the earlier request: {left} of {} left.",
-            count(machines.len(), "machine")
+            pluralise(machines.len(), "machine")
         ));
     }
-    let closing_line = format!("The reboot of {} has finished.", count(machines.len(), "machine"));
+    let closing_line = format!("The reboot of {} has finished.", pluralise(machines.len(), "machine"));
     let events = if left > 0 { Vec::new() } else { events };
     let exit = run_task(
         cx,

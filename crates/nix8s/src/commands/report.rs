@@ -83,7 +83,7 @@ pub fn run(cx: &Cx<'_>, args: &ReportArgs) -> Result<Exit, CliError> {
     };
     let view = planned.as_ref().map(|(cluster, planned)| planned.view(cluster));
     let text = match cx.out.format {
-        Format::Text => html::page(&Page {
+        Format::Text => html::render_standalone_page(&Page {
             overview: &overview,
             runs: &runs,
             has_earlier_runs,
@@ -139,8 +139,9 @@ fn read_runs(
     which: Option<&str>,
 ) -> Result<(Vec<Run>, bool), CliError> {
     let is_under_way = cluster.is_worked_on();
-    let list_runs =
-        |events: &[Event]| if is_under_way { history::under_way(events, now) } else { history::runs(events) };
+    let list_runs = |events: &[Event]| {
+        if is_under_way { history::under_way(events, now) } else { history::group_into_runs(events) }
+    };
     let recent = cluster.read_recent_events()?;
     let (runs, has_earlier_runs) = (list_runs(&recent), history::has_earlier_events(&recent));
     let is_enough = match which {

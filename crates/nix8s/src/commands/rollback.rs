@@ -27,7 +27,7 @@ use crate::operations::task::run_task;
 use crate::output::Format;
 use crate::report::json::VERSION;
 use crate::report::names;
-use crate::report::status::date;
+use crate::report::status::format_date;
 use crate::report::table;
 use crate::report::table::Cell;
 
@@ -124,11 +124,11 @@ fn print_runs(cx: &Cx<'_>, cluster: &Cluster) -> Result<Exit, CliError> {
         let changed: Vec<&MachineName> = changed.map(|(name, _)| name).collect();
         vec![
             Cell::new(format!("{}{}", run.number, if held_at == Some(run.at) { " (held)" } else { "" })),
-            Cell::new(date(run.at)),
+            Cell::new(format_date(run.at)),
             Cell::new(if changed.is_empty() {
                 "none".to_owned()
             } else {
-                names::machines(&changed, cluster, cx.out.detail)
+                names::describe_machines(&changed, cluster, cx.out.detail)
             }),
         ]
     };

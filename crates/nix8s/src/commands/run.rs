@@ -61,7 +61,7 @@ pub fn run(cx: &Cx<'_>, args: &RunArgs) -> Result<Exit, CliError> {
     let fleet = project::load_fleet(cx)?;
     let wanted = project::select_cluster(&fleet, cluster.as_deref())?;
     if *unit {
-        cx.out.data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::unit)?);
+        cx.out.data(&unit::render_unit(wanted.name.as_str(), Vec::new(), systemd::render_run_unit)?);
         return Ok(Exit::Done);
     }
     keep_cluster(cx, &fleet, wanted, *listen, clone)

@@ -20,7 +20,7 @@ use crate::output::Detail;
 use crate::output::Format;
 use crate::report::diagnostic;
 use crate::report::json::VERSION;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -110,13 +110,16 @@ fn document<'a>(fleet: Option<&Fleet>, problems: &'a [Diagnostic]) -> ValidateOu
 }
 
 fn summary(fleet: Option<&Fleet>, problems: &[Diagnostic]) -> String {
-    let counts = diagnostic::counts(problems);
+    let counts = diagnostic::format_counts(problems);
     match fleet {
         None => format!("The configuration has {}.", counts.unwrap_or_else(|| "errors".to_owned())),
         Some(fleet) => {
             let with = counts.map(|counts| format!(", with {counts}")).unwrap_or_default();
-            let clusters = count(fleet.clusters.len(), "cluster");
-            format!("The configuration is valid: {clusters}, {}{with}.", count(machines(fleet), "machine"))
+            let clusters = pluralise(fleet.clusters.len(), "cluster");
+            format!(
+                "The configuration is valid: {clusters}, {}{with}.",
+                pluralise(machines(fleet), "machine")
+            )
         }
     }
 }

@@ -63,7 +63,7 @@ pub fn is_stop_requested() -> bool {
 
 /// Stops a run on Ctrl-C or a termination signal. `say` tells the user what happens next.
 pub fn stop_on_signal(mut say: impl FnMut(&str) + Send + 'static) -> Result<Stop, CliError> {
-    let (stopper, stop) = stop::pair();
+    let (stopper, stop) = stop::channel();
     let mut signals = catch_signals(&[SIGINT, SIGTERM]).map_err(explain_failure)?;
     // A command may carry out several plans, and a signal may have arrived between two plans.
     if is_stop_requested() {

@@ -34,7 +34,7 @@ pub fn list_config_changes(
     // An older nix8s recognised fewer credentials when it wrote the file.
     input::hide::redact_cluster(&mut before);
     input::hide::replace_credentials(&mut before, MARK);
-    Ok(changed::lines(&before, &resolve_cluster_config(cx, cluster)?))
+    Ok(changed::render_lines(&before, &resolve_cluster_config(cx, cluster)?))
 }
 
 /// Saves the configuration when the cluster has converged.

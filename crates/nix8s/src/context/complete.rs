@@ -90,7 +90,7 @@ pub fn list_erase_values() -> Vec<CompletionCandidate> {
 
 /// The ids of the pages of `explain`.
 pub fn list_pages() -> Vec<CompletionCandidate> {
-    explain::all()
+    explain::build_all_pages()
         .into_iter()
         .map(|page| CompletionCandidate::new(page.id.replace(' ', "-")).help(Some(page.title.into())))
         .collect()
@@ -159,7 +159,7 @@ impl Line {
         let from = std::env::current_dir().ok()?;
         let search = Search { config: self.config.as_deref(), from: &from };
         // `-` would wait for a document on standard input, which never arrives during a completion.
-        let found = source::find(&search, &mut io::empty()).ok()?;
+        let found = source::find_configuration(&search, &mut io::empty()).ok()?;
         // Evaluating a flake may take a minute, which is too long for a completion; names with state are available in
         // any case.
         if found.flake.is_some() {

@@ -134,9 +134,10 @@ pub fn open_with_store(
              created.",
         );
     };
-    let left = leftover::end(&**state, waits).map_err(|error| state_dir::explain_io_error(state, error))?;
+    let left = leftover::end_leftover_programs(&**state, waits)
+        .map_err(|error| state_dir::explain_io_error(state, error))?;
     if left > 0 {
-        let what = names::count(left, "program");
+        let what = names::pluralise(left, "program");
         cx.out.say(&format!("Stopped {what}, left running by an earlier nix8s."));
     }
     let world = open_real_world(cx, cluster, state, store, approval)?;
@@ -155,9 +156,9 @@ fn open_real_world(
     let directory = sources::find_project_directory(cx).and_then(std::path::absolute).map_err(unreadable)?;
     let flake = systems::find_flake_reference(cx, cluster)?;
     let env = build_child_env(cx, state.root().parent()).map_err(unreadable)?;
-    let servers = nix8s_engine::kubeconfig::doors(cluster);
+    let servers = nix8s_engine::kubeconfig::list_api_urls(cluster);
     known_hosts::update_addresses(state.root(), cluster)?;
-    let ports = nix8s_engine::real::ports(
+    let ports = nix8s_engine::real::create_ports(
         directory,
         state.root().to_owned(),
         store,
@@ -213,7 +214,7 @@ fn open_simulation(
     store: Arc<dyn Store>,
     approval: Approval,
 ) -> Result<(World, Simulation), CliError> {
-    let simulation = nix8s_sim::open(state.root(), cluster, build_simulation_options(global))
+    let simulation = nix8s_sim::open_simulation(state.root(), cluster, build_simulation_options(global))
         .map_err(|error| explain_simulation_error(state, error))?;
     let world = open_simulated_world(&simulation, cluster, store, approval)
         .map_err(|error| state_dir::explain_io_error(state, error))?;
@@ -253,7 +254,7 @@ pub fn open_for_reading(
     let kept =
         Journal::read(state.root(), cluster).map_err(|error| explain_simulation_error(state, error))?;
     let mut world = kept.unwrap_or_else(|| make::world(cluster, options.seed, nix8s_sim::BEGINNING));
-    make::provide(&mut world);
+    make::add_missing_hosts(&mut world);
     let simulation = Simulation::new(world, options);
     let store = Arc::new(DiscardingStore(Arc::clone(state) as Arc<dyn Store>));
     let world = open_simulated_world(&simulation, cluster, store, approval)
@@ -299,7 +300,8 @@ pub fn copy_simulation(
     }
     let kept =
         Journal::read(state.root(), cluster).map_err(|error| explain_simulation_error(state, error))?;
-    let remembered = copy::copy(state.root()).map_err(|error| state_dir::explain_io_error(state, error))?;
+    let remembered =
+        copy::copy_into_memory(state.root()).map_err(|error| state_dir::explain_io_error(state, error))?;
     Ok((kept, remembered))
 }
 
@@ -311,11 +313,12 @@ fn open_simulated_world(
 ) -> std::io::Result<World> {
     simulation.new_run(&approval);
     // The checks need to know which machines the user has declared lost.
-    let history = snapshot::read(&*store).map(|read| read.history).unwrap_or_default();
-    let pending = marker::pending(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
-        What::MarkedDelete { machine, lost: true, .. } => Some(machine),
-        _ => None,
-    });
+    let history = snapshot::read_history(&*store).map(|read| read.history).unwrap_or_default();
+    let pending =
+        marker::read_pending_events(&*store, cluster, &history)?.into_iter().filter_map(|what| match what {
+            What::MarkedDelete { machine, lost: true, .. } => Some(machine),
+            _ => None,
+        });
     let lost = history
         .machines
         .iter()

@@ -15,7 +15,7 @@ use crate::context::environment;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// The cluster's Lease; dropping it lets others begin.
 pub struct ExclusiveAccess {
@@ -38,7 +38,7 @@ pub fn acquire_lease(
         let world = environment::open_for_changes(cx, cluster, state, Approval::default())?.world;
         let mut hear = |progress: &Progress| {
             if let Progress::Warning { text } = progress {
-                cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), clean(text)));
+                cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(text)));
             }
         };
         Exclusive::wait(world, &mut hear).await.map_err(|error| state_dir::explain_io_error(state, error))

@@ -43,7 +43,7 @@ pub fn read_tree(from: &Path, to: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>)
 /// Replaces the content of a directory by these files, all at once.
 pub fn replace_directory(dir: &Path, files: &BTreeMap<PathBuf, Vec<u8>>) -> io::Result<()> {
     // `plan` may run several times at once, also next to `run`.
-    let _held = dir.parent().map(file::hold).transpose()?;
+    let _held = dir.parent().map(file::lock_directory).transpose()?;
     let mut there = BTreeMap::new();
     // If the directory cannot be read, it is written again.
     let read = read_tree(dir, Path::new(""), &mut there);

@@ -55,7 +55,7 @@ fn find_shared_machine<'a>(
         !history.removed && !history.lost && (history.joined.is_some() || history.provisioned.is_some())
     });
     members.into_iter().find_map(|(name, _)| {
-        let known = export::recorded(&*other.state, name).ok()?.machine?;
+        let known = export::read_machine_record(&*other.state, name).ok()?.machine?;
         let is_same = |machine: &&Machine| {
             machine.ssh.host.is_some()
                 && (&machine.ssh.host, machine.ssh.port) == (&known.ssh.host, known.ssh.port)

@@ -18,7 +18,7 @@ pub const POLL: Duration = Duration::from_millis(200);
 
 /// Shows commands that this service steps aside. The services of earlier releases do not.
 pub fn offer_handover(state: &StateDir) -> io::Result<()> {
-    file::private().truncate(false).open(state.root().join(layout::HANDOVER)).map(drop)
+    file::private_open_options().truncate(false).open(state.root().join(layout::HANDOVER)).map(drop)
 }
 
 /// Asks the service to step aside until this process ends.

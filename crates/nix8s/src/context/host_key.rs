@@ -18,7 +18,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Output;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::table;
 use crate::report::table::Cell;
 
@@ -85,7 +85,7 @@ pub fn accept_host_keys(
 pub fn ask_about_host_keys(out: &Output, keys: &[(String, String)]) -> bool {
     let rows: Vec<Vec<Cell>> = keys
         .iter()
-        .map(|(machine, fingerprint)| vec![Cell::new(machine), Cell::new(clean(fingerprint))])
+        .map(|(machine, fingerprint)| vec![Cell::new(machine), Cell::new(escape_controls(fingerprint))])
         .collect();
     out.say(&format!(
         "\n{}\n",

@@ -16,7 +16,7 @@ use crate::error::ErrorKind;
 
 /// Changes the file, with a lock.
 pub fn edit_known_hosts(state: &Path, change: impl Fn(&str) -> String) -> Result<(), CliError> {
-    let _held = file::hold(state).map_err(|error| {
+    let _held = file::lock_directory(state).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not lock {}", state.display())).because(error)
     })?;
     let (existing, is_read_by_ssh) = read_known_hosts(state)?;
@@ -25,7 +25,7 @@ pub fn edit_known_hosts(state: &Path, change: impl Fn(&str) -> String) -> Result
         return Ok(());
     }
     let path = state.join(KNOWN_HOSTS);
-    file::replace(&[(path.clone(), text.as_bytes())], Durability::Fsync).map_err(|error| {
+    file::replace_private_files(&[(path.clone(), text.as_bytes())], Durability::Fsync).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error)
     })
 }

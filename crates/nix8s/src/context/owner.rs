@@ -103,7 +103,7 @@ pub fn check_ownership(cx: &Cx<'_>, cluster: &Cluster, state: &StateDir) -> Resu
     }
     // State without installed machines may be taken over.
     // Damaged state is reported by the code that needs it.
-    let Ok(snapshot::Read { history, .. }) = snapshot::read(state) else { return Ok(()) };
+    let Ok(snapshot::Read { history, .. }) = snapshot::read_history(state) else { return Ok(()) };
     let installed = history
         .machines
         .iter()
@@ -134,7 +134,8 @@ fn refuse_other_project(
     owner: Option<&str>,
     machines: impl Iterator<Item = MachineName>,
 ) -> Result<(), CliError> {
-    let recorded: io::Result<Vec<_>> = machines.map(|name| export::recorded(state, &name)).collect();
+    let recorded: io::Result<Vec<_>> =
+        machines.map(|name| export::read_machine_record(state, &name)).collect();
     let recorded = recorded.map_err(|error| explain_io_error(state, error))?;
     let machines: Vec<Machine> = recorded.into_iter().filter_map(|recorded| recorded.machine).collect();
     if belong_to_cluster(&machines, cluster) {

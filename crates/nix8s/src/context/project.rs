@@ -46,11 +46,11 @@ pub fn ensure_valid<T>(
     let Some(value) = value else {
         let errors: Vec<_> = problems.into_iter().filter(|p| p.severity == Severity::Error).collect();
         cx.out.say(diagnostic::render(&errors, sources, cx.out.detail, cx.out.paint_err).trim_end());
-        let counts = diagnostic::counts(&errors).unwrap_or_else(|| "problems".to_owned());
+        let counts = diagnostic::format_counts(&errors).unwrap_or_else(|| "problems".to_owned());
         let wrong = CliError::new(ErrorKind::Configuration, format!("the configuration has {counts}"));
         return Err(CliError { problems: errors, ..wrong });
     };
-    if let Some(counts) = diagnostic::counts(&problems)
+    if let Some(counts) = diagnostic::format_counts(&problems)
         && cx.out.detail != Detail::Quiet
     {
         let head = cx.out.paint_err.yellow("warning:");

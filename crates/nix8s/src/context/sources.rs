@@ -55,7 +55,7 @@ pub fn read_and_report(cx: &Cx<'_>) -> Result<Vec<Source>, CliError> {
 fn read_found(mut found: Found) -> Result<Vec<Source>, CliError> {
     found.texts.extend(found.hive.as_deref().map(derived::read_hive).transpose()?);
     let beside = found.flake.clone().map(|flake| (flake, found.texts.clone()));
-    let read = real_time::block_on(source::read(found, &real_time::open_local_exec()))?;
+    let read = real_time::block_on(source::read_sources(found, &real_time::open_local_exec()))?;
     if let Err(SourceError::Flake { source: EvaluateError::Refused { why: Refusal::NoOutput, .. }, .. }) =
         &read
         && let Some((flake, fragments)) = beside
@@ -91,7 +91,7 @@ fn find_sources(cx: &Cx<'_>) -> Result<Found, CliError> {
     if let (true, Some(found)) = (is_stdin, STDIN.get()) {
         return Ok(found.clone());
     }
-    let found = source::find(&search, &mut io::stdin().lock()).map_err(explain_source_error)?;
+    let found = source::find_configuration(&search, &mut io::stdin().lock()).map_err(explain_source_error)?;
     Ok(if is_stdin { STDIN.get_or_init(|| found).clone() } else { found })
 }
 
@@ -99,7 +99,7 @@ fn find_sources(cx: &Cx<'_>) -> Result<Found, CliError> {
 pub fn locate_config(cx: &Cx<'_>) -> io::Result<Option<ConfigLocation>> {
     let from = std::env::current_dir()?;
     let search = Search { config: cx.global.config.as_deref(), from: &from };
-    Ok(source::place(&search).ok().flatten())
+    Ok(source::locate_configuration(&search).ok().flatten())
 }
 
 /// The error for a configuration that cannot be read.

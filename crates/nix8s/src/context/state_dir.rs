@@ -23,7 +23,7 @@ use crate::context::Cx;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::global::Global;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// The kind of state that a command uses.
 pub fn choose_state_kind(global: &Global) -> StateKind {
@@ -58,7 +58,7 @@ pub fn resolve_state_base(
         return Some(base);
     }
     let here = std::env::current_dir().unwrap_or_default();
-    let place = source::place(&Search { config, from: &here }).ok().flatten();
+    let place = source::locate_configuration(&Search { config, from: &here }).ok().flatten();
     let project = place.map_or(here, |place| place.dir);
     let project = project.canonicalize().unwrap_or(project);
     let name = project.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
@@ -145,13 +145,13 @@ fn explain_open_error(cluster: &ClusterName, error: OpenError) -> CliError {
 
 /// The history of a cluster, from its state.
 pub fn read_history(state: &StateDir) -> Result<History, CliError> {
-    snapshot::read(state).map(|read| read.history).map_err(|error| explain_io_error(state, error))
+    snapshot::read_history(state).map(|read| read.history).map_err(|error| explain_io_error(state, error))
 }
 
 /// Prints the warnings of a state directory.
 pub fn print_warnings(cx: &Cx<'_>, state: &StateDir) {
     for text in state.take_warnings() {
-        cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), clean(&text)));
+        cx.out.say(&format!("{} {}", cx.out.paint_err.yellow("warning:"), escape_controls(&text)));
     }
 }
 

@@ -217,8 +217,8 @@ fn ensure_keys_stay_private(cx: &Cx<'_>, flake: &Path, cluster: &Cluster) -> Res
     let project = require_project_directory(cx)?;
     let named: Vec<String> =
         list_key_files(cluster).map(|name| project.join(name).display().to_string()).collect();
-    let mut exposed = source::exposed::keys(flake);
-    exposed.extend(source::exposed::named(flake, named.iter().map(String::as_str)));
+    let mut exposed = source::exposed::find_exposed_keys(flake);
+    exposed.extend(source::exposed::find_exposed_named_keys(flake, named.iter().map(String::as_str)));
     source::keep_private(&exposed).map_err(sources::explain_source_error)
 }
 
@@ -378,7 +378,8 @@ fn pin_state_versions(
     }
     let bytes = serde_json::to_vec_pretty(&kept).expect("a map of strings");
     let made = dir.parent().map_or(Ok(()), fs::create_dir_all);
-    let written = made.and_then(|()| file::replace(&[(place.clone(), &bytes)], Durability::Fsync));
+    let written =
+        made.and_then(|()| file::replace_private_files(&[(place.clone(), &bytes)], Durability::Fsync));
     written.map_err(|error| explain_file_error(format!("could not write {}", place.display()), error))
 }
 

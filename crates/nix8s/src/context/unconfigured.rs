@@ -24,7 +24,7 @@ use crate::context::sources;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// A cluster that has left the configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
@@ -38,7 +38,7 @@ impl LeftoverCluster {
     /// A line about the cluster.
     pub fn format_line(&self) -> String {
         let Self { cluster, machines } = self;
-        let machines = count(*machines, "machine");
+        let machines = pluralise(*machines, "machine");
         format!(
             "{cluster} is no longer in the configuration and still has {machines}: `nix8s destroy {cluster}`\n"
         )

@@ -27,7 +27,7 @@ const DEFAULT: &str = "Default:";
 const LINES_MAX: usize = 8;
 
 /// A page for each key.
-pub fn pages() -> Vec<Page> {
+pub fn build_pages() -> Vec<Page> {
     let mut report = Report::on(vec![Some(String::new())]);
     let tree = parse_source(0, EVERY_KEY.as_bytes(), &mut report);
     let defaults = Defaults::resolved();
@@ -35,9 +35,10 @@ pub fn pages() -> Vec<Page> {
 }
 
 /// The pages of keys whose path ends with this one; names that users choose match the schema's wildcards.
-pub fn find(word: &str) -> Vec<Page> {
+pub fn find_pages(word: &str) -> Vec<Page> {
     let wanted: Vec<&str> = word.split('.').collect();
-    let mut found: Vec<Page> = pages().into_iter().filter(|page| ends_like(&page.id, &wanted)).collect();
+    let mut found: Vec<Page> =
+        build_pages().into_iter().filter(|page| ends_like(&page.id, &wanted)).collect();
     // A single word means a key of clusters and machines, if they have it, and that at the highest level: `version` is a
     // cluster's rather than a chart's.
     let rank = |page: &Page| {
@@ -73,7 +74,7 @@ fn together(found: Vec<Page>) -> Vec<Page> {
 }
 
 /// The last parts of each key's path, as many as the user typed.
-pub fn names(parts: usize) -> impl Iterator<Item = String> {
+pub fn list_path_suffixes(parts: usize) -> impl Iterator<Item = String> {
     keys::list_keys().into_iter().map(move |KeyAtPath { path, .. }| {
         let all: Vec<&str> = path.split('.').collect();
         all[all.len().saturating_sub(parts)..].join(".")

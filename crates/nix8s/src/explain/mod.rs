@@ -83,24 +83,24 @@ pub struct Page {
 }
 
 /// Every page.
-pub fn all() -> Vec<Page> {
+pub fn build_all_pages() -> Vec<Page> {
     let mut pages = codes();
     pages.extend(errors());
     pages.extend(rules());
     pages.extend(waits());
     pages.extend(stages());
     pages.extend(exits());
-    pages.extend(key::pages());
+    pages.extend(key::build_pages());
     pages
 }
 
 /// The pages that a word refers to: an id in any case, the number of a code, the number or name of a rule, the end of a
 /// key's path.
-pub fn find(word: &str) -> Vec<Page> {
+pub fn find_pages(word: &str) -> Vec<Page> {
     let word = word.trim().to_lowercase();
-    let mut found: Vec<Page> = all().into_iter().filter(|page| is_called(page, &word)).collect();
+    let mut found: Vec<Page> = build_all_pages().into_iter().filter(|page| is_called(page, &word)).collect();
     if found.is_empty() {
-        found = key::find(&word);
+        found = key::find_pages(&word);
     }
     found
 }
@@ -138,11 +138,11 @@ fn is_called(page: &Page, word: &str) -> bool {
 }
 
 /// Every id and name of a page, to suggest one for an unknown value.
-pub fn names(word: &str) -> Vec<String> {
+pub fn list_page_names(word: &str) -> Vec<String> {
     let other = |page: &Page| page.kind != PageKind::Key;
-    let mut names: Vec<String> = all().into_iter().filter(other).map(|page| page.id).collect();
+    let mut names: Vec<String> = build_all_pages().into_iter().filter(other).map(|page| page.id).collect();
     names.extend(RULES.iter().map(|row| row.name.to_owned()));
-    names.extend(key::names(word.split('.').count()));
+    names.extend(key::list_path_suffixes(word.split('.').count()));
     names
 }
 
@@ -223,7 +223,7 @@ fn waits() -> Vec<Page> {
             see: Vec::new(),
         }
     };
-    section::order(include_str!("waits.txt")).iter().map(page).collect()
+    section::list_ids(include_str!("waits.txt")).iter().map(page).collect()
 }
 
 fn stages() -> Vec<Page> {
@@ -244,7 +244,7 @@ fn stages() -> Vec<Page> {
             see: Vec::new(),
         }
     };
-    section::order(include_str!("stages.txt")).iter().map(page).collect()
+    section::list_ids(include_str!("stages.txt")).iter().map(page).collect()
 }
 
 fn exits() -> Vec<Page> {

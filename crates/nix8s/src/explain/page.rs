@@ -83,7 +83,7 @@ fn validation_output(page: &Page, paint: Paint) -> String {
 }
 
 /// Every page on one line, grouped by kind.
-pub fn list(pages: &[Page], paint: Paint) -> String {
+pub fn render_list(pages: &[Page], paint: Paint) -> String {
     let mut out = String::new();
     for kind in PageKind::ALL {
         let of_kind: Vec<&Page> = pages.iter().filter(|page| page.kind == kind).collect();

@@ -26,7 +26,7 @@ pub fn parse(text: &'static str) -> BTreeMap<&'static str, Section> {
 }
 
 /// The ids in their order.
-pub fn order(text: &'static str) -> Vec<&'static str> {
+pub fn list_ids(text: &'static str) -> Vec<&'static str> {
     sections(text).map(|(heading, _)| split(heading).0).collect()
 }
 

@@ -69,7 +69,7 @@ fn the_wrong_example_of_each_code_has_the_problem_and_the_fixed_one_has_none() {
 
 #[test]
 fn every_page_says_why_and_has_an_example() {
-    for page in all() {
+    for page in build_all_pages() {
         assert!(!page.title.is_empty() && !page.text.is_empty(), "{}", page.id);
         let words: usize = page.text.iter().map(|text| text.split(' ').count()).sum();
         assert!(words > 1, "{}: {:?}", page.id, page.text);
@@ -87,24 +87,24 @@ fn every_wait_and_stage_has_a_page_and_no_section_is_unused() {
     let list = source.split("pub enum Cause {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();
     let variants = list.lines().filter(|line| line.trim_start().starts_with(char::is_uppercase)).count();
     assert_eq!(waits().len(), variants);
-    for name in section::order(include_str!("waits.txt")) {
+    for name in section::list_ids(include_str!("waits.txt")) {
         let cause: Cause = serde_json::from_value(name.into()).unwrap();
         // A cause is found by the name that it has in text, and by the one in JSON.
-        let page = find(&cause_name(cause)).remove(0);
-        assert_eq!((page.kind, page.id), (PageKind::Wait, find(name).remove(0).id));
+        let page = find_pages(&cause_name(cause)).remove(0);
+        assert_eq!((page.kind, page.id), (PageKind::Wait, find_pages(name).remove(0).id));
     }
     let source = include_str!("../../../nix8s-core/src/lifecycle.rs");
     let list = source.split("pub enum Stage {").nth(1).and_then(|rest| rest.split("\n}\n").next()).unwrap();
     let variants = list.lines().filter(|line| line.trim_start().starts_with(char::is_uppercase)).count();
     assert_eq!(stages().len(), variants);
     let codes: Vec<&str> = code::ALL.iter().map(|code| code.id).collect();
-    assert_eq!(section::order(include_str!("codes.txt")), codes);
+    assert_eq!(section::list_ids(include_str!("codes.txt")), codes);
     let errors: Vec<&str> = ErrorKind::ALL.iter().map(|kind| kind.code()).collect();
-    assert_eq!(section::order(include_str!("errors.txt")), errors);
+    assert_eq!(section::list_ids(include_str!("errors.txt")), errors);
     let rules: Vec<String> = RULES.iter().map(|row| row.number.to_string()).collect();
-    assert_eq!(section::order(include_str!("rules.txt")), rules);
+    assert_eq!(section::list_ids(include_str!("rules.txt")), rules);
     let exits: Vec<String> = Exit::ALL.iter().map(|exit| exit.code().to_string()).collect();
-    assert_eq!(section::order(include_str!("exits.txt")), exits);
+    assert_eq!(section::list_ids(include_str!("exits.txt")), exits);
 }
 
 /// Whether a sentence has this form, with anything in place of the names in braces.
@@ -144,7 +144,7 @@ fn examples_of_waits_are_sentences_of_plans() {
 
 #[test]
 fn pages_are_found_by_the_words_that_users_type() {
-    let ids = |word: &str| find(word).into_iter().map(|page| page.id).collect::<Vec<_>>();
+    let ids = |word: &str| find_pages(word).into_iter().map(|page| page.id).collect::<Vec<_>>();
     assert_eq!(ids("n8s-0030"), ["N8S-0030"]);
     assert_eq!(ids("0030"), ["N8S-0030"]);
     assert_eq!(ids("N8S-30"), ["N8S-0030"]);

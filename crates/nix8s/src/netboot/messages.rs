@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use lru::LruCache;
 use nix8s_boot::news::News;
 
-use crate::output::clean;
-use crate::report::lines::clock;
+use crate::output::escape_controls;
+use crate::report::lines::format_time_of_day;
 
 /// A message is printed again after this time.
 const REPEATED: Duration = Duration::from_secs(60);
@@ -52,12 +52,12 @@ fn format_line(news: &News) -> String {
         None => card,
     };
     // Clients choose the file names that they request.
-    clean(&format!("{who}: {} gets {}: {}", news.asked, news.got, news.why))
+    escape_controls(&format!("{who}: {} gets {}: {}", news.asked, news.got, news.why))
 }
 
 /// A message as a line for people, with the time.
 pub fn format_timed_line(news: &News) -> String {
-    format!("{} {}", clock(Timestamp::now()), format_line(news))
+    format!("{} {}", format_time_of_day(Timestamp::now()), format_line(news))
 }
 
 #[cfg(test)]

@@ -161,7 +161,7 @@ impl Draft {
             })?;
         }
         // Two people may approve the same machine at once.
-        let held = self.path.parent().map(file::hold).transpose();
+        let held = self.path.parent().map(file::lock_directory).transpose();
         let _held = held.map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not write {}", self.path.display())).because(error)
         })?;

@@ -72,7 +72,7 @@ fn update_host_keys(
             // `ip: auto`: the address that it got.
             if machine.vm.as_ref().is_some_and(|vm| vm.ip.is_none()) {
                 file::make_directory(state)?;
-                created::report(state, &machine.name, accepted_report.ip)?;
+                created::record_reported_address(state, &machine.name, accepted_report.ip)?;
             }
             machine.ssh.host.get_or_insert_with(|| accepted_report.ip.to_string());
         }
@@ -95,7 +95,7 @@ pub fn write_simulated_report(cx: &Cx<'_>, accepted: &AcceptedReport) -> Result<
     let directory = server::locate_boot_directory(cx)?;
     let journal = file::make_directory(&directory).and_then(|()| Journal::open(&directory.join(SIMULATED)));
     let change = Change::Reported(Arc::new(accepted.clone()));
-    journal.and_then(|mut journal| reports::record(&mut journal, &[change])).map_err(|error| {
+    journal.and_then(|mut journal| reports::record_changes(&mut journal, &[change])).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not write to {}", directory.display())).because(error)
     })
 }

@@ -70,7 +70,7 @@ impl Log {
         let text = serde_json::to_vec(&self.all.iter().rev().map(|(_, asked)| asked).collect::<Vec<_>>())
             .map_err(io::Error::other)?;
         self.path.parent().map_or(Ok(()), file::make_directory)?;
-        file::replace(&[(self.path.clone(), &text)], Durability::PageCache)?;
+        file::replace_private_files(&[(self.path.clone(), &text)], Durability::PageCache)?;
         self.is_written = true;
         Ok(())
     }

@@ -102,9 +102,10 @@ pub fn ensure_tls_identity(cx: &Cx<'_>, directory: &Path) -> Result<Identity, Cl
         )),
     }
     let made = || {
-        let (certificate, key) = certificate::unrelated("nix8s boot server").map_err(io::Error::other)?;
+        let (certificate, key) =
+            certificate::create_unrelated_authority("nix8s boot server").map_err(io::Error::other)?;
         let pem = Redacted::new(certificate + key.expose());
-        file::replace(&[(path.clone(), pem.expose().as_bytes())], Durability::Fsync)?;
+        file::replace_private_files(&[(path.clone(), pem.expose().as_bytes())], Durability::Fsync)?;
         Identity::of(&pem)
     };
     made().map_err(|error| explain_write_error(&path, error))

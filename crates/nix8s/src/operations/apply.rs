@@ -119,7 +119,7 @@ pub fn converge_cluster(
             state,
             is_saved,
         };
-        summary::show(cx.out, &run);
+        summary::print(cx.out, &run);
         if report.ending == Ending::Converged
             && task.is_none()
             && state_dir::read_history(state)?.hold.is_none()

@@ -19,8 +19,8 @@ use crate::context::owner;
 use crate::context::state_dir;
 use crate::error::CliError;
 use crate::operations::apply;
-use crate::report::names::count;
-use crate::report::names::natural;
+use crate::report::names::compare_naturally;
+use crate::report::names::pluralise;
 
 /// How many machines are listed by name before the rest is only counted.
 const MACHINES_MAX: usize = 40;
@@ -43,12 +43,12 @@ pub fn describe_destruction(cluster: &Cluster, state: &StateDir) -> Result<Vec<S
     let history = state_dir::read_history(state)?;
     let mut machines: Vec<MachineName> =
         list_known_machines(cluster, &history).into_iter().cloned().collect();
-    machines.sort_by(|a, b| natural(a.as_str(), b.as_str()));
-    let number = count(machines.len(), "machine");
+    machines.sort_by(|a, b| compare_naturally(a.as_str(), b.as_str()));
+    let number = pluralise(machines.len(), "machine");
     let mut lines =
         vec![format!("This removes Kubernetes and all data of the cluster, etcd included, from {number}:")];
     for machine in machines.iter().take(MACHINES_MAX) {
-        let former = export::recorded(state, machine)
+        let former = export::read_machine_record(state, machine)
             .map_err(|error| state_dir::explain_io_error(state, error))?
             .machine;
         let known = cluster.machines.get(machine).cloned().or_else(|| former.map(Arc::new));

@@ -95,7 +95,7 @@ impl LogReader<'_> {
             {
                 if self.node.is_none_or(|node| is_about_machine(&name, &event, node)) {
                     all.push((name.clone(), event));
-                } else if let Some(machine) = event::machine(&event.what) {
+                } else if let Some(machine) = event::find_machine(&event.what) {
                     self.other_machines.insert((name.clone(), machine.clone()));
                 }
             }
@@ -120,7 +120,7 @@ fn strip_cluster_name<'a>(cluster: &ClusterName, machine: &'a str) -> Option<&'a
 
 /// Whether an event is about this machine, given by its name or its member name.
 fn is_about_machine(cluster: &ClusterName, event: &Event, node: &str) -> bool {
-    event::machine(&event.what).is_some_and(|machine| {
+    event::find_machine(&event.what).is_some_and(|machine| {
         machine.as_str() == node || strip_cluster_name(cluster, machine.as_str()) == Some(node)
     })
 }

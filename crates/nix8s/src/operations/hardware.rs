@@ -82,7 +82,8 @@ fn refuse_user_file(path: &Path) -> Result<(), CliError> {
 
 fn write_module(path: &Path, text: &str) -> Result<(), CliError> {
     let made = path.parent().map_or(Ok(()), fs::create_dir_all);
-    let written = made.and_then(|()| file::replace(&[(path.to_owned(), text.as_bytes())], Durability::Fsync));
+    let written = made
+        .and_then(|()| file::replace_private_files(&[(path.to_owned(), text.as_bytes())], Durability::Fsync));
     written.map_err(|error| explain_write_error(path, error))
 }
 

@@ -76,7 +76,7 @@ fn write_login_files(cx: &Cx<'_>, all: &[&Machine], machines: &Machines) -> Resu
     });
     let project = sources::find_project_directory(cx).map_err(cannot)?.display().to_string();
     let config = File::private(colmena::render_ssh_config(&logins.collect::<Vec<_>>(), &project));
-    private::write(&files.path().join(CONFIG), &config).map_err(cannot)?;
+    private::write_new_file(&files.path().join(CONFIG), &config).map_err(cannot)?;
     Ok(files)
 }
 

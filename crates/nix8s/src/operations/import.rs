@@ -76,7 +76,7 @@ fn evaluate_directory(design: Design, dir: &Path) -> Result<Vec<u8>, CliError> {
 /// Evaluates a document with Nix. Paths below the current directory are written relative to it, as users do.
 fn evaluate_with_nix(what: Earlier<'_>) -> Result<Vec<u8>, CliError> {
     let command = nix::read_earlier(what);
-    let evaluated = real_time::block_on(evaluate::evaluate(&command, &real_time::open_local_exec()))?;
+    let evaluated = real_time::block_on(evaluate::run_evaluation(&command, &real_time::open_local_exec()))?;
     let text = evaluated.map_err(|error| {
         let hints = match &error {
             // The advice for these errors is about nix8s's own documents.

@@ -35,8 +35,8 @@ pub fn renew_kubeconfig(cx: &Cx<'_>, cluster: &Arc<Cluster>, state: &Arc<StateDi
     for path in list_kubectl_files() {
         let Ok(theirs) = fs::read_to_string(&path) else { continue };
         // A file that cannot be written without losing content is left to the user.
-        match kubeconfig::merged(&theirs, &text) {
-            Ok(merged) if merged != theirs && kubeconfig::knows(&theirs, cluster) => {
+        match kubeconfig::merge_entries(&theirs, &text) {
+            Ok(merged) if merged != theirs && kubeconfig::has_cluster(&theirs, cluster) => {
                 // A restore or a rotation must not stop halfway for this.
                 cx.out.say(&match write_kubeconfig(&choose_backup_path(&path), &theirs)
                     .and_then(|()| write_kubeconfig(&path, &merged))
@@ -128,7 +128,7 @@ pub struct Merged {
 pub fn find_merged_files(kept: &str) -> Vec<Merged> {
     let merged = |path: PathBuf| {
         let text = fs::read_to_string(&path).ok()?;
-        let without = kubeconfig::without(&text, kept).ok()??;
+        let without = kubeconfig::remove_entries(&text, kept).ok()??;
         Some(Merged { path, text, without })
     };
     list_kubectl_files().into_iter().filter_map(merged).collect()
@@ -152,7 +152,8 @@ pub fn choose_backup_path(path: &Path) -> PathBuf {
 /// Replaces a file as a whole, or the target of a link.
 pub fn write_kubeconfig(path: &Path, text: &str) -> Result<(), CliError> {
     let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path));
-    let written = target.and_then(|target| file::replace(&[(target, text.as_bytes())], Durability::Fsync));
+    let written = target
+        .and_then(|target| file::replace_private_files(&[(target, text.as_bytes())], Durability::Fsync));
     written.map_err(|error| explain_write_error(path, error))
 }
 
@@ -232,7 +233,7 @@ pub fn merge_kubeconfig(
         );
         return Err(CliError::new(ErrorKind::Exists, message).hint(hint));
     }
-    let merged = kubeconfig::merged(&theirs, managed).map_err(|error| {
+    let merged = kubeconfig::merge_entries(&theirs, managed).map_err(|error| {
         let message = format!("could not merge into {}, which was not changed", path.display());
         let hint = "`--out FILE` writes a separate file; kubectl can read several: KUBECONFIG=A:B.";
         CliError::new(ErrorKind::File, message).because(error).hint(hint)

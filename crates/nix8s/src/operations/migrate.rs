@@ -35,7 +35,7 @@ pub fn locate_default_directory(cluster: &Cluster) -> Result<PathBuf, CliError> 
 
 /// Reads the state directory of the other tool, and converts it to an event.
 pub fn read_migration(cluster: &Cluster, dir: &Path) -> Result<Migration, CliError> {
-    let files = older::read(dir).map_err(|error| {
+    let files = older::read_files(dir).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read the state to import in {}", dir.display()))
             .because(error)
             .hint("Choose another directory with --from.")

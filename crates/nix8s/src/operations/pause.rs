@@ -32,7 +32,7 @@ pub fn drain_machine(
     super::refusal::ensure_none_is_unfinished(cx, &found.cluster)?;
     run_in_world(cx, found, async |world| {
         let held = |why: &str| cx.out.say(&format!("{name}: {why}"));
-        let note = execute::pause(world, name, timeout, held)
+        let note = execute::pause_node(world, name, timeout, held)
             .await
             .map_err(|failure| explain_failed_drain(name, failure))?;
         Ok((note, world.kube(REQUEST, world.ports.kube.inspect()).await.ok()))

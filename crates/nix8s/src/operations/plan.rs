@@ -21,7 +21,7 @@ use nix8s_core::reconcile;
 use nix8s_core::saved_plan::SavedCluster;
 use nix8s_engine::observe::observe;
 use nix8s_engine::observe::observed_machines;
-use nix8s_engine::observe::recall;
+use nix8s_engine::observe::recall_last_observation;
 use nix8s_engine::observe::system_changes::describe_system_changes;
 use nix8s_engine::progress::Progress;
 use nix8s_engine::saved_plan::digest_new_sources;
@@ -48,8 +48,8 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::saved_plan;
 use crate::output::Detail;
-use crate::output::clean;
-use crate::report::names::count;
+use crate::output::escape_controls;
+use crate::report::names::pluralise;
 use crate::report::phases::ActivityLines;
 use crate::report::view::View;
 use crate::report::words;
@@ -185,7 +185,7 @@ pub fn plan_offline(
         begun => cx.out.say(&format!(
             "{} {seen}: this plan does not include the results of {} started since then.",
             cx.out.paint_err.yellow("warning:"),
-            count(begun, "step")
+            pluralise(begun, "step")
         )),
     }
     let history = state_dir::read_history(&state)?;
@@ -232,7 +232,12 @@ fn plan_cluster(
             .and_then(|()| journal.record(requests))
             .map_err(unreadable)?;
         let warn = |text: &str| {
-            cx.out.say(&format!("{} {}: {}", cx.out.paint_err.yellow("warning:"), cluster.name, clean(text)));
+            cx.out.say(&format!(
+                "{} {}: {}",
+                cx.out.paint_err.yellow("warning:"),
+                cluster.name,
+                escape_controls(text)
+            ));
         };
         let mut activities = ActivityLines::default();
         let shows_activity = !cx.global.simulate && cx.out.detail != Detail::Quiet;
@@ -247,7 +252,7 @@ fn plan_cluster(
         };
         let asks_machines = !matches!(mode, Mode::Recall(_)) && !cx.global.simulate;
         let seen = if let Mode::Recall(last) = mode {
-            let (seen, warnings) = recall(&world, journal.history(), *last).await;
+            let (seen, warnings) = recall_last_observation(&world, journal.history(), *last).await;
             warnings.iter().for_each(|text| warn(text));
             seen
         } else {

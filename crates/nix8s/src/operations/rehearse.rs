@@ -53,7 +53,7 @@ pub fn rehearse_clusters(
     for cluster in clusters {
         let start = prepare_start(cx, cluster, approval)?;
         let Some(ended) = run_with_progress(cx, &start, settings, &stop) else { return Ok(None) };
-        let mut rehearsal = tally::tally(&start, settings, &ended);
+        let mut rehearsal = tally::summarise_runs(&start, settings, &ended);
         let replay = |seed: u64| format_replay_command(cx, cluster, approval, faults, seed);
         if cx.out.format == Format::Text {
             if !rehearsals.is_empty() {
@@ -84,7 +84,7 @@ pub fn prepare_start(
     let approval = approval.build_approval(cluster, &history, BTreeSet::new())?;
     let seed = cx.global.seed.unwrap_or(environment::SEED);
     if !cx.global.simulate
-        && let Some(like) = recorded::like(cluster, &*state, seed)
+        && let Some(like) = recorded::build_world_from_records(cluster, &*state, seed)
             .map_err(|error| state_dir::explain_io_error(&state, error))?
     {
         let Like { world, store, assumed } = like;
@@ -123,11 +123,11 @@ fn create_progress_bar(out: &Output, start: &Start, settings: Settings) -> Progr
 
 /// Prints the history of the most interesting run, by running it again.
 fn print_worst_run(cx: &Cx<'_>, start: &Start, settings: Settings, runs: &[Run], stop: &Stop) {
-    let Some(worst) = tally::worst(runs) else { return };
+    let Some(worst) = tally::find_worst_run(runs) else { return };
     let at = u32::try_from(worst.seed.wrapping_sub(settings.seed)).expect("a run's seed follows the first");
     cx.out.data(&format!("The run of seed {}:\n", worst.seed));
     let screen = Screen::new(cx.out, Time::Jumps);
-    rehearse::once(start, settings, at, stop, &mut ScreenObserver(&screen));
+    rehearse::rehearse_once(start, settings, at, stop, &mut ScreenObserver(&screen));
     cx.out.data("\n");
 }
 
@@ -212,7 +212,7 @@ mod tests {
             ..Run::of(seed)
         };
         let runs: Vec<Run> = (5..).zip(ends).map(run).collect();
-        tally::tally(&start, settings, &runs)
+        tally::summarise_runs(&start, settings, &runs)
     }
 
     #[test]

@@ -92,7 +92,7 @@ pub fn ensure_not_removed(found: &RecordedMachine) -> Result<&MachineName, CliEr
         return Ok(machine);
     }
     let comes_back = state
-        .exists(&layout::undelete(machine))
+        .exists(&layout::undelete_marker_path(machine))
         .map_err(|error| state_dir::explain_io_error(state, error))?;
     let (message, hint) = if comes_back {
         (
@@ -134,7 +134,7 @@ fn record_requests(
         // Enough digits for names that sort by time until the year 2286.
         let name = format!("{:020}-{}", Timestamp::now().as_nanosecond(), std::process::id());
         let state = &found.cluster.state;
-        return marker::ask(&**state, &name, &whats)
+        return marker::record_request(&**state, &name, &whats)
             .map_err(|error| state_dir::explain_io_error(state, error));
     };
     // A user's request is later than all recorded events, whatever the simulated clock shows.

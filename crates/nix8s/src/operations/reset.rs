@@ -13,7 +13,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::kubeconfig;
 use crate::operations::kubeconfig::Merged;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// The local state of a cluster.
 pub struct LocalState {
@@ -58,16 +58,16 @@ fn choose_aside_path(state: &StateDir) -> PathBuf {
 /// The content of the state directory, and the user's kubeconfigs that contain the cluster.
 pub fn inspect_local_state(state: &StateDir) -> Result<LocalState, CliError> {
     let unreadable = |error| state_dir::explain_io_error(state, error);
-    let files = forget::remembered(state).map_err(unreadable)?;
+    let files = forget::list_entries_to_move(state).map_err(unreadable)?;
     let mut about = Vec::new();
     // A damaged log is one more reason to reset the state.
     match state.events() {
-        Ok(events) => about.push(format!("events.jsonl: {}", count(events.len(), "event"))),
+        Ok(events) => about.push(format!("events.jsonl: {}", pluralise(events.len(), "event"))),
         Err(error) => about.push(format!("events.jsonl: {error}")),
     }
     let machines = state.list(nix8s_engine::state::layout::NODES).map_err(unreadable)?;
     if !machines.is_empty() {
-        about.push(format!("nodes/: {}, with pending requests", count(machines.len(), "machine")));
+        about.push(format!("nodes/: {}, with pending requests", pluralise(machines.len(), "machine")));
     }
     let kept = state.read(KUBECONFIG).map_err(unreadable)?;
     let kept = kept.and_then(|bytes| String::from_utf8(bytes).ok());

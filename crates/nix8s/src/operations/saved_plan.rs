@@ -21,9 +21,9 @@ use crate::context::approval::ApprovalArgs;
 use crate::context::changed;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::changed::SHARED;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 const PLAN_AGAIN: &str = "Save a new plan with `nix8s plan --out FILE`, and review it.";
@@ -79,7 +79,7 @@ pub fn write_plan(
 
 fn format_apply_command(path: &Path, plan: &SavedPlan) -> String {
     let flags: String = plan.flags.iter().map(|flag| format!(" {flag}")).collect();
-    clean(&format!("nix8s apply --plan {}{flags}", quote_for_shell(&path.to_string_lossy())))
+    escape_controls(&format!("nix8s apply --plan {}{flags}", quote_for_shell(&path.to_string_lossy())))
 }
 
 /// Reads a saved plan, and checks everything that needs no machine. Returns the plans of the `named` clusters, or of all its clusters.
@@ -90,7 +90,8 @@ pub fn open_plan(
     (named, flags): (&[String], &ApprovalArgs),
 ) -> Result<BTreeMap<ClusterName, SavedCluster>, CliError> {
     let file = path.display();
-    let refuse = |why: String| CliError::new(ErrorKind::SavedPlan, format!("{file} {}", clean(&why)));
+    let refuse =
+        |why: String| CliError::new(ErrorKind::SavedPlan, format!("{file} {}", escape_controls(&why)));
     let bytes = fs::read(path).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not read the saved plan {file}")).because(error)
     })?;
@@ -139,7 +140,7 @@ pub fn open_plan(
 pub fn explain_outdated_plan(cluster: &ClusterName, differences: &[String]) -> CliError {
     let mut lines: Vec<String> = differences.iter().take(DIFFERENCES_MAX).cloned().collect();
     let rest = differences.len() - lines.len();
-    lines.extend((rest > 0).then(|| format!("and {}", count(rest, "more difference"))));
+    lines.extend((rest > 0).then(|| format!("and {}", pluralise(rest, "more difference"))));
     CliError::new(ErrorKind::SavedPlan, format!("the saved plan of {cluster} is outdated"))
         .with_output(lines)
         .hint(PLAN_AGAIN)

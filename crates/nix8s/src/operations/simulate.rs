@@ -107,11 +107,11 @@ fn apply_incident(world: &mut World, incident: &Incident, name: &MachineName) ->
             "was started"
         }
         Incident::Cut => {
-            alter::cut(world, name, FOR_EVER, FOR_EVER);
+            alter::disconnect_machine(world, name, FOR_EVER, FOR_EVER);
             "is running but cannot be reached"
         }
         Incident::Reconnect => {
-            alter::reconnect(world, name);
+            alter::reconnect_machine(world, name);
             "can be reached again"
         }
         Incident::Replace => {

@@ -33,7 +33,7 @@ use crate::operations::objects::source::SetError;
 use crate::operations::objects::source::SetErrorCause;
 use crate::output::Detail;
 use crate::output::Format;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// Machines share the start of an evaluator, and each of them stays in its memory with a fifth of a gigabyte.
 const MACHINES_PER_EVALUATOR: usize = 6;
@@ -88,7 +88,7 @@ fn evaluate_systems(cx: &Cx<'_>, cluster: &Cluster) -> Result<Vec<ValidationChec
         return Ok(Vec::new());
     }
     if cx.out.format == Format::Text && cx.out.detail != Detail::Quiet {
-        cx.out.say(&format!("Evaluating {} of {}.", count(names.len(), "system"), cluster.name));
+        cx.out.say(&format!("Evaluating {} of {}.", pluralise(names.len(), "system"), cluster.name));
     }
     let flake = ScratchFlake::create(cx, cluster)?;
     let systems = Evaluates::of_cluster(&flake.reference, cluster, &cluster.version);

@@ -222,9 +222,10 @@ fn add_secrets_settings(
 }
 
 fn save_document(path: &Path, document: &Value) -> Result<(), CliError> {
-    file::replace(&[(path.to_owned(), document.to_string().as_bytes())], Durability::PageCache).map_err(
-        |error| CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error),
-    )
+    file::replace_private_files(&[(path.to_owned(), document.to_string().as_bytes())], Durability::PageCache)
+        .map_err(|error| {
+            CliError::new(ErrorKind::File, format!("could not write {}", path.display())).because(error)
+        })
 }
 
 /// Checks out the commit that a reference names now, unless it is there.

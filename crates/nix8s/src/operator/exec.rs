@@ -254,7 +254,7 @@ impl<'a> Taken<'a> {
                 self.annotate(ANNOTATION, None).await?;
             }
             self.copy.workspace.save_overview(&self.args.cluster);
-            state::push(self.build_opening(&place)).await.map_err(|error| {
+            state::push_state(self.build_opening(&place)).await.map_err(|error| {
                 CliError::new(ErrorKind::State, "could not write the state of the cluster").because(error)
             })?;
         }

@@ -144,7 +144,7 @@ fn probe_machines(global: &Global, workspace: &Workspace, order: &Order) -> Resu
     environment::build_runtime(global)?.block_on(async {
         let world = environment::open_read_only(&cx, &cluster, &state, Approval::default())?;
         let (machines, mut first_keys) =
-            (observe::machines(&world, &History::default()).await, BTreeMap::new());
+            (observe::inspect_machines(&world, &History::default()).await, BTreeMap::new());
         for (name, machine) in cluster.machines.iter().filter(|_| order.scans_host_keys) {
             if machines.get(name).is_some_and(|seen| matches!(seen.reach, Reach::UnknownKey { .. }))
                 && let Some(command) = known_hosts::scan_key(&machine.ssh)

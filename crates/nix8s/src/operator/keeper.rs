@@ -37,7 +37,7 @@ impl Keeper {
     /// Begins to keep a cluster.
     pub fn begin(beginning: Beginning, order: Order) -> Self {
         let board = Shared::new(Board::new(&beginning.owner.1.name, Timestamp::now(), PATIENCE));
-        let (stopper, stop) = stop::pair();
+        let (stopper, stop) = stop::channel();
         let (order, report) = (Arc::new(Mutex::new(order)), Arc::default());
         let caller = Caller::new();
         let worker = Worker {

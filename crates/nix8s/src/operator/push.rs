@@ -151,7 +151,7 @@ fn add_secrets(
     let text = age::encrypt_text(&plain, &recipients)?;
     parcel.roots.push(Root { name: "secrets", path: workspace.secrets.clone() });
     parcel.roots.push(Root { name: "identity", path: workspace.identity.clone() });
-    file::replace(
+    file::replace_private_files(
         &[(workspace.locate_secrets(cluster.name.as_str()), text.as_bytes())],
         Durability::PageCache,
     )
@@ -213,7 +213,7 @@ fn create_resources(parcel: Parcel) -> Result<(), CliError> {
             writer: "state-push".to_owned(),
             roots,
         };
-        state::push(opening).await.map_err(|error| {
+        state::push_state(opening).await.map_err(|error| {
             CliError::new(ErrorKind::State, "could not write the state of the cluster")
                 .because(error)
                 .hint("Run this again.")

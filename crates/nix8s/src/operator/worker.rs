@@ -192,7 +192,7 @@ impl Worker {
                 approvals::list_unused_approvals(&state, &history, &order.metadata().annotations)?;
             for name in annotation::list_lost_machines(&annotations) {
                 if history.machines.get(&name).is_some_and(|history| !history.lost && !history.removed) {
-                    marker::delete(&*state, &name, Leaving::Lost)
+                    marker::mark_for_removal(&*state, &name, Leaving::Lost)
                         .map_err(|error| state_dir::explain_io_error(&state, error))?;
                 }
             }
@@ -306,7 +306,7 @@ impl Worker {
         let kept = environment::build_runtime(work.cx.global)?.block_on(async {
             let environment = work.environment(approval)?;
             let kept = tokio::select! {
-                kept = converge::keep(&environment.world, work.wake, stop, &mut hear) => kept,
+                kept = converge::keep_converged(&environment.world, work.wake, stop, &mut hear) => kept,
                 // Ends never: it causes the loop to end.
                 kept = self.follow(work) => kept,
             };

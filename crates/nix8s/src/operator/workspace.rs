@@ -55,7 +55,9 @@ impl Workspace {
     pub fn save_overview(&self, state: &str) -> bool {
         let [from, to] = [layout::OVERVIEW, SAVED_OVERVIEW].map(|name| self.state.join(state).join(name));
         let bytes = fs::read(from).ok().filter(|bytes| bytes.len() <= OVERVIEW_MAX);
-        bytes.is_some_and(|bytes| file::replace(&[(to, bytes.as_slice())], Durability::PageCache).is_ok())
+        bytes.is_some_and(|bytes| {
+            file::replace_private_files(&[(to, bytes.as_slice())], Durability::PageCache).is_ok()
+        })
     }
 
     /// Uses the overview that was kept in Secrets, if there is one.
@@ -135,7 +137,7 @@ impl Workspace {
         let before =
             fs::read(&path).ok().and_then(|bytes| serde_json::from_slice::<Vec<String>>(&bytes).ok());
         let bytes = serde_json::to_vec(&names).expect("names are strings");
-        file::replace(&[(path, bytes.as_slice())], Durability::PageCache).map_err(|error| {
+        file::replace_private_files(&[(path, bytes.as_slice())], Durability::PageCache).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not write into {}", self.project.display()))
                 .because(error)
         })?;
@@ -181,7 +183,7 @@ pub fn write_project(
         })?;
         all.push((path, bytes.as_slice()));
     }
-    file::replace(&all, Durability::PageCache).map_err(failed)?;
+    file::replace_private_files(&all, Durability::PageCache).map_err(failed)?;
     let unneeded =
         |entry: &fs::DirEntry| !entry.file_name().to_str().is_some_and(|name| keys.contains_key(name));
     let there = fs::read_dir(place.join(KEYS)).into_iter().flatten().flatten();

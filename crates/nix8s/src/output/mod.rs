@@ -334,7 +334,7 @@ pub fn log_line(text: &str) {
 }
 
 /// Makes external text safe for a terminal: the text stays on one line, and control characters are shown instead of sent.
-pub fn clean(text: &str) -> String {
+pub fn escape_controls(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
@@ -413,7 +413,7 @@ mod tests {
 
     #[test]
     fn external_text_cannot_control_the_terminal() {
-        assert_eq!(clean("a\u{1b}[31mb\u{0}\u{202e}c\td"), "a\\u{1b}[31mb\\u{0}\\u{202e}c    d");
+        assert_eq!(escape_controls("a\u{1b}[31mb\u{0}\u{202e}c\td"), "a\\u{1b}[31mb\\u{0}\\u{202e}c    d");
     }
 
     #[test]

@@ -19,7 +19,7 @@ use nix8s_engine::procedure::Prepared;
 use nix8s_engine::procedure::Request;
 use nix8s_engine::world::World;
 
-use crate::report::status::date;
+use crate::report::status::format_date;
 
 /// How many objects are listed before the rest is only counted.
 const SHOWN: usize = 20;
@@ -139,7 +139,7 @@ async fn describe_restore(world: &World, survey: &Survey, record: &ProcedureReco
         )];
     };
     let manifest = &backup.manifest;
-    let (made, age) = (date(manifest.at), format_age(survey.at, manifest.at));
+    let (made, age) = (format_date(manifest.at), format_age(survey.at, manifest.at));
     let mut lines = vec![format!(
         "{name} will be restored as of {made}, {age} ago (Kubernetes {}, from {}):",
         manifest.kubernetes, manifest.machine

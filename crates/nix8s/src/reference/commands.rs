@@ -9,7 +9,7 @@ use clap::CommandFactory;
 use super::cell;
 use crate::cli::arguments::Cli;
 
-pub fn page() -> String {
+pub fn render_page() -> String {
     let mut command = Cli::command();
     command.build();
     let mut out = String::from(

@@ -49,7 +49,7 @@ fn parse_parts() -> Vec<Part> {
 /// A key under the path by which it is described.
 type Row = (String, KeyAtPath);
 
-pub fn page() -> String {
+pub fn render_page() -> String {
     let mut out = format!(
         "# Configuration keys\n\n{MADE} [Configuration](../concepts/configuration.md) explains files, templates and \
          merging, and [examples/every-key.yaml](../../examples/every-key.yaml) uses every key.\n\nIn a key, `*` is \

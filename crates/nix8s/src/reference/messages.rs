@@ -12,10 +12,10 @@ use crate::explain::Line;
 use crate::explain::Page;
 use crate::explain::PageKind;
 use crate::explain::Side;
-use crate::explain::all;
+use crate::explain::build_all_pages;
 
 /// The page: an introduction, and a section for each kind of message.
-pub fn page() -> String {
+pub fn render_page() -> String {
     let mut out = format!(
         "# Messages\n\n{MADE}\n\nThis page lists [configuration problems](#problems), [command errors](#errors) and \
          [blocked steps](#blocked-steps). In the examples, `-` marks the mistake or the message, and `+` marks the fix.\n"
@@ -27,7 +27,7 @@ pub fn page() -> String {
     ];
     for (title, introduction, kind) in sections {
         write!(out, "\n## {title}\n\n{introduction}\n").expect("a string can be written to");
-        all().iter().filter(|page| page.kind == kind).for_each(|page| one(&mut out, page));
+        build_all_pages().iter().filter(|page| page.kind == kind).for_each(|page| one(&mut out, page));
     }
     out
 }
@@ -44,7 +44,7 @@ fn waits() -> String {
         "A plan lists the steps that cannot run yet as [blocked](../concepts/plan.md#blocked-steps).\n\n\
                    | cause | meaning | what happens next |\n|---|---|---|"
             .to_owned();
-    for page in all().iter().filter(|page| page.kind == PageKind::Wait) {
+    for page in build_all_pages().iter().filter(|page| page.kind == PageKind::Wait) {
         let [.., ends] = page.text.as_slice() else { continue };
         write!(out, "\n| [`{0}`](#{0}) | {1} | {ends} |", page.id, capital(&page.title))
             .expect("a string can be written to");
@@ -119,7 +119,7 @@ fn lines(example: &Example) -> Vec<String> {
 
 #[test]
 fn numbers_tell_errors_from_warnings() {
-    for page in all().iter().filter(|page| page.kind == PageKind::Code) {
+    for page in build_all_pages().iter().filter(|page| page.kind == PageKind::Code) {
         let Some(example) = &page.example else { continue };
         let severity = |problem: &Diagnostic| problem.severity == Severity::Warning;
         let problems = load(&example.sources(Side::Wrong)).diagnostics;

@@ -36,17 +36,17 @@ fn compare(name: &str, page: &str) {
 
 #[test]
 fn the_reference_of_keys_is_that_of_the_code() {
-    compare("keys.md", &keys::page());
+    compare("keys.md", &keys::render_page());
 }
 
 #[test]
 fn the_reference_of_messages_is_that_of_the_code() {
-    compare("messages.md", &messages::page());
+    compare("messages.md", &messages::render_page());
 }
 
 #[test]
 fn the_reference_of_commands_is_that_of_the_code() {
-    compare("commands.md", &commands::page());
+    compare("commands.md", &commands::render_page());
 }
 
 #[test]
@@ -73,8 +73,8 @@ fn cell(text: &str) -> String {
 #[test]
 fn every_command_in_the_documents_can_be_typed() {
     let mut wrong = Vec::new();
-    let documents = written::documents(&root());
-    let commands: Vec<_> = documents.iter().flat_map(written::commands).collect();
+    let documents = written::read_documents(&root());
+    let commands: Vec<_> = documents.iter().flat_map(written::extract_commands).collect();
     assert!(commands.len() > 30, "only {} commands were found", commands.len());
     for (place, words) in commands {
         if let Err(error) = Cli::command().try_get_matches_from(&words) {

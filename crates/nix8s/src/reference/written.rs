@@ -7,7 +7,7 @@ use std::path::PathBuf;
 pub type Document = (PathBuf, String);
 
 /// README, and every page in docs.
-pub fn documents(root: &Path) -> Vec<Document> {
+pub fn read_documents(root: &Path) -> Vec<Document> {
     let mut paths = vec![root.join("README.md"), root.join("CONTRIBUTING.md")];
     let mut directories = vec![root.join("docs")];
     while let Some(directory) = directories.pop() {
@@ -29,7 +29,7 @@ pub fn documents(root: &Path) -> Vec<Document> {
 }
 
 /// Each command with its position, split into words. Redirections and pipes are left out.
-pub fn commands((path, text): &Document) -> Vec<(String, Vec<String>)> {
+pub fn extract_commands((path, text): &Document) -> Vec<(String, Vec<String>)> {
     let mut commands = Vec::new();
     let mut console = false;
     for (line, number) in text.lines().zip(1..) {

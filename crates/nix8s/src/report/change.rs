@@ -5,17 +5,17 @@ use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::status;
 use crate::report::waits;
 use crate::report::words;
 
 /// A line for each change: clusters in order, for each first its machines, then its waits.
-pub fn lines(before: &[Overview], after: &[Overview], paint: Paint) -> Vec<String> {
+pub fn render_lines(before: &[Overview], after: &[Overview], paint: Paint) -> Vec<String> {
     let mut lines = Vec::new();
     for now in after {
         let was = before.iter().find(|was| was.cluster == now.cluster);
-        let at = paint.dim(status::date(now.at));
+        let at = paint.dim(status::format_date(now.at));
         lines.extend(cluster(was, now, paint).into_iter().map(|text| format!("{at} {text}")));
     }
     for gone in before.iter().filter(|was| after.iter().all(|now| now.cluster != was.cluster)) {
@@ -65,9 +65,9 @@ fn machine_lines(was: Option<&MachineOverview>, now: &MachineOverview, paint: Pa
         was.is_some_and(|was| was.errors.iter().any(|e| e.step == error.step && e.count == error.count))
     };
     for error in now.errors.iter().filter(|error| !known(error)) {
-        let failed = paint.red(format_args!("{} failed", words::verb(error.step)));
+        let failed = paint.red(format_args!("{} failed", words::describe_effect_kind(error.step)));
         let times = if error.count == 1 { String::new() } else { format!(" {} times", error.count) };
-        lines.push(format!("{failed}{times}: {}", clean(&error.message)));
+        lines.push(format!("{failed}{times}: {}", escape_controls(&error.message)));
     }
     lines
 }
@@ -91,7 +91,7 @@ mod tests {
     fn only_changes_are_printed() {
         let before = overview();
         assert_eq!(
-            lines(std::slice::from_ref(&before), std::slice::from_ref(&before), Paint::PLAIN),
+            render_lines(std::slice::from_ref(&before), std::slice::from_ref(&before), Paint::PLAIN),
             Vec::<String>::new()
         );
         let mut after = before.clone();
@@ -112,12 +112,12 @@ mod tests {
             until: None,
             reason: None,
         });
-        insta::assert_snapshot!(lines(&[before], &[after], Paint::PLAIN).join("\n"));
+        insta::assert_snapshot!(render_lines(&[before], &[after], Paint::PLAIN).join("\n"));
     }
 
     #[test]
     fn a_new_cluster_is_listed_by_machine_and_a_removed_one_on_one_line() {
-        insta::assert_snapshot!(lines(&[], &[overview()], Paint::PLAIN).join("\n"));
-        insta::assert_snapshot!(lines(&[overview()], &[], Paint::PLAIN).join("\n"));
+        insta::assert_snapshot!(render_lines(&[], &[overview()], Paint::PLAIN).join("\n"));
+        insta::assert_snapshot!(render_lines(&[overview()], &[], Paint::PLAIN).join("\n"));
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// Longer values are not printed.
 const VALUE_MAX: usize = 60;
@@ -21,7 +21,7 @@ const MEMBERS_MAX: usize = 4;
 
 /// A line for each changed setting, and for each added or removed member. The same change of several members is printed
 /// once.
-pub fn lines(before: &Value, after: &Value) -> Vec<String> {
+pub fn render_lines(before: &Value, after: &Value) -> Vec<String> {
     let members = |cluster: &Value| -> BTreeSet<String> {
         cluster["members"].as_object().map(|members| members.keys().cloned().collect()).unwrap_or_default()
     };
@@ -75,7 +75,7 @@ pub fn lines(before: &Value, after: &Value) -> Vec<String> {
         common.into_iter().map(|((key, change), members)| format!("{key} of {}: {change}", listed(&members)));
     lines.extend(of_members);
     if lines.len() > LINES_MAX {
-        let more = count(lines.len() - LINES_MAX, "more setting");
+        let more = pluralise(lines.len() - LINES_MAX, "more setting");
         lines.truncate(LINES_MAX);
         lines.push(format!("… and {more}"));
     }
@@ -85,7 +85,7 @@ pub fn lines(before: &Value, after: &Value) -> Vec<String> {
 fn listed(members: &[String]) -> String {
     match members {
         few if few.len() <= MEMBERS_MAX => few.join(", "),
-        many => count(many.len(), "machine"),
+        many => pluralise(many.len(), "machine"),
     }
 }
 
@@ -136,15 +136,18 @@ mod tests {
         let chart = serde_json::json!({ "chart": "a/b", "version": "1" });
         let with = serde_json::json!({ "helm": { "charts": { "grafana": chart } } });
         let without = serde_json::json!({ "helm": { "charts": {} } });
-        assert_eq!(lines(&without, &with), ["new chart: grafana"]);
-        assert_eq!(lines(&with, &without), ["removed chart: grafana"]);
+        assert_eq!(render_lines(&without, &with), ["new chart: grafana"]);
+        assert_eq!(render_lines(&with, &without), ["removed chart: grafana"]);
     }
 
     #[test]
     fn shared_settings_are_compared_only_if_they_were_saved() {
         let with = |release: &str| json!({ "version": "1.34", SHARED: { "nixpkgs": release } });
-        assert_eq!(lines(&with("nixos-26.05"), &with("nixos-26.11")), ["nixpkgs: nixos-26.05 → nixos-26.11"]);
-        assert_eq!(lines(&json!({ "version": "1.34" }), &with("nixos-26.11")), [""; 0]);
+        assert_eq!(
+            render_lines(&with("nixos-26.05"), &with("nixos-26.11")),
+            ["nixpkgs: nixos-26.05 → nixos-26.11"]
+        );
+        assert_eq!(render_lines(&json!({ "version": "1.34" }), &with("nixos-26.11")), [""; 0]);
     }
 
     #[test]
@@ -156,7 +159,7 @@ mod tests {
             "w1": { "role": "worker", "boot": { "kernelParams": ["panic=30"] } },
             "w2": { "role": "worker", "boot": { "kernelParams": ["panic=30"] } }, "w4": { "role": "worker" } } });
         assert_eq!(
-            lines(&before, &after),
+            render_lines(&before, &after),
             [
                 "new: w4",
                 "no longer configured: w3",
@@ -164,6 +167,6 @@ mod tests {
                 r#"boot.kernelParams of w1, w2: [] → ["panic=30"]"#
             ]
         );
-        assert_eq!(lines(&after, &after), [""; 0]);
+        assert_eq!(render_lines(&after, &after), [""; 0]);
     }
 }

@@ -17,8 +17,8 @@ use unicode_width::UnicodeWidthStr;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
-use crate::report::names::count;
+use crate::output::escape_controls;
+use crate::report::names::pluralise;
 
 /// How many problems are printed before the rest is only counted: users do not fix more at once.
 const PROBLEMS_MAX: usize = 50;
@@ -51,7 +51,7 @@ pub fn render(problems: &[Diagnostic], sources: &[Source], detail: Detail, paint
         out.push('\n');
     }
     if rest > 0 {
-        let _ = writeln!(out, "… and {} (-v shows all).\n", count(rest, "more problem"));
+        let _ = writeln!(out, "… and {} (-v shows all).\n", pluralise(rest, "more problem"));
     }
     out
 }
@@ -78,7 +78,7 @@ fn places(problems: &[&Diagnostic]) -> String {
     const NAMED: usize = 6;
     let place = |problem: &&Diagnostic| {
         let line = problem.place.as_ref().map_or_else(String::new, |place| format!(" (line {})", place.line));
-        format!("{}{line}", clean(&problem.path))
+        format!("{}{line}", escape_controls(&problem.path))
     };
     let mut named: Vec<String> = problems.iter().take(NAMED).map(place).collect();
     if problems.len() > NAMED {
@@ -88,13 +88,13 @@ fn places(problems: &[&Diagnostic]) -> String {
 }
 
 /// `2 errors and 1 warning`, or nothing.
-pub fn counts(problems: &[Diagnostic]) -> Option<String> {
+pub fn format_counts(problems: &[Diagnostic]) -> Option<String> {
     let of = |severity| problems.iter().filter(|problem| problem.severity == severity).count();
     match (of(Severity::Error), of(Severity::Warning)) {
         (0, 0) => None,
-        (0, warnings) => Some(count(warnings, "warning")),
-        (errors, 0) => Some(count(errors, "error")),
-        (errors, warnings) => Some(format!("{} and {}", count(errors, "error"), count(warnings, "warning"))),
+        (0, warnings) => Some(pluralise(warnings, "warning")),
+        (errors, 0) => Some(pluralise(errors, "error")),
+        (errors, warnings) => Some(pluralise(errors, "error") + " and " + &pluralise(warnings, "warning")),
     }
 }
 
@@ -106,11 +106,11 @@ fn one(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>, paint: P
         Severity::Error => paint.red(format_args!("error[{}]", problem.code)),
         Severity::Warning => paint.yellow(format_args!("warning[{}]", problem.code)),
     };
-    let _ = writeln!(out, "{head}: {}", clean(&problem.message));
-    let path = clean(&problem.path);
+    let _ = writeln!(out, "{head}: {}", escape_controls(&problem.message));
+    let path = escape_controls(&problem.path);
     match &problem.place {
         Some(place) => {
-            let at = format!("{}:{}:{}", clean(&place.file), place.line, place.column);
+            let at = format!("{}:{}:{}", escape_controls(&place.file), place.line, place.column);
             let _ = writeln!(out, " {} {}  {path}", paint.dim("-->"), paint.cyan(at));
             if let Some((column, line)) = excerpts.get(place) {
                 excerpt(out, place.line, *column, line, paint);
@@ -122,7 +122,7 @@ fn one(out: &mut String, problem: &Diagnostic, excerpts: &Excerpts<'_>, paint: P
         }
     }
     if let Some(help) = &problem.help {
-        let lines: Vec<String> = help.lines().map(clean).collect();
+        let lines: Vec<String> = help.lines().map(escape_controls).collect();
         let _ = writeln!(out, " {} {}", paint.green("help:"), lines.join("\n       "));
     }
 }
@@ -312,10 +312,10 @@ fn excerpt(out: &mut String, number: u32, column: usize, line: &str, paint: Pain
     let (left, right) = (if start > 0 { "…" } else { "" }, if more { "…" } else { "" });
     let number = number.to_string();
     let gutter = " ".repeat(number.len());
-    let indent = " ".repeat(clean(&before).width() + left.chars().count());
-    let carets = "^".repeat(clean(marked).width().max(1));
+    let indent = " ".repeat(escape_controls(&before).width() + left.chars().count());
+    let carets = "^".repeat(escape_controls(marked).width().max(1));
     let bar = paint.dim("|");
-    let _ = writeln!(out, " {} {bar} {left}{}{right}", paint.dim(&number), clean(&window));
+    let _ = writeln!(out, " {} {bar} {left}{}{right}", paint.dim(&number), escape_controls(&window));
     let _ = writeln!(out, " {gutter} {bar} {indent}{}", paint.red(carets));
 }
 
@@ -424,7 +424,7 @@ mod tests {
             );
             let sources = [source(&text)];
             let problems = nix8s_core::input::load(&sources).diagnostics;
-            assert!(counts(&problems).is_some_and(|counts| counts.contains("error")), "{secret}");
+            assert!(format_counts(&problems).is_some_and(|counts| counts.contains("error")), "{secret}");
             let shown = render(&problems, &sources, Detail::Normal, Paint::PLAIN);
             assert!(
                 !shown.contains("S3CRET") && !format!("{problems:?}").contains("S3CRET"),
@@ -494,6 +494,6 @@ mod tests {
             |at| Diagnostic { message: format!("wrong in way {at}"), ..problem(Severity::Error, 1, 1) };
         let problems: Vec<Diagnostic> = (0..60).map(each).collect();
         assert!(shown(&problems, "a: 1\n").ends_with("… and 10 more problems (-v shows all).\n\n"));
-        assert_eq!(counts(&problems).unwrap(), "60 errors");
+        assert_eq!(format_counts(&problems).unwrap(), "60 errors");
     }
 }

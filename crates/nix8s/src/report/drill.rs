@@ -12,7 +12,7 @@ use nix8s_sim::rehearse::drill::Task;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::status::date;
+use super::status::format_date;
 
 /// The result of a fire drill.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -125,8 +125,8 @@ impl DrillReport {
              - `nix8s apply` shows the SSH host key of each new machine, and how to accept the key.\n{assumed}",
             self.cluster,
             List::of(&self.lost),
-            date(self.at),
-            date(self.observed),
+            format_date(self.at),
+            format_date(self.observed),
             steps.collect::<String>(),
             self.describe_proof(),
         )

@@ -8,20 +8,20 @@ use nix8s_core::model::MachineName;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::elapsed::format_elapsed_suffix;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::waits::cause_name;
 use crate::report::words;
 
 /// One event as a line: its time, subject and result.
-pub fn line(event: &Event, paint: Paint) -> String {
+pub fn render_line(event: &Event, paint: Paint) -> String {
     let at = event.at.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S").to_string();
     format!("{} {}", paint.dim(at), text(&event.what, paint))
 }
 
 /// The machine that an event is about, if it is about one.
-pub fn machine(what: &What) -> Option<&MachineName> {
+pub fn find_machine(what: &What) -> Option<&MachineName> {
     match what {
         What::RunStarted { .. }
         | What::RunEnded { .. }
@@ -57,17 +57,17 @@ pub fn machine(what: &What) -> Option<&MachineName> {
 
 fn text(what: &What, paint: Paint) -> String {
     let saw = |word: &str, machine: &MachineName, text: &str| {
-        format!("{} {}: {}", paint.cyan(word), paint.bold(machine), clean(text))
+        format!("{} {}: {}", paint.cyan(word), paint.bold(machine), escape_controls(text))
     };
     match what {
-        What::RunStarted { command } => format!("{} {}", paint.bold("run     "), clean(command)),
-        What::RunEnded { outcome } => format!("{} {}", paint.bold("ended   "), clean(outcome)),
+        What::RunStarted { command } => format!("{} {}", paint.bold("run     "), escape_controls(command)),
+        What::RunEnded { outcome } => format!("{} {}", paint.bold("ended   "), escape_controls(outcome)),
         What::Started { effect } => format!("{} {}", paint.cyan("begins  "), subject(effect, paint)),
         What::Held { effect, why } => {
-            format!("{} {}: {}", paint.yellow("held    "), subject(effect, paint), clean(why))
+            format!("{} {}: {}", paint.yellow("held    "), subject(effect, paint), escape_controls(why))
         }
         What::Done { effect, took_ms, note } => {
-            let note = note.as_ref().map(|note| format!(": {}", clean(note))).unwrap_or_default();
+            let note = note.as_ref().map(|note| format!(": {}", escape_controls(note))).unwrap_or_default();
             format!(
                 "{} {}{note}{}",
                 paint.green("done    "),
@@ -76,7 +76,12 @@ fn text(what: &What, paint: Paint) -> String {
             )
         }
         What::Failed { effect, failure } => {
-            format!("{} {}: {}", paint.red("failed  "), subject(effect, paint), clean(&failure.message))
+            format!(
+                "{} {}: {}",
+                paint.red("failed  "),
+                subject(effect, paint),
+                escape_controls(&failure.message)
+            )
         }
         What::Recognised { machine, installation, .. } => {
             saw("observed", machine, &format!("it has the mark of installation {installation}"))
@@ -97,8 +102,10 @@ fn text(what: &What, paint: Paint) -> String {
         What::WaitBegan { machine, cause, text } => {
             let (word, cause) = (paint.yellow("blocked "), cause_name(*cause));
             match machine {
-                Some(machine) => format!("{word} {}: {cause}: {}", paint.bold(machine), clean(text)),
-                None => format!("{word} {cause}: {}", clean(text)),
+                Some(machine) => {
+                    format!("{word} {}: {cause}: {}", paint.bold(machine), escape_controls(text))
+                }
+                None => format!("{word} {cause}: {}", escape_controls(text)),
             }
         }
         What::WaitEnded { machine, cause, took_ms } => {
@@ -113,14 +120,14 @@ fn text(what: &What, paint: Paint) -> String {
         What::HooksKnown { names } => {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
-            format!("{} hooks after something: {}", paint.cyan("observed"), clean(&names))
+            format!("{} hooks after something: {}", paint.cyan("observed"), escape_controls(&names))
         }
         What::Rebuild { machine, action } => {
             let by = action.map_or_else(String::new, |action| format!(", by {}", action.as_str()));
             saw("request ", machine, &format!("install its system again{by}"))
         }
         What::Reinstall { machine, scope: Some(scope) } => {
-            let text = format!("erase {} and install it again", words::scope(*scope));
+            let text = format!("erase {} and install it again", words::describe_erase_scope(*scope));
             saw("request ", machine, &text)
         }
         What::Reboot { machine, batch: Some(_) } => saw("request ", machine, "reboot the machine"),
@@ -131,13 +138,15 @@ fn text(what: &What, paint: Paint) -> String {
         What::HoldEnded => format!("{} the configured systems apply again", paint.cyan("released")),
         What::Renew { machine } => saw("request ", machine, "renew its certificates"),
         What::Reinstall { machine, scope: None } => saw("request ", machine, "do not reinstall it"),
-        What::BackupFound { name } => format!("{} the backup {}", paint.cyan("found   "), clean(name)),
+        What::BackupFound { name } => {
+            format!("{} the backup {}", paint.cyan("found   "), escape_controls(name))
+        }
         What::Imported { facts } => {
-            format!("{} {} from the shared record", paint.cyan("imported"), count(facts.len(), "fact"))
+            format!("{} {} from the shared record", paint.cyan("imported"), pluralise(facts.len(), "fact"))
         }
         What::Migrated { from, machines, .. } => {
-            let what = count(machines.len(), "machine");
-            format!("{} {what} adopted from the state in {}", paint.cyan("migrated"), clean(from))
+            let what = pluralise(machines.len(), "machine");
+            format!("{} {what} adopted from the state in {}", paint.cyan("migrated"), escape_controls(from))
         }
     }
 }
@@ -149,11 +158,11 @@ fn subject(effect: &Effect, paint: Paint) -> String {
 
 /// A step with its machine. Only verbose output has the hash of the step's system.
 pub fn describe_step(effect: &Effect, detail: Detail, paint: Paint) -> String {
-    let system = words::system(effect)
+    let system = words::abbreviate_system(effect)
         .filter(|_| detail == Detail::Verbose)
         .map(|system| format!(" [{system}]"))
         .unwrap_or_default();
-    let words = format!("{}{system}", clean(&words::effect(effect)));
+    let words = format!("{}{system}", escape_controls(&words::describe_effect(effect)));
     match effect.machine() {
         Some(machine) => format!("{}: {words}", paint.bold(machine)),
         None => words,

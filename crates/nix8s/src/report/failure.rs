@@ -4,7 +4,7 @@ use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::output::Format;
 use crate::output::Output;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::json::ErrorDetails;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
@@ -17,12 +17,12 @@ pub fn format_error_prefix(out: &Output, kind: ErrorKind) -> String {
 /// Prints an error for people, and for programs.
 pub fn print_error(out: &Output, error: &CliError) {
     let paint = out.paint_err;
-    out.say(&format!("{} {}", format_error_prefix(out, error.kind), clean(&error.to_string())));
+    out.say(&format!("{} {}", format_error_prefix(out, error.kind), escape_controls(&error.to_string())));
     for line in &error.output {
-        out.say(&format!("  {}", clean(line)));
+        out.say(&format!("  {}", escape_controls(line)));
     }
     for hint in &error.hints {
-        out.say(&format!("{} {}", paint.green("hint:"), clean(hint)));
+        out.say(&format!("{} {}", paint.green("hint:"), escape_controls(hint)));
     }
     if out.format == Format::Json {
         print_error_json(out, error);

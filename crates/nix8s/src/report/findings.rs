@@ -13,7 +13,7 @@ use nix8s_core::model::MachineName;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::json::ClusterFindings;
 use crate::report::names;
 
@@ -79,7 +79,7 @@ fn one<'a>(
             ));
         }
         if let Some(advice) = &finding.advice {
-            out.push_str(&format!("{:23}{}\n", "", clean(advice)));
+            out.push_str(&format!("{:23}{}\n", "", escape_controls(advice)));
         }
     }
     out.push_str(&format!("{}: {counts}.\n", cluster.name));
@@ -93,7 +93,7 @@ fn line(verdict: Verdict, check: Check, text: &str, paint: Paint) -> String {
         Verdict::Warning => paint.yellow(word),
         Verdict::Problem => paint.red(word),
     };
-    format!("  {word}  {:10}  {}\n", check.as_str(), clean(text))
+    format!("  {word}  {:10}  {}\n", check.as_str(), escape_controls(text))
 }
 
 /// Machines without problems, by check, if there are so many that they share a line.
@@ -126,18 +126,18 @@ fn together(machines: &[&MachineName], check: Check, cluster: &Cluster) -> Strin
         | Check::Procedure
         | Check::Certificates => "are well",
     };
-    let names = names::list(machines, Detail::Normal);
-    format!("{} {says}: {names}", names::counted(machines, cluster))
+    let names = names::format_list(machines, Detail::Normal);
+    format!("{} {says}: {names}", names::format_count_by_role(machines, cluster))
 }
 
 fn counts(findings: &[&Finding]) -> String {
     let of = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();
     match (of(Verdict::Problem), of(Verdict::Warning)) {
         (0, 0) => "nothing is in the way".to_owned(),
-        (0, warnings) => format!("nothing is in the way, with {}", names::count(warnings, "warning")),
-        (problems, 0) => names::count(problems, "problem"),
+        (0, warnings) => format!("nothing is in the way, with {}", names::pluralise(warnings, "warning")),
+        (problems, 0) => names::pluralise(problems, "problem"),
         (problems, warnings) => {
-            format!("{} and {}", names::count(problems, "problem"), names::count(warnings, "warning"))
+            format!("{} and {}", names::pluralise(problems, "problem"), names::pluralise(warnings, "warning"))
         }
     }
 }

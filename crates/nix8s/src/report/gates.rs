@@ -10,7 +10,7 @@ use nix8s_engine::execute::HealthCheck;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::names;
 
 /// The health checks of a cluster's machines: one line for all machines where every check passes, and for the others
@@ -26,7 +26,7 @@ pub fn render(
     let well: Vec<&MachineName> =
         asked.iter().filter(|(_, gates)| holds(gates)).map(|(name, _)| name).collect();
     if detail != Detail::Verbose && !well.is_empty() {
-        let names = names::machines(&well, cluster, detail);
+        let names = names::describe_machines(&well, cluster, detail);
         let _ = writeln!(out, "  {}  {names}", paint.green("all hold"));
     }
     for (name, gates) in asked.iter().filter(|(_, gates)| detail == Detail::Verbose || !holds(gates)) {
@@ -35,10 +35,10 @@ pub fn render(
             let (word, why) = match answer {
                 Answer::Yes if detail != Detail::Verbose => continue,
                 Answer::Yes => (paint.green("holds    "), String::new()),
-                Answer::No(why) => (paint.red("fails    "), format!(": {}", clean(why))),
-                Answer::NotAsked(why) => (paint.yellow("not asked"), format!(": {}", clean(why))),
+                Answer::No(why) => (paint.red("fails    "), format!(": {}", escape_controls(why))),
+                Answer::NotAsked(why) => (paint.yellow("not asked"), format!(": {}", escape_controls(why))),
             };
-            let _ = writeln!(out, "    {word}  {}{why}", clean(gate));
+            let _ = writeln!(out, "    {word}  {}{why}", escape_controls(gate));
         }
     }
     if asked.is_empty() {

@@ -13,8 +13,8 @@ use nix8s_core::plan::Step;
 use nix8s_core::plan::Wait;
 
 use crate::output::Paint;
-use crate::report::names::count;
-use crate::report::names::thousands;
+use crate::report::names::format_thousands;
+use crate::report::names::pluralise;
 use crate::report::objects;
 use crate::report::view::View;
 use crate::report::waits;
@@ -23,7 +23,7 @@ use crate::report::words::sentence_list;
 
 /// The first line of a plan, for example
 /// `prod: 5 steps now and 31 to follow: installs 5 machines, initialises the cluster and joins 4. Erases 5 machines.`
-pub fn of(view: View<'_>, paint: Paint) -> String {
+pub fn render(view: View<'_>, paint: Paint) -> String {
     let name = paint.bold(&view.cluster.name);
     let all: Vec<&Step> = view.plan.steps.iter().chain(view.forecast).collect();
     let waiting = waiting(view);
@@ -32,12 +32,12 @@ pub fn of(view: View<'_>, paint: Paint) -> String {
     }
     let follow = match view.forecast.len() {
         0 => String::new(),
-        more => format!(" and about {} to follow", thousands(more)),
+        more => format!(" and about {} to follow", format_thousands(more)),
     };
     let outcome = outcome(&all);
     let risk = risk(&all, &outcome, paint);
     let outcome = sentence_list(&outcome);
-    let steps = count(view.plan.steps.len(), "step");
+    let steps = pluralise(view.plan.steps.len(), "step");
     format!("{name}: {steps} now{follow}: {outcome}.{risk} {waiting}").trim_end().to_owned()
 }
 
@@ -49,7 +49,7 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
     }
     let number = |kind: EffectKind| machines.get(&kind).map_or(0, BTreeSet::len);
     let counted = |verb: &str, kind: EffectKind| {
-        (number(kind) > 0).then(|| format!("{verb} {}", count(number(kind), "machine")))
+        (number(kind) > 0).then(|| format!("{verb} {}", pluralise(number(kind), "machine")))
     };
     let mut words = Vec::new();
     words.extend(counted("installs", EffectKind::Install));
@@ -88,9 +88,9 @@ fn outcome(steps: &[&Step]) -> Vec<String> {
         })
         .collect();
     if !scripts.is_empty() {
-        words.push(format!("runs {}", count(scripts.len(), "script")));
+        words.push(format!("runs {}", pluralise(scripts.len(), "script")));
     }
-    words.extend(objects::outcome(steps));
+    words.extend(objects::summarise_steps(steps));
     if words.is_empty() {
         if !steps.iter().all(|step| is_internal(step)) {
             machines
@@ -106,8 +106,8 @@ fn small(machines: &BTreeMap<EffectKind, BTreeSet<Option<&MachineName>>>) -> Vec
     machines
         .iter()
         .map(|(kind, on)| {
-            let verb = crate::report::words::verb(*kind);
-            if on.contains(&None) { verb } else { format!("{verb} on {}", count(on.len(), "machine")) }
+            let verb = crate::report::words::describe_effect_kind(*kind);
+            if on.contains(&None) { verb } else { format!("{verb} on {}", pluralise(on.len(), "machine")) }
         })
         .collect()
 }
@@ -127,7 +127,7 @@ fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
         [(Risk::Erases, "erases"), (Risk::Removes, "removes"), (Risk::Interrupts, "interrupts")]
     {
         if of(risk) > 0 {
-            words.push(format!("{verb} {}", count(of(risk), "machine")));
+            words.push(format!("{verb} {}", pluralise(of(risk), "machine")));
         }
     }
     if steps.iter().any(|step| {
@@ -160,12 +160,12 @@ fn risk(steps: &[&Step], outcome: &[String], paint: Paint) -> String {
 
 fn waiting(view: View<'_>) -> String {
     let is_resolved = detect_resolved_waits(view);
-    match waits::different(
+    match waits::count_distinct(
         view.plan.waits.iter().filter(|wait| waits::needs_user(wait) && !is_resolved(wait)),
     ) {
         0 => String::new(),
         1 => "1 thing waits for you.".to_owned(),
-        some => format!("{} wait for you.", count(some, "thing")),
+        some => format!("{} wait for you.", pluralise(some, "thing")),
     }
 }
 

@@ -175,7 +175,7 @@ impl Run {
     /// Ends the latest step with this effect; if its start is not in the log, it has no duration.
     fn close(&mut self, effect: &Effect, at: Timestamp, end: End) {
         self.over(effect.machine(), Trouble::Held(effect.kind()), at);
-        let words = words::effect(effect);
+        let words = words::describe_effect(effect);
         let row = self.row(effect);
         let open = row.iter_mut().rev().find(|span| span.end == End::Unknown && span.kind == effect.kind());
         match open {
@@ -188,7 +188,7 @@ impl Run {
     }
 
     fn mark(&mut self, event: &Event, text: impl Into<String>, news: News) {
-        let machine = crate::report::event::machine(&event.what).cloned();
+        let machine = crate::report::event::find_machine(&event.what).cloned();
         let is_bad = news == News::Bad;
         self.marks.push(Mark { at: event.at, machine, text: text.into(), is_bad, lasts: None });
     }
@@ -217,7 +217,7 @@ impl Run {
             What::Started { effect } => {
                 let span = Span {
                     kind: effect.kind(),
-                    words: words::effect(effect),
+                    words: words::describe_effect(effect),
                     from: event.at,
                     to: event.at,
                     end: End::Unknown,
@@ -234,7 +234,7 @@ impl Run {
                 self.close(effect, event.at, end);
             }
             What::Held { effect, why } => {
-                let text = format!("{} is held up: {why}", words::verb(effect.kind()));
+                let text = format!("{} is held up: {why}", words::describe_effect_kind(effect.kind()));
                 self.trouble(event, text, Trouble::Held(effect.kind()));
             }
             What::Recognised { .. } => self.mark(event, "carries our identity mark", News::Good),
@@ -328,7 +328,7 @@ enum News {
 /// The runs in these events, while a process works on the cluster: its run is in progress, and lasts at least until
 /// `now`.
 pub fn under_way(events: &[Event], now: Timestamp) -> Vec<Run> {
-    let mut runs = runs(events);
+    let mut runs = group_into_runs(events);
     if let Some(run) = runs.iter_mut().rev().find(|run| !run.is_between).filter(|run| run.outcome.is_none()) {
         run.to = run.to.max(now);
         run.is_under_way = true;
@@ -344,7 +344,7 @@ pub fn has_earlier_events(events: &[Event]) -> bool {
 }
 
 /// The runs in these events, oldest first.
-pub fn runs(events: &[Event]) -> Vec<Run> {
+pub fn group_into_runs(events: &[Event]) -> Vec<Run> {
     let mut runs: Vec<Run> = Vec::new();
     for event in events {
         let is_new = runs.last().is_none_or(|run| run.id != event.run || run.outcome.is_some());

@@ -16,7 +16,7 @@ use serde::Serialize;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::names;
 use crate::report::view::View;
 
@@ -44,7 +44,7 @@ pub struct Impact<'a> {
 }
 
 /// The effects of a plan and of the steps that are expected to follow.
-pub fn of(view: View<'_>) -> Impact<'_> {
+pub fn assess(view: View<'_>) -> Impact<'_> {
     let mut impact = Impact::default();
     let steps = || view.plan.steps.iter().chain(view.forecast);
     let with = |kind: EffectKind| -> BTreeSet<&MachineName> {
@@ -105,11 +105,11 @@ pub fn find_erased_disks<'a>(cluster: &Cluster, effect: &'a Effect) -> Vec<&'a D
 }
 
 /// Lines for people.
-pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
-    let impact = of(view);
+pub fn render_lines(view: View<'_>, detail: Detail) -> Vec<String> {
+    let impact = assess(view);
     let listed = |machines: &BTreeSet<&MachineName>| {
         let machines: Vec<&MachineName> = machines.iter().copied().collect();
-        names::machines(&machines, view.cluster, detail)
+        names::describe_machines(&machines, view.cluster, detail)
     };
     let mut lines = Vec::new();
     let takes = |machines: &BTreeSet<&MachineName>| {
@@ -166,7 +166,7 @@ pub fn lines(view: View<'_>, detail: Detail) -> Vec<String> {
 
 /// One line for each disk that an installation erases, with its present content. Only empty disks are ever summarised.
 pub fn list_erased_disks(view: View<'_>, detail: Detail, paint: Paint) -> Vec<String> {
-    let impact = of(view);
+    let impact = assess(view);
     let is_summarised = impact.laid_out.len() > DISKS_MAX && detail != Detail::Verbose;
     let disks =
         impact.laid_out.iter().flat_map(|(machine, disks)| disks.iter().map(move |disk| (*machine, *disk)));
@@ -174,12 +174,12 @@ pub fn list_erased_disks(view: View<'_>, detail: Detail, paint: Paint) -> Vec<St
         disks.partition(|(_, disk)| is_summarised && disk.content == DiskContent::Empty);
     let width = listed.iter().map(|(machine, _)| machine.as_str().len()).max().unwrap_or(0);
     let describe = |(machine, disk): &(&MachineName, &Disk)| {
-        let content = clean(&format!("contains {}", disk.describe_content()));
+        let content = escape_controls(&format!("contains {}", disk.describe_content()));
         let content = if disk.content == DiskContent::Empty { content } else { paint.red(content) };
-        format!("{:width$}  {} {content}", machine.as_str(), clean(&disk.to_string()))
+        format!("{:width$}  {} {content}", machine.as_str(), escape_controls(&disk.to_string()))
     };
-    let summary =
-        (!folded.is_empty()).then(|| format!("{} (-v lists them)", names::count(folded.len(), "empty disk")));
+    let summary = (!folded.is_empty())
+        .then(|| format!("{} (-v lists them)", names::pluralise(folded.len(), "empty disk")));
     listed.iter().map(describe).chain(summary).collect()
 }
 
@@ -200,7 +200,7 @@ fn describe_consoles(view: View<'_>, impact: &Impact<'_>, detail: Detail) -> Opt
     (!names.is_empty()).then(|| {
         format!(
             "someone must type the disk passphrase at the console after the restart{unless}: {}",
-            names::machines(&Vec::from_iter(names), view.cluster, detail)
+            names::describe_machines(&Vec::from_iter(names), view.cluster, detail)
         )
     })
 }

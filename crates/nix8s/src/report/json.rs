@@ -170,7 +170,7 @@ pub fn convert_plan(view: View<'_>) -> ClusterPlan<'_> {
         waits: &plan.waits,
         forecast,
         systems,
-        impact: impact::of(view),
+        impact: impact::assess(view),
     }
 }
 

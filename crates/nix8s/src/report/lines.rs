@@ -19,10 +19,10 @@ use nix8s_engine::progress::Progress;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::elapsed::format_elapsed_suffix;
 use crate::report::event::describe_step;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::phases::PhaseCounts;
 use crate::report::waits;
 use crate::report::words;
@@ -82,7 +82,7 @@ impl Lines {
                 let [before, now] = &mut self.warned;
                 *before = std::mem::take(now);
                 (self.detail == Detail::Verbose).then(|| {
-                    let steps = count(plan.steps.len(), "step");
+                    let steps = pluralise(plan.steps.len(), "step");
                     format!("{} {} {steps}", time(plan.at, paint), paint.dim(format_args!("round {cycle}:")))
                 })
             }
@@ -100,7 +100,7 @@ impl Lines {
                 time(*at, paint),
                 paint.yellow("held"),
                 subject(&step.effect, paint),
-                clean(why)
+                escape_controls(why)
             )),
             Progress::StepRunning { at, step, since } => (self.starts != Starts::None).then(|| {
                 let elapsed =
@@ -121,7 +121,8 @@ impl Lines {
                 } else {
                     words::format_purpose(step, detail, paint)
                 };
-                let note = note.as_ref().map(|note| format!(": {}", clean(note))).unwrap_or_default();
+                let note =
+                    note.as_ref().map(|note| format!(": {}", escape_controls(note))).unwrap_or_default();
                 let took = format_elapsed_suffix(*took_ms);
                 // Live lines show the count themselves.
                 let phase =
@@ -139,14 +140,23 @@ impl Lines {
                     FailureClass::Transient => "nix8s will retry",
                     FailureClass::Permanent => "nix8s will not retry automatically",
                 };
-                let hint = failure.hint.as_ref().map(|hint| format!(" {}", clean(hint))).unwrap_or_default();
-                let message = clean(&failure.message);
+                let hint = failure
+                    .hint
+                    .as_ref()
+                    .map(|hint| format!(" {}", escape_controls(hint)))
+                    .unwrap_or_default();
+                let message = escape_controls(&failure.message);
                 let head =
                     format!("{} {}  {}", time(*at, paint), paint.red("failed"), subject(&step.effect, paint));
                 Some(format!("{head}: {message}; {again}.{hint}"))
             }
             Progress::StepSkipped { step, why } => (self.detail == Detail::Verbose).then(|| {
-                format!("{}          {}: {}", paint.dim("skipped"), subject(&step.effect, paint), clean(why))
+                format!(
+                    "{}          {}: {}",
+                    paint.dim("skipped"),
+                    subject(&step.effect, paint),
+                    escape_controls(why)
+                )
             }),
             Progress::Waiting { waits, until } => self.waiting(waits, *until),
             Progress::Rested { ending, until } => self.rested(ending, *until),
@@ -154,7 +164,7 @@ impl Lines {
                 let is_news = !self.warned.iter().flatten().any(|message| message == text);
                 self.warned[1].push(text.clone());
                 (is_news || self.detail == Detail::Verbose)
-                    .then(|| format!("{} {}", paint.yellow("warning:"), clean(text)))
+                    .then(|| format!("{} {}", paint.yellow("warning:"), escape_controls(text)))
             }
             Progress::Observing { .. } | Progress::Ended { .. } => None,
         }
@@ -210,7 +220,9 @@ impl Lines {
             | Ending::TimedOut { .. } => "everything is as configured".to_owned(),
         };
         let is_news = before != Some(ending.as_str()) || self.detail == Detail::Verbose;
-        is_news.then(|| format!("         {}   until {}: {text}", self.paint.green("rests"), clock(until)))
+        is_news.then(|| {
+            format!("         {}   until {}: {text}", self.paint.green("rests"), format_time_of_day(until))
+        })
     }
 
     fn waiting(&mut self, waits: &[Wait], until: Timestamp) -> Option<String> {
@@ -242,13 +254,13 @@ impl Lines {
         } else {
             waits::in_short(news.into_iter())
         };
-        let until = clock(until);
+        let until = format_time_of_day(until);
         Some(format!("         {label}   until {until}: {text}"))
     }
 }
 
 fn time(at: Timestamp, paint: Paint) -> String {
-    paint.dim(clock(at))
+    paint.dim(format_time_of_day(at))
 }
 
 /// The time of a message, if the message has one.
@@ -270,7 +282,7 @@ pub fn find_time(progress: &Progress) -> Option<Timestamp> {
 }
 
 /// The time of day in UTC, because machines and their users are in many time zones.
-pub fn clock(at: Timestamp) -> String {
+pub fn format_time_of_day(at: Timestamp) -> String {
     at.to_zoned(TimeZone::UTC).strftime("%H:%M:%S").to_string()
 }
 

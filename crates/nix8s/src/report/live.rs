@@ -24,12 +24,12 @@ use rustix::termios::LocalModes;
 use rustix::termios::OptionalActions;
 
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::output::measure_terminal;
 use crate::output::wrap::truncate_line;
 use crate::report::lines;
 use crate::report::lines::find_time;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::phases::PhaseCounts;
 use crate::report::waits;
 use crate::report::words;
@@ -130,7 +130,7 @@ impl LiveState {
                     waits::in_short(waits.iter().filter(|wait| wait.cause.ends() != ResolvedBy::Info));
             }
             Progress::Rested { until, .. } => {
-                self.idle = format!("the next check is at {}", lines::clock(*until));
+                self.idle = format!("the next check is at {}", lines::format_time_of_day(*until));
             }
             Progress::Ended { .. } => {
                 self.running.clear();
@@ -153,19 +153,20 @@ impl LiveState {
             ));
             let machine = step.effect.machine().map(|name| format!("{name}: ")).unwrap_or_default();
             let doing = match phase.read() {
-                phase if phase.is_empty() => words::effect(&step.effect),
+                phase if phase.is_empty() => words::describe_effect(&step.effect),
                 phase => format!(
                     "{}: {}",
-                    words::verb(step.effect.kind()),
+                    words::describe_effect_kind(step.effect.kind()),
                     nix8s_engine::redaction::redact(&phase)
                 ),
             };
-            let text = truncate_line(&clean(&format!("{machine}{doing}")), columns.saturating_sub(18));
+            let text =
+                truncate_line(&escape_controls(&format!("{machine}{doing}")), columns.saturating_sub(18));
             format!("{} {}    {text}", paint.dim(format_args!("{elapsed:>8.8}")), paint.cyan("runs"))
         };
         let mut texts: Vec<String> = self.running.values().take(most).map(format_step).collect();
         if self.running.len() > most {
-            texts.push(format!("{:17}and {}", "", count(self.running.len() - most, "more step")));
+            texts.push(format!("{:17}and {}", "", pluralise(self.running.len() - most, "more step")));
         }
         texts.extend(self.phases.format_unfinished(now).into_iter().map(|phase| format!("{:17}{phase}", "")));
         let idle = if self.running.is_empty() && !self.idle.is_empty() {
@@ -176,7 +177,7 @@ impl LiveState {
         let totals = format!("{} done, {} running{idle}", self.done, self.running.len());
         texts.push(format!(
             "{} {}",
-            paint.dim(lines::clock(now)),
+            paint.dim(lines::format_time_of_day(now)),
             truncate_line(&totals, columns.saturating_sub(10))
         ));
         texts

@@ -1,10 +1,10 @@
 //! Makes external text safe for HTML and SVG.
 
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// Escapes a string for use between tags and in quoted attributes.
 pub fn escape(text: &str) -> String {
-    let text = clean(text);
+    let text = escape_controls(text);
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

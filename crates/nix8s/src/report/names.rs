@@ -15,15 +15,15 @@ use crate::output::Detail;
 const NAMES_MAX: usize = 4;
 
 /// `prod-w1`, or `12 workers: prod-w1, prod-w2, … prod-w12`.
-pub fn machines(names: &[&MachineName], cluster: &Cluster, detail: Detail) -> String {
+pub fn describe_machines(names: &[&MachineName], cluster: &Cluster, detail: Detail) -> String {
     match names {
         [one] => one.to_string(),
-        _ => format!("{}: {}", counted(names, cluster), list(names, detail)),
+        _ => format!("{}: {}", format_count_by_role(names, cluster), format_list(names, detail)),
     }
 }
 
 /// `12 workers`, `3 control planes`, or `15 machines` if their roles differ.
-pub fn counted(names: &[&MachineName], cluster: &Cluster) -> String {
+pub fn format_count_by_role(names: &[&MachineName], cluster: &Cluster) -> String {
     let role = |name: &&MachineName| cluster.machines.get(*name).map(|machine| machine.role);
     let first = names.first().and_then(role);
     let same = names.iter().all(|name| role(name) == first);
@@ -32,17 +32,17 @@ pub fn counted(names: &[&MachineName], cluster: &Cluster) -> String {
         Some(Role::Worker) => "worker",
         Some(Role::None) | None => "machine",
     };
-    count(names.len(), noun)
+    pluralise(names.len(), noun)
 }
 
 /// `1 machine`, `2 machines`.
-pub fn count(number: usize, noun: &str) -> String {
+pub fn pluralise(number: usize, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };
-    format!("{} {noun}{plural}", thousands(number))
+    format!("{} {noun}{plural}", format_thousands(number))
 }
 
 /// `10,000`: groups the digits of long numbers.
-pub fn thousands(number: usize) -> String {
+pub fn format_thousands(number: usize) -> String {
     let digits = number.to_string();
     let mut out = String::with_capacity(digits.len() + digits.len() / 3);
     for (at, digit) in digits.char_indices() {
@@ -55,9 +55,9 @@ pub fn thousands(number: usize) -> String {
 }
 
 /// `w1, w2, … w12`, in natural order.
-pub fn list(names: &[&MachineName], detail: Detail) -> String {
+pub fn format_list(names: &[&MachineName], detail: Detail) -> String {
     let mut names: Vec<&str> = names.iter().map(|name| name.as_str()).collect();
-    names.sort_by(|a, b| natural(a, b));
+    names.sort_by(|a, b| compare_naturally(a, b));
     match detail {
         Detail::Quiet | Detail::Normal => folded(&names),
         Detail::Verbose => names.join(", "),
@@ -77,7 +77,7 @@ fn folded(names: &[&str]) -> String {
 }
 
 /// Compares names so that `w2` comes before `w10`.
-pub fn natural(a: &str, b: &str) -> Ordering {
+pub fn compare_naturally(a: &str, b: &str) -> Ordering {
     let (mut left, mut right) = (a.chars().peekable(), b.chars().peekable());
     loop {
         let order = match (left.peek(), right.peek()) {
@@ -120,21 +120,24 @@ mod tests {
         let names: Vec<MachineName> = (1..=12).map(|n| format!("w{n}").parse().unwrap()).collect();
         let mut refs: Vec<&MachineName> = names.iter().collect();
         refs.sort();
-        assert_eq!(list(&refs, Detail::Normal), "w1, w2, … w12");
-        assert_eq!(list(&refs[..3], Detail::Normal), "w1, w10, w11");
-        assert!(list(&refs, Detail::Verbose).ends_with("w9, w10, w11, w12"));
+        assert_eq!(format_list(&refs, Detail::Normal), "w1, w2, … w12");
+        assert_eq!(format_list(&refs[..3], Detail::Normal), "w1, w10, w11");
+        assert!(format_list(&refs, Detail::Verbose).ends_with("w9, w10, w11, w12"));
     }
 
     #[test]
     fn numbers_compare_as_numbers() {
-        assert_eq!(natural("w2", "w10"), Ordering::Less);
-        assert_eq!(natural("w02", "w2"), Ordering::Less);
-        assert_eq!(natural("a", "a1"), Ordering::Less);
-        assert_eq!(natural("w99999999999999999999999", "w100000000000000000000000"), Ordering::Less);
+        assert_eq!(compare_naturally("w2", "w10"), Ordering::Less);
+        assert_eq!(compare_naturally("w02", "w2"), Ordering::Less);
+        assert_eq!(compare_naturally("a", "a1"), Ordering::Less);
+        assert_eq!(
+            compare_naturally("w99999999999999999999999", "w100000000000000000000000"),
+            Ordering::Less
+        );
     }
 
     #[test]
     fn long_numbers_are_grouped() {
-        assert_eq!([7, 1000, 10_000, 1_234_567].map(thousands), ["7", "1,000", "10,000", "1,234,567"]);
+        assert_eq!([7, 1000, 10_000, 1_234_567].map(format_thousands), ["7", "1,000", "10,000", "1,234,567"]);
     }
 }

@@ -6,7 +6,7 @@ use nix8s_core::import::Note;
 use nix8s_core::import::Why;
 
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// One entry for each key: what happened to it, and what to do.
 pub fn render(notes: &[Note], paint: Paint) -> String {
@@ -17,7 +17,13 @@ pub fn render(notes: &[Note], paint: Paint) -> String {
                 Why::Secret | Why::Missing => paint.red(why.as_str()),
                 Why::Left | Why::Changed | Why::Added => paint.yellow(why.as_str()),
             };
-            let _ = writeln!(out, "{head}: {}: {}\n    {}", clean(path), clean(message), clean(help));
+            let _ = writeln!(
+                out,
+                "{head}: {}: {}\n    {}",
+                escape_controls(path),
+                escape_controls(message),
+                escape_controls(help)
+            );
         }
     }
     out

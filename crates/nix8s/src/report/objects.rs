@@ -12,9 +12,9 @@ use nix8s_core::plan::Step;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
-use crate::report::names::count;
-use crate::report::names::thousands;
+use crate::output::escape_controls;
+use crate::report::names::format_thousands;
+use crate::report::names::pluralise;
 
 /// How many objects, and fields of one object, are listed before the rest is only counted.
 const LISTED_MAX: usize = 8;
@@ -43,12 +43,13 @@ fn count_changes(changes: &[ObjectChange]) -> String {
         (ObjectAction::Replace, "replaced"),
     ];
     let words = words.map(|(does, word)| (number(does), word)).into_iter().filter(|(some, _)| *some > 0);
-    let counts: Vec<String> = words.map(|(some, word)| format!("{} {word}", thousands(some))).collect();
+    let counts: Vec<String> =
+        words.map(|(some, word)| format!("{} {word}", format_thousands(some))).collect();
     if counts.is_empty() { String::new() } else { format!(": {}", counts.join(", ")) }
 }
 
 /// The effect of steps, for a headline: `applies manifests.web`, `deletes 3 objects`.
-pub fn outcome(steps: &[&Step]) -> Vec<String> {
+pub fn summarise_steps(steps: &[&Step]) -> Vec<String> {
     let (mut applied, mut deleted, mut forgotten) = (BTreeSet::new(), 0, Vec::new());
     for step in steps {
         match &step.effect {
@@ -66,46 +67,48 @@ pub fn outcome(steps: &[&Step]) -> Vec<String> {
     let applies = match applied.len() {
         0 => None,
         1 => applied.first().map(|set| format!("applies {set}")),
-        many => Some(format!("applies {} manifests and charts", thousands(many))),
+        many => Some(format!("applies {} manifests and charts", format_thousands(many))),
     };
     applies
         .into_iter()
-        .chain((deleted > 0).then(|| format!("deletes {}", count(deleted, "object"))))
+        .chain((deleted > 0).then(|| format!("deletes {}", pluralise(deleted, "object"))))
         .chain(forgotten)
         .collect()
 }
 
 /// The title of a step that deletes objects. `ends` says that the whole set has left the configuration.
 pub fn describe_deletion(set: &str, objects: &[ObjectId], stay: &[ObjectId], ends: bool) -> String {
-    let kept = if stay.is_empty() { String::new() } else { format!(", {} kept", thousands(stay.len())) };
+    let kept =
+        if stay.is_empty() { String::new() } else { format!(", {} kept", format_thousands(stay.len())) };
     match (objects.len(), stay.len()) {
         (0, 0) => format!("forget {set}"),
-        (0, staying) => format!("stop managing {} of {set}", count(staying, "object")),
+        (0, staying) => format!("stop managing {} of {set}", pluralise(staying, "object")),
         (deleted, _) => format!(
             "{} {set}: {} deleted{kept}",
             if ends { "uninstall" } else { "prune" },
-            thousands(deleted)
+            format_thousands(deleted)
         ),
     }
 }
 
 /// The lines below a step with the objects that change, and their changes.
-pub fn lines(effect: &Effect, detail: Detail, paint: Paint) -> Vec<String> {
+pub fn render_lines(effect: &Effect, detail: Detail, paint: Paint) -> Vec<String> {
     let most = if detail == Detail::Verbose { usize::MAX } else { LISTED_MAX };
     let list_objects = |mark: String, ids: &[ObjectId]| {
         let mut ids: Vec<_> = ids.iter().collect();
         ids.sort_by_key(|id| !(id.kind.is_workload() || id.kind.is("", "Secret")));
         let rest = (ids.len() > most)
-            .then(|| format!("… and {} (-v shows all)", count(ids.len() - most, "more object")));
+            .then(|| format!("… and {} (-v shows all)", pluralise(ids.len() - most, "more object")));
         ids.iter()
             .take(most)
-            .map(|id| format!("{mark} {}", clean(&id.to_string())))
+            .map(|id| format!("{mark} {}", escape_controls(&id.to_string())))
             .chain(rest)
             .collect::<Vec<_>>()
     };
     match effect {
         Effect::ApplyObjects { changes, method, .. } => {
-            let hooks = method.list_hooks().iter().map(|hook| format!("hook {}", clean(hook))).collect();
+            let hooks =
+                method.list_hooks().iter().map(|hook| format!("hook {}", escape_controls(hook))).collect();
             [
                 list_changes(changes, most, paint),
                 list_objects(paint.red("deleted"), method.list_deletions()),
@@ -130,14 +133,19 @@ fn list_changes(changes: &[ObjectChange], most: usize, paint: Paint) -> Vec<Stri
             ObjectAction::Change | ObjectAction::Keep => paint.yellow("changed"),
             ObjectAction::Replace => paint.red("replaced"),
         };
-        lines.push(format!("{mark} {}", clean(&change.object.to_string())));
-        lines.extend(change.fields.iter().take(most).map(|field| format!("  {}", clean(&one(field)))));
+        lines.push(format!("{mark} {}", escape_controls(&change.object.to_string())));
+        lines.extend(
+            change.fields.iter().take(most).map(|field| format!("  {}", escape_controls(&one(field)))),
+        );
         if change.fields.len() > most {
-            lines.push(format!("  … and {} (-v shows all)", count(change.fields.len() - most, "more field")));
+            lines.push(format!(
+                "  … and {} (-v shows all)",
+                pluralise(change.fields.len() - most, "more field")
+            ));
         }
     }
     if number > most {
-        lines.push(format!("… and {} (-v shows all)", count(number - most, "more object")));
+        lines.push(format!("… and {} (-v shows all)", pluralise(number - most, "more object")));
     }
     lines
 }

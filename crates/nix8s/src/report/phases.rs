@@ -13,7 +13,7 @@ use nix8s_engine::progress::Progress;
 use crate::output::Detail;
 use crate::report::elapsed::format_elapsed;
 use crate::report::names;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// The time between two lines about one evaluation.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ impl ActivityLines {
                 self.silent.clone_from(silent);
                 format!(
                     "no answer yet from {}",
-                    names::list(&silent.iter().collect::<Vec<_>>(), Detail::Normal)
+                    names::format_list(&silent.iter().collect::<Vec<_>>(), Detail::Normal)
                 )
             }
             Activity::Postponed { .. } if self.has_mentioned_postponed => return None,
@@ -45,12 +45,12 @@ impl ActivityLines {
                 self.has_mentioned_postponed = true;
                 format!(
                     "skipped evaluating {} with no answer; `nix8s validate --full` checks all systems",
-                    count(*machines, "machine")
+                    pluralise(*machines, "machine")
                 )
             }
             Activity::Evaluating { done: 0, total, .. } => {
                 self.printed_at = Duration::ZERO;
-                format!("evaluating {}", count(*total, "system"))
+                format!("evaluating {}", pluralise(*total, "system"))
             }
             Activity::Evaluating { done, total, elapsed }
                 if done == total || *elapsed >= self.printed_at + INTERVAL =>
@@ -123,7 +123,7 @@ fn name_phase(kind: EffectKind) -> Option<&'static str> {
 
 fn format_count(verb: &str, done: usize, total: usize, elapsed: Duration) -> String {
     let elapsed = format_elapsed(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
-    format!("{verb} {done} of {} in {elapsed}", count(total, "system"))
+    format!("{verb} {done} of {} in {elapsed}", pluralise(total, "system"))
 }
 
 #[cfg(test)]

@@ -14,11 +14,11 @@ use nix8s_core::plan::Wait;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::headline;
 use crate::report::impact;
 use crate::report::names;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::objects;
 use crate::report::systems;
 use crate::report::view::View;
@@ -35,11 +35,11 @@ const FORECAST_MAX: usize = 24;
 const ID_MAX: usize = 40;
 
 /// Adds what follows the headline.
-pub fn body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
+pub fn write_body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
     if !view.changed.is_empty() {
         let _ = writeln!(out, "\n  {}", paint.bold("changed in the configuration"));
         for line in view.changed {
-            let _ = writeln!(out, "    {}", clean(line));
+            let _ = writeln!(out, "    {}", escape_controls(line));
         }
     }
     if !view.systems.is_empty() {
@@ -47,14 +47,14 @@ pub fn body(out: &mut String, view: View<'_>, detail: Detail, paint: Paint) {
         for line in
             view.systems.iter().flat_map(|change| systems::format_change(change, view.cluster, detail))
         {
-            let _ = writeln!(out, "    {}", clean(&line));
+            let _ = writeln!(out, "    {}", escape_controls(&line));
         }
     }
-    let impact = impact::lines(view, detail);
+    let impact = impact::render_lines(view, detail);
     if !impact.is_empty() {
         let _ = writeln!(out, "\n  {}", paint.bold("impact"));
         for line in impact {
-            let _ = writeln!(out, "    {}", clean(&line));
+            let _ = writeln!(out, "    {}", escape_controls(&line));
         }
     }
     let is_shown = |step: &&Step| detail == Detail::Verbose || !words::is_internal(step);
@@ -106,24 +106,24 @@ fn write_steps(out: &mut String, view: View<'_>, steps: &[&Step], detail: Detail
         let folded = group.subjects.len() > 1;
         if folded {
             let machines: Vec<&MachineName> = group.subjects.iter().filter_map(|subject| *subject).collect();
-            let _ = writeln!(out, "    {}, each:", names::machines(&machines, view.cluster, detail));
+            let _ = writeln!(out, "    {}, each:", names::describe_machines(&machines, view.cluster, detail));
         }
         let indent = if folded { "      " } else { "    " };
         for step in &group.steps {
             let id = format!("{:width$}", id(group, step));
-            let system = words::system(&step.effect)
+            let system = words::abbreviate_system(&step.effect)
                 .filter(|_| detail == Detail::Verbose)
                 .map(|system| format!(" [{system}]"));
-            let what = format!("{}{}", words::effect(&step.effect), system.unwrap_or_default());
+            let what = format!("{}{}", words::describe_effect(&step.effect), system.unwrap_or_default());
             let _ = writeln!(
                 out,
                 "{indent}{} {}  {}{}",
-                words::mark(step.risk, paint),
+                words::render_risk_symbol(step.risk, paint),
                 paint.cyan(id),
-                clean(&what),
+                escape_controls(&what),
                 words::format_purpose(step, detail, paint)
             );
-            for line in objects::lines(&step.effect, detail, paint) {
+            for line in objects::render_lines(&step.effect, detail, paint) {
                 let _ = writeln!(out, "{indent}    {line}");
             }
         }
@@ -183,9 +183,13 @@ struct Run<'a> {
 fn write_forecast(out: &mut String, view: View<'_>, steps: &[&Step], detail: Detail, paint: Paint) {
     if detail == Detail::Verbose {
         for step in steps {
-            let mark = words::mark(step.risk, paint);
-            let _ =
-                writeln!(out, "    {mark} {}  {}", paint.cyan(&step.id), clean(&words::effect(&step.effect)));
+            let mark = words::render_risk_symbol(step.risk, paint);
+            let _ = writeln!(
+                out,
+                "    {mark} {}  {}",
+                paint.cyan(&step.id),
+                escape_controls(&words::describe_effect(&step.effect))
+            );
         }
         return;
     }
@@ -196,13 +200,13 @@ fn write_forecast(out: &mut String, view: View<'_>, steps: &[&Step], detail: Det
         let part = &runs[at..at + length * times];
         let risk = part.iter().map(|run| run.risk).max().unwrap_or(Risk::None);
         let what = if times > 1 { round(part, length, view.cluster) } else { alone(&part[0], view.cluster) };
-        let _ = writeln!(out, "    {} {}", words::mark(risk, paint), clean(&what));
+        let _ = writeln!(out, "    {} {}", words::render_risk_symbol(risk, paint), escape_controls(&what));
         listed_steps += part.iter().map(|run| run.steps.len()).sum::<usize>();
         at += part.len();
         lines += 1;
     }
     if listed_steps < steps.len() {
-        let rest = count(steps.len() - listed_steps, "more step");
+        let rest = pluralise(steps.len() - listed_steps, "more step");
         let _ = writeln!(out, "      … and {rest} (-v shows all)");
     }
 }
@@ -257,37 +261,37 @@ fn cycle(runs: &[Run<'_>]) -> (usize, usize) {
 }
 
 fn round(part: &[Run<'_>], length: usize, cluster: &Cluster) -> String {
-    let verbs: Vec<String> = part[..length].iter().map(|run| words::verb(run.kind)).collect();
+    let verbs: Vec<String> = part[..length].iter().map(|run| words::describe_effect_kind(run.kind)).collect();
     let machines = distinct(part.iter().flat_map(|run| &run.steps).copied());
     let listed = names::list_in_order(&machines);
-    format!("{} in turn: {listed}: {}", names::counted(&machines, cluster), verbs.join(", "))
+    format!("{} in turn: {listed}: {}", names::format_count_by_role(&machines, cluster), verbs.join(", "))
 }
 
 fn alone(run: &Run<'_>, cluster: &Cluster) -> String {
     let machines = distinct(run.steps.iter().copied());
     match (machines.as_slice(), run.steps.as_slice()) {
-        ([], [step, ..]) => words::effect(&step.effect),
-        ([machine], [step]) => format!("{machine}: {}", words::effect(&step.effect)),
+        ([], [step, ..]) => words::describe_effect(&step.effect),
+        ([machine], [step]) => format!("{machine}: {}", words::describe_effect(&step.effect)),
         (machines, [step, ..]) if script(step).is_some() => {
-            let names = names::machines(machines, cluster, Detail::Normal);
-            format!("{} for {names}", words::effect(&step.effect))
+            let names = names::describe_machines(machines, cluster, Detail::Normal);
+            format!("{} for {names}", words::describe_effect(&step.effect))
         }
         (machines, [step, ..])
             if matches!(step.effect, Effect::RestartUnits { .. } | Effect::WriteSecretFiles { .. }) =>
         {
             let effects: BTreeSet<String> =
-                run.steps.iter().map(|step| words::effect(&step.effect)).collect();
+                run.steps.iter().map(|step| words::describe_effect(&step.effect)).collect();
             format!(
                 "{} on {}",
                 Vec::from_iter(effects).join(" or "),
-                names::machines(machines, cluster, Detail::Normal)
+                names::describe_machines(machines, cluster, Detail::Normal)
             )
         }
         (machines, _) => {
             format!(
                 "{} {}",
                 words::format_transitive_verb(run.kind),
-                names::machines(machines, cluster, Detail::Normal)
+                names::describe_machines(machines, cluster, Detail::Normal)
             )
         }
     }
@@ -383,9 +387,9 @@ mod tests {
     #[test]
     fn a_rollout_is_shown_as_one_round_after_another() {
         let cluster = sample::cluster(1, 12);
-        let plan = plan(&cluster, sample::roll(&"cp1".parse().unwrap()).to_vec(), Vec::new());
+        let plan = plan(&cluster, sample::rollout_steps(&"cp1".parse().unwrap()).to_vec(), Vec::new());
         let workers = cluster.machines.keys().filter(|name| name.as_str().starts_with('w'));
-        let forecast: Vec<Step> = workers.flat_map(sample::roll).collect();
+        let forecast: Vec<Step> = workers.flat_map(sample::rollout_steps).collect();
         insta::assert_snapshot!(shown(&cluster, &plan, &forecast, Detail::Normal), @r"
         prod: 4 steps now and about 48 to follow: restarts Kubernetes on 13 machines. Interrupts 13 machines.
 
@@ -450,7 +454,7 @@ mod tests {
             reason: None,
         });
         let plan = plan(&cluster, joins(&cluster, "cp1"), waits.collect());
-        let forecast: Vec<Step> = cluster.machines.keys().flat_map(sample::roll).collect();
+        let forecast: Vec<Step> = cluster.machines.keys().flat_map(sample::rollout_steps).collect();
         let text = shown(&cluster, &plan, &forecast, Detail::Normal);
         assert!(text.lines().count() < 20, "{text}");
         assert!(text.contains("10,000 workers: w1, w2, … w10000"), "{text}");

@@ -9,8 +9,8 @@ use nix8s_core::approval::Risk;
 use crate::output::Detail;
 use crate::output::Paint;
 use crate::report::headline;
-use crate::report::names::count;
-use crate::report::plan::body;
+use crate::report::names::pluralise;
+use crate::report::plan::write_body;
 use crate::report::view::View;
 use crate::report::words;
 
@@ -20,7 +20,7 @@ const CLUSTERS_MAX: usize = 8;
 /// Plans of several clusters.
 pub fn render(views: &[View<'_>], detail: Detail, paint: Paint) -> String {
     let described = Described::default();
-    join(views.iter().map(|view| described.text(*view, detail, paint)).collect(), detail, paint)
+    join_texts(views.iter().map(|view| described.text(*view, detail, paint)).collect(), detail, paint)
 }
 
 /// The text of one cluster's plan.
@@ -55,10 +55,10 @@ impl Described {
             let before = self.0.fetch_add(1, Ordering::Relaxed);
             let mut text = String::new();
             if is_full(before + 1, detail) {
-                body(&mut text, view, detail, paint);
+                write_body(&mut text, view, detail, paint);
             }
             let has_steps = !view.plan.steps.is_empty();
-            Busy { headline: headline::of(view, paint), body: text, has_steps }
+            Busy { headline: headline::render(view, paint), body: text, has_steps }
         });
         PlanText { cluster: view.cluster.name.to_string(), busy }
     }
@@ -70,7 +70,7 @@ fn is_full(busy: usize, detail: Detail) -> bool {
 }
 
 /// The plans of several clusters as one text.
-pub fn join(texts: Vec<PlanText>, detail: Detail, paint: Paint) -> String {
+pub fn join_texts(texts: Vec<PlanText>, detail: Detail, paint: Paint) -> String {
     let (busy, idle): (Vec<PlanText>, Vec<PlanText>) =
         texts.into_iter().partition(|text| text.busy.is_some());
     let busy: Vec<Busy> = busy.into_iter().filter_map(|text| text.busy).collect();
@@ -88,7 +88,7 @@ pub fn join(texts: Vec<PlanText>, detail: Detail, paint: Paint) -> String {
             let _ = writeln!(out, "{}: nothing to do.", paint.bold(&one.cluster));
         }
         many => {
-            let _ = writeln!(out, "{} have nothing to do.", count(many.len(), "cluster"));
+            let _ = writeln!(out, "{} have nothing to do.", pluralise(many.len(), "cluster"));
         }
     }
     if busy.is_empty() {
@@ -96,7 +96,7 @@ pub fn join(texts: Vec<PlanText>, detail: Detail, paint: Paint) -> String {
     }
     if full && busy.iter().any(|busy| busy.has_steps) {
         let legend = [Risk::None, Risk::Interrupts, Risk::Removes, Risk::Erases]
-            .map(|risk| format!("{} {}", words::mark(risk, paint), words::risk(risk)));
+            .map(|risk| format!("{} {}", words::render_risk_symbol(risk, paint), words::describe_risk(risk)));
         let _ = writeln!(out, "{}", legend.join("   "));
     } else if !full && detail == Detail::Normal {
         let _ = writeln!(out, "Name a cluster, or give -v, to see the steps.");

@@ -14,10 +14,10 @@ use nix8s_sim::rehearse::tally::Worst;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::names;
-use crate::report::names::count;
-use crate::report::names::thousands;
+use crate::report::names::format_thousands;
+use crate::report::names::pluralise;
 use crate::report::table;
 use crate::report::table::Cell;
 use crate::report::waits;
@@ -59,7 +59,7 @@ pub fn render(rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String, detail: Det
     if !rehearsal.assumed.is_empty() {
         section(&mut out, "Assumptions for facts that were not recorded", paint);
         for assumed in &rehearsal.assumed {
-            let _ = writeln!(out, "  {}", clean(assumed));
+            let _ = writeln!(out, "  {}", escape_controls(assumed));
         }
     }
     if let Some(durations) = &rehearsal.durations {
@@ -84,12 +84,12 @@ fn section(out: &mut String, title: &str, paint: Paint) {
 fn headline(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     let Rehearsal { cluster, runs, converged, stopped_by_rollback, .. } = rehearsal;
     let missed = runs - converged - stopped_by_rollback;
-    let mut parts = vec![format!("{} of {} converged", thousands(*converged), count(*runs, "run"))];
-    parts.extend(
-        (*stopped_by_rollback > 0)
-            .then(|| format!("{} correctly rolled back a failing system", thousands(*stopped_by_rollback))),
-    );
-    parts.extend((missed > 0).then(|| format!("{} did not finish", thousands(missed))));
+    let mut parts =
+        vec![format!("{} of {} converged", format_thousands(*converged), pluralise(*runs, "run"))];
+    parts.extend((*stopped_by_rollback > 0).then(|| {
+        format!("{} correctly rolled back a failing system", format_thousands(*stopped_by_rollback))
+    }));
+    parts.extend((missed > 0).then(|| format!("{} did not finish", format_thousands(missed))));
     let verdict =
         if missed == 0 { paint.green(sentence_list(&parts)) } else { paint.yellow(sentence_list(&parts)) };
     let _ = writeln!(out, "{}: {verdict}.", paint.bold(cluster));
@@ -130,7 +130,7 @@ fn write_verdict(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
             "{} with seed {}: {}",
             paint.red("A safety rule was broken"),
             bug.seed,
-            clean(bug.text.lines().next().unwrap_or_default())
+            escape_controls(bug.text.lines().next().unwrap_or_default())
         ),
         (None, Some(wait)) => writeln!(
             out,
@@ -148,7 +148,7 @@ fn write_run_notes(out: &mut String, rehearsal: &Rehearsal) {
     }
     if !rehearsal.rolled_back.is_empty() {
         let back =
-            rehearsal.rolled_back.iter().map(|(name, runs)| format!("{name} in {}", count(*runs, "run")));
+            rehearsal.rolled_back.iter().map(|(name, runs)| format!("{name} in {}", pluralise(*runs, "run")));
         let _ = writeln!(out, "Rolled back: {}.", sentence_list(&back.collect::<Vec<_>>()));
     }
 }
@@ -167,7 +167,7 @@ fn distribution(out: &mut String, durations: &Durations, paint: Paint) {
     let width = from.iter().map(String::len).max().unwrap_or(0);
     for (bar, from) in durations.histogram.iter().zip(from) {
         let length = (bar.runs * BAR_MAX).div_ceil(most);
-        let line = format!("  from {from:width$}  {} {}", "█".repeat(length), thousands(bar.runs));
+        let line = format!("  from {from:width$}  {} {}", "█".repeat(length), format_thousands(bar.runs));
         let line = if bar.runs == 0 { paint.dim(format_args!("  from {from:width$}  0")) } else { line };
         let _ = writeln!(out, "{line}");
     }
@@ -188,7 +188,12 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
     );
     for step in worst.steps.iter().take(WORST_MAX).filter(|step| step.total_ms > 0) {
         let on = step.machine.as_ref().map(|machine| format!(" on {machine}")).unwrap_or_default();
-        let _ = writeln!(out, "  took {} for {}{on}", time(step.total_ms), words::verb(step.step));
+        let _ = writeln!(
+            out,
+            "  took {} for {}{on}",
+            time(step.total_ms),
+            words::describe_effect_kind(step.step)
+        );
     }
     for wait in worst.waits.iter().take(WORST_MAX) {
         let machine = wait.machine.as_ref().map_or("the cluster", MachineName::as_str);
@@ -198,7 +203,7 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
             paint.yellow("waited"),
             machine,
             time(wait.total_ms),
-            clean(&wait.text)
+            escape_controls(&wait.text)
         );
     }
     for failure in worst.failures.iter().take(WORST_MAX) {
@@ -207,9 +212,9 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
             out,
             "  {} {}{} {times}: {}",
             paint.red("failed"),
-            words::verb(failure.step),
+            words::describe_effect_kind(failure.step),
             on(failure),
-            clean(&failure.message)
+            escape_controls(&failure.message)
         );
     }
     let _ = writeln!(out, "  {}", paint.cyan(replay));
@@ -217,7 +222,11 @@ fn worst_run(out: &mut String, worst: &Worst, replay: &str, paint: Paint) {
 
 fn on(failure: &FailureRow) -> String {
     let names: Vec<&MachineName> = failure.machines.iter().collect();
-    if names.is_empty() { String::new() } else { format!(" on {}", names::list(&names, Detail::Normal)) }
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!(" on {}", names::format_list(&names, Detail::Normal))
+    }
 }
 
 fn waited(out: &mut String, rows: &[WaitRow], paint: Paint) {
@@ -232,10 +241,10 @@ fn waited(out: &mut String, rows: &[WaitRow], paint: Paint) {
             vec![
                 Cell::new(waits::cause_name(row.cause)),
                 Cell::new(row.machine.as_ref().map_or("the cluster", MachineName::as_str)),
-                Cell::new(thousands(row.runs)),
+                Cell::new(format_thousands(row.runs)),
                 Cell::new(time(each)),
                 Cell::new(time(row.longest_ms)),
-                Cell::new(clean(&row.text)),
+                Cell::new(escape_controls(&row.text)),
             ]
         })
         .collect();
@@ -252,11 +261,11 @@ fn failed(out: &mut String, rows: &[FailureRow], paint: Paint) {
         .map(|row| {
             let names: Vec<&MachineName> = row.machines.iter().collect();
             vec![
-                Cell::new(words::verb(row.step)),
-                Cell::new(thousands(row.runs)),
-                Cell::new(thousands(row.times as usize)),
-                Cell::new(names::list(&names, Detail::Verbose)),
-                Cell::new(clean(&row.message)),
+                Cell::new(words::describe_effect_kind(row.step)),
+                Cell::new(format_thousands(row.runs)),
+                Cell::new(format_thousands(row.times as usize)),
+                Cell::new(names::format_list(&names, Detail::Verbose)),
+                Cell::new(escape_controls(&row.message)),
             ]
         })
         .collect();
@@ -273,21 +282,24 @@ fn rules(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
     section(out, "Rules", paint);
     for bug in &rehearsal.bugs {
         let who = if bug.noticed == "world" { "in the world" } else { "in a plan that was not carried out" };
-        let text = clean(bug.text.lines().next().unwrap_or_default());
+        let text = escape_controls(bug.text.lines().next().unwrap_or_default());
         let _ = writeln!(out, "  {} seed {}, {who}: {text}", paint.red("broken"), bug.seed);
     }
     for rule in &rehearsal.rules {
         let names: Vec<&MachineName> = rule.machines.iter().collect();
-        let whom =
-            if names.is_empty() { "the cluster".to_owned() } else { names::list(&names, Detail::Normal) };
+        let whom = if names.is_empty() {
+            "the cluster".to_owned()
+        } else {
+            names::format_list(&names, Detail::Normal)
+        };
         let _ = writeln!(
             out,
             "  rule {} ({}) held back {whom} in {}, for {} altogether: {}",
             rule.number,
             rule.name,
-            count(rule.runs, "run"),
+            pluralise(rule.runs, "run"),
             time(rule.total_ms),
-            clean(&rule.text)
+            escape_controls(&rule.text)
         );
     }
     if rehearsal.bugs.is_empty() {
@@ -317,7 +329,7 @@ fn interrupted(out: &mut String, rehearsal: &Rehearsal, paint: Paint) {
 fn away(away: &Away) -> String {
     match away.seed {
         Some(seed) => {
-            let runs = count(away.runs, "run");
+            let runs = pluralise(away.runs, "run");
             format!("away in {runs}, at most {} at a time (seed {seed})", time(away.longest_ms))
         }
         None => "never away".to_owned(),
@@ -334,11 +346,15 @@ fn left(out: &mut String, rehearsal: &Rehearsal, replay: &dyn Fn(u64) -> String,
         for wait in
             run.left.iter().filter(|w| w.cause.ends() != nix8s_core::effect::ResolvedBy::Info).take(WORST_MAX)
         {
-            let _ =
-                writeln!(out, "    {} {}", waits::cause_name(wait.cause), clean(&waits::sentence_of(wait)));
+            let _ = writeln!(
+                out,
+                "    {} {}",
+                waits::cause_name(wait.cause),
+                escape_controls(&waits::sentence_of(wait))
+            );
         }
         if let Some(note) = &run.note {
-            let _ = writeln!(out, "    {}", clean(note));
+            let _ = writeln!(out, "    {}", escape_controls(note));
         }
         let _ = writeln!(out, "    {}", paint.cyan(replay(run.seed)));
     }

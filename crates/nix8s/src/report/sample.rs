@@ -30,7 +30,7 @@ pub fn step(effect: Effect, risk: Risk, purpose: Purpose) -> Step {
 }
 
 /// Effects on a machine that need no further data.
-pub fn roll(machine: &MachineName) -> [Step; 4] {
+pub fn rollout_steps(machine: &MachineName) -> [Step; 4] {
     let machine = machine.clone();
     let timeout = Duration::from_secs(300);
     [

@@ -23,15 +23,15 @@ use nix8s_engine::user_reconcilers::State;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
-use crate::report::names::count;
-use crate::report::names::natural;
-use crate::report::names::thousands;
+use crate::output::escape_controls;
+use crate::report::names::compare_naturally;
+use crate::report::names::format_thousands;
+use crate::report::names::pluralise;
 use crate::report::table;
 use crate::report::table::Cell;
 use crate::report::waits;
 use crate::report::words::Mood;
-use crate::report::words::mood;
+use crate::report::words::classify_stage;
 
 /// Up to this number, all machines of a cluster are listed; of more, only those with problems are.
 const MACHINES_MAX: usize = 50;
@@ -56,18 +56,20 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
             out,
             "  {} well (-v shows all)",
             if shown.is_empty() {
-                format!("all {} are", count(well, "machine"))
+                format!("all {} are", pluralise(well, "machine"))
             } else {
-                format!("{} are", count(well, "other machine"))
+                format!("{} are", pluralise(well, "other machine"))
             }
         );
     }
     let mut kept = kept(overview, now.unwrap_or(overview.at), paint);
     kept.extend(warn_about_support(overview, now.unwrap_or(overview.at), paint));
     if let Some(git) = &overview.git {
-        kept.push(format!("Git: commit {:.12} of {}", git.commit, clean(&git.branch)));
+        kept.push(format!("Git: commit {:.12} of {}", git.commit, escape_controls(&git.branch)));
         kept.extend(
-            git.problem.iter().map(|problem| paint.yellow(&format!("Git: {}", clean(problem))).to_string()),
+            git.problem
+                .iter()
+                .map(|problem| paint.yellow(&format!("Git: {}", escape_controls(problem))).to_string()),
         );
     }
     if !kept.is_empty() {
@@ -98,13 +100,13 @@ fn kept(overview: &Overview, now: Timestamp, paint: Paint) -> Vec<String> {
         let checked = last.checked.as_ref();
         let missed = match last.missed.as_slice() {
             [] => String::new(),
-            missed => paint.red(format!(", but not in {}", clean(&missed.join(", ")))),
+            missed => paint.red(format!(", but not in {}", escape_controls(&missed.join(", ")))),
         };
         format!(
             "{}: {} ago, in {}{missed}; {}",
             paint.bold("newest backup"),
             format_age(now, last.at),
-            clean(&last.places.join(", ")),
+            escape_controls(&last.places.join(", ")),
             checked.map_or("never checked".to_owned(), |check| format!(
                 "checked {} ago",
                 format_age(now, check.at)
@@ -168,7 +170,8 @@ fn scripts(scripts: &[ScriptOverview], now: Timestamp, paint: Paint) -> Vec<Stri
         if script.failed > 0 {
             parts.push(paint.red(format_args!("failed{}", number(script.failed))));
         }
-        let suffix = script.message.as_ref().map(|text| format!(": {}", clean(text))).unwrap_or_default();
+        let suffix =
+            script.message.as_ref().map(|text| format!(": {}", escape_controls(text))).unwrap_or_default();
         let ago = format_age(now, script.last);
         format!("{} ({}): {}, {ago} ago{suffix}", paint.bold(&script.name), script.when, parts.join(", "))
     };
@@ -195,7 +198,7 @@ fn reconcilers(all: &[ReconcilerStatus], now: Timestamp, paint: Paint) -> Vec<St
             State::Stopped => format!("stopped{ended}"),
         };
         let message = outcome.message.as_ref().filter(|_| outcome.state == State::Failed);
-        let suffix = message.map(|text| format!(": {}", clean(text))).unwrap_or_default();
+        let suffix = message.map(|text| format!(": {}", escape_controls(text))).unwrap_or_default();
         format!("{}: {state}{suffix}", paint.bold(&outcome.name))
     };
     all.iter().map(line).collect()
@@ -210,9 +213,9 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
         overview.machines.values().filter(is_there).filter(is_in).count()
     };
     let mut kinds =
-        vec![count(role(Role::ControlPlane), "control plane"), count(role(Role::Worker), "worker")];
+        vec![pluralise(role(Role::ControlPlane), "control plane"), pluralise(role(Role::Worker), "worker")];
     if role(Role::None) > 0 {
-        kinds.push(format!("{} outside Kubernetes", count(role(Role::None), "machine")));
+        kinds.push(format!("{} outside Kubernetes", pluralise(role(Role::None), "machine")));
     }
     let mut stages: BTreeMap<Stage, usize> = BTreeMap::new();
     for machine in overview.machines.values() {
@@ -220,7 +223,7 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
     }
     let mut stages: Vec<String> = stages
         .iter()
-        .map(|(stage, n)| stage_paint(*stage)(paint, format!("{} {stage}", thousands(*n))))
+        .map(|(stage, n)| stage_paint(*stage)(paint, format!("{} {stage}", format_thousands(*n))))
         .collect();
     stages.extend(overview.machines.is_empty().then(|| "no machines".to_owned()));
     let todo = match overview.steps {
@@ -228,7 +231,7 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
             paint.red(" A restore, recovery or rotation is unfinished.")
         }
         0 => String::new(),
-        steps => format!(" {} were ready to run.", count(steps, "step")),
+        steps => format!(" {} were ready to run.", pluralise(steps, "step")),
     };
     // An older observation may no longer be true, so its date is shown as well.
     let ago = now
@@ -241,7 +244,7 @@ fn headline(overview: &Overview, now: Option<Timestamp>, paint: Paint) -> String
         format_versions(overview),
         crate::report::words::sentence_list(&kinds),
         stages.join(", "),
-        date(overview.at),
+        format_date(overview.at),
         ago.unwrap_or_default(),
     )
 }
@@ -266,7 +269,7 @@ fn shown(overview: &Overview, detail: Detail) -> Vec<(&MachineName, &MachineOver
         machine.stage != Stage::Ready || machine.cordoned || !machine.errors.is_empty()
     };
     let mut shown: Vec<_> = overview.machines.iter().filter(|(_, machine)| all || unwell(machine)).collect();
-    shown.sort_by(|(a, _), (b, _)| natural(a.as_str(), b.as_str()));
+    shown.sort_by(|(a, _), (b, _)| compare_naturally(a.as_str(), b.as_str()));
     shown
 }
 
@@ -279,11 +282,12 @@ fn machines(shown: &[(&MachineName, &MachineOverview)], now: Timestamp, paint: P
     for (line, (_, machine)) in lines.zip(shown) {
         out.push(line);
         out.extend(machine.held.iter().map(|held| {
-            let head = paint.yellow(format_args!("{} is held up", crate::report::words::verb(held.step)));
-            format!("    {head} for {}: {}", format_age(now, held.since), clean(&held.why))
+            let head = paint
+                .yellow(format_args!("{} is held up", crate::report::words::describe_effect_kind(held.step)));
+            format!("    {head} for {}: {}", format_age(now, held.since), escape_controls(&held.why))
         }));
         out.extend(machine.errors.iter().map(|error| {
-            let step = crate::report::words::verb(error.step);
+            let step = crate::report::words::describe_effect_kind(error.step);
             let times =
                 if error.count == 1 { String::new() } else { format!(" {} times, last", error.count) };
             let ago = format_age(now, error.last);
@@ -292,7 +296,7 @@ fn machines(shown: &[(&MachineName, &MachineOverview)], now: Timestamp, paint: P
                 FailureClass::Permanent => "; nix8s will not retry automatically",
             };
             let head = paint.red(format_args!("{step} failed"));
-            format!("    {head}{times} {ago} ago: {}{class}", clean(&error.message))
+            format!("    {head}{times} {ago} ago: {}{class}", escape_controls(&error.message))
         }));
     }
     out
@@ -318,31 +322,31 @@ fn row(name: &MachineName, machine: &MachineOverview, now: Timestamp) -> Vec<Cel
     };
     vec![
         Cell::painted(name.as_str(), |paint, text| paint.bold(text)),
-        Cell::new(format!("{role}{}", leaves(machine))),
+        Cell::new(format!("{role}{}", removal_suffix(machine))),
         Cell::painted(
             format!("{}{}", machine.stage, if machine.cordoned { ", cordoned" } else { "" }),
             stage_paint(machine.stage),
         ),
-        Cell::new(since(machine, now)),
+        Cell::new(format_time_in_stage(machine, now)),
         Cell::new(machine.version.as_ref().map(ToString::to_string).unwrap_or_default()),
         Cell::new(system),
     ]
 }
 
 /// The text after the role of a machine that is to be removed.
-pub fn leaves(machine: &MachineOverview) -> &'static str {
+pub fn removal_suffix(machine: &MachineOverview) -> &'static str {
     if machine.leaves && machine.role.is_some() { ", leaves" } else { "" }
 }
 
 /// How long a machine has been in its stage, and whether that is too long.
-pub fn since(machine: &MachineOverview, now: Timestamp) -> String {
+pub fn format_time_in_stage(machine: &MachineOverview, now: Timestamp) -> String {
     let passed = now.duration_since(machine.since);
     let stuck = machine.stage.limit().is_some_and(|limit| passed.unsigned_abs() > limit);
     format!("{}{}", format_age(now, machine.since), if stuck { " (stuck)" } else { "" })
 }
 
 fn stage_paint(stage: Stage) -> fn(Paint, String) -> String {
-    match mood(stage) {
+    match classify_stage(stage) {
         Mood::Good => |paint, text| paint.green(text),
         Mood::Bad => |paint, text| paint.red(text),
         Mood::UnderWay => |paint, text| paint.yellow(text),
@@ -350,6 +354,6 @@ fn stage_paint(stage: Stage) -> fn(Paint, String) -> String {
 }
 
 /// Date and time, UTC.
-pub fn date(at: Timestamp) -> String {
+pub fn format_date(at: Timestamp) -> String {
     at.to_zoned(TimeZone::UTC).strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
 }

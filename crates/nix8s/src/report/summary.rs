@@ -18,7 +18,7 @@ use crate::output::Output;
 use crate::report::elapsed;
 use crate::report::json::Message;
 use crate::report::json::VERSION;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::waits;
 use crate::report::words::sentence_list;
 
@@ -37,7 +37,7 @@ pub struct Run<'a> {
 }
 
 /// Prints how a run ended.
-pub fn show(out: &Output, run: &Run<'_>) {
+pub fn print(out: &Output, run: &Run<'_>) {
     match out.format {
         Format::Text => out.report(&text(out, run)),
         Format::Json => out.json_line(&document(run)),
@@ -67,7 +67,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     let Run { cluster, report, took_ms, real, state, .. } = run;
     let mut out = String::new();
     let name = paint.bold(&cluster.name);
-    let hold = snapshot::read(*state).ok().and_then(|read| read.history.hold);
+    let hold = snapshot::read_history(*state).ok().and_then(|read| read.history.hold);
     let head = match &report.ending {
         Ending::Converged if hold.is_some() => paint.yellow("is held at an earlier run"),
         Ending::Converged => paint.green("is as configured"),
@@ -82,10 +82,10 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     };
     let mut did = match report.done {
         0 if report.failed == 0 => vec!["nothing was done".to_owned()],
-        done => vec![format!("{} done", count(done, "step"))],
+        done => vec![format!("{} done", pluralise(done, "step"))],
     };
     if report.failed > 0 {
-        did.push(format!("{} failed", count(report.failed, "step")));
+        did.push(format!("{} failed", pluralise(report.failed, "step")));
     }
     let took = match *took_ms {
         0 => String::new(),
@@ -113,7 +113,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
     let is_in_part = matches!(report.ending, Ending::InPart { .. });
     let is_open = |wait: &&Wait| is_in_part || wait.cause.ends() != ResolvedBy::Info;
     let open: Vec<Wait> = waits(&report.ending).iter().filter(is_open).cloned().collect();
-    for line in waits::lines(&open, detail, paint) {
+    for line in waits::render_lines(&open, detail, paint) {
         let _ = writeln!(out, "  {line}");
     }
     if matches!(report.ending, Ending::Interrupted | Ending::TimedOut { .. } | Ending::Outdated { .. }) {

@@ -6,7 +6,7 @@ use nix8s_core::model::Cluster;
 
 use crate::output::Detail;
 use crate::report::names;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::names::sentence_list;
 
 /// How many packages or units are named without `-v`. A new nixpkgs changes about a hundred packages.
@@ -15,7 +15,7 @@ const LISTED_MAX: usize = 8;
 /// The lines for the machines that share one change.
 pub fn format_change(change: &SystemChange, cluster: &Cluster, detail: Detail) -> Vec<String> {
     let limit = if detail == Detail::Verbose { usize::MAX } else { LISTED_MAX };
-    let machines = names::machines(&change.machines.iter().collect::<Vec<_>>(), cluster, detail);
+    let machines = names::describe_machines(&change.machines.iter().collect::<Vec<_>>(), cluster, detail);
     let mut lines = vec![machines];
     let (unrecorded, sources): (Vec<_>, Vec<_>) =
         change.sources.iter().partition(|it| **it == ChangeSource::Unrecorded);
@@ -32,11 +32,14 @@ pub fn format_change(change: &SystemChange, cluster: &Cluster, detail: Detail) -
     let width = packages.iter().map(|package| package.name.len()).max().unwrap_or(0);
     lines.extend(packages.iter().map(|it| format!("  {:width$}  {} -> {}", it.name, it.from, it.to)));
     if change.packages.len() > limit {
-        lines.push(format!("  and {} (-v shows all)", count(change.packages.len() - limit, "more package")));
+        lines.push(format!(
+            "  and {} (-v shows all)",
+            pluralise(change.packages.len() - limit, "more package")
+        ));
     }
     let mut units: Vec<String> = change.units.iter().take(limit).cloned().collect();
     if change.units.len() > limit {
-        units.push(count(change.units.len() - limit, "more service"));
+        units.push(pluralise(change.units.len() - limit, "more service"));
     }
     lines.push(match (change.reboots, units.is_empty()) {
         (true, _) => "  needs a reboot".to_owned(),

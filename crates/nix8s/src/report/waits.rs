@@ -9,9 +9,9 @@ use nix8s_core::plan::Wait;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::names;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// How many different sentences with the same cause are printed before the rest is only counted.
 const SENTENCES_MAX: usize = 8;
@@ -26,7 +26,7 @@ struct Group<'a> {
 }
 
 /// One line for each different wait: its cause and a sentence.
-pub fn lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String> {
+pub fn render_lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String> {
     let groups = match detail {
         Detail::Verbose => waits.iter().map(group).collect(),
         Detail::Quiet | Detail::Normal => grouped(waits.iter()),
@@ -40,7 +40,7 @@ pub fn lines(waits: &[Wait], detail: Detail, paint: Paint) -> Vec<String> {
         if before < SENTENCES_MAX || detail == Detail::Verbose {
             lines.push(format!("{}  {}", name(group.cause, width, paint), sentence(group)));
         } else if groups.get(at + 1).is_none_or(|next| next.cause != group.cause) {
-            let rest = count(before + 1 - SENTENCES_MAX, "more reason");
+            let rest = pluralise(before + 1 - SENTENCES_MAX, "more reason");
             lines.push(format!("{}  and {rest} (-v shows all)", name(group.cause, width, paint)));
         }
     }
@@ -74,7 +74,7 @@ pub fn write_sections(
                 out,
                 "\n  {}\n    {}",
                 paint.bold(heading),
-                lines(&section, detail, paint).join("\n    ")
+                render_lines(&section, detail, paint).join("\n    ")
             );
         }
     }
@@ -86,7 +86,7 @@ pub fn describe_groups(waits: &[Wait]) -> Vec<(&Wait, String)> {
 }
 
 /// The number of different waits.
-pub fn different<'a>(waits: impl Iterator<Item = &'a Wait>) -> usize {
+pub fn count_distinct<'a>(waits: impl Iterator<Item = &'a Wait>) -> usize {
     grouped(waits).len()
 }
 
@@ -135,15 +135,15 @@ pub fn sentence_of(wait: &Wait) -> String {
 }
 
 fn sentence(group: &Group<'_>) -> String {
-    let text = clean(group.first.text.trim_end_matches('.'));
+    let text = escape_controls(group.first.text.trim_end_matches('.'));
     match group.machines.as_slice() {
         [] => text,
         [machine] if text.contains(machine.as_str()) => text,
         [machine] => format!("{machine}: {text}"),
         several => {
-            let shared = clean(group.shared.trim_end_matches('.'));
+            let shared = escape_controls(group.shared.trim_end_matches('.'));
             let rest = shared.strip_prefix("NODE ").or(shared.strip_prefix("NODE: ")).unwrap_or(&shared);
-            format!("{}: {}", names::list(several, Detail::Normal), each(rest))
+            format!("{}: {}", names::format_list(several, Detail::Normal), each(rest))
         }
     }
 }
@@ -207,13 +207,13 @@ mod tests {
             wait("w4", Cause::Unknown, "whether w4 is a member is not known: `nix8s ssh w4`"),
             wait("w5", Cause::Unknown, "whether w5 is a member is not known: `nix8s ssh w5`"),
         ];
-        let shown = lines(&waits, Detail::Normal, Paint::PLAIN).join("\n");
+        let shown = render_lines(&waits, Detail::Normal, Paint::PLAIN).join("\n");
         insta::assert_snapshot!(shown, @r"
         silent   no answer: try `nix8s node delete --lost w2`
         unknown  w4, w5: whether each is a member is not known: `nix8s ssh NODE`
         earlier  w1, w3: joins once a control plane is Ready
         ");
-        assert_eq!(lines(&waits, Detail::Verbose, Paint::PLAIN).len(), 5);
+        assert_eq!(render_lines(&waits, Detail::Verbose, Paint::PLAIN).len(), 5);
     }
 
     #[test]
@@ -221,7 +221,7 @@ mod tests {
         let waits: Vec<Wait> = (1..=20)
             .map(|n| wait(&format!("w{n}"), Cause::Silent, &format!("w{n} does not answer for {n}s")))
             .collect();
-        let shown = lines(&waits, Detail::Normal, Paint::PLAIN);
+        let shown = render_lines(&waits, Detail::Normal, Paint::PLAIN);
         assert_eq!(shown.len(), 9);
         assert_eq!(shown[8], "silent  and 12 more reasons (-v shows all)");
         assert_eq!(in_short(waits.iter()), "w1 does not answer for 1s, and 19 more");

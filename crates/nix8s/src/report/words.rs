@@ -22,13 +22,13 @@ use nix8s_core::value::size::format_duration;
 
 use crate::output::Detail;
 use crate::output::Paint;
-use crate::output::clean;
-use crate::report::names::count;
+use crate::output::escape_controls;
+use crate::report::names::pluralise;
 pub use crate::report::names::sentence_list;
 use crate::report::objects;
 
 /// The effect of a risk on running workloads.
-pub fn risk(risk: Risk) -> &'static str {
+pub fn describe_risk(risk: Risk) -> &'static str {
     match risk {
         Risk::None => "touches nothing that runs",
         Risk::Interrupts => "interrupts",
@@ -38,7 +38,7 @@ pub fn risk(risk: Risk) -> &'static str {
 }
 
 /// The symbol of a risk, in its colour.
-pub fn mark(risk: Risk, paint: Paint) -> String {
+pub fn render_risk_symbol(risk: Risk, paint: Paint) -> String {
     match risk {
         Risk::None => paint.green("+"),
         Risk::Interrupts => paint.yellow("~"),
@@ -58,24 +58,24 @@ pub fn format_purpose(step: &Step, detail: Detail, paint: Paint) -> String {
     if step.purpose.is_obvious() && detail != Detail::Verbose {
         return String::new();
     }
-    format!(" {}", paint.dim(format_args!("({})", clean(&step.purpose.to_string()))))
+    format!(" {}", paint.dim(format_args!("({})", escape_controls(&step.purpose.to_string()))))
 }
 
 /// A kind of step as a verb that machines can follow: `join`, `check the health of`.
 pub fn format_transitive_verb(kind: EffectKind) -> String {
     match kind {
         EffectKind::CheckGates => "check the health of".to_owned(),
-        EffectKind::PowerOff => verb(kind),
+        EffectKind::PowerOff => describe_effect_kind(kind),
         EffectKind::Build => "build the systems of".to_owned(),
         EffectKind::Copy => "copy the systems to".to_owned(),
         EffectKind::SetMetadata => "update the Node objects of".to_owned(),
-        _ if kind.as_str().contains('-') => format!("{} on", verb(kind)),
-        _ => verb(kind),
+        _ if kind.as_str().contains('-') => format!("{} on", describe_effect_kind(kind)),
+        _ => describe_effect_kind(kind),
     }
 }
 
 /// A kind of step as a verb: `join`, `check health`.
-pub fn verb(kind: EffectKind) -> String {
+pub fn describe_effect_kind(kind: EffectKind) -> String {
     match kind {
         // Its own name is that of the configuration key, `gates`.
         EffectKind::CheckGates => "check health".to_owned(),
@@ -84,7 +84,7 @@ pub fn verb(kind: EffectKind) -> String {
 }
 
 /// What an effect does, without its machine: `join as worker via cp1`.
-pub fn effect(effect: &Effect) -> String {
+pub fn describe_effect(effect: &Effect) -> String {
     match effect {
         Effect::GenerateSecrets { missing } => format!("generate {}", secrets(missing.iter())),
         Effect::ElectFirstServer { .. } => "select it to initialise the cluster".to_owned(),
@@ -155,7 +155,7 @@ pub fn effect(effect: &Effect) -> String {
         Effect::Procedure { action, .. } => describe_action(action),
         Effect::BackUp { via } => format!("back up the cluster from {via}"),
         Effect::PlanMachines { machines, .. } => {
-            format!("ask Terraform what it would change for {}", count(machines.len(), "machine"))
+            format!("ask Terraform what it would change for {}", pluralise(machines.len(), "machine"))
         }
         Effect::ApplyMachines { changes, .. } => terraform(changes),
         Effect::StartMachine { .. } => {
@@ -201,7 +201,7 @@ fn describe_action(action: &ProcedureAction) -> String {
         ProcedureAction::RevokeDeployKey => "revoke the previous deploy key".to_owned(),
         ProcedureAction::CopyAuthorities(source) => format!("copy the prepared CAs from {source}"),
         ProcedureAction::ForgetSecrets(secrets) => {
-            format!("delete {} from the project's secrets file", count(secrets.len(), "previous value"))
+            format!("delete {} from the project's secrets file", pluralise(secrets.len(), "previous value"))
         }
         ProcedureAction::DeleteNodes(nodes) => {
             format!("delete the Node objects of {}", nodes.iter().collect::<List>())
@@ -210,7 +210,7 @@ fn describe_action(action: &ProcedureAction) -> String {
 }
 
 /// The system of an effect, shortened to the few characters that distinguish systems.
-pub fn system(effect: &Effect) -> Option<&str> {
+pub fn abbreviate_system(effect: &Effect) -> Option<&str> {
     match effect {
         Effect::Install { system, .. }
         | Effect::Build { system, .. }
@@ -285,7 +285,7 @@ fn terraform(changes: &[ResourceChange]) -> String {
 }
 
 /// What a scope allows to be erased.
-pub fn scope(scope: EraseScope) -> &'static str {
+pub fn describe_erase_scope(scope: EraseScope) -> &'static str {
     match scope {
         EraseScope::System => "its system and etcd disks",
         EraseScope::Foreign => "its system and etcd disks, with everything on them,",
@@ -313,10 +313,10 @@ fn secrets<'a>(missing: impl Iterator<Item = &'a Secret>) -> String {
         }
     }
     if keys > 0 {
-        words.push(count(keys, "SSH host key"));
+        words.push(pluralise(keys, "SSH host key"));
     }
     if recovery > 0 {
-        words.push(count(recovery, "disk recovery key"));
+        words.push(pluralise(recovery, "disk recovery key"));
     }
     sentence_list(&words)
 }
@@ -364,7 +364,7 @@ pub enum Mood {
 }
 
 /// The category of a stage, for colours.
-pub fn mood(stage: Stage) -> Mood {
+pub fn classify_stage(stage: Stage) -> Mood {
     match stage {
         Stage::Ready => Mood::Good,
         Stage::Error | Stage::Stale => Mood::Bad,
@@ -392,7 +392,7 @@ mod tests {
     fn secrets_are_named_and_host_keys_counted() {
         let key = |name: &str| Secret::HostKey(name.parse().unwrap());
         let missing = BTreeSet::from([Secret::Token, Secret::AgentToken, key("w1"), key("w2")]);
-        let words = effect(&Effect::GenerateSecrets { missing });
+        let words = describe_effect(&Effect::GenerateSecrets { missing });
         assert_eq!(words, "generate the server token, the agent token and 2 SSH host keys");
     }
 

@@ -277,7 +277,7 @@ impl BootServer {
     pub fn serve_page(&mut self, cx: &Cx<'_>, listen: Option<SocketAddr>) -> Result<(), CliError> {
         let server = Arc::clone(&self.server);
         let measured = move || {
-            let text = metrics::boots(&server.counts());
+            let text = metrics::render_boot_counts(&server.counts());
             async { ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], text) }
         };
         let more = Router::new().route("/metrics", get(measured));

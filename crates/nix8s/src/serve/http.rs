@@ -25,7 +25,7 @@ pub struct Served {
 }
 
 /// The routes.
-pub fn router(served: Served) -> Router {
+pub fn build_router(served: Served) -> Router {
     Router::new()
         .route("/metrics", get(measured))
         .route("/healthz", get(alive))

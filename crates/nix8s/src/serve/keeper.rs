@@ -18,7 +18,7 @@ use nix8s_core::model::Fleet;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Policy;
 use nix8s_engine::converge::LoopEnd;
-use nix8s_engine::converge::keep;
+use nix8s_engine::converge::keep_converged;
 use nix8s_engine::port::Store as _;
 use nix8s_engine::state::dir::StateDir;
 use nix8s_engine::state::layout;
@@ -120,7 +120,7 @@ pub fn keep_cluster(
     };
     if let Some(at) = listen {
         let served = http::Served { board: keeper.board.clone(), state: Arc::clone(&keeper.state) };
-        let (board, more) = (Some(keeper.board.clone()), http::router(served));
+        let (board, more) = (Some(keeper.board.clone()), http::build_router(served));
         let site = site::serve_site(cx, site::bind_address(at)?, &keeper.fleet, board, more)?;
         cx.out.say(&format!("Listening on http://{}: /metrics, /healthz, /readyz.", site.at));
         cx.out.say(&site.describe_access());
@@ -129,7 +129,7 @@ pub fn keep_cluster(
     let mut _watcher = keeper.watch(sources::list_files(cx)?)?;
     let screen = Screen::new(cx.out, environment::choose_time_mode(cx.global));
     let mut stop = signal::stop_on_signal(screen.teller())?;
-    systemd::ready(&keeper.board);
+    systemd::notify_ready_and_start_watchdog(&keeper.board);
     let runtime = environment::build_runtime(cx.global)?;
     let (mut cluster, mut policy, mut wake) = (wanted, fleet.policy, first_wake);
     loop {
@@ -216,7 +216,7 @@ impl Keeper<'_> {
         let none = ApprovalArgs::default();
         let mut history = state_dir::read_history(state)?;
         // A request may be an approval. It is recorded with the first observation.
-        let pending = marker::pending(&**state, cluster, &history);
+        let pending = marker::read_pending_events(&**state, cluster, &history);
         for what in pending.map_err(|error| state_dir::explain_io_error(state, error))? {
             history.apply(&Event {
                 v: EVENT_VERSION,
@@ -239,7 +239,7 @@ impl Keeper<'_> {
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);
         let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
-        let kept = keep(&environment.world, wake, stop, &mut listener).await;
+        let kept = keep_converged(&environment.world, wake, stop, &mut listener).await;
         let kept = kept.and_then(|end| environment.close().map(|()| end));
         environment.check_safety_rules()?;
         kept.map_err(|error| {

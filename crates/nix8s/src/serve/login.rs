@@ -48,7 +48,7 @@ impl Logins {
     pub fn open(state: &Path) -> io::Result<Self> {
         let place = state.join(FILE);
         // Two servers may start at the same time.
-        let _held = file::hold(state)?;
+        let _held = file::lock_directory(state)?;
         let is_typed = |word: &str| {
             !word.is_empty() && !word.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER)
         };
@@ -57,7 +57,10 @@ impl Logins {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(_) | Err(_) => {
                 let password = word(&random()?);
-                file::replace(&[(place.clone(), format!("{password}\n").as_bytes())], Durability::Fsync)?;
+                file::replace_private_files(
+                    &[(place.clone(), format!("{password}\n").as_bytes())],
+                    Durability::Fsync,
+                )?;
                 password
             }
         };

@@ -152,7 +152,7 @@ fn seconds(at: Option<jiff::Timestamp>) -> i64 {
 }
 
 /// The metrics of the boot server as text: how often each answer was sent, and each problem occurred.
-pub fn boots(counts: &Counts) -> String {
+pub fn render_boot_counts(counts: &Counts) -> String {
     let mut all = Registry::default();
     let family = Family::<Got, Counter>::default();
     for (got, number) in &counts.answers {

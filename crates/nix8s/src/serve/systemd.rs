@@ -27,7 +27,7 @@ pub struct Unit<'a> {
 }
 
 /// The text of the unit for `nix8s run`.
-pub fn unit(unit: &Unit<'_>) -> String {
+pub fn render_run_unit(unit: &Unit<'_>) -> String {
     let environment = unit.environment();
     format!(
         "[Unit]
@@ -66,7 +66,7 @@ WantedBy=multi-user.target
 
 /// The text of the unit for `nix8s pxe serve`. Every machine on the boot network can send it requests, so it may open
 /// its ports and do little else.
-pub fn boot(unit: &Unit<'_>) -> String {
+pub fn render_boot_unit(unit: &Unit<'_>) -> String {
     let writes: Vec<String> = unit.writes.iter().map(|path| quoted(path)).collect();
     format!(
         "[Unit]
@@ -163,14 +163,14 @@ fn quoted(word: &str) -> String {
 }
 
 /// Notifies systemd that the service is ready.
-pub fn began() {
+pub fn notify_ready() {
     tell(&[NotifyState::Ready]);
 }
 
 /// Notifies systemd that the loop is ready, and then regularly that it is alive. Does nothing if nix8s was not started
 /// as a service.
-pub fn ready(board: &Shared) {
-    began();
+pub fn notify_ready_and_start_watchdog(board: &Shared) {
+    notify_ready();
     let Some(limit) = sd_notify::watchdog_enabled() else { return };
     let board = board.clone();
     // Half of it, as sd_watchdog_enabled(3) advises.

@@ -112,7 +112,7 @@ fn an_observation_with_a_new_wait_ends_convergence() {
 #[test]
 fn answers_of_the_boot_server_are_counted_by_kind() {
     let (answers, problems) = ([("its installer".to_owned(), 3)].into(), [(Problem::Limit, 2)].into());
-    let text = metrics::boots(&Counts { answers, problems, dropped: 0 });
+    let text = metrics::render_boot_counts(&Counts { answers, problems, dropped: 0 });
     assert!(text.contains("nix8s_boot_answers_total{got=\"its installer\"} 3"), "{text}");
     assert!(text.contains("nix8s_boot_problems_total{problem=\"limit\"} 2"), "{text}");
     for name in Problem::ALL

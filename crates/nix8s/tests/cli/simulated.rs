@@ -21,7 +21,7 @@ pub fn world<T>(project: &Project, cluster: &str, f: impl FnOnce(&mut World) -> 
     runtime.block_on(async {
         let options = Options { seed: 1, faults: Level::None, pace: None, not_before: None };
         let dir = project.path().join(format!("state/{}.sim", cluster.name));
-        let simulation = nix8s_sim::open(&dir, &cluster, options).unwrap();
+        let simulation = nix8s_sim::open_simulation(&dir, &cluster, options).unwrap();
         let result = simulation.with(f);
         simulation.close().unwrap();
         result

@@ -43,7 +43,7 @@ systemd-boot /boot /boot
 "#;
 
 /// As the machine prints it: the output of lsblk is one line.
-fn printed() -> String {
+fn sample_scan_output() -> String {
     AROUND.replace(r"\u{20}", " ").replace("\n  ", "").replace("\n    ", "")
 }
 
@@ -73,13 +73,13 @@ fn from(words: &str, found: &Description) -> String {
 
 #[test]
 fn a_file_has_the_generated_module_and_what_it_leaves_out() {
-    let Description { module, undetermined } = described("k3s", &printed());
+    let Description { module, undetermined } = described("k3s", &sample_scan_output());
     assert_eq!(module, MODULE, "{module}");
     assert_eq!(
         undetermined.iter().map(|(_, option)| *option).collect::<Vec<_>>(),
         ["boot.initrd.luks.devices"]
     );
-    assert!(!described("kubeadm", &printed()).module.contains("swapDevices"));
+    assert!(!described("kubeadm", &sample_scan_output()).module.contains("swapDevices"));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn the_boot_loader_is_described() {
 
 #[test]
 fn devices_decrypted_after_the_initrd_are_left_to_crypttab() {
-    let around = printed() + "crypttab crypted /dev/sda2 /root/data.key nofail\n";
+    let around = sample_scan_output() + "crypttab crypted /dev/sda2 /root/data.key nofail\n";
     let found = described("k3s", &around);
     assert!(!found.module.contains("boot.initrd.luks"), "{}", found.module);
     let crypttab = "environment.etc.crypttab.text = \"crypted /dev/sda2 /root/data.key nofail\\n\";";

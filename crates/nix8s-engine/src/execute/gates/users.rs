@@ -34,7 +34,7 @@ pub(super) async fn until_one_fails(world: &World, machine: &Machine) -> Answer 
 }
 
 /// Runs every check for a machine.
-pub(super) async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
+pub(super) async fn run_user_checks(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let mut all = Vec::new();
     for check in &world.cluster.gates.script {
         all.push(HealthCheck { gate: name(check), answer: command(world, machine, check).await });

@@ -21,16 +21,16 @@ use super::super::StepResult;
 use super::SOON;
 use super::from_kube;
 use super::transient;
-use crate::execute::failure::hint;
 use crate::execute::failure::run;
+use crate::execute::failure::with_hint;
 use crate::objects::AT_ONCE;
 use crate::objects::Live;
-use crate::objects::inventory;
-use crate::objects::keep_inventory;
+use crate::objects::read_inventory;
 use crate::objects::read_object;
 use crate::objects::release::forget_release;
 use crate::objects::release::open_helm;
 use crate::objects::release::read_revisions;
+use crate::objects::store_inventory;
 use crate::port::KubeError;
 use crate::world::REQUEST;
 use crate::world::World;
@@ -50,9 +50,9 @@ pub struct LeftoverObjects<'p> {
 }
 
 /// Deletes objects that are no longer configured, in the reverse order of their creation, and stops tracking them.
-pub async fn delete(world: &World, name: &str, gone: LeftoverObjects<'_>) -> StepResult {
+pub async fn delete_objects(world: &World, name: &str, gone: LeftoverObjects<'_>) -> StepResult {
     let noted = |error: KubeError| from_kube(&format!("recording what is left of {name}"), &error);
-    let before = inventory(world, name).await.map_err(noted)?;
+    let before = read_inventory(world, name).await.map_err(noted)?;
     if let Some(Inventory { release: Some(log), objects, .. }) = before.as_ref().filter(|_| gone.ends) {
         let wanted = world.objects();
         if gone.objects.is_empty()
@@ -70,7 +70,7 @@ pub async fn delete(world: &World, name: &str, gone: LeftoverObjects<'_>) -> Ste
         kept.objects.retain(|applied| !goes.contains(&applied.id.key()));
         kept
     });
-    keep_inventory(world, name, kept.as_ref()).await.map_err(noted)?;
+    store_inventory(world, name, kept.as_ref()).await.map_err(noted)?;
     Ok((!left.is_empty()).then(|| left.join("; ")))
 }
 
@@ -103,7 +103,10 @@ async fn uninstall_release(
     // If a hook fails, the shortened revision must not pass for a complete release.
     last.mark_failed("Uninstalling").replace_manifest(&existing).save(world).await.map_err(explain)?;
     let advice = "read the log of the hook that has failed; `helm uninstall --no-hooks` removes the release without its hooks";
-    run(world, "helm uninstall", &helm.uninstall()).await.map(drop).map_err(|failure| hint(failure, advice))
+    run(world, "helm uninstall", &helm.uninstall())
+        .await
+        .map(drop)
+        .map_err(|failure| with_hint(failure, advice))
 }
 
 fn belongs_to_set(live: &Value, set: &str) -> bool {

@@ -18,7 +18,7 @@ use super::transient;
 use crate::execute::blocked::ObstacleReporter;
 use crate::objects::AT_ONCE;
 use crate::objects::Live;
-use crate::objects::explain;
+use crate::objects::explain_why_not_ready;
 use crate::port::KubeError;
 use crate::wanted::WantedObject;
 use crate::wanted::WantedSet;
@@ -31,7 +31,7 @@ const FIRST: Duration = Duration::from_millis(250);
 
 /// The objects of a set that report their status. Hooks are left out: they were waited for when they ran, and may be
 /// deleted.
-pub fn telling(set: &WantedSet) -> Vec<&WantedObject> {
+pub fn list_objects_with_status(set: &WantedSet) -> Vec<&WantedObject> {
     let lasting = set.objects.iter().filter(|wanted| !Hook::is(&wanted.object));
     lasting.filter(|wanted| has_status(&wanted.id.kind)).collect()
 }
@@ -89,7 +89,7 @@ async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(Str
     while let Some((id, object, live)) = all.next().await {
         match live.map_err(|error| from_kube(&format!("reading {id}"), &error))? {
             Some(live) => {
-                if let Some(why) = explain(world, id, &live).await {
+                if let Some(why) = explain_why_not_ready(world, id, &live).await {
                     return Ok(Some((why, has_failed(id, &live))));
                 }
                 if let Some(why) = unserved(world, id, &live).await? {

@@ -34,7 +34,7 @@ use crate::execute::failure::from_kube;
 use crate::execute::failure::permanent;
 use crate::execute::failure::run;
 use crate::execute::failure::transient;
-use crate::objects::explain;
+use crate::objects::explain_why_not_ready;
 use crate::objects::read_object;
 use crate::objects::release::Revisions;
 use crate::objects::release::forget_release;
@@ -297,7 +297,7 @@ impl Deployment<'_> {
             self.release.hooks.iter().filter_map(|hook| ObjectId::of(hook).ok()).filter(is_running).collect();
         for id in &hooks {
             if let Ok(Some(live)) = self.read_live(id).await
-                && let Some(why) = explain(self.world, id, &live).await
+                && let Some(why) = explain_why_not_ready(self.world, id, &live).await
             {
                 return Some(why);
             }

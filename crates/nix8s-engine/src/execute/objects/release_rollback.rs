@@ -36,7 +36,8 @@ pub async fn settle_or_roll_back(
     hold: &mut ObstacleReporter,
 ) -> StepResult {
     if let Some(limit) = wait {
-        match ready::until_ready(apply.world, &ready::telling(apply.set), limit, hold).await {
+        match ready::until_ready(apply.world, &ready::list_objects_with_status(apply.set), limit, hold).await
+        {
             Ok(()) => {}
             Err(Unready::Late(why)) => return Err(fail_release(apply, kept, why).await),
             Err(Unready::Other(failure)) => return Err(failure),
@@ -75,7 +76,7 @@ fn index_objects(stored: &StoredRevision, namespace: &str) -> Result<BTreeMap<St
     let with_key = |object| {
         let mut id = ObjectId::of(&object).ok()?;
         id.namespace.take_if(|own| own == namespace);
-        Some((crate::wanted::name(&id), object))
+        Some((crate::wanted::format_unversioned_name(&id), object))
     };
     Ok(objects.into_iter().filter_map(with_key).collect())
 }

@@ -27,7 +27,7 @@ use crate::world::World;
 const EARLIER_MAX: usize = 512 * 1024;
 
 /// What the objects are before these changes. Those that an interrupted upgrade has changed already stay as it found them.
-pub async fn earlier(
+pub async fn read_earlier_objects(
     world: &World,
     before: &Inventory,
     set: &WantedSet,

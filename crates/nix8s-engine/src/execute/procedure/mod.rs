@@ -30,7 +30,7 @@ pub async fn run_action(
     action: &Action,
     hold: &mut ObstacleReporter,
 ) -> StepResult {
-    let result = dispatch_action(world, access::machine(world, name)?, action, hold).await;
+    let result = dispatch_action(world, access::find_machine(world, name)?, action, hold).await;
     if action.records_end() {
         return result;
     }
@@ -70,16 +70,16 @@ async fn dispatch_action(
         Action::FetchKubeconfig => authorities::save_kubeconfig(world, machine).await,
         Action::StageAuthorities(goal) => authorities::stage_next(world, machine, *goal).await,
         Action::CopyAuthorities(source) => {
-            authorities::copy_staged(world, access::machine(world, source)?, machine).await
+            authorities::copy_staged(world, access::find_machine(world, source)?, machine).await
         }
         Action::TakeAuthorities => run("replacing the CAs", k0s::install_authorities(machine)).await,
         Action::StartK0s => run("starting k0s", k0s::verify_kubelet_login(machine)).await,
         Action::RenewCertificates(leader) => {
-            restart::renew_certificates(world, machine, access::machine(world, leader)?).await
+            restart::renew_certificates(world, machine, access::find_machine(world, leader)?).await
         }
         Action::RenewKubelet => kubelet::renew_certificate(world, machine).await.map(|()| None),
         // The system has not changed, so a failure must not roll it back.
-        Action::CheckHealth(system) => gates::check(world, &machine.name, system, hold)
+        Action::CheckHealth(system) => gates::wait_until_healthy(world, &machine.name, system, hold)
             .await
             .map_err(|failure| failure::permanent(failure.message)),
         Action::PublishAuthorities => authorities::publish_in_cluster(world, machine).await,

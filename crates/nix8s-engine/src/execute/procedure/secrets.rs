@@ -21,9 +21,9 @@ use nix8s_core::tool::on_node;
 
 use super::run_step;
 use crate::execute::StepResult;
-use crate::execute::failure::hint;
 use crate::execute::failure::permanent;
 use crate::execute::failure::run;
+use crate::execute::failure::with_hint;
 use crate::observe::survey::has_saved_token;
 use crate::supplies::DecryptedSecrets;
 use crate::world::World;
@@ -41,7 +41,7 @@ fn require_token(world: &World) -> Result<&Value, Failure> {
 }
 
 fn explain_missing(secret: &Secret) -> Failure {
-    hint(permanent(format!("the secret {secret} does not exist")), "`nix8s secrets generate` creates it")
+    with_hint(permanent(format!("the secret {secret} does not exist")), "`nix8s secrets generate` creates it")
 }
 
 pub async fn replace_server_token(world: &World, machine: &Machine) -> StepResult {

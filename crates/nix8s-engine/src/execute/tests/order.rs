@@ -175,7 +175,7 @@ async fn the_first_request_to_stop_lets_running_steps_finish() {
     let world = fakes.world(cluster(Distribution::K3s, &["w1"]));
     fakes.api.set("w1", node("u1"));
     let plan = plan(&[(copy("w1"), &[]), (Effect::Cordon { machine: name("w1") }, &[0])]);
-    let (stopper, mut stop) = stop::pair();
+    let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         stopper.ask();
@@ -190,7 +190,7 @@ async fn a_step_that_hangs_is_reported_every_minute_and_abandoned_soon_after_a_s
     let fakes = Fakes::new();
     fakes.exec.on("nix copy", [Reply::Hangs]);
     let world = fakes.world(cluster(Distribution::K3s, &["w1"]));
-    let (stopper, mut stop) = stop::pair();
+    let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(130)).await;
         stopper.ask();
@@ -208,7 +208,7 @@ async fn the_second_request_to_stop_drops_running_steps() {
     fakes.exec.on("nix copy", [Reply::Hangs]);
     let world = fakes.world(cluster(Distribution::K3s, &["w1"]));
     let plan = plan(&[(copy("w1"), &[])]);
-    let (stopper, mut stop) = stop::pair();
+    let (stopper, mut stop) = stop::channel();
     let ask = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         stopper.ask();

@@ -23,24 +23,25 @@ const NOT_VERIFIED: &str = "invalid peer certificate";
 ///
 /// # Errors
 /// When the API server does not answer, so that nothing is known.
-pub async fn check(kept: Option<&[u8]>, cluster: &Cluster) -> Result<KubeconfigSeen, KubeError> {
+pub async fn check_kubeconfig(kept: Option<&[u8]>, cluster: &Cluster) -> Result<KubeconfigSeen, KubeError> {
     let Some(kept) = kept else { return Ok(KubeconfigSeen::Missing) };
     let server = std::str::from_utf8(kept).ok().and_then(|text| kubeconfig::server_in(text).ok());
-    let names = |machine: &&Machine| server.is_some() && kubeconfig::server(cluster, machine) == server;
+    let names =
+        |machine: &&Machine| server.is_some() && kubeconfig::choose_server_url(cluster, machine) == server;
     let Some(named) = cluster.managed_control_planes().find(names) else {
         return Ok(moved(kept, cluster).await);
     };
     let Ok(client) = client::from_kubeconfig(kept, None).await else { return Ok(KubeconfigSeen::Stale) };
     match ask(client).await {
         Ok(_) => Ok(KubeconfigSeen::Works),
-        Err(why) => match failure::of("list of nodes", &why) {
+        Err(why) => match failure::classify_error("list of nodes", &why) {
             KubeError::NotAccepted { .. } | KubeError::Forbidden { .. } => Ok(KubeconfigSeen::Stale),
             // The certificate is from another authority: the kubeconfig's cluster no longer exists.
             KubeError::NotReached { why } if why.contains(NOT_VERIFIED) => Ok(KubeconfigSeen::Stale),
             // Other servers may answer: the caller asks them too, and then knows whether to fetch a kubeconfig for
             // another one.
             KubeError::NotReached { .. } | KubeError::Unreachable | KubeError::Refused { .. }
-                if kubeconfig::servers(cluster).len() > 1 =>
+                if kubeconfig::list_server_urls(cluster).len() > 1 =>
             {
                 Ok(KubeconfigSeen::Away(named.name.clone()))
             }
@@ -59,7 +60,7 @@ async fn moved(kept: &[u8], cluster: &Cluster) -> KubeconfigSeen {
         Ok(client) => ask(client).await.is_ok(),
         Err(_) => false,
     };
-    let wanted = kubeconfig::servers(cluster);
+    let wanted = kubeconfig::list_server_urls(cluster);
     let wanted = join_all(wanted.iter().map(|server| answers(Some(server))));
     let (is_there, still_works) = tokio::join!(wanted, answers(None));
     match still_works && !is_there.contains(&true) {

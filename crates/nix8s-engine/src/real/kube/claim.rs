@@ -20,11 +20,15 @@ const NAMESPACE: &str = "kube-system";
 const NAME: &str = "nix8s";
 
 fn failed(why: &Error) -> KubeError {
-    failure::of("the Lease kube-system/nix8s", why)
+    failure::classify_error("the Lease kube-system/nix8s", why)
 }
 
 /// Takes or renews the Lease, unless another run has it.
-pub(super) async fn take(client: &Client, me: &str, outlived: Option<&str>) -> Result<Claimed, KubeError> {
+pub(super) async fn take_lease(
+    client: &Client,
+    me: &str,
+    outlived: Option<&str>,
+) -> Result<Claimed, KubeError> {
     let api: Api<Lease> = Api::namespaced(client.clone(), NAMESPACE);
     let mut conflicts = 0;
     loop {

@@ -36,7 +36,8 @@ pub enum NoClient {
 /// # Errors
 /// When the kubeconfig cannot be read, or refers to other files, to programs, or to an unverified connection.
 pub async fn from_kubeconfig(text: &[u8], elsewhere: Option<&str>) -> Result<Client, NoClient> {
-    let wrong = |why: &dyn std::error::Error| NoClient::NotAKubeconfig(super::failure::chain(why));
+    let wrong =
+        |why: &dyn std::error::Error| NoClient::NotAKubeconfig(super::failure::format_error_chain(why));
     let text = std::str::from_utf8(text).map_err(|why| wrong(&why))?;
     let kubeconfig = Kubeconfig::from_yaml(text).map_err(|why| wrong(&why))?;
     let context = kubeconfig.current_context.as_ref().ok_or(NoClient::Lacks("current-context"))?;

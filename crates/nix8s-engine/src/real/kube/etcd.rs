@@ -39,14 +39,17 @@ enum Removal {
 pub async fn remove_member(client: &Client, name: &MachineName) -> Result<(), KubeError> {
     let api: Api<Node> = Api::all(client.clone());
     loop {
-        let found = api.get(name.as_str()).await.map_err(|why| failure::of(&node::called(name), &why))?;
-        match removal(&node::annotations(&found)) {
+        let found = api
+            .get(name.as_str())
+            .await
+            .map_err(|why| failure::classify_error(&node::describe_node(name), &why))?;
+        match removal(&node::read_annotations(&found)) {
             Removal::Done => return Ok(()),
             Removal::Asked => {}
             Removal::NotAsked => {
                 // If the answer about an earlier member stayed, k3s would withdraw this request once.
                 let ask = json!({ "metadata": { "annotations": { REMOVE: "true", REMOVED: null } } });
-                node::change(client, name, |_| Some(ask.clone())).await?;
+                node::update_node(client, name, |_| Some(ask.clone())).await?;
             }
         }
         tokio::time::sleep(POLL).await;

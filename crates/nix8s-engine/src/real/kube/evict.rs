@@ -24,7 +24,7 @@ const NAMESPACE_ENDS: &str = "NamespaceTerminating";
 const OTHER_UID: &[&str] = &["the UID in the precondition", "UID in precondition"];
 
 /// Requests a pod's eviction once.
-pub async fn evict(client: &Client, pod: &Pod) -> Result<Evicted, KubeError> {
+pub async fn evict_pod(client: &Client, pod: &Pod) -> Result<Evicted, KubeError> {
     if pod.ending {
         // Evicting it again would count as a second disruption for its budget.
         return Ok(Evicted::Gone);
@@ -47,7 +47,7 @@ fn answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, KubeError>
     let status = match asked {
         Ok(_) => return Ok(Evicted::Going),
         Err(Error::Api(status)) => status,
-        Err(why) => return Err(failure::of("pod", &why)),
+        Err(why) => return Err(failure::classify_error("pod", &why)),
     };
     let cause = |wanted: &str| {
         let causes = status.details.iter().flat_map(|details| &details.causes);
@@ -68,7 +68,10 @@ fn answer(pod: &Pod, asked: Result<Status, Error>) -> Result<Evicted, KubeError>
 }
 
 fn refused(pod: &Pod, status: &Status) -> KubeError {
-    failure::of(&format!("pod {}/{}", pod.namespace, pod.name), &Error::Api(Box::new(status.clone())))
+    failure::classify_error(
+        &format!("pod {}/{}", pod.namespace, pod.name),
+        &Error::Api(Box::new(status.clone())),
+    )
 }
 
 /// The budget's name in a message such as `The disruption budget web needs 2 healthy pods and has 2 currently`; if

@@ -6,13 +6,13 @@ use kube::core::Status;
 use crate::port::KubeError;
 
 /// The result of a failed request about `what`.
-pub fn of(what: &str, error: &Error) -> KubeError {
+pub fn classify_error(what: &str, error: &Error) -> KubeError {
     match error {
         Error::Api(status) => refused(what, status),
         // Without credentials, the request is not sent.
-        Error::Auth(why) => KubeError::NotReached { why: chain(why) },
+        Error::Auth(why) => KubeError::NotReached { why: format_error_chain(why) },
         other if was_connected(other) => KubeError::Unreachable,
-        other => KubeError::NotReached { why: chain(other) },
+        other => KubeError::NotReached { why: format_error_chain(other) },
     }
 }
 
@@ -45,7 +45,7 @@ fn was_connected(error: &Error) -> bool {
 }
 
 /// An error and its causes in one line, without repetitions.
-pub fn chain(error: &dyn std::error::Error) -> String {
+pub fn format_error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(cause) = next {

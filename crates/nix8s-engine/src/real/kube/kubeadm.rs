@@ -10,10 +10,12 @@ use super::failure;
 use crate::port::KubeError;
 
 /// The version and the API's address from its ClusterConfiguration, if there is one.
-pub async fn says(client: &Client) -> Result<(Option<Version>, Option<String>), KubeError> {
+pub async fn read_version_and_endpoint(
+    client: &Client,
+) -> Result<(Option<Version>, Option<String>), KubeError> {
     let api: Api<ConfigMap> = Api::namespaced(client.clone(), "kube-system");
     let found = api.get_opt("kubeadm-config").await;
-    let found = found.map_err(|why| failure::of("ConfigMap kube-system/kubeadm-config", &why))?;
+    let found = found.map_err(|why| failure::classify_error("ConfigMap kube-system/kubeadm-config", &why))?;
     let text = found.and_then(|map| map.data?.remove("ClusterConfiguration"));
     let configuration = text.and_then(|text| serde_saphyr::from_str::<Value>(&text).ok());
     let value = |key: &str| configuration.as_ref()?[key].as_str();

@@ -28,10 +28,14 @@ use crate::port::KubeError;
 /// First it removes labels and annotations and changes taints; then it applies labels and annotations, together with
 /// the annotation that lists what nix8s manages. If a run ends in between, that list names too much, and the next plan
 /// corrects it.
-pub async fn set(client: &Client, name: &MachineName, patch: &MetadataPatch) -> Result<(), KubeError> {
-    node::change(client, name, |node| removal(node, patch)).await?;
+pub async fn patch_node_metadata(
+    client: &Client,
+    name: &MachineName,
+    patch: &MetadataPatch,
+) -> Result<(), KubeError> {
+    node::update_node(client, name, |node| removal(node, patch)).await?;
     let api: Api<Node> = Api::all(client.clone());
-    let failed = |why: &Error| failure::of(&node::called(name), why);
+    let failed = |why: &Error| failure::classify_error(&node::describe_node(name), why);
     let node = api.get(name.as_str()).await.map_err(|why| failed(&why))?;
     let Some(applied) = applied(&node, patch) else { return Ok(()) };
     let applied = Patch::Apply(&applied);
@@ -70,12 +74,14 @@ fn removal(node: &Node, patch: &MetadataPatch) -> Option<Value> {
 
 /// All taints of a node after a change; `None` if they do not change.
 fn taints(node: &Node, patch: &MetadataPatch) -> Option<Vec<Value>> {
-    let there: BTreeSet<String> = node::taints(node).iter().map(node::text).collect();
+    let there: BTreeSet<String> = node::read_taints(node).iter().map(node::format_taint).collect();
     let added: Vec<&String> = patch.add_taints.iter().filter(|taint| !there.contains(*taint)).collect();
     if added.is_empty() && patch.remove_taints.is_disjoint(&there) {
         return None;
     }
-    let stay = node::taints(node).iter().filter(|taint| !patch.remove_taints.contains(&node::text(taint)));
+    let stay = node::read_taints(node)
+        .iter()
+        .filter(|taint| !patch.remove_taints.contains(&node::format_taint(taint)));
     Some(stay.map(|taint| json!(taint)).chain(added.into_iter().map(|text| parsed(text))).collect())
 }
 
@@ -96,7 +102,7 @@ fn applied(node: &Node, patch: &MetadataPatch) -> Option<Value> {
     if !is_set(&patch.labels) && !is_set(&patch.annotations) {
         return None;
     }
-    let mut notes = node::annotations(node);
+    let mut notes = node::read_annotations(node);
     if let Some(Some(note)) = patch.annotations.get(MANAGED_ANNOTATION) {
         notes.insert(MANAGED_ANNOTATION.to_owned(), note.clone());
     }
@@ -133,7 +139,7 @@ fn values(
 /// Whether a conflict is only about values that nix8s set before and a user has changed by hand, or about roles, which kubeadm
 /// labels with empty values.
 fn are_managed(status: &Status, node: &Node) -> bool {
-    let managed = Managed::of(&node::annotations(node));
+    let managed = Managed::of(&node::read_annotations(node));
     let labels = managed.labels.iter().map(|key| format!(".metadata.labels.{key}"));
     let annotations = managed.annotations.iter().map(|key| format!(".metadata.annotations.{key}"));
     let note = format!(".metadata.annotations.{MANAGED_ANNOTATION}");

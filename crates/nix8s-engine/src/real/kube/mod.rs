@@ -43,7 +43,7 @@ use crate::port::Objects;
 use crate::port::Pod;
 use crate::port::Store;
 use crate::state::layout::KUBECONFIG;
-pub use check::check;
+pub use check::check_kubeconfig;
 
 /// Objects in one response: kubectl's value. A node with its images takes about ten kilobytes.
 const PAGE: u32 = 500;
@@ -135,7 +135,7 @@ impl Api {
         let text = self.store.read(KUBECONFIG).ok()??;
         let ask = async |server: &String| {
             let client = client::from_kubeconfig(&text, Some(server)).await.ok()?;
-            let nodes = node::all(&client).await.ok()?;
+            let nodes = node::list_nodes(&client).await.ok()?;
             Some((KeptClient { client, kubeconfig: text.clone(), server: Some(server.clone()) }, nodes))
         };
         let all: FuturesUnordered<_> = self.servers.iter().map(ask).collect();
@@ -148,7 +148,7 @@ impl Api {
 #[async_trait]
 impl Kube for Api {
     async fn inspect(&self) -> Result<ApiSeen, KubeError> {
-        let nodes = match node::all(&self.client().await?).await {
+        let nodes = match node::list_nodes(&self.client().await?).await {
             // An error can also come from an API server that has lost its etcd, so the others are tried as well.
             Err(why) if self.is_served_elsewhere() => self.nodes_elsewhere().await.ok_or(why)?,
             answer => answer?,
@@ -156,13 +156,16 @@ impl Kube for Api {
         // Versions of k3s and k0s contain their names.
         let is_kubeadm =
             nodes.values().any(|node| node.version.build.is_none() && node.version != Version::NONE);
-        let (kubeadm, endpoint) =
-            if is_kubeadm { kubeadm::says(&self.client().await?).await? } else { (None, None) };
+        let (kubeadm, endpoint) = if is_kubeadm {
+            kubeadm::read_version_and_endpoint(&self.client().await?).await?
+        } else {
+            (None, None)
+        };
         Ok(ApiSeen { nodes, kubeadm, endpoint, ..ApiSeen::default() })
     }
 
     async fn node(&self, node: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
-        node::one(&self.client().await?, node).await
+        node::find_node(&self.client().await?, node).await
     }
 
     async fn volumes_in_use(&self, node: &MachineName) -> Result<usize, KubeError> {
@@ -182,12 +185,12 @@ impl Kube for Api {
     }
 
     async fn pods(&self, node: &MachineName) -> Result<Vec<Pod>, KubeError> {
-        pod::on(&self.client().await?, node).await
+        pod::list_pods_to_evict(&self.client().await?, node).await
     }
 
     async fn evict(&self, pod: &Pod) -> Result<Evicted, KubeError> {
         let _turn = self.evictions.acquire().await.expect("it is never closed");
-        evict::evict(&self.client().await?, pod).await
+        evict::evict_pod(&self.client().await?, pod).await
     }
 
     async fn delete_node(&self, node: &MachineName, uid: &str) -> Result<(), KubeError> {
@@ -195,7 +198,7 @@ impl Kube for Api {
     }
 
     async fn set_metadata(&self, node: &MachineName, patch: &MetadataPatch) -> Result<(), KubeError> {
-        metadata::set(&self.client().await?, node, patch).await
+        metadata::patch_node_metadata(&self.client().await?, node, patch).await
     }
 
     async fn remove_etcd_member(&self, node: &MachineName) -> Result<(), KubeError> {
@@ -203,13 +206,13 @@ impl Kube for Api {
     }
 
     async fn claim(&self, me: &str, outlived: Option<&str>) -> Result<Claimed, KubeError> {
-        match claim::take(&self.client().await?, me, outlived).await {
+        match claim::take_lease(&self.client().await?, me, outlived).await {
             // While a control plane restarts, others would take the Lease over.
             Err(why @ (KubeError::Unreachable | KubeError::NotReached { .. }))
                 if self.is_served_elsewhere() =>
             {
                 self.nodes_elsewhere().await.ok_or(why)?;
-                claim::take(&self.client().await?, me, outlived).await
+                claim::take_lease(&self.client().await?, me, outlived).await
             }
             answer => answer,
         }

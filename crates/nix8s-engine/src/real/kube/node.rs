@@ -48,15 +48,15 @@ const TAINTS_OF_KUBERNETES: &[&str] = &[
 
 /// Every node whose name could be a machine's. The API server must not answer from its cache (`resourceVersion=0`),
 /// because the next observation has to include the changes of a run.
-pub async fn all(client: &Client) -> Result<BTreeMap<MachineName, NodeSeen>, KubeError> {
+pub async fn list_nodes(client: &Client) -> Result<BTreeMap<MachineName, NodeSeen>, KubeError> {
     let api: Api<Node> = Api::all(client.clone());
     let mut seen = BTreeMap::new();
     let mut page = ListParams::default().limit(PAGE);
     loop {
-        let list = api.list(&page).await.map_err(|why| failure::of("list of nodes", &why))?;
+        let list = api.list(&page).await.map_err(|why| failure::classify_error("list of nodes", &why))?;
         for node in &list.items {
             if let Ok(name) = node.metadata.name.as_deref().unwrap_or_default().parse() {
-                seen.insert(name, self::seen(node)?);
+                seen.insert(name, self::parse_node_status(node)?);
             }
         }
         match list.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -67,8 +67,8 @@ pub async fn all(client: &Client) -> Result<BTreeMap<MachineName, NodeSeen>, Kub
 }
 
 /// The node with this name, if it exists.
-pub async fn one(client: &Client, name: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
-    get(client, name).await?.as_ref().map(seen).transpose()
+pub async fn find_node(client: &Client, name: &MachineName) -> Result<Option<NodeSeen>, KubeError> {
+    get(client, name).await?.as_ref().map(parse_node_status).transpose()
 }
 
 /// How many attached volumes the kubelet of a node reports as mounted.
@@ -79,12 +79,12 @@ pub async fn volumes_in_use(client: &Client, name: &MachineName) -> Result<usize
 
 async fn get(client: &Client, name: &MachineName) -> Result<Option<Node>, KubeError> {
     let api: Api<Node> = Api::all(client.clone());
-    api.get_opt(name.as_str()).await.map_err(|why| failure::of(&called(name), &why))
+    api.get_opt(name.as_str()).await.map_err(|why| failure::classify_error(&describe_node(name), &why))
 }
 
 /// Marks a node as unschedulable and as cordoned by `owner`, unless another user cordoned it.
 pub async fn cordon(client: &Client, name: &MachineName, owner: &str) -> Result<(), KubeError> {
-    change(client, name, |node| match cordoned(node) {
+    update_node(client, name, |node| match cordoned(node) {
         Cordon::Foreign => None,
         Cordon::None | Cordon::Managed => Some(json!({
             "metadata": { "annotations": { CORDON_ANNOTATION: owner } },
@@ -96,8 +96,8 @@ pub async fn cordon(client: &Client, name: &MachineName, owner: &str) -> Result<
 
 /// Removes our cordon, or only our annotation if another user has removed the cordon.
 pub async fn uncordon(client: &Client, name: &MachineName) -> Result<(), KubeError> {
-    change(client, name, |node| {
-        let noted = annotations(node).contains_key(CORDON_ANNOTATION);
+    update_node(client, name, |node| {
+        let noted = read_annotations(node).contains_key(CORDON_ANNOTATION);
         match cordoned(node) {
             Cordon::Foreign => None,
             Cordon::None if !noted => None,
@@ -112,7 +112,7 @@ pub async fn uncordon(client: &Client, name: &MachineName) -> Result<(), KubeErr
 
 /// Cordons a node in the user's name, or removes such a cordon.
 pub async fn set_paused(client: &Client, name: &MachineName, paused: bool) -> Result<(), KubeError> {
-    change(client, name, |node| match (paused, annotations(node).contains_key(PAUSED_ANNOTATION)) {
+    update_node(client, name, |node| match (paused, read_annotations(node).contains_key(PAUSED_ANNOTATION)) {
         (true, _) => Some(json!({
             "metadata": { "annotations": { PAUSED_ANNOTATION: "true", CORDON_ANNOTATION: null } },
             "spec": { "unschedulable": true },
@@ -132,7 +132,7 @@ pub async fn delete(client: &Client, name: &MachineName, uid: &str) -> Result<()
     let only = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
     match api.delete(name.as_str(), &DeleteParams::default().preconditions(only)).await {
         Ok(_) => Ok(()),
-        Err(why) => match failure::of(&called(name), &why) {
+        Err(why) => match failure::classify_error(&describe_node(name), &why) {
             KubeError::NotFound { .. } => Ok(()),
             other => Err(other),
         },
@@ -141,7 +141,7 @@ pub async fn delete(client: &Client, name: &MachineName, uid: &str) -> Result<()
 
 /// Reads a node, lets `decide` choose a change (`None`: nothing), and applies it if the node has not changed since;
 /// otherwise reads it again.
-pub async fn change(
+pub async fn update_node(
     client: &Client,
     name: &MachineName,
     decide: impl Fn(&Node) -> Option<Value>,
@@ -150,24 +150,27 @@ pub async fn change(
     let parameters = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
     let mut conflicts = 0;
     loop {
-        let node = api.get(name.as_str()).await.map_err(|why| failure::of(&called(name), &why))?;
+        let node = api
+            .get(name.as_str())
+            .await
+            .map_err(|why| failure::classify_error(&describe_node(name), &why))?;
         let Some(mut patch) = decide(&node) else { return Ok(()) };
         patch["metadata"]["resourceVersion"] = json!(node.metadata.resource_version);
         match api.patch(name.as_str(), &parameters, &Patch::Merge(&patch)).await {
             Ok(_) => return Ok(()),
             Err(Error::Api(status)) if status.code == 409 && conflicts < CONFLICTS_MAX => conflicts += 1,
-            Err(why) => return Err(failure::of(&called(name), &why)),
+            Err(why) => return Err(failure::classify_error(&describe_node(name), &why)),
         }
     }
 }
 
 /// The node's description in error messages.
-pub fn called(name: &MachineName) -> String {
+pub fn describe_node(name: &MachineName) -> String {
     format!("node {name}")
 }
 
 /// A node's annotations.
-pub fn annotations(node: &Node) -> BTreeMap<String, String> {
+pub fn read_annotations(node: &Node) -> BTreeMap<String, String> {
     node.metadata.annotations.clone().unwrap_or_default()
 }
 
@@ -175,7 +178,7 @@ pub fn annotations(node: &Node) -> BTreeMap<String, String> {
 ///
 /// # Errors
 /// When its kubelet has not reported its version yet: such a node must not count as missing.
-pub fn seen(node: &Node) -> Result<NodeSeen, KubeError> {
+pub fn parse_node_status(node: &Node) -> Result<NodeSeen, KubeError> {
     let labels = node.metadata.labels.clone().unwrap_or_default();
     let status = node.status.as_ref();
     let kubelet =
@@ -202,14 +205,14 @@ pub fn seen(node: &Node) -> Result<NodeSeen, KubeError> {
         })?,
         control_plane: labels.contains_key(CONTROL_PLANE),
         labels,
-        annotations: annotations(node),
-        taints: taints(node).iter().filter(|taint| !is_of_kubernetes(taint)).map(text).collect(),
+        annotations: read_annotations(node),
+        taints: read_taints(node).iter().filter(|taint| !is_of_kubernetes(taint)).map(format_taint).collect(),
     })
 }
 
 fn cordoned(node: &Node) -> Cordon {
     let unschedulable = node.spec.as_ref().and_then(|spec| spec.unschedulable).unwrap_or_default();
-    match (unschedulable, annotations(node).contains_key(CORDON_ANNOTATION)) {
+    match (unschedulable, read_annotations(node).contains_key(CORDON_ANNOTATION)) {
         (false, _) => Cordon::None,
         (true, true) => Cordon::Managed,
         (true, false) => Cordon::Foreign,
@@ -225,7 +228,7 @@ fn version(text: &str) -> Version {
 }
 
 /// A node's taints.
-pub fn taints(node: &Node) -> &[Taint] {
+pub fn read_taints(node: &Node) -> &[Taint] {
     node.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default()
 }
 
@@ -234,7 +237,7 @@ fn is_of_kubernetes(taint: &Taint) -> bool {
 }
 
 /// A taint in kubectl's notation: `key=value:Effect`, `key:Effect`.
-pub fn text(taint: &Taint) -> String {
+pub fn format_taint(taint: &Taint) -> String {
     match taint.value.as_deref() {
         Some(value) if !value.is_empty() => format!("{}={value}:{}", taint.key, taint.effect),
         _ => format!("{}:{}", taint.key, taint.effect),

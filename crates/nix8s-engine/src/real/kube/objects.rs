@@ -48,7 +48,7 @@ impl super::Api {
             }
             Err(Error::Discovery(_)) => return Ok(None),
             Err(Error::Api(status)) if status.code == 404 => return Ok(None),
-            Err(why) => return Err(failure::of(&called(kind), &why)),
+            Err(why) => return Err(failure::classify_error(&called(kind), &why)),
         };
         self.kinds().insert(kind.clone(), served.clone());
         Ok(Some(served))
@@ -78,7 +78,7 @@ impl super::Api {
     ) -> Result<(), KubeError> {
         let mut page = ListParams::default().limit(PAGE).labels(labels);
         loop {
-            let list = ask(page.clone()).await.map_err(|why| failure::of(&called(kind), &why));
+            let list = ask(page.clone()).await.map_err(|why| failure::classify_error(&called(kind), &why));
             if let Err(KubeError::NotFound { .. }) = list {
                 self.kinds().remove(kind);
             }
@@ -145,7 +145,8 @@ impl Objects for super::Api {
 
     async fn get(&self, id: &ObjectId) -> Result<Option<Value>, KubeError> {
         let api = self.of_kind(&id.kind, id.namespace.as_deref()).await?;
-        let found = api.get_opt(&id.name).await.map_err(|why| failure::of(&id.to_string(), &why))?;
+        let found =
+            api.get_opt(&id.name).await.map_err(|why| failure::classify_error(&id.to_string(), &why))?;
         Ok(found.as_ref().map(as_json))
     }
 
@@ -159,7 +160,7 @@ impl Objects for super::Api {
             ..PatchParams::default()
         };
         let applied = api.patch(&id.name, &parameters, &Patch::Apply(object)).await;
-        applied.as_ref().map(as_json).map_err(|why| failure::of(&id.to_string(), why))
+        applied.as_ref().map(as_json).map_err(|why| failure::classify_error(&id.to_string(), why))
     }
 
     async fn set_owners(&self, id: &ObjectId, live: &Value, owners: &[Value]) -> Result<(), KubeError> {
@@ -167,7 +168,7 @@ impl Objects for super::Api {
         let version = &live["metadata"]["resourceVersion"];
         let change = json!({ "metadata": { "managedFields": owners, "resourceVersion": version } });
         let changed = api.patch(&id.name, &PatchParams::default(), &Patch::Merge(&change)).await;
-        changed.map(drop).map_err(|why| failure::of(&id.to_string(), &why))
+        changed.map(drop).map_err(|why| failure::classify_error(&id.to_string(), &why))
     }
 
     async fn delete(&self, id: &ObjectId, uid: &str) -> Result<(), KubeError> {
@@ -180,7 +181,7 @@ impl Objects for super::Api {
         match api.delete(&id.name, &parameters).await {
             Ok(_) => Ok(()),
             Err(Error::Api(status)) if status.code == 404 => Ok(()),
-            Err(why) => Err(failure::of(&id.to_string(), &why)),
+            Err(why) => Err(failure::classify_error(&id.to_string(), &why)),
         }
     }
 }

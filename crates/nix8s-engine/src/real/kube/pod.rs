@@ -23,12 +23,12 @@ const MIRROR: &str = "kubernetes.io/config.mirror";
 const CORDONED: &str = "node.kubernetes.io/unschedulable";
 
 /// The pods on a node that a drain has to evict.
-pub async fn on(client: &Client, node: &MachineName) -> Result<Vec<port::Pod>, KubeError> {
+pub async fn list_pods_to_evict(client: &Client, node: &MachineName) -> Result<Vec<port::Pod>, KubeError> {
     let api: Api<Pod> = Api::all(client.clone());
     let mut pods = Vec::new();
     let mut page = ListParams::default().fields(&format!("spec.nodeName={node}")).limit(PAGE);
     loop {
-        let list = api.list(&page).await.map_err(|why| failure::of("list of pods", &why))?;
+        let list = api.list(&page).await.map_err(|why| failure::classify_error("list of pods", &why))?;
         pods.extend(list.items);
         match list.metadata.continue_.filter(|token| !token.is_empty()) {
             Some(token) => page = page.continue_token(&token),
@@ -39,7 +39,8 @@ pub async fn on(client: &Client, node: &MachineName) -> Result<Vec<port::Pod>, K
     let mut there = BTreeSet::new();
     for owner in owners {
         let api: Api<DaemonSet> = Api::namespaced(client.clone(), &owner.namespace);
-        let found = api.get_opt(&owner.name).await.map_err(|why| failure::of("DaemonSet", &why))?;
+        let found =
+            api.get_opt(&owner.name).await.map_err(|why| failure::classify_error("DaemonSet", &why))?;
         if found.is_some_and(|set| set.metadata.uid.as_deref() == Some(&owner.uid)) {
             there.insert(owner);
         }

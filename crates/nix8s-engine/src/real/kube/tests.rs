@@ -101,7 +101,7 @@ fn a_node(version: &str, unschedulable: bool, annotations: &Value) -> Value {
 #[tokio::test]
 async fn an_eviction_names_the_pod_it_is_for() {
     let (client, asked) = server(vec![(201, json!({ "kind": "Status", "status": "Success", "code": 201 }))]);
-    assert_eq!(evict::evict(&client, &web()).await, Ok(Evicted::Going));
+    assert_eq!(evict::evict_pod(&client, &web()).await, Ok(Evicted::Going));
     let (method, path, _, body) = asked.lock().unwrap().remove(0);
     assert_eq!(
         (&*method, path.trim_end_matches(['?', '&'])),
@@ -117,7 +117,7 @@ async fn an_eviction_names_the_pod_it_is_for() {
 #[tokio::test]
 async fn a_pod_that_is_ending_is_not_evicted_again() {
     let (client, asked) = server(Vec::new());
-    assert_eq!(evict::evict(&client, &Pod { ending: true, ..web() }).await, Ok(Evicted::Gone));
+    assert_eq!(evict::evict_pod(&client, &Pod { ending: true, ..web() }).await, Ok(Evicted::Gone));
     assert_eq!(asked.lock().unwrap().len(), 0);
 }
 
@@ -167,7 +167,7 @@ async fn answers_to_evictions_are_interpreted() {
         ),
     ] {
         let (client, asked) = server(vec![answer.clone()]);
-        assert_eq!(evict::evict(&client, &web()).await, expected, "{answer:?}");
+        assert_eq!(evict::evict_pod(&client, &web()).await, expected, "{answer:?}");
         assert_eq!(asked.lock().unwrap().len(), 1, "one request: {answer:?}");
     }
 }
@@ -175,7 +175,7 @@ async fn answers_to_evictions_are_interpreted() {
 #[tokio::test]
 async fn an_overloaded_server_answers_in_plain_text() {
     let (client, _) = server(vec![(429, json!("Too many requests, please try again later.\n"))]);
-    let refused = evict::evict(&client, &web()).await.unwrap_err();
+    let refused = evict::evict_pod(&client, &web()).await.unwrap_err();
     assert!(refused.to_string().contains("Too many requests"), "{refused}");
     assert!(matches!(refused, KubeError::Refused { .. }), "{refused:?}");
 }
@@ -183,10 +183,10 @@ async fn an_overloaded_server_answers_in_plain_text() {
 #[tokio::test]
 async fn a_client_that_is_refused_gets_the_reason() {
     let (client, _) = server(vec![status(401, "Unauthorized", None)]);
-    let refused = node::all(&client).await.unwrap_err();
+    let refused = node::list_nodes(&client).await.unwrap_err();
     assert_eq!(refused.to_string(), "the API server does not accept this kubeconfig: Unauthorized");
     let (client, _) = server(vec![status(504, "Gateway Timeout", None)]);
-    assert_eq!(node::all(&client).await, Err(KubeError::Unreachable));
+    assert_eq!(node::list_nodes(&client).await, Err(KubeError::Unreachable));
 }
 
 #[tokio::test]
@@ -197,7 +197,7 @@ async fn nodes_come_in_pages_and_only_machines_names_count() {
         (200, json!({ "metadata": { "continue": "more" }, "items": [a_node("1", false, &json!({}))] })),
         (200, json!({ "metadata": {}, "items": [other] })),
     ]);
-    let seen = node::all(&client).await.unwrap();
+    let seen = node::list_nodes(&client).await.unwrap();
     assert_eq!(seen.keys().map(ToString::to_string).collect::<Vec<_>>(), ["w1"]);
     let paths: Vec<String> = asked.lock().unwrap().iter().map(|(_, path, ..)| path.clone()).collect();
     assert!(paths[0].contains("limit=500") && !paths[0].contains("resourceVersion"), "{paths:?}");
@@ -232,7 +232,7 @@ async fn another_users_cordon_is_not_changed() {
     node::uncordon(&client, &name("w1")).await.unwrap();
     assert_eq!(asked.lock().unwrap().len(), 1);
     let (client, _) = server(theirs());
-    assert_eq!(node::one(&client, &name("w1")).await.unwrap().unwrap().cordon, Cordon::Foreign);
+    assert_eq!(node::find_node(&client, &name("w1")).await.unwrap().unwrap().cordon, Cordon::Foreign);
 }
 
 #[tokio::test]
@@ -248,7 +248,7 @@ async fn a_pause_is_a_cordon_of_the_user_and_only_that_is_removed() {
     assert_eq!(body, expected);
     let paused = || a_node("7", true, &json!({ "nix8s.io/paused": "true" }));
     let (client, _) = server(vec![(200, paused())]);
-    assert!(node::one(&client, &name("w1")).await.unwrap().unwrap().is_paused());
+    assert!(node::find_node(&client, &name("w1")).await.unwrap().unwrap().is_paused());
     let (client, asked) = server(vec![(200, paused()), (200, paused())]);
     node::set_paused(&client, &name("w1"), false).await.unwrap();
     assert_eq!(asked.lock().unwrap().pop().unwrap().3["spec"], json!({ "unschedulable": null }));
@@ -293,7 +293,7 @@ async fn a_label_of_another_owner_is_not_taken_over() {
         labels: [("tier".to_owned(), Some("a".to_owned()))].into(),
         ..MetadataPatch::default()
     };
-    let refused = metadata::set(&client, &name("w1"), &patch).await.unwrap_err();
+    let refused = metadata::patch_node_metadata(&client, &name("w1"), &patch).await.unwrap_err();
     assert!(refused.to_string().contains("conflict with \"helm\""), "{refused}");
     let (_, path, kind, _) = asked.lock().unwrap().pop().unwrap();
     assert!(path.contains("fieldManager=nix8s") && !path.contains("force"), "{path}");
@@ -303,7 +303,7 @@ async fn a_label_of_another_owner_is_not_taken_over() {
 #[tokio::test]
 async fn pods_are_asked_for_by_node() {
     let (client, asked) = server(vec![(200, json!({ "metadata": {}, "items": [] }))]);
-    assert_eq!(pod::on(&client, &name("w1")).await, Ok(Vec::new()));
+    assert_eq!(pod::list_pods_to_evict(&client, &name("w1")).await, Ok(Vec::new()));
     let (_, path, ..) = asked.lock().unwrap().remove(0);
     assert!(path.starts_with("/api/v1/pods?") && path.contains("fieldSelector=spec.nodeName%3Dw1"), "{path}");
 }
@@ -352,9 +352,12 @@ async fn the_version_and_address_of_the_cluster_are_read_from_kubeadm() {
     missing.1["reason"] = "NotFound".into();
     let answers = vec![(200, map), missing, status(403, "no", None)];
     let (client, asked) = server(answers);
-    assert_eq!(kubeadm::says(&client).await, Ok(("v1.35.12".parse().ok(), Some("10.0.0.5:6443".to_owned()))));
-    assert_eq!(kubeadm::says(&client).await, Ok((None, None)));
-    assert!(kubeadm::says(&client).await.is_err(), "that is no answer");
+    assert_eq!(
+        kubeadm::read_version_and_endpoint(&client).await,
+        Ok(("v1.35.12".parse().ok(), Some("10.0.0.5:6443".to_owned())))
+    );
+    assert_eq!(kubeadm::read_version_and_endpoint(&client).await, Ok((None, None)));
+    assert!(kubeadm::read_version_and_endpoint(&client).await.is_err(), "that is no answer");
     assert_eq!(asked.lock().unwrap()[0].1, "/api/v1/namespaces/kube-system/configmaps/kubeadm-config");
 }
 

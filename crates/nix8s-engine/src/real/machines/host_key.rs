@@ -71,7 +71,7 @@ impl Machines {
 
     async fn take_down(&self, target: &Target<'_>, lines: &str) -> Result<(), NotAccepted> {
         let path = self.ways.known_hosts()?;
-        let _held = path.parent().map(file::hold).transpose()?;
+        let _held = path.parent().map(file::lock_directory).transpose()?;
         if path.exists() {
             let pattern = known_hosts::format_host_pattern(target.ssh, target.host);
             let forget = known_hosts::remove_host(&pattern, &path.display().to_string());

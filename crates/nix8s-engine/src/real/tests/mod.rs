@@ -183,7 +183,7 @@ async fn a_program_that_has_to_finish_something_outlives_a_killed_nix8s() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         let mut waited = false;
-        assert_eq!(leftover::end(&*store, || waited = true).unwrap(), 1);
+        assert_eq!(leftover::end_leftover_programs(&*store, || waited = true).unwrap(), 1);
         waited
     });
     let Output { status, stdout, stderr } = output.unwrap();
@@ -210,7 +210,7 @@ async fn the_next_nix8s_ends_programs_that_a_killed_one_left() {
     let (output, ()) = tokio::join!(running, async {
         let recorded = is_on_record.await;
         // The next nix8s does this, which did not start the program.
-        assert_eq!((recorded.len(), leftover::end(&*store, || {}).unwrap()), (1, 1));
+        assert_eq!((recorded.len(), leftover::end_leftover_programs(&*store, || {}).unwrap()), (1, 1));
     });
     assert_eq!(output.unwrap().status, 7);
     assert!(directory.path().join("tidied").exists());
@@ -218,5 +218,5 @@ async fn the_next_nix8s_ends_programs_that_a_killed_one_left() {
     // A process id that another process has by now is not touched.
     let other = std::process::id();
     store.write(&format!("{}/{other}", layout::RUNNING), b"1").unwrap();
-    assert_eq!(leftover::end(&*store, || {}).unwrap(), 0);
+    assert_eq!(leftover::end_leftover_programs(&*store, || {}).unwrap(), 0);
 }

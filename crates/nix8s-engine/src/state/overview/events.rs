@@ -21,8 +21,8 @@ use super::ErrorOverview;
 use super::HeldOverview;
 use super::MachineOverview;
 use super::Overview;
-use super::stage::begun;
-use super::stage::done;
+use super::stage::stage_after;
+use super::stage::stage_during;
 
 impl Overview {
     /// Updates the overview with a later event, if the event changes a machine's stage.
@@ -47,14 +47,14 @@ impl Overview {
                     machine.role.is_none() || machine.leaves || machine.stage == Stage::Draining
                 };
                 let leaves = self.machine(effect).is_some_and(leaves);
-                self.moves(effect, begun(effect, leaves), event.at);
+                self.moves(effect, stage_during(effect, leaves), event.at);
                 // The machine no longer waits for its turn.
                 let is_over =
                     |wait: &Wait| wait.machine.is_some() && wait.machine.as_ref() == effect.machine();
                 self.waits.retain(|wait| !(is_over(wait) && wait.cause.ends() == ResolvedBy::Time));
             }
             What::Done { effect, .. } => {
-                self.moves(effect, done(effect), event.at);
+                self.moves(effect, stage_after(effect), event.at);
                 if let Effect::Procedure { action: ProcedureAction::Record(record), .. } = effect {
                     self.take_in_record(record);
                 }

@@ -5,7 +5,7 @@ use nix8s_core::effect::EffectKind;
 use nix8s_core::lifecycle::Stage;
 
 /// The stage of a machine while a step runs, if the step determines it; `leaves`: whether the machine is being removed.
-pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
+pub(super) fn stage_during(effect: &Effect, leaves: bool) -> Option<Stage> {
     if let Effect::Procedure { action, .. } = effect {
         return action.ends_membership().then_some(Stage::Joining);
     }
@@ -54,7 +54,7 @@ pub(super) fn begun(effect: &Effect, leaves: bool) -> Option<Stage> {
 }
 
 /// The stage of a machine after a step, if the step determines it.
-pub(super) fn done(effect: &Effect) -> Option<Stage> {
+pub(super) fn stage_after(effect: &Effect) -> Option<Stage> {
     match effect.kind() {
         EffectKind::Install | EffectKind::Adopt => Some(Stage::Provisioned),
         EffectKind::Init | EffectKind::Join => Some(Stage::Joined),

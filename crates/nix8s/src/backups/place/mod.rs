@@ -118,7 +118,9 @@ impl BackupPlace<'_> {
         // An empty download may leave the file alone, and the file has the copy from the previous destination.
         std::fs::write(scratch, "").map_err(explain)?;
         let is_intact = match self.get(name, scratch) {
-            Ok(()) => archive::digest(scratch).map_err(explain)? == archive::digest(file).map_err(explain)?,
+            Ok(()) => {
+                archive::hash_file(scratch).map_err(explain)? == archive::hash_file(file).map_err(explain)?
+            }
             // The policy of a bucket may allow a service to write backups, but not to read them.
             Err(error) if error.message.contains("AccessDenied") => {
                 let size = std::fs::metadata(file).map_err(explain)?.len();

@@ -11,7 +11,7 @@ use crate::error::Exit;
 use crate::json::backups::BackupShowOutput;
 use crate::output::Format;
 use crate::report::json::VERSION;
-use crate::report::status::date;
+use crate::report::status::format_date;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -51,7 +51,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         opened.name,
         manifest.cluster,
         manifest.distribution,
-        date(manifest.at),
+        format_date(manifest.at),
         manifest.machine,
         manifest.kubernetes,
         backups::format_size(held.etcd),

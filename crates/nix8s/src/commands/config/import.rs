@@ -17,10 +17,10 @@ use crate::json::project::ConfigImportOutput;
 use crate::operations::import::read_document;
 use crate::output::Detail;
 use crate::output::Format;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::diagnostic;
 use crate::report::json::VERSION;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::note;
 
 const EXAMPLES: &str = "\
@@ -84,7 +84,7 @@ pub fn run(cx: &Cx<'_>, args: &ImportArgs) -> Result<Exit, CliError> {
     };
     let text = format!(
         "# Imported from {} ({}). `nix8s validate` shows what may be worth a second look.\n{}",
-        clean(&source.name),
+        escape_controls(&source.name),
         from.design().as_str(),
         yaml::render_document(&imported.document)
     );
@@ -129,15 +129,15 @@ fn summary(imported: &Imported) -> String {
     let machines = clusters.map_or(0, |clusters| clusters.values().map(of).sum());
     let what = format!(
         "Imported {} with {}",
-        count(clusters.map_or(0, serde_json::Map::len), "cluster"),
-        count(machines, "machine")
+        pluralise(clusters.map_or(0, serde_json::Map::len), "cluster"),
+        pluralise(machines, "machine")
     );
     let noted = match imported.notes.len() {
         0 => "everything was converted".to_owned(),
         1 => "check the note above".to_owned(),
         more => format!("check the {more} notes above"),
     };
-    let wrong = match diagnostic::counts(&imported.problems) {
+    let wrong = match diagnostic::format_counts(&imported.problems) {
         None => String::new(),
         Some(counts) => format!("; the result has {counts} to fix first"),
     };

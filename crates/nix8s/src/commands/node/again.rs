@@ -192,7 +192,7 @@ pub fn reinstall(cx: &Cx<'_>, args: &ReinstallArgs) -> Result<Exit, CliError> {
             let text = format!(
                 "will be removed from its cluster by the next apply, which erases {} and installs it again; \
                  `nix8s node reinstall {} --undo` cancels that",
-                words::scope(scope).trim_end_matches(','),
+                words::describe_erase_scope(scope).trim_end_matches(','),
                 found.machine
             );
             print_request(cx, &found, "reinstall", &text);

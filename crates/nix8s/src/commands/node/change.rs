@@ -71,7 +71,7 @@ pub fn replace(cx: &Cx<'_>, args: &ReplaceArgs) -> Result<Exit, CliError> {
     let ReplaceArgs { node } = args;
     let found = catch_up::find_machine(cx, node)?;
     ensure_configured(&found)?;
-    write_marker(cx, &found, |state| marker::delete(state, &found.machine, Leaving::Replaced))?;
+    write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, Leaving::Replaced))?;
     let text = format!(
         "will be replaced by the next apply: the old machine is removed from the cluster, and the new one is \
          installed and joins; `nix8s node undelete {}` cancels that",
@@ -110,7 +110,7 @@ fn mark_for_removal(cx: &Cx<'_>, node: &str, lost: bool) -> Result<Exit, CliErro
             ),
         )
     };
-    write_marker(cx, &found, |state| marker::delete(state, &found.machine, leaving))?;
+    write_marker(cx, &found, |state| marker::mark_for_removal(state, &found.machine, leaving))?;
     print_request(cx, &found, "marked-for-removal", &text);
     let (here, cluster) = (known_clusters::list_configured_names(cx), found.cluster.name.as_str());
     if !here.is_empty() && !here.contains(cluster) {
@@ -128,7 +128,7 @@ pub fn undelete(cx: &Cx<'_>, args: &UndeleteArgs) -> Result<Exit, CliError> {
 
 fn withdraw_removal(cx: &Cx<'_>, node: &str) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
-    write_marker(cx, &found, |state| marker::undelete(state, &found.machine))?;
+    write_marker(cx, &found, |state| marker::withdraw_removal(state, &found.machine))?;
     print_request(
         cx,
         &found,

@@ -21,7 +21,7 @@ use crate::error::Exit;
 use crate::json::machines::NodeShowOutput;
 use crate::output::Format;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::event;
 use crate::report::json::VERSION;
 use crate::report::status;
@@ -56,9 +56,9 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
     let found = catch_up::find_machine(cx, node)?;
     let unreadable = |error| state_dir::explain_io_error(&found.cluster.state, error);
     let store = &*found.cluster.state;
-    let config = store.read(&layout::config(&found.machine)).map_err(unreadable)?;
+    let config = store.read(&layout::config_path(&found.machine)).map_err(unreadable)?;
     let config: Option<Configured> = config.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let marked = store.read(&layout::delete(&found.machine)).map_err(unreadable)?.is_some();
+    let marked = store.read(&layout::delete_marker_path(&found.machine)).map_err(unreadable)?.is_some();
     let history =
         state_dir::read_history(&found.cluster.state)?.machines.remove(&found.machine).unwrap_or_default();
     let mut asked = Vec::new();
@@ -67,7 +67,7 @@ pub fn run(cx: &Cx<'_>, args: &ShowArgs) -> Result<Exit, CliError> {
         format!("the next apply rolls out its system again{by}")
     }));
     asked.extend(history.reinstall.map(|_| "the next apply erases it and installs it again".to_owned()));
-    let is_about_others = |event: &Event| event::machine(&event.what) != Some(&found.machine);
+    let is_about_others = |event: &Event| event::find_machine(&event.what) != Some(&found.machine);
     let events = NewestEvents::open(store)
         .map_err(unreadable)?
         .filter(|event| !event.as_ref().is_ok_and(is_about_others));
@@ -109,12 +109,12 @@ fn text(
     let is = &found.overview.machines[&found.machine];
     let mut out = String::new();
     let mut line = |name: &str, value: String| {
-        let _ = writeln!(out, "  {} {}", paint.dim(format_args!("{name:12}")), clean(&value));
+        let _ = writeln!(out, "  {} {}", paint.dim(format_args!("{name:12}")), escape_controls(&value));
     };
     line("cluster", found.cluster.name.to_string());
     let role = is.role.map_or("has left the configuration".to_owned(), |role| role.to_string());
     line("role", is.joined_as.map_or_else(|| role.clone(), |joined| format!("{joined}, to become {role}")));
-    line("stage", format!("{}, since {}", is.stage, status::date(is.since)));
+    line("stage", format!("{}, since {}", is.stage, status::format_date(is.since)));
     if let Some(machine) = machine {
         let address = machine.ssh.host.clone().unwrap_or_else(|| "not known yet".to_owned());
         line("address", format!("{}@{address}:{}", machine.ssh.user, machine.ssh.port));
@@ -152,7 +152,7 @@ fn text(
     if !events.is_empty() {
         let _ = writeln!(text, "\n  {}", paint.bold("last events"));
         for event in events {
-            let _ = writeln!(text, "    {}", event::line(event, paint));
+            let _ = writeln!(text, "    {}", event::render_line(event, paint));
         }
     }
     text

@@ -15,7 +15,7 @@ use crate::json::clusters::OperatorPlanOutput;
 use crate::operator::list::list_clusters;
 use crate::output::Format;
 use crate::output::Paint;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::json::VERSION;
 
 const EXAMPLES: &str = "\
@@ -70,13 +70,13 @@ fn text(cluster: &KubernetesCluster, paint: Paint) -> String {
     if let Some(ready) =
         ready.filter(|it| !["WaitingForApproval", "Working", "Waiting"].contains(&it.reason.as_str()))
     {
-        let _ = writeln!(out, "  {}", clean(&ready.message));
+        let _ = writeln!(out, "  {}", escape_controls(&ready.message));
     }
     for (title, lines) in [("now", &plan.steps), ("blocked", &plan.blocked)] {
         if !lines.is_empty() {
             let _ = writeln!(out, "\n  {}", paint.bold(title));
             for line in lines {
-                let _ = writeln!(out, "    {}", clean(line));
+                let _ = writeln!(out, "    {}", escape_controls(line));
             }
         }
     }

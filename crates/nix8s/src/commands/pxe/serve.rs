@@ -74,7 +74,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
         file::make_directory(&state).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not make {}", state.display())).because(error)
         })?;
-        cx.out.data(&unit::render_unit("", vec![state, project], systemd::boot)?);
+        cx.out.data(&unit::render_unit("", vec![state, project], systemd::render_boot_unit)?);
         return Ok(Exit::Done);
     }
     let files = files.clone().map_or_else(|| server::locate_boot_directory(cx), Ok)?;
@@ -88,7 +88,7 @@ pub fn run(cx: &Cx<'_>, args: &ServeArgs) -> Result<Exit, CliError> {
     begin(cx, &fleet, &keeper);
     keeper.serve_page(cx, *listen)?;
     let stop = signal::stop_on_signal(|_| {})?;
-    systemd::began();
+    systemd::notify_ready();
     keeper.run_until(
         cx,
         || stop.level() != Level::Go,

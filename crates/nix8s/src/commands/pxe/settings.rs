@@ -65,6 +65,6 @@ pub fn run(cx: &Cx<'_>, args: &SettingsArgs) -> Result<Exit, CliError> {
         DhcpServer::Isc => Other::Isc,
         DhcpServer::Windows => Other::Windows,
     };
-    cx.out.data(&advice::settings(other, interface.ip(), fleet.pxe.http_port, &loaders));
+    cx.out.data(&advice::render_server_settings(other, interface.ip(), fleet.pxe.http_port, &loaders));
     Ok(Exit::Done)
 }

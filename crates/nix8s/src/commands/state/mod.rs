@@ -22,9 +22,9 @@ use crate::operations::migrate::record_migration;
 use crate::operations::migrate::refuse_existing_state;
 use crate::output::Detail;
 use crate::output::Format;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::json::VERSION;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::note;
 
 const EXAMPLES: &str = "\
@@ -123,13 +123,13 @@ fn show(cx: &Cx<'_>, cluster: &Cluster, dir: &Path, migration: &Migration, done:
     }
     let unknown = cluster.machines.keys().filter(|name| !machines.contains_key(*name)).count();
     if unknown > 0 {
-        let more = count(unknown, "machine");
+        let more = pluralise(unknown, "machine");
         cx.out.say(&format!("It has no record of {more} in the configuration: nix8s treats them as new."));
     }
     if cx.out.detail == Detail::Quiet {
         return;
     }
-    let dir = clean(&dir.display().to_string());
+    let dir = escape_controls(&dir.display().to_string());
     cx.out.say(&if done {
         format!("Imported. {dir} was not changed; `nix8s plan` shows the next steps.")
     } else {

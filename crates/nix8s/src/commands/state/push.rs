@@ -12,7 +12,7 @@ use crate::error::CliError;
 use crate::error::Exit;
 use crate::operator::names::parse_resource_name;
 use crate::operator::push::push_cluster;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -65,7 +65,7 @@ pub fn run(cx: &Cx<'_>, args: &PushArgs) -> Result<Exit, CliError> {
     access::refuse_simulated(cx, "state push")?;
     let (cluster, aside) =
         push_cluster(cx, args.cluster.as_deref(), &args.namespace, args.repository().as_ref())?;
-    let machines = count(cluster.machines.len(), "machine");
+    let machines = pluralise(cluster.machines.len(), "machine");
     cx.out.data(&format!("The operator now manages {} and {machines}.\n", cluster.name));
     cx.out.say(&format!(
         "The former state is in {}. Remove the cluster from this configuration.",

@@ -63,7 +63,7 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
         Format::Json => cx.out.json(&StatusOutput { version: VERSION, clusters: &overviews, gone }),
         Format::Text if overviews.is_empty() => known_clusters::print_no_state(cx),
         Format::Text => {
-            cx.out.report(&shown(cx, &overviews));
+            cx.out.report(&render_overviews(cx, &overviews));
             gone.iter().for_each(|gone| cx.out.report(&format!("\n{}", gone.format_line())));
         }
     }
@@ -71,7 +71,7 @@ pub fn run(cx: &Cx<'_>, args: &StatusArgs) -> Result<Exit, CliError> {
 }
 
 /// Formats overviews as text.
-pub fn shown(cx: &Cx<'_>, overviews: &[Overview]) -> String {
+pub fn render_overviews(cx: &Cx<'_>, overviews: &[Overview]) -> String {
     // In a simulation, the time is that of the last observation.
     let now = (!cx.global.simulate).then(Timestamp::now);
     let render = |overview: &Overview| status::render(overview, now, cx.out.detail, cx.out.paint);

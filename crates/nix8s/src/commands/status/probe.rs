@@ -4,10 +4,10 @@ use futures_util::future::join;
 use nix8s_core::approval::Approval;
 use nix8s_core::plan::Wait;
 use nix8s_engine::execute::Answer;
-use nix8s_engine::execute::ask_gates;
+use nix8s_engine::execute::run_health_checks_once;
 use nix8s_engine::observe::survey::find_unfinished_procedure;
 
-use super::shown;
+use super::render_overviews;
 use crate::context::Cx;
 use crate::context::environment;
 use crate::context::project;
@@ -17,7 +17,7 @@ use crate::error::Exit;
 use crate::json::clusters::ClusterHealth;
 use crate::json::clusters::ProbeOutput;
 use crate::output::Format;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::gates;
 use crate::report::json::VERSION;
 
@@ -33,7 +33,8 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
         let history = state_dir::read_history(&state)?;
         let asked = environment::build_runtime(cx.global)?.block_on(async {
             let world = environment::open_read_only(cx, &cluster, &state, Approval::default())?;
-            let (asked, record) = join(ask_gates(&world, &history), find_unfinished_procedure(&world)).await;
+            let (asked, record) =
+                join(run_health_checks_once(&world, &history), find_unfinished_procedure(&world)).await;
             unfinished.extend(record.as_ref().map(Wait::for_unfinished));
             Ok(asked)
         })?;
@@ -53,7 +54,7 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
             });
         }
         Format::Text => {
-            let mut text = shown(cx, &overviews);
+            let mut text = render_overviews(cx, &overviews);
             for (cluster, asked) in &all {
                 if !text.is_empty() {
                     text.push('\n');
@@ -61,7 +62,11 @@ pub fn run(cx: &Cx<'_>, cluster: Option<&str>) -> Result<Exit, CliError> {
                 text.push_str(&gates::render(cluster, asked, cx.out.detail, cx.out.paint));
             }
             for wait in &unfinished {
-                text.push_str(&format!("\n{} {}\n", cx.out.paint.red("blocked:"), clean(&wait.text)));
+                text.push_str(&format!(
+                    "\n{} {}\n",
+                    cx.out.paint.red("blocked:"),
+                    escape_controls(&wait.text)
+                ));
             }
             cx.out.report(&text);
         }

@@ -39,7 +39,7 @@ fn show(cx: &Cx<'_>, before: Option<&[Overview]>, after: &[Overview]) {
     let text = if after.is_empty() {
         "There is no state yet; the first `apply` will appear here.\n".to_owned()
     } else {
-        super::shown(cx, after)
+        super::render_overviews(cx, after)
     };
     if io::stdout().is_terminal() {
         let foot = cx.out.paint.dim("Updated with every change; Ctrl-C only stops this display.");
@@ -50,7 +50,7 @@ fn show(cx: &Cx<'_>, before: Option<&[Overview]>, after: &[Overview]) {
     match before {
         None => cx.out.data(&text),
         Some(before) => {
-            for line in change::lines(before, after, cx.out.paint) {
+            for line in change::render_lines(before, after, cx.out.paint) {
                 cx.out.data(&format!("{line}\n"));
             }
         }

@@ -11,8 +11,8 @@ use crate::operations::validate::ValidationCheck;
 use crate::operations::validate::check_fleet;
 use crate::output::Detail;
 use crate::output::Format;
-use crate::output::clean;
-use crate::report::names::count;
+use crate::output::escape_controls;
+use crate::report::names::pluralise;
 
 /// Checks all clusters and prints the results. `document` is the JSON of the plain validation.
 pub fn run(cx: &Cx<'_>, fleet: &Fleet, document: &ValidateOutput<'_>) -> Result<Exit, CliError> {
@@ -39,14 +39,17 @@ fn describe(cx: &Cx<'_>, checks: &[ValidationCheck]) -> String {
         };
         text.push_str(&format!("{word}  {}: {} {}\n", check.cluster, check.kind, check.name));
         if let Some(message) = &check.message {
-            text.push_str(&format!("{:9}{}\n", "", clean(message)));
+            text.push_str(&format!("{:9}{}\n", "", escape_controls(message)));
         }
     }
     if cx.out.detail != Detail::Quiet {
         let number = |result| checks.iter().filter(|check| check.result == result).count();
         let (passed, failed, skipped) =
             (number(CheckResult::Passed), number(CheckResult::Failed), number(CheckResult::Skipped));
-        text.push_str(&format!("{} passed, {failed} failed, {skipped} skipped.\n", count(passed, "check")));
+        text.push_str(&format!(
+            "{} passed, {failed} failed, {skipped} skipped.\n",
+            pluralise(passed, "check")
+        ));
     }
     text
 }

@@ -73,7 +73,7 @@ pub fn read_flake(flake: &Flake) -> Result<Option<Source>, CliError> {
         cache.filter(|_| cached.is_none() && Path::new(&pinned.directory).join("flake.lock").exists())
     {
         // Without the cache, the next command evaluates again.
-        let _ = file::replace(&[(path, format!("{key}{json}").as_bytes())], Durability::Fsync);
+        let _ = file::replace_private_files(&[(path, format!("{key}{json}").as_bytes())], Durability::Fsync);
     }
     Ok(document.is_object().then(|| Source {
         name: flake.name.clone(),
@@ -103,7 +103,7 @@ fn convert_cluster_config(flake: &Flake, json: &str) -> Result<Source, CliError>
 }
 
 fn evaluate_json(name: &str, command: &Command) -> Result<String, CliError> {
-    real_time::block_on(evaluate::evaluate(command, &real_time::open_local_exec()))?
+    real_time::block_on(evaluate::run_evaluation(command, &real_time::open_local_exec()))?
         .map_err(|source| explain_source_error(SourceError::Flake { name: name.to_owned(), source }))
 }
 

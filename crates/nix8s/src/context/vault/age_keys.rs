@@ -107,7 +107,7 @@ struct Terminal;
 impl age::Callbacks for Terminal {
     fn display_message(&self, message: &str) {
         // A closed terminal must not prevent the decryption.
-        let _ = writeln!(std::io::stderr(), "{}", crate::output::clean(message));
+        let _ = writeln!(std::io::stderr(), "{}", crate::output::escape_controls(message));
     }
 
     fn confirm(&self, _message: &str, _yes: &str, _no: Option<&str>) -> Option<bool> {

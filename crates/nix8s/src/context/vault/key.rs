@@ -87,8 +87,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("key");
         let key = generate_private_key("deploy-key").unwrap();
-        nix8s_engine::real::private::write(&path, &nix8s_core::secret::delivery::File::private(key.clone()))
-            .unwrap();
+        nix8s_engine::real::private::write_new_file(
+            &path,
+            &nix8s_core::secret::delivery::File::private(key.clone()),
+        )
+        .unwrap();
         match std::process::Command::new("ssh-keygen").arg("-y").arg("-f").arg(&path).output() {
             Ok(output) => {
                 let output = String::from_utf8_lossy(&output.stdout);

@@ -241,7 +241,7 @@ impl Vault {
     /// Locks the file; waits while another process changes it.
     pub fn lock(&self) -> Result<Lock, CliError> {
         let directory = self.path.parent().unwrap_or(Path::new("."));
-        file::hold(directory)
+        file::lock_directory(directory)
             .map(|directory| Lock { _directory: directory })
             .map_err(|error| self.explain_write_error(error))
     }
@@ -305,7 +305,7 @@ impl Vault {
         };
         // A link to the file is kept.
         let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
-        file::replace(&[(path, text.as_bytes())], Durability::Fsync)
+        file::replace_private_files(&[(path, text.as_bytes())], Durability::Fsync)
             .map_err(|error| self.explain_write_error(error))?;
         self.trust_host_keys(&publics, None)?;
         Ok(kept)

@@ -9,7 +9,7 @@ use nix8s_core::approval::Approval;
 use nix8s_core::doctor;
 use nix8s_core::history::History;
 use nix8s_core::model::Cluster;
-use nix8s_engine::doctor::ask;
+use nix8s_engine::doctor::gather_facts;
 
 use crate::context::Cx;
 use crate::context::environment;
@@ -28,7 +28,7 @@ pub fn examine_cluster(cx: &Cx<'_>, cluster: &Arc<Cluster>) -> Result<Examined, 
     let runtime = environment::build_runtime(cx.global)?;
     let (world, mut facts) = runtime.block_on(async {
         let world = environment::open_read_only(cx, cluster, &state, Approval::default())?;
-        let facts = ask(&world, history, here).await;
+        let facts = gather_facts(&world, history, here).await;
         Ok::<_, CliError>((world, facts))
     })?;
     facts.needs = needs::evaluate_hardware_needs(cx, &runtime, world, &facts);

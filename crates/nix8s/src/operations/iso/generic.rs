@@ -26,7 +26,7 @@ use crate::context::systems::find_lock_file;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::init::read_template_value;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// Builds the generic image, and returns its path. In a project, the image has the project's revision of nixpkgs.
 pub fn build_generic_image(
@@ -56,7 +56,7 @@ pub fn build_generic_image(
     cx.out.say(&format!(
         "Building the installer for {system}, which takes minutes. These SSH keys can log in as root:"
     ));
-    keys.iter().for_each(|key| cx.out.say(&format!("  {}", clean(&describe_key(key)))));
+    keys.iter().for_each(|key| cx.out.say(&format!("  {}", escape_controls(&describe_key(key)))));
     run_build(&nix::format_directory_url(&directory.display().to_string()), iso::GENERIC, iso::GENERIC)
 }
 

@@ -25,7 +25,7 @@ use crate::context::state_dir;
 use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// Whom an image installs.
 pub struct ImageTarget {
@@ -171,7 +171,7 @@ pub fn confirm_and_write(cx: &Cx<'_>, image: &Path, device: &Path, yes: bool) ->
     if !is_agreed {
         return Err(CliError::new(ErrorKind::Approval, "nothing was written"));
     }
-    cx.out.say(&format!("Writing {} to {what}.", count(size.div_ceil(1_000_000) as usize, "megabyte")));
+    cx.out.say(&format!("Writing {} to {what}.", pluralise(size.div_ceil(1_000_000) as usize, "megabyte")));
     write::write_and_verify(image, device).map_err(|error| {
         CliError::new(ErrorKind::File, format!("could not write the image to {}", device.display()))
             .because(error)

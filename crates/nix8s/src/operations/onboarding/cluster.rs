@@ -25,7 +25,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::init::read_template_value;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::table;
 use crate::report::table::Cell;
 
@@ -161,7 +161,8 @@ fn choose_vip(
 
 fn summarise_cluster(cx: &Cx<'_>, cluster: &NewCluster<'_>) -> String {
     let describe = |member: &NewMember<'_>| {
-        let disk = clean(&format!("{}, which contains {}", member.disk, member.disk.describe_content()));
+        let disk =
+            escape_controls(&format!("{}, which contains {}", member.disk, member.disk.describe_content()));
         [member.name.to_string(), member.candidate.address.addr().to_string(), member.role.to_string(), disk]
             .map(Cell::new)
             .into()

@@ -34,7 +34,7 @@ use crate::context::state_dir;
 use crate::context::systems;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// How many machines are asked at once.
 const PARALLEL: usize = 16;
@@ -108,7 +108,10 @@ pub fn inspect_machines(
         let candidate = match check_candidate(ip, output, origin) {
             Ok(candidate) => candidate,
             Err(error) if origin == Origin::Announced => {
-                cx.out.say(&clean(&format!("Ignoring a machine: {error}. {}", error.hints.join(" "))));
+                cx.out.say(&escape_controls(&format!(
+                    "Ignoring a machine: {error}. {}",
+                    error.hints.join(" ")
+                )));
                 continue;
             }
             Err(error) => return Err(error),

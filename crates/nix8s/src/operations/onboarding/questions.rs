@@ -10,7 +10,7 @@ use crate::context::confirmation::Approver;
 use crate::context::confirmation::prompt_for_answer;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// Chooses the system disk of a machine: the disk that the user has named, the only suitable disk, or the user's choice.
 pub fn choose_disk<'m>(
@@ -26,7 +26,7 @@ pub fn choose_disk<'m>(
     }
     let disks = machine.candidate.list_suitable_disks(rule).map_err(|unfit| explain_unfit(ip, &unfit))?;
     let describe = |disk: &&Disk| {
-        clean(&format!(
+        escape_controls(&format!(
             "{}  {disk}, which contains {}",
             disk.paths.first().map_or("", String::as_str),
             disk.describe_content()

@@ -44,10 +44,10 @@ pub fn edit_secrets(
         CliError::new(ErrorKind::ProgramFailed, "could not open the secrets in an editor").because(error)
     };
     // An editor that was killed has left its file.
-    private::sweep();
+    private::remove_abandoned_directories();
     let private = Private::new().map_err(failed)?;
     let path = private.path().join("secrets.yaml");
-    private::write(&path, &File::private(before.clone())).map_err(failed)?;
+    private::write_new_file(&path, &File::private(before.clone())).map_err(failed)?;
     // From here on, a signal must not end this process before the directory is removed.
     let mut signals = signal::catch_signals(&[SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGHUP]).map_err(failed)?;
     loop {

@@ -99,6 +99,6 @@ pub fn generate_secrets(
 fn has_members(cx: &Cx<'_>, cluster: &ClusterName) -> Result<bool, CliError> {
     let state = state_dir::open_to_read(cx, cluster)?;
     let history =
-        snapshot::read(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?.history;
+        snapshot::read_history(&*state).map_err(|error| state_dir::explain_io_error(&state, error))?.history;
     Ok(history.has_given_secrets())
 }

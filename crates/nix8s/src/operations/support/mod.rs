@@ -20,7 +20,7 @@ use crate::context::vault;
 use crate::context::vault::age;
 use crate::error::CliError;
 use crate::error::ErrorKind;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 
 /// A file in a bundle.
 pub struct Piece {
@@ -70,7 +70,7 @@ pub fn write_bundle(
 
 /// Lists the content of the bundle before it is created, and who can read it.
 fn print_contents(cx: &Cx<'_>, pieces: &[Piece], recipients: &[String], path: &Path) {
-    cx.out.say(&format!("In the bundle, without secrets ({}):", count(pieces.len(), "file")));
+    cx.out.say(&format!("In the bundle, without secrets ({}):", pluralise(pieces.len(), "file")));
     for piece in pieces {
         cx.out.say(&format!("  {:>9}  {}", piece.text.len(), piece.path));
     }

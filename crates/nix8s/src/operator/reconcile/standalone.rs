@@ -103,7 +103,7 @@ impl Operator {
 
     /// Lets an object go that has no machines any more. What belongs to it goes with it.
     pub(super) async fn release_object(&self, about: About<'_>) -> Result<(), KubeError> {
-        state::release(&self.resources, about).await?;
+        state::release_state(&self.resources, about).await?;
         self.resources.tell(about, Tone::Normal, "Released", "Its machines are available.").await;
         self.resources.set_finalizers(about, &about.metadata.finalizers_without(FINALIZER)).await
     }

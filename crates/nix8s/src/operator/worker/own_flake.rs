@@ -38,7 +38,7 @@ pub fn ensure_join_token(
         return Ok(());
     }
     let token = inherited.map_or_else(|| vault::generate_secret(&Secret::Token), Ok)?;
-    file::replace(&[(path, token.expose().as_bytes())], Durability::PageCache)
+    file::replace_private_files(&[(path, token.expose().as_bytes())], Durability::PageCache)
         .map_err(|error| failed().because(error))
 }
 

@@ -283,5 +283,5 @@ fn show_progress(worker: &Worker, message: String) {
 
 fn describe_step(step: &Step) -> String {
     let machine = step.effect.machine().map(|machine| format!("{machine}: ")).unwrap_or_default();
-    format!("{machine}{}", words::effect(&step.effect))
+    format!("{machine}{}", words::describe_effect(&step.effect))
 }

@@ -4,9 +4,9 @@ use std::fmt::Write;
 
 use super::Graph;
 use super::Stroke;
-use crate::output::clean;
+use crate::output::escape_controls;
 
-pub fn dot(graph: &Graph) -> String {
+pub fn render_dot(graph: &Graph) -> String {
     let mut out = String::from("digraph nix8s {\n");
     let _ = writeln!(out, "  label={}; labelloc=t; rankdir=TB; compound=true;", quoted(&graph.title));
     out.push_str("  node [shape=box, style=\"rounded,filled\", fontname=\"sans-serif\"];\n");
@@ -56,7 +56,7 @@ fn quoted(text: &str) -> String {
     let lines: Vec<String> = text
         .split('\n')
         .filter(|line| !line.is_empty())
-        .map(|line| clean(line).replace('\\', "\\\\").replace('"', "\\\""))
+        .map(|line| escape_controls(line).replace('\\', "\\\\").replace('"', "\\\""))
         .collect();
     format!("\"{}\"", lines.join("\\n"))
 }

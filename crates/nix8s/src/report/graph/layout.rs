@@ -33,7 +33,7 @@ struct Position {
 }
 
 /// Lays out boxes of these sizes with arrows between them.
-pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
+pub fn lay_out_boxes(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
     let layers = layers(sizes.len(), edges);
     let mut places: Vec<Position> = sizes
         .iter()
@@ -205,7 +205,7 @@ mod tests {
     fn boxes_never_overlap_and_arrows_lead_downwards() {
         let edges = [(0, 1), (0, 2), (1, 3), (2, 3), (0, 3), (4, 3), (1, 5), (0, 5)];
         let size = (100.0, 40.0);
-        let layout = layout(&[size; 6], &edges);
+        let layout = lay_out_boxes(&[size; 6], &edges);
         for a in 0..6 {
             for b in 0..a {
                 assert!(!overlap(layout.corners[a], layout.corners[b], size), "{a} and {b}");
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn long_arrows_pass_next_to_boxes() {
-        let layout = layout(&[(100.0, 40.0); 3], &[(0, 1), (1, 2), (0, 2)]);
+        let layout = lay_out_boxes(&[(100.0, 40.0); 3], &[(0, 1), (1, 2), (0, 2)]);
         let (x, _) = layout.corners[1];
         let (passing, _) = layout.routes[2][1];
         assert!(passing < x || passing > x + 100.0, "{passing} is inside {x}");
@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn an_empty_graph_and_a_single_box_can_be_laid_out() {
-        assert_eq!(layout(&[], &[]).size, (0.0, 0.0));
-        assert_eq!(layout(&[(10.0, 5.0)], &[]).size, (10.0, 5.0));
+        assert_eq!(lay_out_boxes(&[], &[]).size, (0.0, 0.0));
+        assert_eq!(lay_out_boxes(&[(10.0, 5.0)], &[]).size, (10.0, 5.0));
     }
 }

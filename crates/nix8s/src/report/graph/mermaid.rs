@@ -5,10 +5,10 @@ use std::fmt::Write;
 use super::Graph;
 use super::NodeStyle;
 use super::Stroke;
-use crate::output::clean;
+use crate::output::escape_controls;
 
 /// A graph for a `mermaid` block.
-pub fn mermaid(graph: &Graph) -> String {
+pub fn render_mermaid(graph: &Graph) -> String {
     let mut out = format!("---\ntitle: \"{}\"\n---\nflowchart TB\n", text(&graph.title));
     for (at, item) in graph.items.iter().enumerate() {
         let label = label(&item.title, &item.note);
@@ -48,7 +48,7 @@ fn label(title: &str, note: &str) -> String {
 /// Mermaid's only form of escaping is entities with `#`.
 fn text(text: &str) -> String {
     let mut out = String::new();
-    for c in clean(text).chars() {
+    for c in escape_controls(text).chars() {
         match c {
             '"' | '<' | '>' | '&' | '#' | ';' | '`' | '\\' | '|' => {
                 let _ = write!(out, "#{};", u32::from(c));

@@ -11,9 +11,9 @@ pub mod topology;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-pub use dot::dot;
-pub use mermaid::mermaid;
-pub use svg::svg;
+pub use dot::render_dot;
+pub use mermaid::render_mermaid;
+pub use svg::render_svg;
 
 /// A graph without cycles: items and arrows between them.
 #[derive(Debug, Clone, Serialize, JsonSchema)]

@@ -14,7 +14,7 @@ use super::Item;
 use super::Node;
 use super::NodeStyle;
 use super::Stroke;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::view::View;
 use crate::report::words;
 
@@ -30,7 +30,7 @@ enum When {
 type Alike = (When, EffectKind, Risk, BTreeSet<usize>);
 
 /// The steps of a plan and of its forecast.
-pub fn plan(view: View<'_>) -> Graph {
+pub fn build_plan_graph(view: View<'_>) -> Graph {
     let View { cluster, plan, forecast, .. } = view;
     let mut groups: Vec<(Alike, Vec<&Step>)> = Vec::new();
     let mut known: BTreeMap<Alike, usize> = BTreeMap::new();
@@ -61,12 +61,12 @@ pub fn plan(view: View<'_>) -> Graph {
         before.iter().map(|from| Edge { from: *from, to, label: String::new(), stroke }).collect::<Vec<_>>()
     };
     let edges = groups.iter().enumerate().flat_map(arrows).collect();
-    let mut title = format!("{}: {} now", cluster.name, count(plan.steps.len(), "step"));
+    let mut title = format!("{}: {} now", cluster.name, pluralise(plan.steps.len(), "step"));
     if !forecast.is_empty() {
         title.push_str(&format!(", about {} to follow", forecast.len()));
     }
     if !plan.waits.is_empty() {
-        title.push_str(&format!(", {}", count(plan.waits.len(), "wait")));
+        title.push_str(&format!(", {}", pluralise(plan.waits.len(), "wait")));
     }
     Graph { title, items: groups.iter().map(|(alike, steps)| item(alike, steps)).collect(), edges }
 }
@@ -80,16 +80,16 @@ fn item((when, kind, risk, _): &Alike, steps: &[&Step]) -> Item {
     };
     let later = if *when == When::Later { "later: " } else { "" };
     if let [step] = steps {
-        let note = format!("{later}{}", words::effect(&step.effect));
+        let note = format!("{later}{}", words::describe_effect(&step.effect));
         return Item { title: step.id.clone(), note, nodes: Vec::new(), style };
     }
-    let first = steps.first().map(|step| words::effect(&step.effect)).unwrap_or_default();
-    let same = steps.iter().all(|step| words::effect(&step.effect) == first);
+    let first = steps.first().map(|step| words::describe_effect(&step.effect)).unwrap_or_default();
+    let same = steps.iter().all(|step| words::describe_effect(&step.effect) == first);
     let node = |step: &&Step| Node {
         title: step.effect.machine().map_or_else(|| step.id.clone(), ToString::to_string),
-        note: if same { String::new() } else { words::effect(&step.effect) },
+        note: if same { String::new() } else { words::describe_effect(&step.effect) },
     };
     let note = if same { format!("{later}{first}") } else { later.trim_end_matches(": ").to_owned() };
-    let title = format!("{}: {}", words::verb(*kind), count(steps.len(), "machine"));
+    let title = format!("{}: {}", words::describe_effect_kind(*kind), pluralise(steps.len(), "machine"));
     Item { title, note, nodes: steps.iter().map(node).collect(), style }
 }

@@ -9,7 +9,7 @@ use super::NodeStyle;
 use super::Stroke;
 
 /// Every reconciler, what it writes, and which ones read that.
-pub fn reconcilers() -> Graph {
+pub fn build_reconciler_graph() -> Graph {
     let name = |kind| {
         let value = serde_json::to_value(kind).expect("a unit variant serialises to its name");
         value.as_str().unwrap_or_default().to_owned()

@@ -8,7 +8,7 @@ use super::Graph;
 use super::Item;
 use super::Node;
 use super::Stroke;
-use super::layout::layout;
+use super::layout::lay_out_boxes;
 use crate::report::markup::escape;
 
 /// Widths of a character, with some reserve because every system has other fonts.
@@ -47,10 +47,10 @@ text { fill: #e6edf3; } .note, .label { fill: #9da7b3; } .label { stroke: #0d111
 }";
 
 /// A graph as a drawing.
-pub fn svg(graph: &Graph) -> String {
+pub fn render_svg(graph: &Graph) -> String {
     let sizes: Vec<(f64, f64)> = graph.items.iter().map(size).collect();
     let edges: Vec<(usize, usize)> = graph.edges.iter().map(|edge| (edge.from, edge.to)).collect();
-    let placed = layout(&sizes, &edges);
+    let placed = lay_out_boxes(&sizes, &edges);
     let title = graph.title.width() as f64 * TITLE_CHAR * 1.25;
     let width = placed.size.0.max(title) + 2.0 * MARGIN;
     let height = placed.size.1 + HEAD + 2.0 * MARGIN;

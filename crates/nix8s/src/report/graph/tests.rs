@@ -7,20 +7,20 @@ use nix8s_core::input::load;
 use super::*;
 
 fn reconciler_graph() -> Graph {
-    reconcilers::reconcilers()
+    reconcilers::build_reconciler_graph()
 }
 
 #[test]
 fn the_reconcilers_are_drawn_from_their_table() {
     let graph = reconciler_graph();
-    insta::assert_snapshot!("reconcilers.dot", dot(&graph));
-    insta::assert_snapshot!("reconcilers.mermaid", mermaid(&graph));
-    insta::assert_snapshot!("reconcilers.svg", svg(&graph));
+    insta::assert_snapshot!("reconcilers.dot", render_dot(&graph));
+    insta::assert_snapshot!("reconcilers.mermaid", render_mermaid(&graph));
+    insta::assert_snapshot!("reconcilers.svg", render_svg(&graph));
 }
 
 #[test]
 fn drawings_are_the_same_every_time() {
-    assert_eq!(svg(&reconciler_graph()), svg(&reconciler_graph()));
+    assert_eq!(render_svg(&reconciler_graph()), render_svg(&reconciler_graph()));
 }
 
 #[test]
@@ -38,13 +38,13 @@ fn external_text_is_escaped() {
         items: vec![item(Vec::new()), item(vec![node])],
         edges: vec![Edge { from: 0, to: 1, label: hostile.to_owned(), stroke: Stroke::Solid }],
     };
-    for drawing in [svg(&graph), mermaid(&graph)] {
+    for drawing in [render_svg(&graph), render_mermaid(&graph)] {
         assert!(!drawing.contains("<script"), "{drawing}");
     }
     // An unescaped quote would end the label.
-    let dot = dot(&graph);
+    let dot = render_dot(&graph);
     assert!(!dot.replace("\\\\", "").replace("\\\"", "").contains("\"];x["), "{dot}");
-    assert!(!mermaid(&graph).contains("\"];x["));
+    assert!(!render_mermaid(&graph).contains("\"];x["));
 }
 
 #[test]
@@ -52,8 +52,8 @@ fn a_fleet_is_drawn_by_cluster() {
     let bytes = include_bytes!("../../../../../examples/demo-ha.yaml").to_vec();
     let source = Source { name: "demo-ha.yaml".to_owned(), at: At::Document, bytes };
     let fleet = load(&[source]).fleet.expect("the example is in order");
-    let graph = topology::topology(&fleet, None);
-    insta::assert_snapshot!("topology.dot", dot(&graph));
-    insta::assert_snapshot!("topology.mermaid", mermaid(&graph));
-    insta::assert_snapshot!("topology.svg", svg(&graph));
+    let graph = topology::build_topology_graph(&fleet, None);
+    insta::assert_snapshot!("topology.dot", render_dot(&graph));
+    insta::assert_snapshot!("topology.mermaid", render_mermaid(&graph));
+    insta::assert_snapshot!("topology.svg", render_svg(&graph));
 }

@@ -11,11 +11,11 @@ use super::Item;
 use super::Node;
 use super::NodeStyle;
 use super::Stroke;
-use crate::report::names::count;
-use crate::report::names::natural;
+use crate::report::names::compare_naturally;
+use crate::report::names::pluralise;
 
 /// The clusters of a fleet, or one of them.
-pub fn topology(fleet: &Fleet, only: Option<&str>) -> Graph {
+pub fn build_topology_graph(fleet: &Fleet, only: Option<&str>) -> Graph {
     let mut graph = Graph { title: String::new(), items: Vec::new(), edges: Vec::new() };
     let clusters = fleet.clusters.values().filter(|c| only.is_none_or(|name| c.name.as_str() == name));
     let mut names = Vec::new();
@@ -66,7 +66,7 @@ fn add(graph: &mut Graph, cluster: &Cluster) {
 fn of_role(cluster: &Cluster, role: Role) -> Vec<&Machine> {
     let mut machines: Vec<&Machine> =
         cluster.machines.values().map(|machine| &**machine).filter(|machine| machine.role == role).collect();
-    machines.sort_by(|a, b| natural(a.name.as_str(), b.name.as_str()));
+    machines.sort_by(|a, b| compare_naturally(a.name.as_str(), b.name.as_str()));
     machines
 }
 
@@ -96,7 +96,7 @@ fn group(graph: &mut Graph, cluster: &Cluster, role: Role) -> Option<usize> {
         Role::None => "outside Kubernetes".to_owned(),
         Role::ControlPlane | Role::Worker => format!("{} {}", cluster.distribution, cluster.version),
     };
-    let title = format!("{}: {}", cluster.name, count(machines.len(), noun));
+    let title = format!("{}: {}", cluster.name, pluralise(machines.len(), noun));
     let nodes = machines.iter().map(node).collect();
     Some(push(graph, Item { title, note, nodes, style }))
 }

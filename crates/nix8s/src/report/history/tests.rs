@@ -36,7 +36,7 @@ fn a_step_lasts_from_its_beginning_to_its_end() {
             (50, What::RunEnded { outcome: "converged".to_owned() }),
         ],
     );
-    let runs = runs(&events);
+    let runs = group_into_runs(&events);
     let [run] = runs.as_slice() else { panic!("{runs:?}") };
     assert_eq!(run.outcome.as_deref(), Some("converged"));
     let times: Vec<(i64, i64)> =
@@ -50,7 +50,7 @@ fn steps_of_a_killed_run_have_an_unknown_result() {
     let began = |at| (at, What::RunStarted { command: "apply".to_owned() });
     let mut events = log("r1", vec![began(0), (10, What::Started { effect: cordon() }), (12, What::ApiLost)]);
     events.extend(log("r2", vec![began(100), (101, What::RunEnded { outcome: "converged".to_owned() })]));
-    let runs = runs(&events);
+    let runs = group_into_runs(&events);
     assert_eq!(runs.len(), 2);
     assert_eq!((runs[0].outcome.as_deref(), runs[0].to.as_second()), (None, 12));
     let span = &runs[0].machines.values().next().unwrap()[0];
@@ -76,7 +76,7 @@ fn problems_last_until_their_recorded_end() {
             (50, What::RunEnded { outcome: "converged".to_owned() }),
         ],
     );
-    let runs = runs(&events);
+    let runs = group_into_runs(&events);
     let lasted: Vec<(i64, i64)> = (runs[0].marks.iter())
         .filter_map(|mark| Some((mark.at.as_second(), mark.lasts?.to.as_second())))
         .collect();
@@ -109,7 +109,7 @@ fn a_step_is_blocked_until_that_is_resolved_or_its_run_ends() {
             (40, What::RunEnded { outcome: "waits-outside".to_owned() }),
         ],
     );
-    let runs = runs(&events);
+    let runs = group_into_runs(&events);
     let summaries: Vec<(Cause, i64, i64, bool)> = runs[0]
         .waits
         .iter()
@@ -122,7 +122,7 @@ fn a_step_is_blocked_until_that_is_resolved_or_its_run_ends() {
 fn requests_between_runs_do_not_belong_to_a_run() {
     let mut events = log("r1", vec![(0, What::RunStarted { command: "apply".to_owned() })]);
     events.extend(log("node-retry", vec![(5, What::Retry { machine: "w1".parse().unwrap() })]));
-    let runs = runs(&events);
+    let runs = group_into_runs(&events);
     assert_eq!((runs.len(), runs[1].command.as_str(), runs[1].marks.len()), (2, "node retry", 1));
 }
 
@@ -137,7 +137,9 @@ fn waits_of_an_idle_loop_are_reported() {
             (900, silent),
         ],
     );
-    let summaries: Vec<(String, i64, usize)> =
-        runs(&events).into_iter().map(|run| (run.command, run.to.as_second(), run.waits.len())).collect();
+    let summaries: Vec<(String, i64, usize)> = group_into_runs(&events)
+        .into_iter()
+        .map(|run| (run.command, run.to.as_second(), run.waits.len()))
+        .collect();
     assert_eq!(summaries, [("run".to_owned(), 5, 0), ("run".to_owned(), 900, 1)]);
 }

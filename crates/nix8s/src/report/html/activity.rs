@@ -4,8 +4,8 @@ use nix8s_core::lifecycle::Stage;
 use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 
-use crate::report::names::count;
-use crate::report::names::thousands;
+use crate::report::names::format_thousands;
+use crate::report::names::pluralise;
 
 /// Whether a machine runs another system than the configuration describes.
 pub fn is_outdated(machine: &MachineOverview) -> bool {
@@ -28,7 +28,7 @@ pub fn describe_activity(overview: &Overview, is_running: bool) -> String {
     };
     let ready = staying.iter().filter(|machine| machine.stage == Stage::Ready);
     let done = ready.filter(|machine| !is_old(machine) && !is_outdated(machine)).count();
-    let progress = format!("{} of {}", thousands(done), count(staying.len(), "machine"));
+    let progress = format!("{} of {}", format_thousands(done), pluralise(staying.len(), "machine"));
     let version = &overview.version;
     let (running, pending) = if staying.iter().any(|machine| is_old(machine)) {
         (format!("Upgrading to {version}"), format!("The upgrade to {version} is pending"))
@@ -37,7 +37,7 @@ pub fn describe_activity(overview: &Overview, is_running: bool) -> String {
     } else if staying.iter().any(|machine| is_outdated(machine) || machine.stage == Stage::Updating) {
         ("Updating".to_owned(), "An update is pending".to_owned())
     } else if !leaving.is_empty() {
-        let machines = count(leaving.len(), "machine");
+        let machines = pluralise(leaving.len(), "machine");
         return if is_running {
             format!("Removing {machines}")
         } else {

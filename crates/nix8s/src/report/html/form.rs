@@ -5,12 +5,12 @@ use maud::html;
 use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::MacAddr;
 
-use super::frame;
 use super::prose;
-use crate::output::clean;
+use super::render_document;
+use crate::output::escape_controls;
 use crate::report::html::navigation::Reader;
 use crate::report::html::navigation::render_bar;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::status;
 
 /// Why login is refused: the password would cross the network unencrypted.
@@ -32,7 +32,7 @@ pub struct Login<'a> {
 }
 
 /// The login page.
-pub fn login(login: &Login<'_>) -> String {
+pub fn render_login(login: &Login<'_>) -> String {
     let Login { card, place, refused, is_wrong } = login;
     let body = html! {
         (render_bar(Reader::Anyone))
@@ -55,7 +55,7 @@ pub fn login(login: &Login<'_>) -> String {
             }
         }
     };
-    frame("nix8s: log in", &html! {}, &body)
+    render_document("nix8s: log in", &html! {}, &body)
 }
 
 /// The values in the form for a new machine, and the possible ones.
@@ -107,13 +107,13 @@ pub struct Approval<'a> {
 }
 
 /// The page about a new machine.
-pub fn approval(approval: &Approval<'_>) -> String {
+pub fn render_approval(approval: &Approval<'_>) -> String {
     let Approval { found, choices, change, form, notice } = approval;
     let action = format!("/approve/{}", found.mac);
     let body = html! {
         (render_bar(Reader::LoggedIn(form)))
         main {
-            h1 { (named(found)) }
+            h1 { (describe_hardware(found)) }
             @if let Some(notice) = notice { p.notice.warn-edge { (notice) } }
             (hardware(found))
             h2 { "Configuration" }
@@ -146,11 +146,11 @@ pub fn approval(approval: &Approval<'_>) -> String {
             }
         }
     };
-    frame(&format!("nix8s: approve {}", found.mac), &html! {}, &body)
+    render_document(&format!("nix8s: approve {}", found.mac), &html! {}, &body)
 }
 
 /// A page with an error message.
-pub fn problem(title: &str, lines: &[String], reader: Reader<'_>) -> String {
+pub fn render_problem(title: &str, lines: &[String], reader: Reader<'_>) -> String {
     let body = html! {
         (render_bar(reader))
         main.narrow {
@@ -159,13 +159,13 @@ pub fn problem(title: &str, lines: &[String], reader: Reader<'_>) -> String {
             p { a href="/" { "Back" } }
         }
     };
-    frame(&format!("nix8s: {title}"), &html! {}, &body)
+    render_document(&format!("nix8s: {title}"), &html! {}, &body)
 }
 
 /// The vendor and the product name of a machine, or else its network card.
-pub fn named(found: &AcceptedReport) -> String {
+pub fn describe_hardware(found: &AcceptedReport) -> String {
     let hardware = &found.report.hardware;
-    let name = format!("{} {}", clean(&hardware.vendor), clean(&hardware.product));
+    let name = format!("{} {}", escape_controls(&hardware.vendor), escape_controls(&hardware.product));
     if name.trim().is_empty() { found.mac.to_string() } else { name.trim().to_owned() }
 }
 
@@ -177,27 +177,32 @@ fn hardware(found: &AcceptedReport) -> Markup {
         table.facts {
             tbody {
                 (row("card", &html! { span.mono { (found.mac) } " at " span.mono { (found.ip) } }))
-                (row("processor", &html! { (clean(&it.cpu.model)) ", " (count(it.cpu.cores, "core")) ", " (count(it.cpu.threads, "thread")) }))
+                (row("processor", &html! {
+                    (escape_controls(&it.cpu.model)) ", " (pluralise(it.cpu.cores, "core")) ", " (pluralise(it.cpu.threads, "thread"))
+                }))
                 (row("memory", &html! { (it.memory_gb()) " GB" }))
                 (row("disks", &html! {
                     @if it.disks.is_empty() { "none" }
                     @for disk in &it.disks {
-                        div { (gigabytes(disk.size)) " " (clean(&disk.model)) " " span.soft.mono { (clean(disk.by_id.first().unwrap_or(&disk.device))) } }
+                        div {
+                            (gigabytes(disk.size)) " " (escape_controls(&disk.model)) " "
+                            span.soft.mono { (escape_controls(disk.by_id.first().unwrap_or(&disk.device))) }
+                        }
                     }
                 }))
                 (row("network", &html! {
                     @for nic in &it.nics {
                         div {
-                            span.mono { (clean(&nic.name)) " " (clean(&nic.mac)) }
+                            span.mono { (escape_controls(&nic.name)) " " (escape_controls(&nic.mac)) }
                             @if let Some(speed) = nic.speed { ", " (speed) " Mbit/s" } @else if !nic.link { ", no link" }
                         }
                     }
                 }))
                 @if !it.gpus.is_empty() {
-                    (row("GPU", &html! { @for gpu in &it.gpus { div { (clean(&gpu.vendor)) " " (clean(&gpu.device)) } } }))
+                    (row("GPU", &html! { @for gpu in &it.gpus { div { (escape_controls(&gpu.vendor)) " " (escape_controls(&gpu.device)) } } }))
                 }
-                @if !it.serial.is_empty() { (row("serial number", &html! { (clean(&it.serial)) })) }
-                (row("reported", &html! { (status::date(found.at)) }))
+                @if !it.serial.is_empty() { (row("serial number", &html! { (escape_controls(&it.serial)) })) }
+                (row("reported", &html! { (status::format_date(found.at)) }))
             }
         }
     }
@@ -205,7 +210,7 @@ fn hardware(found: &AcceptedReport) -> Markup {
 
 /// A string as added lines of a diff.
 fn added(text: &str) -> Markup {
-    html! { pre.diff { @for line in text.lines() { ins { "+ " (clean(line)) } } } }
+    html! { pre.diff { @for line in text.lines() { ins { "+ " (escape_controls(line)) } } } }
 }
 
 fn field(name: &str, label: &str, value: &str) -> Markup {

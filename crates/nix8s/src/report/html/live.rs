@@ -8,14 +8,14 @@ use nix8s_boot::reports::AcceptedReport;
 use nix8s_core::model::MacAddr;
 
 use super::Page;
-use super::cluster;
-use super::frame;
-use super::heading;
 use super::history;
 use super::parts;
+use super::render_cluster;
+use super::render_document;
+use super::render_heading;
 use crate::report::html::navigation::Reader;
 use crate::report::html::navigation::render_bar;
-use crate::report::names::count;
+use crate::report::names::pluralise;
 use crate::report::status;
 
 /// The script that updates the page.
@@ -62,7 +62,7 @@ pub struct Boots {
 }
 
 /// The start page.
-pub fn home(home: &Home<'_>) -> String {
+pub fn render_home(home: &Home<'_>) -> String {
     let Home { reader, notice, clusters, unseen, found, boots, wrong } = home;
     let head = html! {
         script src="/live.js" defer {}
@@ -78,7 +78,7 @@ pub fn home(home: &Home<'_>) -> String {
         div #live {
             @if let Some(notice) = notice { p.notice.good-edge role="status" { (super::prose(notice)) } }
             @for wrong in wrong { p.notice.bad-edge { (super::prose(wrong)) } }
-            @if let [one] = clusters.as_slice() { header { (heading(one)) } }
+            @if let [one] = clusters.as_slice() { header { (render_heading(one)) } }
             main {
                 (new(found, *reader))
                 @for name in unseen {
@@ -95,11 +95,11 @@ pub fn home(home: &Home<'_>) -> String {
             }
         }
     };
-    frame(&title, &head, &body)
+    render_document(&title, &head, &body)
 }
 
 /// The page of a single cluster.
-pub fn one(page: &Page<'_>, reader: Reader<'_>) -> String {
+pub fn render_cluster_page(page: &Page<'_>, reader: Reader<'_>) -> String {
     let head = html! {
         script src="/live.js" defer {}
         noscript { meta http-equiv="refresh" content="15"; }
@@ -108,18 +108,18 @@ pub fn one(page: &Page<'_>, reader: Reader<'_>) -> String {
         (render_bar(reader))
         p.notice.bad-edge #lost hidden { "The server does not answer, so this page may be out of date." }
         div #live {
-            header { (heading(page)) }
-            main { (cluster(page)) }
+            header { (render_heading(page)) }
+            main { (render_cluster(page)) }
         }
     };
-    frame(&format!("nix8s: {}", page.overview.cluster), &head, &body)
+    render_document(&format!("nix8s: {}", page.overview.cluster), &head, &body)
 }
 
 fn whole(page: &Page<'_>, boots: &[Boots]) -> Markup {
     html! {
-        (parts::waits(page.overview))
-        (parts::machines(page.overview))
-        (parts::plan(page.overview, page.plan))
+        (parts::render_waits(page.overview))
+        (parts::render_machines(page.overview))
+        (parts::render_plan(page.overview, page.plan))
         (booting(boots))
         (history(page.runs))
     }
@@ -130,9 +130,9 @@ fn part(page: &Page<'_>) -> Markup {
     let last = page.runs.iter().rposition(|run| !run.is_between).unwrap_or(0);
     html! {
         section.cluster {
-            (heading(page))
-            (parts::waits(page.overview))
-            (parts::machines(page.overview))
+            (render_heading(page))
+            (parts::render_waits(page.overview))
+            (parts::render_machines(page.overview))
             (history(page.runs.get(last..).unwrap_or_default()))
             p { a href={ "/clusters/" (page.overview.cluster) } { "Its plan and its recent runs" } }
         }
@@ -146,11 +146,11 @@ fn new(found: &[(&AcceptedReport, Option<String>)], reader: Reader<'_>) -> Marku
             h2 { "New machines" }
             ul.list {
                 @for (found, template) in found.iter().take(UNKNOWN_MAX) {
-                    @let name = super::form::named(found);
+                    @let name = super::form::describe_hardware(found);
                     li.warn-edge {
                         b { (name) } ": " (found.report.hardware)
                         div.soft.small {
-                            span.mono { (found.mac) } " at " span.mono { (found.ip) } ", reported " (status::date(found.at)) ". "
+                            span.mono { (found.mac) } " at " span.mono { (found.ip) } ", reported " (status::format_date(found.at)) ". "
                             @match template {
                                 Some(template) => { "It would be " code { (template) } "." },
                                 None => { "No rule assigns a template to it." },
@@ -185,7 +185,7 @@ fn booting(boots: &[Boots]) -> Markup {
             (boots_table(&first))
             @if !rest.is_empty() {
                 details data-is="boots" {
-                    summary { "From their own disks: " (count(rest.len(), "machine")) }
+                    summary { "From their own disks: " (pluralise(rest.len(), "machine")) }
                     (boots_table(&rest))
                 }
             }
@@ -207,7 +207,7 @@ fn boots_table(boots: &[&Boots]) -> Markup {
                             td data-is="because" { (super::prose(why)) }
                             td data-is="last asked" {
                                 @match asked {
-                                    Some((at, got)) => { (status::date(*at)) ", got " (super::prose(got)) },
+                                    Some((at, got)) => { (status::format_date(*at)) ", got " (super::prose(got)) },
                                     None => span.soft { "not yet" },
                                 }
                             }

@@ -25,11 +25,11 @@ use nix8s_core::plan::Step;
 use nix8s_core::value::size::format_duration;
 use nix8s_engine::state::overview::Overview;
 
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::history::End;
 use crate::report::history::Run;
-use crate::report::names::count;
-use crate::report::names::thousands;
+use crate::report::names::format_thousands;
+use crate::report::names::pluralise;
 use crate::report::status;
 use crate::report::waits;
 
@@ -64,25 +64,25 @@ pub struct Planned<'a> {
 }
 
 /// The page as a self-contained file.
-pub fn page(page: &Page<'_>) -> String {
+pub fn render_standalone_page(page: &Page<'_>) -> String {
     let policy = "default-src 'none'; style-src 'unsafe-inline'";
     let head = html! {
         meta http-equiv="Content-Security-Policy" content=(policy);
         meta name="referrer" content="no-referrer";
     };
     let title = format!("nix8s: {}", page.overview.cluster);
-    frame(
+    render_document(
         &title,
         &head,
         &html! {
-            header { (heading(page)) }
-            main { (cluster(page)) }
+            header { (render_heading(page)) }
+            main { (render_cluster(page)) }
         },
     )
 }
 
 /// A document with the style of all pages.
-pub fn frame(title: &str, head: &Markup, body: &Markup) -> String {
+pub fn render_document(title: &str, head: &Markup, body: &Markup) -> String {
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -101,13 +101,13 @@ pub fn frame(title: &str, head: &Markup, body: &Markup) -> String {
 }
 
 /// The name and the key figures of a cluster.
-pub fn heading(page: &Page<'_>) -> Markup {
+pub fn render_heading(page: &Page<'_>) -> Markup {
     let Page { overview, runs, is_simulated, .. } = page;
     html! {
         h1 { (overview.cluster) }
         p.activity { (activity::describe_activity(overview, runs.last().is_some_and(|run| run.is_under_way))) }
         p.soft {
-            (overview.distribution) " " (status::format_versions(overview)) ", as of " (status::date(overview.at))
+            (overview.distribution) " " (status::format_versions(overview)) ", as of " (status::format_date(overview.at))
             @if *is_simulated { ". These machines are simulated." }
         }
         @if let Some(wait) = overview.waits.iter().find(|wait| wait.cause == Cause::Unfinished) {
@@ -116,18 +116,19 @@ pub fn heading(page: &Page<'_>) -> Markup {
         (cards(overview, runs))
         @if let Some(first) = runs.first().filter(|_| page.has_earlier_runs) {
             p.soft {
-                "This page covers the runs since " (status::date(first.from)) ". " code { "nix8s report --run all" } " also has the earlier runs."
+                "This page covers the runs since " (status::format_date(first.from)) ". "
+                code { "nix8s report --run all" } " also has the earlier runs."
             }
         }
     }
 }
 
 /// The state of a cluster, its plan, and its history.
-pub fn cluster(page: &Page<'_>) -> Markup {
+pub fn render_cluster(page: &Page<'_>) -> Markup {
     html! {
-        (parts::waits(page.overview))
-        (parts::machines(page.overview))
-        (parts::plan(page.overview, page.plan))
+        (parts::render_waits(page.overview))
+        (parts::render_machines(page.overview))
+        (parts::render_plan(page.overview, page.plan))
         (history(page.runs))
     }
 }
@@ -146,7 +147,7 @@ fn cards(overview: &Overview, runs: &[Run]) -> Markup {
     }
     // Machines that have left are still shown, but do not count as missing.
     let all = overview.machines.len() - in_stage(Stage::Gone);
-    let blocked = waits::different(overview.waits.iter().filter(|wait| waits::needs_user(wait)));
+    let blocked = waits::count_distinct(overview.waits.iter().filter(|wait| waits::needs_user(wait)));
     let noun =
         |number: usize, one: &str, many: &str| if number == 1 { one.to_owned() } else { many.to_owned() };
     let card = |number: String, words: String, class: &str| {
@@ -154,11 +155,15 @@ fn cards(overview: &Overview, runs: &[Run]) -> Markup {
     };
     html! {
         div.cards {
-            (card(format!("{} of {}", thousands(ready), thousands(all)), "machines ready".to_owned(), if ready == all { "good" } else { "warn" }))
-            (card(thousands(blocked), noun(blocked, "thing needs you", "things need you"), if blocked > 0 { "warn" } else { "" }))
-            (card(thousands(count), noun(count, "run", "runs"), ""))
-            (card(thousands(done), noun(done, "step done", "steps done"), ""))
-            (card(thousands(failed), noun(failed, "step failed", "steps failed"), if failed == 0 { "" } else { "bad" }))
+            (card(
+                format!("{} of {}", format_thousands(ready), format_thousands(all)),
+                "machines ready".to_owned(),
+                if ready == all { "good" } else { "warn" },
+            ))
+            (card(format_thousands(blocked), noun(blocked, "thing needs you", "things need you"), if blocked > 0 { "warn" } else { "" }))
+            (card(format_thousands(count), noun(count, "run", "runs"), ""))
+            (card(format_thousands(done), noun(done, "step done", "steps done"), ""))
+            (card(format_thousands(failed), noun(failed, "step failed", "steps failed"), if failed == 0 { "" } else { "bad" }))
         }
     }
 }
@@ -174,10 +179,10 @@ fn history(runs: &[Run]) -> Markup {
         }
         @for run in runs[older..].iter().rev() { (one(run)) }
         @if older > 0 {
-            h3 { (count(older, "earlier run")) }
+            h3 { (pluralise(older, "earlier run")) }
             ul.list {
                 @for run in runs[..older].iter().rev() {
-                    li { (status::date(run.from)) ": " (clean(&run.command)) ", " (ended(run)) }
+                    li { (status::format_date(run.from)) ": " (escape_controls(&run.command)) ", " (ended(run)) }
                 }
             }
         }
@@ -205,21 +210,21 @@ fn one(run: &Run) -> Markup {
     let long = took(u64::try_from(run.to.as_millisecond() - run.from.as_millisecond()).unwrap_or(0));
     html! {
         section {
-            h3 { (clean(&run.command)) ", " (status::date(run.from)) }
+            h3 { (escape_controls(&run.command)) ", " (status::format_date(run.from)) }
             p.soft {
-                (ended(run)) @if run.is_under_way { " for " } @else { " after " } (long) ": " (count(steps, "step"))
+                (ended(run)) @if run.is_under_way { " for " } @else { " after " } (long) ": " (pluralise(steps, "step"))
                 @if !failures.is_empty() { ", " span.bad { (failures.len()) " failed" } }
                 "."
             }
-            @if steps > 0 { (timeline::timeline(run)) }
+            @if steps > 0 { (timeline::render_timeline(run)) }
             @if !failures.is_empty() {
                 ul.list {
-                    @for (machine, span) in &failures { (parts::failure(*machine, span)) }
+                    @for (machine, span) in &failures { (parts::render_failure(*machine, span)) }
                 }
             }
-            (parts::waited(run))
-            (parts::marks(run))
-            @if steps > 0 { (parts::steps(run, STEPS_MAX)) }
+            (parts::render_run_waits(run))
+            (parts::render_marks(run))
+            @if steps > 0 { (parts::render_steps(run, STEPS_MAX)) }
         }
     }
 }
@@ -230,7 +235,7 @@ fn ended(run: &Run) -> Markup {
         Some("in-part") => html! { span.good { "converged for the named machines" } },
         Some("waits-outside") => html! { span.warn { "was blocked" } },
         Some("needs-permit") => html! { span.warn { "needed an approval" } },
-        Some(outcome) => html! { span.warn { (clean(&outcome.replace('-', " "))) } },
+        Some(outcome) => html! { span.warn { (escape_controls(&outcome.replace('-', " "))) } },
         None if run.is_under_way => html! { span.warn { "under way" } },
         None if run.spans().next().is_none() => html! { "recorded" },
         None => html! { span.bad { "was killed;" } " last heard of" },
@@ -239,7 +244,7 @@ fn ended(run: &Run) -> Markup {
 
 /// A sentence in which text between backticks is marked as code.
 fn prose(text: &str) -> Markup {
-    let text = clean(text);
+    let text = escape_controls(text);
     html! {
         @for (at, part) in text.split('`').enumerate() {
             @if at % 2 == 1 { code { (part) } } @else { (part) }

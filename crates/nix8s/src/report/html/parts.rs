@@ -18,7 +18,7 @@ use nix8s_engine::state::overview::MachineOverview;
 use nix8s_engine::state::overview::Overview;
 
 use crate::output::Detail;
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::history::End;
 use crate::report::history::Run;
 use crate::report::history::Span;
@@ -28,13 +28,13 @@ use crate::report::html::activity::is_outdated;
 use crate::report::html::prose;
 use crate::report::html::took;
 use crate::report::names;
-use crate::report::names::count;
-use crate::report::names::natural;
+use crate::report::names::compare_naturally;
+use crate::report::names::pluralise;
 use crate::report::status;
 use crate::report::waits as grouped;
 use crate::report::words;
 use crate::report::words::Mood;
-use crate::report::words::mood;
+use crate::report::words::classify_stage;
 
 /// The text for a plan without steps while something is blocked.
 const BLOCKED: &str = "All remaining steps are blocked, as listed above.";
@@ -46,7 +46,7 @@ const LIST_MAX: usize = 200;
 const MACHINES_MAX: usize = 40;
 
 /// The waits, and what ends each of them.
-pub fn waits(overview: &Overview) -> Markup {
+pub fn render_waits(overview: &Overview) -> Markup {
     let advise = |wait: &Wait| match wait.cause.ends() {
         ResolvedBy::Approval => ("warn-edge", "This needs your approval."),
         _ if grouped::needs_user(wait) => ("warn-edge", "This needs your attention."),
@@ -65,16 +65,18 @@ pub fn waits(overview: &Overview) -> Markup {
             }
         }
         @if groups.len() > LIST_MAX {
-            p.soft { "and " (count(groups.len() - LIST_MAX, "more reason")) }
+            p.soft { "and " (pluralise(groups.len() - LIST_MAX, "more reason")) }
         }
     }
 }
 
 /// All machines, those with problems first.
-pub fn machines(overview: &Overview) -> Markup {
+pub fn render_machines(overview: &Overview) -> Markup {
     let mut machines: Vec<_> = overview.machines.iter().collect();
     let well = |m: &MachineOverview| m.stage == Stage::Ready && m.errors.is_empty();
-    machines.sort_by(|(a, x), (b, y)| well(x).cmp(&well(y)).then_with(|| natural(a.as_str(), b.as_str())));
+    machines.sort_by(|(a, x), (b, y)| {
+        well(x).cmp(&well(y)).then_with(|| compare_naturally(a.as_str(), b.as_str()))
+    });
     let (first, more) = machines.split_at(machines.len().min(MACHINES_MAX));
     let more = &more[..more.len().min(LIST_MAX)];
     html! {
@@ -82,12 +84,12 @@ pub fn machines(overview: &Overview) -> Markup {
         (machine_table(first, overview))
         @if !more.is_empty() {
             details data-is="machines" {
-                summary { (count(more.len(), "more machine")) }
+                summary { (pluralise(more.len(), "more machine")) }
                 (machine_table(more, overview))
             }
         }
         @if machines.len() > MACHINES_MAX + LIST_MAX {
-            p.soft { "and " (count(machines.len() - MACHINES_MAX - LIST_MAX, "more machine")) ": " code { "nix8s status -v" } " shows all" }
+            p.soft { "and " (pluralise(machines.len() - MACHINES_MAX - LIST_MAX, "more machine")) ": " code { "nix8s status -v" } " shows all" }
         }
     }
 }
@@ -106,14 +108,14 @@ fn machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overv
                             span class=(stage_class(machine.stage)) { (machine.stage) }
                             @for error in &machine.errors {
                                 div.small {
-                                    span.bad { (words::verb(error.step)) " failed" }
+                                    span.bad { (words::describe_effect_kind(error.step)) " failed" }
                                     @if error.count > 1 { " " (error.count) " times" }
                                     ": " (prose(&error.message))
                                     @if error.class == FailureClass::Permanent { " nix8s will not retry automatically." }
                                 }
                             }
                         }
-                        td.short data-is="since" { (status::since(machine, overview.at)) }
+                        td.short data-is="since" { (status::format_time_in_stage(machine, overview.at)) }
                         td data-is="version" { (machine.version.as_ref().map(ToString::to_string).unwrap_or_default()) }
                         td data-is="will change" {
                             @if is_outdated(machine) { (if machine.changes.is_empty() { "the system" } else { &machine.changes }) }
@@ -126,7 +128,7 @@ fn machine_table(machines: &[(&MachineName, &MachineOverview)], overview: &Overv
 }
 
 fn stage_class(stage: Stage) -> &'static str {
-    match mood(stage) {
+    match classify_stage(stage) {
         Mood::Good => "good",
         Mood::Bad => "bad",
         Mood::UnderWay => "warn",
@@ -134,7 +136,7 @@ fn stage_class(stage: Stage) -> &'static str {
 }
 
 /// The steps that can be carried out now, and the following ones.
-pub fn plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
+pub fn render_plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
     let is_blocked = overview.waits.iter().any(|wait| wait.cause.ends() != ResolvedBy::Info);
     html! {
         h2 { "Plan" }
@@ -142,7 +144,7 @@ pub fn plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
             None if overview.steps == 0 && is_blocked => p { (BLOCKED) },
             None if overview.steps == 0 => p { "Nothing was left to do at the last check." },
             None => p {
-                (count(overview.steps, "step")) " could be carried out at the last check: " code { "nix8s plan" } " lists them."
+                (pluralise(overview.steps, "step")) " could be carried out at the last check: " code { "nix8s plan" } " lists them."
             },
             Some(Planned { steps: [], .. }) if is_blocked => p { (BLOCKED) },
             Some(Planned { steps: [], .. }) => p { "Nothing to do." },
@@ -150,7 +152,7 @@ pub fn plan(overview: &Overview, planned: Option<Planned<'_>>) -> Markup {
                 (steps_alike(steps))
                 @if !forecast.is_empty() {
                     details data-is="forecast" {
-                        summary { "What follows: about " (count(forecast.len(), "step")) }
+                        summary { "What follows: about " (pluralise(forecast.len(), "step")) }
                         (steps_alike(forecast))
                     }
                 }
@@ -165,7 +167,7 @@ fn steps_alike(steps: &[Step]) -> Markup {
     let mut known = BTreeMap::new();
     let has_visible = !steps.iter().all(words::is_internal);
     for step in steps.iter().filter(|step| !has_visible || !words::is_internal(step)) {
-        let words = words::effect(&step.effect);
+        let words = words::describe_effect(&step.effect);
         let at = *known.entry((words.clone(), step.risk, step.purpose.to_string())).or_insert(groups.len());
         if at == groups.len() {
             groups.push((Vec::new(), step, words));
@@ -192,25 +194,25 @@ fn planned(machines: &[&MachineName], step: &Step, words: &str) -> Markup {
             @match machines {
                 [] => {},
                 [one] => { b { (one) } ": " },
-                several => { b { (count(several.len(), "machine")) } " (" (names::list(several, Detail::Normal)) "): " },
+                several => { b { (pluralise(several.len(), "machine")) } " (" (names::format_list(several, Detail::Normal)) "): " },
             }
             (prose(words))
-            @if step.risk != Risk::None { " " span.small.warn { "(" (words::risk(step.risk)) ")" } }
+            @if step.risk != Risk::None { " " span.small.warn { "(" (words::describe_risk(step.risk)) ")" } }
             @if !step.purpose.is_obvious() { div.soft.small { (prose(&step.purpose.to_string())) } }
         }
     }
 }
 
 /// A failed step: when it failed, the error message, and advice.
-pub fn failure(machine: Option<&MachineName>, span: &Span) -> Markup {
+pub fn render_failure(machine: Option<&MachineName>, span: &Span) -> Markup {
     let End::Failed { message, hint, for_good } = &span.end else { return html! {} };
     html! {
         li.bad-edge {
             @if let Some(machine) = machine { b { (machine) } ": " }
-            span.bad { (words::verb(span.kind)) " failed" } ": " (prose(message))
+            span.bad { (words::describe_effect_kind(span.kind)) " failed" } ": " (prose(message))
             @if *for_good { " " span.small.warn { "nix8s will not retry automatically." } }
             div.soft.small {
-                (status::date(span.to))
+                (status::format_date(span.to))
                 @if let Some(hint) = hint { ". " (prose(hint)) }
             }
         }
@@ -223,7 +225,7 @@ fn key(part: &str, run: &Run) -> String {
 }
 
 /// The waits of a run, by cause, the longest first. There may be thousands of machines, so they are only counted.
-pub fn waited(run: &Run) -> Markup {
+pub fn render_run_waits(run: &Run) -> Markup {
     let mut causes: BTreeMap<Cause, Vec<&Waited>> = BTreeMap::new();
     for wait in &run.waits {
         causes.entry(wait.cause).or_default().push(wait);
@@ -245,7 +247,7 @@ pub fn waited(run: &Run) -> Markup {
                         @for (wait, subjects) in &rows {
                             tr {
                                 td.short data-is="waited" {
-                                    @if *subjects > 0 { (count(*subjects, "machine")) } @else { "the cluster" }
+                                    @if *subjects > 0 { (pluralise(*subjects, "machine")) } @else { "the cluster" }
                                 }
                                 td.short data-is="longest" {
                                     (took(u64::try_from(length(wait)).unwrap_or(0)))
@@ -262,7 +264,7 @@ pub fn waited(run: &Run) -> Markup {
 }
 
 /// The observations and requests during a run.
-pub fn marks(run: &Run) -> Markup {
+pub fn render_marks(run: &Run) -> Markup {
     html! {
         @if !run.marks.is_empty() {
             details data-is=(key("marks", run)) open[run.spans().next().is_none()] {
@@ -272,7 +274,7 @@ pub fn marks(run: &Run) -> Markup {
                         li class=(if mark.is_bad { "warn-edge" } else { "" }) {
                             span.soft.small.mono { "+" (format_age(mark.at, run.from)) } " "
                             @if let Some(machine) = &mark.machine { b { (machine) } ": " }
-                            (clean(&mark.text))
+                            (escape_controls(&mark.text))
                         }
                     }
                 }
@@ -285,12 +287,12 @@ pub fn marks(run: &Run) -> Markup {
 }
 
 /// All steps of a run as text, for users who cannot point at a bar in the timeline.
-pub fn steps(run: &Run, most: usize) -> Markup {
+pub fn render_steps(run: &Run, most: usize) -> Markup {
     let mut spans: Vec<_> = run.spans().collect();
     spans.sort_by_key(|(_, span)| span.from);
     html! {
         details data-is=(key("steps", run)) {
-            summary { "All " (count(spans.len(), "step")) " in order" }
+            summary { "All " (pluralise(spans.len(), "step")) " in order" }
             table {
                 thead { tr { th { "after" } th { "machine" } th { "step" } th { "took" } th { "result" } } }
                 tbody {
@@ -306,9 +308,9 @@ pub fn steps(run: &Run, most: usize) -> Markup {
                                 @match &span.end {
                                     End::Done { note } => {
                                         span.good { "done" }
-                                        @if let Some(note) = note { ": " (clean(note)) }
+                                        @if let Some(note) = note { ": " (escape_controls(note)) }
                                     },
-                                    End::Failed { message, .. } => { span.bad { "failed" } ": " (clean(message)) },
+                                    End::Failed { message, .. } => { span.bad { "failed" } ": " (escape_controls(message)) },
                                     End::Unknown if run.is_under_way => span.warn { "under way" },
                                     End::Unknown => span.warn { "not known" },
                                 }
@@ -318,7 +320,7 @@ pub fn steps(run: &Run, most: usize) -> Markup {
                 }
             }
             @if spans.len() > most {
-                p.soft { "and " (count(spans.len() - most, "more step")) ": " code { "nix8s events" } " shows all" }
+                p.soft { "and " (pluralise(spans.len() - most, "more step")) ": " code { "nix8s events" } " shows all" }
             }
         }
     }

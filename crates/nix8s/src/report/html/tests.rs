@@ -72,8 +72,14 @@ fn shown(message: &str) -> String {
         class: FailureClass::Permanent,
         message: message.to_owned(),
     });
-    let runs = history::runs(&events(message));
-    page(&Page { overview: &overview, runs: &runs, has_earlier_runs: false, plan: None, is_simulated: true })
+    let runs = history::group_into_runs(&events(message));
+    render_standalone_page(&Page {
+        overview: &overview,
+        runs: &runs,
+        has_earlier_runs: false,
+        plan: None,
+        is_simulated: true,
+    })
 }
 
 #[test]
@@ -107,7 +113,7 @@ fn an_unfinished_procedure_is_announced_in_the_heading_with_its_command() {
     let record = serde_json::json!({ "cluster": "prod", "sequence": 1, "stage": "begun", "on": "cp1", "lost": ["cp2"] });
     let mut overview = overview();
     overview.waits.push(Wait::for_unfinished(&serde_json::from_value(record).unwrap()));
-    let text = heading(&Page {
+    let text = render_heading(&Page {
         overview: &overview,
         runs: &[],
         has_earlier_runs: false,

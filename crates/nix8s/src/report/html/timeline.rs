@@ -8,7 +8,7 @@ use maud::html;
 use nix8s_core::effect::EffectKind;
 use nix8s_core::model::MachineName;
 
-use crate::output::clean;
+use crate::output::escape_controls;
 use crate::report::history::End;
 use crate::report::history::Mark;
 use crate::report::history::Run;
@@ -16,8 +16,8 @@ use crate::report::history::Span;
 use crate::report::history::Trouble;
 use crate::report::history::Waited;
 use crate::report::html::took;
-use crate::report::names::count;
-use crate::report::names::natural;
+use crate::report::names::compare_naturally;
+use crate::report::names::pluralise;
 use crate::report::waits::cause_name;
 use crate::report::words;
 
@@ -127,10 +127,10 @@ impl Scale {
 }
 
 /// The timeline of a run.
-pub fn timeline(run: &Run) -> Markup {
+pub fn render_timeline(run: &Run) -> Markup {
     let scale = Scale::of(run);
     let mut rows: Vec<(&MachineName, &Vec<Span>)> = run.machines.iter().collect();
-    rows.sort_by(|(a, _), (b, _)| natural(a.as_str(), b.as_str()));
+    rows.sort_by(|(a, _), (b, _)| compare_naturally(a.as_str(), b.as_str()));
     let left_out = rows.len().saturating_sub(ROWS_MAX);
     if left_out > 0 {
         let well = |spans: &[Span]| !spans.iter().any(|span| matches!(span.end, End::Failed { .. }));
@@ -155,7 +155,7 @@ pub fn timeline(run: &Run) -> Markup {
                 (row(name.as_str(), spans, of.get(&Some(*name)), &scale))
             }
             @if left_out > 0 {
-                p.soft.small { "and " (count(left_out, "machine")) " on which nothing failed" }
+                p.soft.small { "and " (pluralise(left_out, "machine")) " on which nothing failed" }
             }
         }
     }
@@ -188,7 +188,7 @@ fn row(name: &str, spans: &[Span], extras: Option<&Extras<'_>>, scale: &Scale) -
             div.track {
                 @for wait in waits {
                     @let left = scale.at(wait.from);
-                    @let tooltip = format!("waits: {}: {}", cause_name(wait.cause), clean(&wait.text));
+                    @let tooltip = format!("waits: {}: {}", cause_name(wait.cause), escape_controls(&wait.text));
                     span.wait style=(format!("left:{left:.2}%;width:{:.2}%", scale.at(wait.to) - left)) title=(tooltip) {}
                 }
                 @for span in spans { (bar(span, scale)) }
@@ -211,7 +211,7 @@ fn moment(mark: &Mark, scale: &Scale) -> Markup {
         Some((Trouble::Silent | Trouble::NotReady, _)) => "gap",
         None => "mark",
     };
-    html! { span class=(class) style=(style) title=(clean(&mark.text)) {} }
+    html! { span class=(class) style=(style) title=(escape_controls(&mark.text)) {} }
 }
 
 fn bar(span: &Span, scale: &Scale) -> Markup {
@@ -220,7 +220,7 @@ fn bar(span: &Span, scale: &Scale) -> Markup {
     let left = left.min(100.0 - width);
     let has_room = width >= WORDS_MIN;
     let long = took(u64::try_from(span.to.as_millisecond() - span.from.as_millisecond()).unwrap_or(0));
-    let verb = words::verb(span.kind);
+    let verb = words::describe_effect_kind(span.kind);
     let (class, message) = match &span.end {
         End::Done { note } => {
             let note = note.as_ref().map(|note| format!(" ({note})")).unwrap_or_default();
@@ -234,7 +234,7 @@ fn bar(span: &Span, scale: &Scale) -> Markup {
     };
     html! {
         span class=(format!("bar {class}{}", if has_room { "" } else { " thin" }))
-            style=(format!("left:{left:.2}%;width:{width:.2}%")) title=(clean(&message)) {
+            style=(format!("left:{left:.2}%;width:{width:.2}%")) title=(escape_controls(&message)) {
             @if has_room { (verb) }
         }
     }

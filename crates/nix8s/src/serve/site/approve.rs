@@ -86,7 +86,7 @@ pub async fn post_approval(
     let Approved { form, seen, name, ip, cluster, template } = approved;
     if site.find_csrf_token(&jar).as_ref() != Some(&form) || !login::is_own(&headers) {
         let lines = ["Log in again: this form is from an earlier login or another page.".to_owned()];
-        return (StatusCode::FORBIDDEN, Html(form::problem("Not approved", &lines, Reader::Anyone)))
+        return (StatusCode::FORBIDDEN, Html(form::render_problem("Not approved", &lines, Reader::Anyone)))
             .into_response();
     }
     let asked = Asked { mac, chosen: Chosen { name, ip, cluster, template }, form };
@@ -152,7 +152,7 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) 
             "There is no new machine with the MAC address {}. It may already be approved.",
             asked.mac
         )];
-        return form::problem("Nothing to approve", &lines, Reader::LoggedIn(&asked.form));
+        return form::render_problem("Nothing to approve", &lines, Reader::LoggedIn(&asked.form));
     };
     let choices = fill_choices(cx, &fleet, found, &asked.chosen);
     let change = if choices.template.is_empty() {
@@ -174,7 +174,7 @@ fn render_page(site: &Site, cx: &Cx<'_>, asked: &Asked, notice: Option<String>) 
             }
         }
     };
-    form::approval(&Approval { found, choices, change, form: &asked.form, notice })
+    form::render_approval(&Approval { found, choices, change, form: &asked.form, notice })
 }
 
 fn to_chosen(choices: &Choices) -> Chosen {

@@ -289,7 +289,7 @@ fn identify_reader(form: Option<&str>) -> Reader<'_> {
 
 fn respond_not_found() -> Response {
     let lines = ["This page does not exist.".to_owned()];
-    (StatusCode::NOT_FOUND, Html(form::problem("Not found", &lines, Reader::Anyone))).into_response()
+    (StatusCode::NOT_FOUND, Html(form::render_problem("Not found", &lines, Reader::Anyone))).into_response()
 }
 
 /// The new machine to approve after login.
@@ -309,7 +309,7 @@ async fn get_login(
 fn render_login_form(site: &Site, from: SocketAddr, card: Option<MacAddr>, is_wrong: bool) -> String {
     let refused = (!login::is_private(from.ip())).then_some(form::Unsafe { port: site.at.port() });
     let place = site.logins.place.display().to_string();
-    form::login(&form::Login { card, place: &place, refused, is_wrong })
+    form::render_login(&form::Login { card, place: &place, refused, is_wrong })
 }
 
 #[derive(Deserialize)]

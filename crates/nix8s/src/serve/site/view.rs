@@ -72,7 +72,7 @@ fn read_cluster(
         let now = if cx.global.simulate { overview.at } else { Timestamp::now() };
         history::under_way(&events, now)
     } else {
-        history::runs(&events)
+        history::group_into_runs(&events)
     };
     let board = site.board.as_ref().map(|board| board.get()).filter(|board| board.cluster == name.as_str());
     Ok(Some(Seen {
@@ -124,7 +124,7 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
         Some(_) => "nix8s installs it when it answers, if `policy` allows that.",
         None => "`nix8s apply` installs it.",
     };
-    live::home(&Home {
+    live::render_home(&Home {
         reader,
         notice: approved.map(|name| format!("{name} is now configured. {next}")),
         clusters: clusters.iter().map(|seen| seen.page(cx)).collect(),
@@ -139,12 +139,12 @@ pub fn render_home(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, approved: Optio
 pub fn render_cluster(site: &Site, cx: &Cx<'_>, reader: Reader<'_>, name: &ClusterName) -> String {
     let fleet = site.fleet().clone();
     match read_cluster(site, cx, &fleet, name) {
-        Ok(Some(seen)) => live::one(&seen.page(cx), reader),
+        Ok(Some(seen)) => live::render_cluster_page(&seen.page(cx), reader),
         Ok(None) => {
             let lines = ["It has not been checked yet: `nix8s apply` installs it.".to_owned()];
-            form::problem(name.as_str(), &lines, reader)
+            form::render_problem(name.as_str(), &lines, reader)
         }
-        Err(error) => form::problem(name.as_str(), &[error.to_string()], reader),
+        Err(error) => form::render_problem(name.as_str(), &[error.to_string()], reader),
     }
 }
 
