@@ -27,6 +27,17 @@ in
       (cd more && find . | cpio --quiet --create --format=newc --owner=0:0) >> $out/initrd
     ''
   );
+  # The script of NixOS needs bsdtar.
+  system.build.initialRamdiskSecretAppender = lib.mkForce (
+    pkgs.writeShellScriptBin "append-initrd-secrets" ''
+      set -e
+      PATH=/usr/bin
+      cd "$(mktemp -d)"
+      ${lib.concatStrings (lib.mapAttrsToList (to: from: "install -Dm600 ${from} .initrd-secrets${to}\n") config.boot.initrd.secrets)}
+      find . -mindepth 1 | cpio --quiet --create --format=newc >> "$1"
+      rm -r "$PWD"
+    ''
+  );
   boot.initrd.systemd.services.lab-usr = {
     requiredBy = [ "initrd-fs.target" ];
     before = [ "initrd-fs.target" ];
