@@ -155,7 +155,15 @@ in
       (refuse (install.filesystem.type == "xfs" && barriers != [ ])
         "install.filesystem.options: XFS has had no option ${lib.concatStringsSep ", " barriers} since Linux 4.19: mounting fails. Remove it."
       )
-      (refuse (install.encryption.enable && install.encryption.keyFile == null && builtins.elem install.encryption.unlock [ null "console" ])
+      (refuse
+        (
+          install.encryption.enable
+          && install.encryption.keyFile == null
+          && builtins.elem install.encryption.unlock [
+            null
+            "console"
+          ]
+        )
         "install.encryption.keyFile: encrypted disks need a key file. Set its path; you can also type its content at the machine's console."
       )
     ];

@@ -174,11 +174,12 @@ rec {
         passwordFile = "/run/nix8s-disk.key";
         settings = {
           allowDiscards = true;
-          crypttabExtraOpts =
-            [ "tpm2-device=auto" ]
-            ++ lib.optional (!needed) "nofail"
-            # Otherwise three wrong keys end the boot, and only a reset helps.
-            ++ lib.optional (needed && isEnrolled) "tries=0";
+          crypttabExtraOpts = [
+            "tpm2-device=auto"
+          ]
+          ++ lib.optional (!needed) "nofail"
+          # Otherwise three wrong keys end the boot, and only a reset helps.
+          ++ lib.optional (needed && isEnrolled) "tries=0";
         };
         postCreateHook = lib.optionalString isEnrolled "${config.system.build.enrolDisks} /run/nix8s-recovery.key /run/nix8s-disk.key";
         inherit content;

@@ -42,7 +42,9 @@ let
     "virtio_net"
     "vmxnet3"
   ];
-  netdevs = map (netdev: netdev.netdevConfig.Kind) (builtins.attrValues config.systemd.network.netdevs);
+  netdevs = map (netdev: netdev.netdevConfig.Kind) (
+    builtins.attrValues config.systemd.network.netdevs
+  );
   # The initrd gets the machine's address in the same way as the system (nix/nixos/network.nix).
   isMachineLink = name: _: builtins.match "(20|30|40)-.*[.](network|netdev)" name != null;
 in

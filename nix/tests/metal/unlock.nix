@@ -31,12 +31,16 @@ let
       hook = "${config.system.build.enrolDisks} /run/nix8s-recovery.key";
       enrolments = lib.splitString (builtins.unsafeDiscardStringContext hook) config.disko.devices._create;
     in
-    lib.nameValuePair "unlock/${unlock} needs no key file, and enrols every disk of the profile ${profile}" (first [
-      (t.evaluates given)
-      (t.equal (builtins.length enrolments - 1) (builtins.length (builtins.attrNames initrd.luks.devices)))
-      (t.equal (initrd.systemd.network.units ? "40-nix8s.network") (unlock != "tpm"))
-      (t.equal initrd.network.ssh.enable (unlock == "ssh"))
-    ]);
+    lib.nameValuePair
+      "unlock/${unlock} needs no key file, and enrols every disk of the profile ${profile}"
+      (first [
+        (t.evaluates given)
+        (t.equal (builtins.length enrolments - 1) (
+          builtins.length (builtins.attrNames initrd.luks.devices)
+        ))
+        (t.equal (initrd.systemd.network.units ? "40-nix8s.network") (unlock != "tpm"))
+        (t.equal initrd.network.ssh.enable (unlock == "ssh"))
+      ]);
 in
 lib.listToAttrs (
   map checkMethod (

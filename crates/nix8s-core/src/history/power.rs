@@ -14,7 +14,7 @@ impl History {
         let Some(name) = effect.machine() else { return };
         match effect {
             Effect::Switch { system, restarts, .. } => {
-                self.machine(name).trial_boot = restarts.then(|| (system.clone(), at))
+                self.machine(name).trial_boot = restarts.then(|| (system.clone(), at));
             }
             Effect::Cordon { .. } => self.machine(name).cordoned_at = Some(at),
             Effect::PowerOff { .. } => self.machine(name).power_attempt = None,

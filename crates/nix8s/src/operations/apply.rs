@@ -110,7 +110,7 @@ pub fn converge_cluster(
     })?;
     // A finished task says nothing about the rest of the configuration, and has a closing line of its own.
     let is_task_done = task.is_some() && matches!(report.ending, Ending::Converged | Ending::InPart { .. });
-    if !destroys && !(is_task_done && cx.out.format == Format::Text) {
+    if !(destroys || is_task_done && cx.out.format == Format::Text) {
         let run = Run {
             cluster,
             report: &report,

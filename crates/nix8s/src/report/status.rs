@@ -67,9 +67,7 @@ pub fn render(overview: &Overview, now: Option<Timestamp>, detail: Detail, paint
     if let Some(git) = &overview.git {
         kept.push(format!("Git: commit {:.12} of {}", git.commit, escape_controls(&git.branch)));
         kept.extend(
-            git.problem
-                .iter()
-                .map(|problem| paint.yellow(&format!("Git: {}", escape_controls(problem))).to_string()),
+            git.problem.iter().map(|problem| paint.yellow(format!("Git: {}", escape_controls(problem)))),
         );
     }
     if !kept.is_empty() {

@@ -9,6 +9,8 @@ use std::process::Child;
 use std::process::ChildStderr;
 use std::process::ChildStdout;
 use std::process::Stdio;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 
 use rustix::process::Pid;
 use rustix::process::Signal;
@@ -54,15 +56,11 @@ impl Loop {
     /// Reads standard error until a line has these words. The loop must not block on its standard output meanwhile.
     pub fn wait_for_message(&mut self, words: &str) -> String {
         let Self { stdout, stderr, .. } = self;
-        let is_found = std::sync::atomic::AtomicBool::new(false);
+        let is_found = AtomicBool::new(false);
         std::thread::scope(|scope| {
-            scope.spawn(|| {
-                while !is_found.load(std::sync::atomic::Ordering::Relaxed)
-                    && stdout.read_line(&mut String::new()).unwrap() > 0
-                {}
-            });
+            scope.spawn(|| stdout.lines().find(|_| is_found.load(Ordering::Relaxed)));
             let line = read_until(stderr, words);
-            is_found.store(true, std::sync::atomic::Ordering::Relaxed);
+            is_found.store(true, Ordering::Relaxed);
             line
         })
     }

@@ -30,7 +30,7 @@ pub fn check_machine(cx: &CheckContext<'_>, member: &Member<'_>, path: &Path<'_>
     let extensions = member.settings.tree.get("extensions").map(Tree::entries).unwrap_or_default();
     let owner = member.owner(path, &["extensions"]);
     extensions.iter().for_each(|extension| {
-        warn_about_empty_feature(extension, &owner.as_path().key("extensions"), report)
+        warn_about_empty_feature(extension, &owner.as_path().key("extensions"), report);
     });
     let encryption = member.settings.tree.get("install").and_then(|install| install.entry("encryption"));
     let owner = member.owner(path, &["install"]);
