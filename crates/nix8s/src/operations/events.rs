@@ -11,6 +11,7 @@ use nix8s_engine::state::newest_events::NewestEvents;
 use crate::context::Cx;
 use crate::context::known_clusters;
 use crate::context::known_clusters::RecordedCluster;
+use crate::context::selection::expand_selector;
 use crate::context::state_dir;
 use crate::context::suggest;
 use crate::context::watch;
@@ -44,7 +45,9 @@ pub fn stream_events(
         Err(_) if cluster.is_some_and(begins) => Ok(Vec::new()),
         found => found,
     };
-    let mut reader = LogReader { node, ends: BTreeMap::new(), other_machines: BTreeSet::new() };
+    let machines = node.map(|node| expand_selector(cx, node)).transpose()?;
+    let mut reader =
+        LogReader { machines: machines.as_deref(), ends: BTreeMap::new(), other_machines: BTreeSet::new() };
     // One event is enough to show that the machine exists.
     let recorded = reader.read_logs(cx, open_clusters()?, last.map(|last| last.max(1)))?;
     let is_empty = reader.count_logs() == 0;
@@ -69,7 +72,7 @@ pub fn stream_events(
 
 /// Reads each event once, from the end of its log.
 struct LogReader<'q> {
-    node: Option<&'q str>,
+    machines: Option<&'q [String]>,
     /// The number of the last event that was read, for each cluster.
     ends: BTreeMap<ClusterName, u64>,
     /// The machines whose events were passed over.
@@ -93,7 +96,10 @@ impl LogReader<'_> {
                 && let Some(event) = newest.next().transpose().map_err(unreadable)?
                 && ends.get(&name).is_none_or(|end| event.seq > *end)
             {
-                if self.node.is_none_or(|node| is_about_machine(&name, &event, node)) {
+                if self
+                    .machines
+                    .is_none_or(|nodes| nodes.iter().any(|node| is_about_machine(&name, &event, node)))
+                {
                     all.push((name.clone(), event));
                 } else if let Some(machine) = event::find_machine(&event.what) {
                     self.other_machines.insert((name.clone(), machine.clone()));

@@ -142,6 +142,11 @@ fn a_selector_must_match_and_may_not_approve_several_erasures() {
         let ran = run(&project, &format!("{line} --simulate"));
         assert!(ran.code == 64 && ran.stderr.contains(error), "{line}: {}", ran.all());
     }
+    let events = run_checked(&project, "events --node role:control-plane --simulate");
+    assert!(
+        events.contains("prod-cp2") && events.contains("prod-cp3") && !events.contains("prod-w1:"),
+        "{events}"
+    );
     assert_eq!(
         run_checked(&project, "node retry role:control-plane --simulate").matches("retried").count(),
         3
