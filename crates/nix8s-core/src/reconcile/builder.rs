@@ -82,6 +82,13 @@ impl<'c, 'a> PlanBuilder<'c, 'a> {
         self.steps.iter().any(|s| s.effect.kind() == kind && s.effect.machine() == Some(machine))
     }
 
+    /// Whether this plan switches the machine on or unlocks it, so that the user need not do anything about its silence.
+    pub fn brings_up(&self, machine: &MachineName) -> bool {
+        [EffectKind::PowerOn, EffectKind::Unlock, EffectKind::PowerCycle]
+            .into_iter()
+            .any(|kind| self.plans(kind, machine))
+    }
+
     /// Whether Terraform changes this machine in this plan, and may restart it for that.
     pub fn is_changed_by_terraform(&self, machine: &MachineName) -> bool {
         let changes = self.steps.iter().flat_map(|step| match &step.effect {

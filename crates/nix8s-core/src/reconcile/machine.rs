@@ -42,6 +42,9 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             }
             continue;
         }
+        if out.brings_up(view.name) {
+            continue;
+        }
         if let Some(reason) = super::assessment::waiting::find_wait_reason(view, cx) {
             match cx.is_named(view.name) {
                 true => out.wait(Some(view.name), reason),

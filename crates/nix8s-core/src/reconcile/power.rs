@@ -28,9 +28,7 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     }
     // The reconciler that usually reports these machines has no part in a task.
     for view in list_installed(cx).filter(|view| cx.is_named(view.name)) {
-        let is_helped =
-            [EffectKind::PowerOn, EffectKind::Unlock].into_iter().any(|kind| out.plans(kind, view.name));
-        if let Some(reason) = waiting::find_wait_reason(view, cx).filter(|_| !is_helped) {
+        if let Some(reason) = waiting::find_wait_reason(view, cx).filter(|_| !out.brings_up(view.name)) {
             out.wait(Some(view.name), reason);
         }
     }

@@ -87,7 +87,8 @@ const TROUBLES: &[Trouble] = &[
 ];
 
 /// These need virtual machines or real clusters (`tests/clusters/recovery.rs`), or are tested in `recover.rs` and `procedures.rs`.
-const TESTED_ELSEWHERE: [&str; 4] = ["certs", "lima", "recover", "restore"];
+const TESTED_ELSEWHERE: [&str; 8] =
+    ["reboot", "rollback", "shutdown", "start", "certs", "lima", "recover", "restore"];
 
 fn typed(project: &Project, line: &str) -> Ran {
     let words: Vec<&str> = line.split(' ').collect();
