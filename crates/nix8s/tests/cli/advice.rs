@@ -86,7 +86,7 @@ const TROUBLES: &[Trouble] = &[
     Trouble { story: &[], reported_by: "reset prod", sentence: "this computer forgets it" },
 ];
 
-/// These need virtual machines or real clusters (`tests/clusters/recovery.rs`), or are tested in `recover.rs` and `procedures.rs`.
+/// These need virtual machines or real clusters (`tests/clusters/recovery.rs`), or are tested with their commands.
 const TESTED_ELSEWHERE: [&str; 8] =
     ["reboot", "rollback", "shutdown", "start", "certs", "lima", "recover", "restore"];
 

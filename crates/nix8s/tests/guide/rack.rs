@@ -165,8 +165,8 @@ fn ipmi_and_wake_on_lan_switch_a_machine_on_and_a_silent_bmc_is_named() {
     create_project(&user);
     let try_power = |power: &str, expected: &str| {
         edit(&user, "power: .*", power);
-        user.run("nix8s node retry home-nas");
         run_until(&user, APPLY, expected);
+        user.run("nix8s node retry home-nas");
     };
     user.run(&format!("({})\nprintf wrong | nix8s secrets set bmc", include_str!("ipmi.sh")));
     try_power(IPMI, "refused the user name or the password");
