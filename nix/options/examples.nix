@@ -116,6 +116,7 @@
       server = [ "--v=2" ];
       terraform.server_type = "cx32";
       text = "logger joined";
+      thumbprint = "l3fZGUCmnvKQF_OA6VZF9jf8z2s";
       to = [ "ssh://backup@nas.example.com/srv/nix8s" ];
       token = "a-long-text";
       units = [ "nginx.service" ];

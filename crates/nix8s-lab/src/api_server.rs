@@ -149,22 +149,9 @@ impl ApiServer<'_> {
     /// # Panics
     /// If that fails.
     pub fn cut(&self) {
-        self.link("down");
-    }
-
-    /// Connects it to the network again.
-    ///
-    /// # Panics
-    /// If that fails.
-    pub fn reconnect(&self) {
-        self.link("up");
-    }
-
-    fn link(&self, state: &str) {
-        let script = "ip link set \"$1\" \"$2\"";
+        let script = "ip link set \"$1\" down";
         let link = format!("host{WITHOUT_NODES}");
-        if let Err(why) = self.lab.space().script("change the API server's network", script, &[&link, state])
-        {
+        if let Err(why) = self.lab.space().script("change the API server's network", script, &[&link]) {
             panic!("{}", why.chain());
         }
     }

@@ -149,11 +149,6 @@ impl Shared {
         *locked(&self.life) = Life { moments: 0, death, dead: false };
     }
 
-    /// The number of moments since the start, or since [`Shared::revive`].
-    pub fn moments(&self) -> u64 {
-        locked(&self.life).moments
-    }
-
     /// The fault of the next call in a stream; `None` once the world's time of faults is over.
     pub(crate) fn fault(&self, stream: &str) -> Option<CallFault> {
         let mut faults = locked(&self.faults);

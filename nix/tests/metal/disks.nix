@@ -463,9 +463,11 @@ each "a profile lays out a disk that starts by BIOS and by UEFI" (
         !(builtins.elem name [
           "boot-order.sh"
           "default.nix"
+          "enrol.sh"
           "parts.nix"
           "rule-disk.nix"
           "stops.nix"
+          "unlock-agent.sh"
         ])
       ) (builtins.attrNames (builtins.readDir directory));
       module = import directory {

@@ -21,7 +21,7 @@ use crate::provision;
 pub const CLUSTER: Kind = Kind::Table(&[
     &[
         key_or("distribution", Kind::Words(distribution::NAMES, &[]), "k3s", "The Kubernetes distribution. Support for k0s is experimental."),
-        key_or("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\", which allows any patch release, or an exact version such as v1.34.1+k3s1. Change the version to upgrade the cluster."),
+        key_or("version", Kind::Text(&form::TEXT), "1.34", "The version of Kubernetes: a minor release such as \"1.34\", which allows any patch release, or an exact version, for example v1.34.1+k3s1. Change the version to upgrade the cluster."),
         key("domain", Kind::Text(&form::DOMAIN), "The domain of the machines and of the API, for example `cp1.k8s.example.com`."),
         key("clusterDomain", Kind::Text(&form::DOMAIN), "The DNS domain of Services. With Cozystack, the default is cozy.local."),
         key("network", NETWORK, "Networks inside the cluster. They cannot be changed once the cluster exists."),
