@@ -31,6 +31,7 @@ pub mod objects;
 pub mod on_node;
 pub mod prometheus;
 pub mod reachability;
+pub mod redfish;
 pub mod script;
 pub mod secrets;
 pub mod skopeo;

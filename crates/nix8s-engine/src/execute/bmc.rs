@@ -11,9 +11,11 @@ use nix8s_core::tool::Command;
 use nix8s_core::tool::Output;
 use nix8s_core::tool::bmc;
 use nix8s_core::tool::bmc::BmcAction;
-use nix8s_core::tool::bmc::Resource;
 use nix8s_core::tool::last_lines;
-use serde_json::Value;
+use nix8s_core::tool::redfish;
+use nix8s_core::tool::redfish::Request;
+use nix8s_core::tool::redfish::Resource;
+use nix8s_core::tool::redfish::Response;
 
 use super::failure::no_answer;
 use super::failure::permanent;
@@ -29,14 +31,16 @@ const CURL_DISTRUSTS: i32 = 60;
 /// A server has a few network interfaces, and every request to a BMC is slow.
 const INTERFACES_MAX: usize = 32;
 
+/// A redirect and four forms of `If-Match` are the most that one request can need.
+const ATTEMPTS_MAX: usize = 5;
+
 /// A BMC that has accepted the login, and what the BMC has reported.
 pub struct Session<'a> {
     world: &'a World,
     bmc: &'a Bmc,
     password: Redacted,
-    /// Redfish: the path, the version and the content of the computer system.
+    /// Redfish: the path and the content of the computer system.
     path: String,
-    etag: String,
     system: Resource,
     /// Whether the machine has power.
     pub is_on: bool,
@@ -46,14 +50,13 @@ impl<'a> Session<'a> {
     /// Logs in, and reads the power state.
     pub async fn open(world: &'a World, bmc: &'a Bmc) -> Result<Self, Failure> {
         let password = resolve_with(world, &bmc.password, resolve_text).await.map_err(transient)?;
-        let (path, etag) = (String::new(), String::new());
         let mut session =
-            Self { world, bmc, password, path, etag, system: Resource::default(), is_on: false };
+            Self { world, bmc, password, path: String::new(), system: Resource::default(), is_on: false };
         session.is_on = match bmc.protocol {
             BmcProtocol::Ipmi => !session.run_ipmitool(bmc::IPMI_POWER).await?.trim().ends_with("off"),
             BmcProtocol::Redfish => {
                 session.path = session.find_system().await?;
-                (session.system, session.etag) = session.get(&session.path).await?;
+                session.system = session.get(&session.path).await?;
                 session.system.power_state.as_deref() != Some("Off")
             }
         };
@@ -94,15 +97,37 @@ impl<'a> Session<'a> {
         if self.bmc.protocol == BmcProtocol::Ipmi {
             return self.run_ipmitool(bmc::describe_ipmi_action(action)).await.map(drop);
         }
-        let (method, path, body) = self.system.describe_action(&self.path, action);
-        self.send(method, &path, Some(&body)).await.map(drop)
+        let kind = match action {
+            BmcAction::NetbootOnce => return self.select_netboot().await,
+            BmcAction::On => "On",
+            BmcAction::Cycle if self.offers_power_cycle().await => "PowerCycle",
+            BmcAction::Cycle => "ForceRestart",
+        };
+        self.send(self.system.build_reset(&self.path, kind)).await.map(drop)
+    }
+
+    async fn select_netboot(&self) -> Result<(), Failure> {
+        let sent = self.send(self.system.build_netboot(&self.path, self.system.etag.clone())).await;
+        let Some(path) = self.system.find_settings_path().filter(|_| sent.is_err()) else {
+            return sent.map(drop);
+        };
+        let etag = self.get(path).await?.etag;
+        self.send(self.system.build_netboot(path, etag)).await.map(drop)
+    }
+
+    async fn offers_power_cycle(&self) -> bool {
+        let info = match self.system.find_reset_info_path() {
+            Some(path) => self.get(path).await.ok(),
+            None => None,
+        };
+        info.iter().chain([&self.system]).any(|resource| resource.allows_reset("PowerCycle"))
     }
 
     async fn find_system(&self) -> Result<String, Failure> {
-        if let (_, Some(path)) = bmc::split_redfish_address(&self.bmc.address) {
+        if let (_, Some(path)) = redfish::split_address(&self.bmc.address) {
             return Ok(path.to_owned());
         }
-        match self.get(bmc::SYSTEMS).await?.0.members.as_slice() {
+        match self.get(redfish::SYSTEMS).await?.members.as_slice() {
             [only] => Ok(only.path.clone()),
             members => {
                 let message = format!("the BMC at {} manages {} systems", self.bmc.address, members.len());
@@ -118,53 +143,61 @@ impl<'a> Session<'a> {
     async fn list_macs(&self) -> Result<Vec<MacAddr>, Failure> {
         let Some(collection) = &self.system.ethernet_interfaces else { return Ok(Vec::new()) };
         let mut macs = Vec::new();
-        for link in self.get(&collection.path).await?.0.members.iter().take(INTERFACES_MAX) {
-            macs.extend(
-                self.get(&link.path).await?.0.mac_address.and_then(|mac| mac.parse::<MacAddr>().ok()),
-            );
+        for link in self.get(&collection.path).await?.members.iter().take(INTERFACES_MAX) {
+            macs.extend(self.get(&link.path).await?.mac_address.and_then(|mac| mac.parse::<MacAddr>().ok()));
         }
         Ok(macs)
     }
 
-    async fn get(&self, path: &str) -> Result<(Resource, String), Failure> {
-        let (body, etag) = self.send("GET", path, None).await?;
-        let resource = serde_json::from_str(&body)
+    async fn get(&self, path: &str) -> Result<Resource, Failure> {
+        let response = self.send(Request::get(path)).await?;
+        let mut resource: Resource = serde_json::from_str(&response.body)
             .map_err(|error| self.explain(&format!("is not a Redfish service: {error}")))?;
-        Ok((resource, etag))
+        resource.etag = response.etag.or(resource.etag);
+        Ok(resource)
     }
 
-    /// Returns the body and the version of the response.
-    async fn send(
-        &self,
-        method: &str,
-        path: &str,
-        body: Option<&Value>,
-    ) -> Result<(String, String), Failure> {
-        let etag = if method == "PATCH" { self.etag.as_str() } else { "" };
-        let output =
-            self.run(&bmc::request_redfish(self.bmc, &self.password, method, path, body, etag)).await?;
+    async fn send(&self, mut request: Request) -> Result<Response, Failure> {
+        let mut response = self.send_once(&request).await?;
+        for _ in 1..ATTEMPTS_MAX {
+            let Some(adapted) = request.adapt_to(response.status) else { break };
+            response = self.send_once(&adapted).await?;
+            request = adapted;
+        }
+        let Response { status, body, .. } = &response;
+        let failure = self.explain(&format!(
+            "answered {} {} with HTTP {status}: {}",
+            request.method,
+            request.path,
+            last_lines(body)
+        ));
+        match status {
+            200..300 => Ok(response),
+            401 => Err(self.explain_refused_login()),
+            403 => Err(with_hint(
+                permanent(failure.message),
+                "check the user's role and the BMC's licence, then run `nix8s node retry`",
+            )),
+            _ => Err(failure),
+        }
+    }
+
+    async fn send_once(&self, request: &Request) -> Result<Response, Failure> {
+        let output = self.run(&request.build_command(self.bmc, &self.password)).await?;
         match output.status {
-            0 => {}
+            0 => redfish::parse_response(&output.stdout).map_err(|error| transient(error.to_string())),
             CURL_TIMED_OUT => {
-                return Err(
-                    self.explain(&format!("did not answer within {} seconds", bmc::TIME_LIMIT.as_secs()))
-                );
+                Err(self.explain(&format!("did not answer within {} seconds", bmc::TIME_LIMIT.as_secs())))
             }
             CURL_DISTRUSTS => {
-                let advice =
-                    "set `power.ca` to a file with the BMC's certificate, or set `power.insecure: true`";
-                return Err(with_hint(self.explain("has a TLS certificate that is not trusted"), advice));
+                let cause = output.stderr.lines().next().unwrap_or_default();
+                let advice = "set `power.ca` to a certificate that names the host in `power.address`, or set `power.insecure: true`";
+                Err(with_hint(
+                    self.explain(&format!("has a TLS certificate that is not trusted: {cause}")),
+                    advice,
+                ))
             }
-            _ => return Err(self.explain(&format!("could not be reached: {}", last_lines(&output.stderr)))),
-        }
-        let response = bmc::parse_response(&output.stdout).map_err(|error| transient(error.to_string()))?;
-        match response.status {
-            200..300 => Ok((response.body.to_owned(), response.etag.to_owned())),
-            401 | 403 => Err(self.explain_refused_login()),
-            status => Err(self.explain(&format!(
-                "answered {method} {path} with HTTP {status}: {}",
-                last_lines(response.body)
-            ))),
+            _ => Err(self.explain(&format!("could not be reached: {}", last_lines(&output.stderr)))),
         }
     }
 
@@ -173,7 +206,12 @@ impl<'a> Session<'a> {
         match output.status {
             0 => Ok(output.stdout),
             _ if bmc::is_ipmi_login_refused(&output.stderr) => Err(self.explain_refused_login()),
-            _ if output.stderr.contains("Unable to establish") => Err(self.explain("did not answer")),
+            _ if output.stderr.contains("Unable to establish") => {
+                Err(self.explain(&bmc::find_ipmi_session_error(&output.stderr).map_or_else(
+                    || "did not answer".to_owned(),
+                    |error| format!("refused the session: {error}"),
+                )))
+            }
             _ => Err(self.explain(&format!("refused `{}`: {}", words.join(" "), last_lines(&output.stderr)))),
         }
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use nix8s_core::event::Failure;
+use nix8s_core::model::BmcProtocol;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
 use nix8s_core::model::Power;
@@ -114,7 +115,10 @@ pub async fn power_on(world: &World, name: &MachineName, uuid: Option<&str>, net
     };
     let session = Session::open(world, bmc).await?;
     // Switching on harms no data, so a BMC that reveals nothing about its machine is accepted.
-    session.identify(machine, uuid).await?;
+    // With IPMI, OpenBMC may report its own UUID instead of the machine's (openbmc/openbmc#3854).
+    if bmc.protocol == BmcProtocol::Redfish {
+        session.identify(machine, uuid).await?;
+    }
     if session.is_on {
         return Ok(Some("the machine was on already".to_owned()));
     }

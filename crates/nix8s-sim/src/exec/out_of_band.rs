@@ -24,7 +24,7 @@ use crate::world::host::Stall;
 pub(super) fn run_command(world: &mut World, command: &Command) -> Option<Output> {
     Some(match words(command).as_slice() {
         ["curl", "--disable", ..] => answer_redfish(world, stdin(command))?,
-        ["ipmitool", _, _, _, "-H", host, "-p", port, _, _, _, _, request @ ..] => {
+        ["ipmitool", _, _, _, "-H", host, "-p", port, _, _, _, _, "-L", _, request @ ..] => {
             let address = Some((*host, port.parse().ok()?));
             let name = find_machine(world, |it| {
                 it.bmc().is_some_and(|bmc| bmc::split_ipmi_address(&bmc.address) == address)
