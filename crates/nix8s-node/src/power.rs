@@ -68,6 +68,8 @@ fn schedule_systemctl(machine: &Machine, verb: &str) -> Result<(), NodeError> {
         "--timer-property=DefaultDependencies=no",
         "--property=DefaultDependencies=no",
         "systemctl",
+        // Since systemd 257, a block inhibitor also stops root, and the timer would fail unseen. The kubelet's delay inhibitor still applies.
+        "--check-inhibitors=no",
         verb,
     ]);
     if scheduled.is_err() {
