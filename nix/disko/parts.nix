@@ -178,8 +178,9 @@ rec {
             "tpm2-device=auto"
           ]
           ++ lib.optional (!needed) "nofail"
-          # Otherwise three wrong keys end the boot, and only a reset helps.
-          ++ lib.optional (needed && isEnrolled) "tries=0";
+          # By default, systemd gives up after three wrong keys, and the TPM and the cached key of another disk can use up all three
+          # (systemd/systemd#38495). A disk that the boot needs is never given up, because only a reset would help then.
+          ++ lib.optional isEnrolled "tries=${if needed then "0" else "10"}";
         };
         postCreateHook = lib.optionalString isEnrolled "${config.system.build.enrolDisks} /run/nix8s-recovery.key /run/nix8s-disk.key";
         inherit content;

@@ -61,7 +61,12 @@ in
               pkgs.gnused
               config.systemd.package
             ]
-            ++ lib.optional (method == "tang") pkgs.clevis
+            # The wrapper of clevis 21 and 22 supplies neither curl nor awk.
+            ++ lib.optionals (method == "tang") [
+              pkgs.clevis
+              pkgs.curl
+              pkgs.gawk
+            ]
           )
         }
         # cryptsetup loads its TPM plugin from there.
