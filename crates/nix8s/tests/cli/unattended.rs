@@ -97,6 +97,7 @@ fn unusable_windows_are_refused() {
         ("timeZone: UTC, windows: [{ start: '25:00', end: '04:00' }]", "a time of day"),
         ("timeZone: UTC, windows: [{ start: '02:00' }]", "end"),
         ("timeZone: UTC, windows: []", "has no windows"),
+        ("timeZone: UTC, windows: [{ days: [], start: '02:00', end: '04:00' }]", "has no days"),
     ] {
         let ran = run(
             &Project::new(

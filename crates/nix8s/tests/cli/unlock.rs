@@ -81,3 +81,16 @@ fn incomplete_methods_are_refused() {
         assert!(ran.code != 0 && ran.all().contains(expected), "{}", ran.all());
     }
 }
+
+#[test]
+fn a_tang_server_that_the_initrd_cannot_reach_is_refused() {
+    for (url, expected) in
+        [("https://10.0.9.1", "cannot use HTTPS"), ("http://10.0.0.21:7500", "only after Tang")]
+    {
+        let encryption = format!(
+            "/dev/sda, encryption: {{ unlock: tang, tang: {{ url: '{url}', thumbprint: l3fZGUCmnvKQF_OA6VZF9jf8z2s }} }}"
+        );
+        let output = run(&Project::new(&SMALL.replace("/dev/sda", &encryption)), "validate").all();
+        assert!(output.split_whitespace().collect::<Vec<_>>().join(" ").contains(expected), "{output}");
+    }
+}

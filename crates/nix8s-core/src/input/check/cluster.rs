@@ -47,6 +47,7 @@ pub fn check_cluster(cx: &CheckContext<'_>, ha: &Ha, members: &[Member<'_>], rep
     super::access::check_access(cx, report);
     super::nat::check_public_addresses(cx, ha, members, report);
     super::upkeep::check_power(cx, members, report);
+    super::upkeep::check_tang_servers(cx, members, report);
     super::upkeep::check_maintenance(cx, report);
 }
 

@@ -1,6 +1,7 @@
 //! Checks the settings for disk unlocking, power control and maintenance windows.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use super::content::check_required_key;
@@ -43,6 +44,49 @@ pub fn check_encryption(member: &Member<'_>, encryption: &Tree, path: &Path<'_>,
             });
         }
         _ => {}
+    }
+}
+
+/// Checks that every machine can reach its Tang server while the whole cluster is switched off.
+pub fn check_tang_servers(cx: &CheckContext<'_>, members: &[Member<'_>], report: &mut Report) {
+    let above = cx.path.key("members");
+    let uses_tang = |member: &&Member<'_>| matches!(member.machine.unlock(), Some(Unlock::Tang { .. }));
+    let addresses =
+        members.iter().filter(uses_tang).filter_map(|member| Some(member.machine.ip?.to_string()));
+    let inside: BTreeSet<String> = addresses.chain(get::text(cx.tree, &["ha", "vip"])).collect();
+    let mut reported = BTreeSet::new();
+    for member in members {
+        let Some(Unlock::Tang { url, .. }) = member.machine.unlock() else { continue };
+        let Some(tree) = member.settings.tree.at(&["install", "encryption", "tang", "url"]) else { continue };
+        let authority = url.split('/').nth(2).unwrap_or_default();
+        let host = authority
+            .rsplit_once(':')
+            .filter(|(_, port)| !port.ends_with(']'))
+            .map_or(authority, |(host, _)| host);
+        let (message, help) = if url.starts_with("https:") {
+            (
+                "the initrd has no CA certificates, so it cannot use HTTPS",
+                "use http://; the thumbprint authenticates the server, and Tang sends no secret",
+            )
+        } else if inside.contains(host.trim_matches(['[', ']'])) || host.ends_with(".cluster.local") {
+            (
+                "this Tang server can start only after Tang has unlocked a disk",
+                "run Tang outside the cluster, or on a machine with another unlock method",
+            )
+        } else {
+            continue;
+        };
+        if reported.insert(url) {
+            let path = above.key(&member.entry.key);
+            let (message, help) = (format!("{url}: {message}"), Some(help.to_owned()));
+            report.error(Problem {
+                code: code::UNFIT,
+                span: tree.span,
+                path: &path.key("install"),
+                message,
+                help,
+            });
+        }
     }
 }
 
@@ -102,6 +146,19 @@ pub fn check_maintenance(cx: &CheckContext<'_>, report: &mut Report) {
         ["start", "end"]
             .iter()
             .for_each(|key| check_required_key(Some(window), key, &path.key("windows"), report));
+        if let Some(days) = window.get("days").filter(|days| days.items().is_empty()) {
+            let (message, help) = (
+                "a window has no days".to_owned(),
+                Some("name the days, or remove `days` to open the window every day".to_owned()),
+            );
+            report.error(Problem {
+                code: code::UNFIT,
+                span: days.span,
+                path: &path.key("windows"),
+                message,
+                help,
+            });
+        }
     }
     let Some(maintenance) = read_maintenance(cx.tree) else { return };
     let (longest, needed) = (maintenance.measure_longest_window(), maintenance.time_per_machine);
