@@ -300,6 +300,8 @@ impl Repository {
         match ended.map_err(failed)? {
             Some((true, stdout, _)) => Ok(stdout),
             Some((false, _, stderr)) => {
+                // Git hides a password in the URL, but not a token in the query.
+                let stderr = Scrubber::new([]).scrub(&stderr);
                 let output =
                     stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
                 let error = CliError::new(

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use nix8s_core::approval::Risk;
@@ -39,7 +40,8 @@ pub enum LoopEnd {
     Reconfigured,
 }
 
-/// Observes the cluster and carries out what the approval in `world` allows, forever: there is no user to ask.
+/// Observes the cluster and carries out what the approval in `world` allows, forever: there is no user to ask. `is_rolling` outlives a
+/// reload, so that the webhook hears of each rollout once.
 ///
 /// # Errors
 /// When the state directory cannot be read or written. Running steps are dropped; the next run resumes them.
@@ -48,6 +50,7 @@ pub async fn keep_converged(
     wake: &Wake,
     stop: &mut Stop,
     hear: &mut dyn Observer,
+    is_rolling: &AtomicBool,
 ) -> io::Result<LoopEnd> {
     let (tell, messages) = mpsc::channel(user_reconcilers::MESSAGES);
     let (sender, settled) = watch::channel(BTreeSet::new());
@@ -57,7 +60,7 @@ pub async fn keep_converged(
     let kept = async {
         let mut hear = ForwardingObserver { hear, messages, settled: Some(sender) };
         // Users' reconcilers end with the loop, because it drops the sender that they listen to.
-        round(world, wake, stop, &mut Notifier::new(&mut hear, queue)).await
+        round(world, wake, stop, &mut Notifier::new(&mut hear, queue, is_rolling)).await
     };
     let (kept, (), ()) = tokio::join!(kept, supervised, notified);
     kept

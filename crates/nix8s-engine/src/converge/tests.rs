@@ -253,7 +253,7 @@ async fn kept(
 ) -> (LoopEnd, Vec<String>, Timestamp) {
     let world = fakes.world(cluster(Distribution::K3s, &[]));
     let mut heard = Heard::default();
-    let kept = keep_converged(&world, &caller.listen(), stop, &mut heard).await.unwrap();
+    let kept = keep_converged(&world, &caller.listen(), stop, &mut heard, &false.into()).await.unwrap();
     (kept, heard.0, world.ports.clock.now())
 }
 

@@ -1,6 +1,8 @@
 //! Notifies a webhook when a rollout starts, ends, fails or needs approval. A webhook never delays a step.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use nix8s_core::approval::Risk;
@@ -32,14 +34,18 @@ pub type Notification = (&'static str, String);
 pub struct Notifier<'a> {
     next: &'a mut dyn Observer,
     queue: mpsc::Sender<Notification>,
-    is_rolling: bool,
+    is_rolling: &'a AtomicBool,
     /// The problems that have been reported since the cluster last converged.
     known: BTreeSet<(Cause, Option<MachineName>)>,
 }
 
 impl<'a> Notifier<'a> {
-    pub fn new(next: &'a mut dyn Observer, queue: mpsc::Sender<Notification>) -> Self {
-        Self { next, queue, is_rolling: false, known: BTreeSet::new() }
+    pub fn new(
+        next: &'a mut dyn Observer,
+        queue: mpsc::Sender<Notification>,
+        is_rolling: &'a AtomicBool,
+    ) -> Self {
+        Self { next, queue, is_rolling, known: BTreeSet::new() }
     }
 
     fn notify(&self, event: &'static str, text: String) {
@@ -65,16 +71,16 @@ impl<'a> Notifier<'a> {
 impl Observer for Notifier<'_> {
     fn hear(&mut self, progress: &Progress) {
         match progress {
-            Progress::StepStarted { step, .. } if !self.is_rolling => {
+            Progress::StepStarted { step, .. } if !self.is_rolling.load(Ordering::Relaxed) => {
                 let kinds = [EffectKind::Install, EffectKind::Switch, EffectKind::ApplyObjects];
                 if step.risk > Risk::None || kinds.contains(&step.effect.kind()) {
-                    self.is_rolling = true;
+                    self.is_rolling.store(true, Ordering::Relaxed);
                     self.notify("started", "a rollout has started".to_owned());
                 }
             }
             Progress::Rested { ending: Ending::Converged, .. } => {
                 self.known.clear();
-                if std::mem::take(&mut self.is_rolling) {
+                if self.is_rolling.swap(false, Ordering::Relaxed) {
                     self.notify(
                         "finished",
                         "the rollout has finished, and everything is as configured".to_owned(),
@@ -116,17 +122,18 @@ async fn post(world: &World, url: &str, event: &str, text: &str) -> Result<(), S
     let cluster = &world.cluster.name;
     let body = json!({ "event": event, "cluster": cluster, "at": world.ports.clock.now(), "text": format!("{cluster}: {text}") });
     let config = format!(
-        "silent\nfail\ngloboff\nproto = \"=http,https\"\nmax-time = {}\nheader = \"Content-Type: application/json\"\nurl = {}\ndata = {}\n",
+        "silent\noutput = /dev/null\nwrite-out = \"%{{http_code}}\"\ngloboff\nproto = \"=http,https\"\nmax-time = {}\nheader = \"Content-Type: application/json\"\nurl = {}\ndata = {}\n",
         TIME_LIMIT.as_secs(),
         quote_value(url.expose().trim()),
         quote_value(&body.to_string())
     );
-    let command = Command::here(["curl", "--config", "-"], TIME_LIMIT * 2).reading(config);
+    let command = Command::here(["curl", "-q", "--config", "-"], TIME_LIMIT * 2).reading(config);
     // curl's own message may quote the URL, which is often the only credential of a webhook.
-    match world.exec(&command).await.map_err(|error| error.to_string())?.status {
-        0 => Ok(()),
+    let output = world.exec(&command).await.map_err(|error| error.to_string())?;
+    match output.status {
+        0 if output.stdout.starts_with('2') => Ok(()),
+        0 => Err(format!("the server answered with HTTP {}", output.stdout)),
         6 | 7 => Err("no connection could be opened".to_owned()),
-        22 => Err("the server answered with an HTTP error".to_owned()),
         28 => Err(format!("the server did not answer within {} seconds", TIME_LIMIT.as_secs())),
         status => Err(format!("curl failed with the exit code {status}")),
     }

@@ -67,6 +67,8 @@ impl SimExec {
                 },
                 None => unknown(command),
             },
+            // The webhook.
+            ["curl", "-q", "--config", "-"] => prints("204"),
             // Health checks that ask Prometheus: every machine is within the limits.
             ["curl", "--config", "-"] => {
                 let result = self.shared.with(|w| within_limits(w, command));

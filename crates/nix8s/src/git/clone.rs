@@ -10,6 +10,8 @@ use super::Repository;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
+const UPDATE_SUBMODULES: &[&str] = &["submodule", "--quiet", "update", "--init", "--recursive"];
+
 /// The clone that contains a project.
 #[derive(Debug, Clone)]
 pub struct UserClone {
@@ -23,7 +25,7 @@ pub struct UserClone {
 }
 
 impl UserClone {
-    /// Opens the clone, and checks the signature of its current commit.
+    /// Opens the clone, and makes sure that its working tree may be deployed.
     pub fn open(directory: PathBuf, branch: &str, signers: Option<PathBuf>) -> Result<Self, CliError> {
         let mut repository = Repository { url: "origin".to_owned(), reference: None, credentials: None };
         let url = repository.run(&directory, &["remote", "get-url", "origin"], ASK).map_err(|error| {
@@ -40,8 +42,52 @@ impl UserClone {
             .run(&directory, &["check-ref-format", &format!("refs/heads/{branch}")], ASK)
             .map_err(invalid)?;
         let clone = Self { repository, directory, branch: branch.to_owned(), signers };
-        clone.verify_signature(&clone.read_head()?)?;
+        // A server that is down must not keep the service from repairing the cluster, but a mistyped branch must.
+        let newest = clone.fetch_branch();
+        if newest
+            .as_ref()
+            .is_err_and(|error| error.output.iter().any(|line| line.contains("couldn't find remote ref")))
+        {
+            return Err(CliError::new(
+                ErrorKind::Usage,
+                format!("the remote `origin` has no branch {branch}"),
+            )
+            .hint("`git ls-remote --heads origin` lists the branches."));
+        }
+        // The key that signed the current commit may have been replaced, or may have expired.
+        if clone.verify_signature(&clone.read_head()?).is_err()
+            && let Ok(newest) = newest
+        {
+            clone.ensure_acceptable(&newest)?;
+            clone.fast_forward(&newest)?;
+        }
+        clone.verify_working_tree()?;
         Ok(clone)
+    }
+
+    /// Fails unless the working tree is exactly a commit with the required signature. A person may have run Git in the clone, and a
+    /// power failure may have interrupted a checkout.
+    pub fn verify_working_tree(&self) -> Result<(), CliError> {
+        self.ensure_unchanged()?;
+        self.verify_signature(&self.read_head()?)
+    }
+
+    /// nix8s itself completes the lock files, so their changes do not count.
+    fn ensure_unchanged(&self) -> Result<(), CliError> {
+        let status = self.run(&["--no-optional-locks", "status", "--porcelain", "--untracked-files=no"])?;
+        let is_lock = |line: &&str| line.ends_with("nix8s.lock") || line.ends_with("flake.lock");
+        let changes: Vec<String> =
+            status.lines().filter(|line| !is_lock(line)).map(|line| line.trim().to_owned()).collect();
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let hint = format!(
+            "Commit and push the changes, or discard them with `git restore --staged --worktree :/` in {}.",
+            self.directory.display()
+        );
+        Err(CliError::new(ErrorKind::Configuration, "the Git clone has uncommitted changes")
+            .with_output(changes)
+            .hint(hint))
     }
 
     /// The commit that is checked out.
@@ -64,6 +110,7 @@ impl UserClone {
     /// Fails if the commit lacks a required signature, or does not descend from the current commit. Otherwise a force-push could bring
     /// back any older signed commit.
     pub fn ensure_acceptable(&self, commit: &str) -> Result<(), CliError> {
+        self.ensure_unchanged()?;
         self.verify_signature(commit)?;
         if self.run(&["rev-list", "--max-count=1", "HEAD", "--not", commit])?.is_empty() {
             return Ok(());
@@ -80,18 +127,20 @@ impl UserClone {
 
     /// Checks a commit out into a new directory, and returns the project directory there.
     pub fn check_out_copy(&self, commit: &str, copy: &Path) -> Result<PathBuf, CliError> {
-        let root = self.run(&["rev-parse", "--show-toplevel"])?;
-        self.run(&["clone", "--quiet", "--shared", "--no-checkout", "--", &root, &copy.to_string_lossy()])?;
-        self.repository.run(copy, &["checkout", "--quiet", "--detach", commit], ASK)?;
+        // Unlike a second clone, a worktree also works for a shallow or partial clone. Earlier copies have been deleted.
+        self.run(&["worktree", "prune"])?;
+        self.run(&["worktree", "add", "--quiet", "--detach", &copy.to_string_lossy(), commit])?;
+        self.repository.run(copy, UPDATE_SUBMODULES, FETCH)?;
         Ok(copy.join(self.run(&["rev-parse", "--show-prefix"])?))
     }
 
     /// Moves the working tree to a commit. Git refuses to overwrite local changes.
     pub fn fast_forward(&self, commit: &str) -> Result<(), CliError> {
-        self.run(&["merge", "--quiet", "--ff-only", commit]).map(drop).map_err(|error| {
+        self.run(&["merge", "--quiet", "--ff-only", commit]).map_err(|error| {
             CliError::new(ErrorKind::File, format!("could not check out the commit {commit:.12}"))
                 .with_output(error.output)
-        })
+        })?;
+        self.repository.run(&self.directory, UPDATE_SUBMODULES, FETCH).map(drop)
     }
 
     /// The file is read each time, so that a key can be revoked without a restart.
@@ -104,6 +153,11 @@ impl UserClone {
     }
 
     fn run(&self, arguments: &[&str]) -> Result<String, CliError> {
-        Ok(self.repository.run(&self.directory, arguments, ASK)?.trim().to_owned())
+        let verb = arguments.iter().find(|word| !word.starts_with('-')).unwrap_or(&"");
+        let stdout = self.repository.run(&self.directory, arguments, ASK).map_err(|error| {
+            CliError::new(error.kind, format!("`git {verb}` failed in {}", self.directory.display()))
+                .with_output(error.output)
+        })?;
+        Ok(stdout.trim().to_owned())
     }
 }

@@ -9,6 +9,8 @@ use super::Repository;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 
+const OPENPGP_KEY: &str = "BEGIN PGP PUBLIC KEY BLOCK";
+
 impl Repository {
     /// Fails unless one of the signers has signed the commit. `signers` has the format of OpenSSH's allowed signers, or holds OpenPGP
     /// public keys. The user's own keyring never counts.
@@ -21,10 +23,17 @@ impl Repository {
         let failed = |error| {
             CliError::new(ErrorKind::Computer, "could not prepare the keys of the signers").because(error)
         };
+        ensure_lists_keys(signers)?;
+        let object = self.run(directory, &["cat-file", "commit", commit], ASK).map_err(|error| {
+            CliError::new(ErrorKind::File, format!("could not read the commit {commit:.12}"))
+                .with_output(error.output)
+        })?;
+        let has_signature =
+            object.lines().take_while(|line| !line.is_empty()).any(|line| line.starts_with("gpgsig"));
         let keyring = tempfile::tempdir().map_err(failed)?;
         let file = keyring.path().join("signers");
         fs::write(&file, signers).map_err(failed)?;
-        if signers.contains("BEGIN PGP PUBLIC KEY BLOCK") {
+        if signers.contains(OPENPGP_KEY) {
             let mut gpg = Command::new("gpg");
             gpg.args(["--batch", "--no-autostart", "--import"]).arg(&file).env("GNUPGHOME", keyring.path());
             // Without an agent, gpg reports an error after a successful import. A missing key fails the verification.
@@ -39,12 +48,29 @@ impl Repository {
             &[("GNUPGHOME", keyring.path())],
         );
         verified.map(drop).map_err(|error| {
+            let cause = if has_signature {
+                "its key is unknown or has expired, or its signature is wrong"
+            } else {
+                "it has no signature"
+            };
             CliError::new(
                 ErrorKind::Configuration,
-                format!("the commit {commit:.12} is not signed by an allowed signer"),
+                format!("the commit {commit:.12} is not signed by an allowed signer: {cause}"),
             )
             .with_output(error.output)
             .hint("Push a signed commit on top of it, after you have reviewed its changes.")
         })
     }
+}
+
+/// Git would blame the commit for an empty list, or for a plain `.pub` file, whose lines lack the signer's name.
+fn ensure_lists_keys(signers: &str) -> Result<(), CliError> {
+    let is_key_type = |word: &str| ["ssh-", "ecdsa-", "sk-"].iter().any(|prefix| word.starts_with(prefix));
+    let has_key = |line: &str| line.split_whitespace().skip(1).any(is_key_type);
+    if signers.contains(OPENPGP_KEY) || signers.lines().any(has_key) {
+        return Ok(());
+    }
+    Err(CliError::new(ErrorKind::Configuration, "the list of allowed signers contains no key").hint(
+        "Write lines such as `alice@example.com ssh-ed25519 AAAA…`, or the output of `gpg --export --armor`.",
+    ))
 }

@@ -46,6 +46,7 @@ impl Keeper {
             report: Arc::clone(&report),
             caller: caller.clone(),
             board: board.clone(),
+            is_rolling: false.into(),
         };
         let asked = stop.clone();
         let thread = std::thread::spawn(move || {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::MutexGuard;
 use std::sync::PoisonError;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -105,6 +106,8 @@ pub struct Worker {
     pub report: Arc<Mutex<Report>>,
     pub caller: Caller,
     pub board: Shared,
+    /// Whether the webhook has heard of a rollout that has not finished.
+    pub is_rolling: AtomicBool,
 }
 
 /// How long to wait after something failed: longer each time, up to the second.
@@ -306,7 +309,7 @@ impl Worker {
         let kept = environment::build_runtime(work.cx.global)?.block_on(async {
             let environment = work.environment(approval)?;
             let kept = tokio::select! {
-                kept = converge::keep_converged(&environment.world, work.wake, stop, &mut hear) => kept,
+                kept = converge::keep_converged(&environment.world, work.wake, stop, &mut hear, &self.is_rolling) => kept,
                 // Ends never: it causes the loop to end.
                 kept = self.follow(work) => kept,
             };

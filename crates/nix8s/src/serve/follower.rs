@@ -44,7 +44,7 @@ struct News {
     accepted: Option<String>,
     /// Why the newest commit was refused, or could not be fetched.
     problem: Option<String>,
-    /// Why Git could not check the accepted commit out.
+    /// Why the last reload did not use the working tree.
     obstacle: Option<String>,
 }
 
@@ -81,17 +81,22 @@ impl Follower {
         follower
     }
 
-    /// Checks the accepted commit out, if there is one.
-    pub fn check_out_accepted(&self, cx: &Cx<'_>) {
+    /// Checks the accepted commit out, if there is such a commit, and returns whether the working tree may be deployed.
+    pub fn update_working_tree(&self, cx: &Cx<'_>) -> bool {
         let mut news = self.news.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(commit) = news.accepted.take() else { return };
-        let error = self.clone.fast_forward(&commit).err();
+        let checked_out = news.accepted.take().map_or(Ok(()), |commit| {
+            self.clone.fast_forward(&commit)?;
+            cx.out.say(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch));
+            Ok(())
+        });
+        let error = checked_out.and_then(|()| self.clone.verify_working_tree()).err();
         let before = std::mem::replace(&mut news.obstacle, error.as_ref().map(ToString::to_string));
-        match error {
-            None => cx.out.say(&format!("Checked out the commit {commit:.12} of {}.", self.clone.branch)),
-            Some(error) if before != news.obstacle => print_error(cx.out, &error),
-            Some(_) => {}
+        let Some(error) = error else { return true };
+        if before != news.obstacle {
+            print_error(cx.out, &error);
+            cx.out.say("The previous configuration stays in use.");
         }
+        false
     }
 
     /// Records the commit for `status` and the metrics. The next observation repeats a failed write.
@@ -113,7 +118,7 @@ fn find_commit(
 ) -> Result<Option<String>, CliError> {
     let commit = clone.fetch_branch()?;
     if commit == clone.read_head()? {
-        return Ok(None);
+        return clone.verify_working_tree().map(|()| None);
     }
     clone.ensure_acceptable(&commit)?;
     match validated.as_ref().filter(|(known, _)| *known == commit) {

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::PoisonError;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use std::time::Instant;
 
@@ -81,6 +82,8 @@ struct Keeper<'a> {
     missing: Mutex<Missing>,
     /// The Git branch that the project follows.
     follower: Option<Follower>,
+    /// Whether the webhook has heard of a rollout that has not finished.
+    is_rolling: AtomicBool,
 }
 
 /// Machines that are missing from the new configuration, and since when.
@@ -117,6 +120,7 @@ pub fn keep_cluster(
         settled: Mutex::default(),
         configured: Mutex::default(),
         missing: Mutex::default(),
+        is_rolling: AtomicBool::default(),
     };
     if let Some(at) = listen {
         let served = http::Served { board: keeper.board.clone(), state: Arc::clone(&keeper.state) };
@@ -152,9 +156,10 @@ pub fn keep_cluster(
                 return Ok(Exit::Done);
             }
             LoopEnd::Reconfigured if handover::is_handover_requested(&state) => {}
+            LoopEnd::Reconfigured
+                if keeper.follower.as_ref().is_some_and(|it| !it.update_working_tree(cx)) => {}
             // Configuration files may have been added in new directories.
             LoopEnd::Reconfigured => {
-                keeper.follower.iter().for_each(|follower| follower.check_out_accepted(cx));
                 match sources::list_files(cx).and_then(|files| keeper.watch(files)).and_then(|now| {
                     _watcher = now;
                     keeper.reload_config(&cluster)
@@ -239,7 +244,7 @@ impl Keeper<'_> {
         let mut shown = ScreenObserver(screen);
         let mut also = systemd::SystemdObserver(&mut shown);
         let mut listener = BoardObserver { board: &self.board, also: &mut also, probed: &mut probed };
-        let kept = keep_converged(&environment.world, wake, stop, &mut listener).await;
+        let kept = keep_converged(&environment.world, wake, stop, &mut listener, &self.is_rolling).await;
         let kept = kept.and_then(|end| environment.close().map(|()| end));
         environment.check_safety_rules()?;
         kept.map_err(|error| {

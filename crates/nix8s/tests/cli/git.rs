@@ -98,11 +98,49 @@ fn openpgp_signatures_count_only_with_a_key_in_the_file() {
 }
 
 #[test]
-fn a_local_change_that_blocks_a_commit_is_kept_and_named() {
+fn neither_a_local_change_nor_a_commit_that_was_pulled_by_hand_is_deployed() {
     let project = clone_project();
-    run_script(&project, "echo '# local' >> nix8s.yaml; echo '# remote' >> .author/nix8s.yaml; push");
-    let mut service = Loop::begin_with(&project, &["--branch", "main"]);
-    service.wait_for_message("could not check out the commit");
-    run_script(&project, "grep local nix8s.yaml; git checkout -q nix8s.yaml");
+    let mut service = Loop::begin_with(&project, &["--branch", "main", "--signers", ".keys/signers"]);
+    service.rests("converged");
+    run_script(&project, "echo '# local' >> nix8s.yaml");
+    service.wait_for_message("has uncommitted changes");
+    run_script(&project, "grep local nix8s.yaml; echo '# remote' >> .author/nix8s.yaml; push");
+    run_script(&project, "git checkout -q nix8s.yaml; git pull -q $PWD/.origin main");
+    service.wait_for_message("it has no signature");
+    run_script(&project, "push -S$HOME/good");
     service.wait_for_message("Checked out the commit");
+}
+
+#[test]
+fn the_service_starts_on_a_signed_descendant_after_the_signing_key_has_changed() {
+    let project = clone_project();
+    let script = r#"echo "a@example.com $(cat .keys/other.pub)" > .keys/signers; push -S$HOME/other; git -C .author rev-parse HEAD"#;
+    let newest = run_script(&project, script);
+    let _service = Loop::begin_with(&project, &["--branch", "main", "--signers", ".keys/signers"]);
+    assert_eq!(run_script(&project, "git rev-parse HEAD"), newest);
+}
+
+#[test]
+fn a_shallow_clone_follows_the_branch_with_its_submodules() {
+    let project = clone_project();
+    run_script(
+        &project,
+        "git fetch -q --depth 1 file://$PWD/.origin main; test -s .git/shallow; git config --global protocol.file.allow always
+        git clone -q .origin .library; git -C .author submodule --quiet add $PWD/.library lib; push",
+    );
+    let mut service = Loop::begin_in(&project, &["--branch", "main"], &[("GIT_ALLOW_PROTOCOL", "file")]);
+    service.wait_for_message("Checked out the commit");
+    assert!(project.path().join("lib/nix8s.yaml").exists());
+}
+
+#[test]
+fn mistakes_in_the_arguments_are_not_blamed_on_a_commit_and_no_token_is_printed() {
+    let project = clone_project();
+    let stderr = |arguments: &str| run(&project, &format!("run --simulate --pace 1 {arguments}")).stderr;
+    assert!(stderr("--branch master").contains("has no branch master"));
+    assert!(stderr("--branch main --signers .keys/good.pub").contains("contains no key"));
+    run_script(&project, "git remote set-url origin 'http://127.0.0.1:9/x.git?private_token=SECRETtoken123'");
+    let mut service = Loop::begin_with(&project, &["--branch", "main"]);
+    service.wait_for_message("The previous commit stays in use");
+    assert!(!service.end().1.contains("SECRETtoken123"));
 }

@@ -32,11 +32,21 @@ impl Loop {
     }
 
     pub fn begin_with(project: &Project, more: &[&str]) -> Self {
+        Self::begin_in(project, more, &[])
+    }
+
+    pub fn begin_in(project: &Project, more: &[&str], environment: &[(&str, &str)]) -> Self {
         // Simulated time and its timeouts continue while this computer is busy with other work: a minute in a tenth of
         // a second leaves enough reserve.
         let args = ["run", "--simulate", "--pace", "10", "-o", "json", "--listen", "127.0.0.1:0"];
-        let mut child =
-            project.command(&args).args(more).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut child = project
+            .command(&args)
+            .args(more)
+            .envs(environment.iter().copied())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let stdout = BufReader::new(child.stdout.take().unwrap());
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
         let error_output = read_until(&mut stderr, "Listening");
