@@ -23,10 +23,11 @@ fn run_lab_test(file: &str, name: &str, settings: &[&str]) -> Option<Result<Stri
     Some(text)
 }
 
-/// Compares `nix8s restore` with the same steps by hand. The test uses the debug build, which only makes nix8s slower.
-pub fn compare_restores(_scratch: &Scratch, report: &mut Report) {
+/// Compares `nix8s restore` with the same steps by hand.
+pub fn compare_restores(scratch: &Scratch, report: &mut Report) {
     const WHAT: &str = "restore of 10000 objects, relative to the steps by hand";
-    let Some(text) = run_lab_test("clusters", "speed::a_restore", &[]) else { return };
+    let binary = format!("--config=env.NIX8S_BINARY={:?}", scratch.binary());
+    let Some(text) = run_lab_test("clusters", "speed::a_restore", &[&binary]) else { return };
     report.row(WHAT, read_ratio(text, " times as long"), Some(Figure::Ratio(RESTORE_RATIO_MAX)));
 }
 

@@ -119,6 +119,10 @@ for host in cp2 cp3; do
 done
 "#;
 
+/// A join takes 15 seconds longer whenever the new etcd member misses the answer to its first proposal ("failed to publish local member").
+/// That happens at random, with and without nix8s, so a single round says little.
+const ROUNDS: usize = 3;
+
 /// The current number in the cluster.
 fn number(lab: &Lab) -> usize {
     kubectl(lab, &["get", "configmap", "counter", "--output=jsonpath={.data.number}"]).parse().unwrap()
@@ -168,10 +172,16 @@ fn a_restore_is_timed_and_loses_only_what_came_after_the_backup() {
     counting.kill().unwrap();
     counting.wait().unwrap();
 
-    let by_hand = seconds_to_restore(&lab, "by-hand", &|| drop(done(&lab, RESTORE_BY_HAND)));
-    let by_nix8s = seconds_to_restore(&lab, "by-nix8s", &|| {
-        println!("{}", nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0));
-    });
+    let (mut by_hand, mut by_nix8s) = (0.0, 0.0);
+    for round in 1..=ROUNDS {
+        let manual =
+            seconds_to_restore(&lab, &format!("by-hand-{round}"), &|| drop(done(&lab, RESTORE_BY_HAND)));
+        let planned = seconds_to_restore(&lab, &format!("by-nix8s-{round}"), &|| {
+            println!("{}", nix8s(&lab, &["restore", "prod", "--from", "newest", "--confirm", "prod"], 0));
+        });
+        println!("round {round}: by hand {manual:.0} s, with nix8s {planned:.0} s");
+        (by_hand, by_nix8s) = (by_hand + manual, by_nix8s + planned);
+    }
     let kept = number(&lab);
     assert!((before..=after + 1).contains(&kept), "{kept} of {before} to {after}");
     println!("by hand {by_hand:.0} s, with nix8s {by_nix8s:.0} s: {:.2} times as long", by_nix8s / by_hand);
