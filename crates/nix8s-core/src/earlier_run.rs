@@ -45,7 +45,7 @@ pub fn list_earlier_runs(events: &[Event]) -> Vec<EarlierRun> {
     runs
 }
 
-/// The newest run in which a machine had another system than now. A held cluster goes further back.
+/// The newest run in which a machine had another system than now.
 pub fn find_previous_run<'r>(runs: &'r [EarlierRun], history: &History) -> Option<&'r EarlierRun> {
     let differs = |(name, system): (&MachineName, &StorePath)| {
         let machine = history.machines.get(name).filter(|machine| machine.provisioned.is_some());
@@ -53,8 +53,17 @@ pub fn find_previous_run<'r>(runs: &'r [EarlierRun], history: &History) -> Optio
             machine.good.as_ref() != Some(system) || machine.untried || machine.updating.is_some()
         })
     };
-    let is_earlier = |run: &&EarlierRun| history.hold.as_ref().is_none_or(|hold| run.at < hold.at);
-    runs.iter().rev().filter(is_earlier).find(|run| run.systems.iter().any(differs))
+    runs.iter().rev().find(|run| run.systems.iter().any(differs))
+}
+
+/// A machine whose disks have got another unlock method since the run. The initrd of that run could no longer open the disks.
+pub fn find_reenrolled_machine<'e>(events: &'e [Event], run: &EarlierRun) -> Option<&'e MachineName> {
+    events.iter().filter(|event| event.at > run.at).find_map(|event| match &event.what {
+        What::Started { effect: Effect::EnrolDisks { machine, system, finish: true } } => {
+            run.systems.get(machine).is_some_and(|earlier| earlier != system).then_some(machine)
+        }
+        _ => None,
+    })
 }
 
 /// The system that was last prepared for each machine, which a halted rollout has not activated.

@@ -11,6 +11,7 @@ use nix8s_core::hold::HeldMachine;
 use nix8s_core::hold::Hold;
 use nix8s_core::model::Machine;
 use nix8s_core::model::MachineName;
+use nix8s_core::model::Role;
 use nix8s_core::model::StorePath;
 use nix8s_core::model::Version;
 use nix8s_core::observed::Probe;
@@ -78,7 +79,14 @@ pub async fn prepare_hold(
         Ok((name.clone(), HeldMachine { system, instead_of }))
     });
     let held: Vec<_> = held.buffered(world.cluster.concurrency().observe.max(1)).collect().await;
-    let machines: BTreeMap<_, _> = held.into_iter().collect::<Result<_, _>>()?;
+    let mut machines: BTreeMap<_, _> = held.into_iter().collect::<Result<_, _>>()?;
+    // A silent machine may have been upgraded since that run. The planner refuses to downgrade it only if the earlier version is known.
+    let version = machines.values().filter_map(|held| held.system.version.clone()).min();
+    for (name, held) in &mut machines {
+        if probe(name).is_none() && world.cluster.machines[name].role != Role::None {
+            held.system.version = Some(version.clone().ok_or(HoldError::NoAnswer)?);
+        }
+    }
     Ok(Hold { run: run.number, at: run.at, machines })
 }
 

@@ -17,11 +17,11 @@ impl History {
                 self.machine(name).trial_boot = restarts.then(|| (system.clone(), at));
             }
             Effect::Cordon { .. } => self.machine(name).cordoned_at = Some(at),
-            Effect::PowerOff { .. } => self.machine(name).power_attempt = None,
+            Effect::PowerOff { .. } | Effect::PowerOn { .. } => self.machine(name).power_attempt = None,
             Effect::PowerCycle { system, .. } => {
                 let machine = self.machine(name);
                 (machine.power_attempt, machine.updating) = (Some(EffectKind::PowerCycle), None);
-                let why = "the machine hung during the trial boot, and had to be power-cycled";
+                let why = "the machine hung during the trial boot, or lost its power";
                 machine.bad.extend(system.clone().map(|system| (system, why.to_owned())));
                 machine.failures.remove(&EffectKind::Switch);
             }

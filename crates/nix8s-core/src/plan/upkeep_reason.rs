@@ -6,6 +6,7 @@ macro_rules! add_upkeep_reasons {
 
     // Reboots.
     [AsAsked] RunsPreviousKernel { name: MachineName } "{name} runs the previous kernel until it is rebooted: `nix8s reboot {name}`";
+    [AsAsked] RebootIsRequested { name: MachineName } "{name} will be rebooted by `nix8s run` or by the next `nix8s apply`";
     [AsAsked] StartsLater { name: MachineName, system: String } "{name} boots {system} at its next restart, as requested";
     [AsAsked] RunsAsTest { name: MachineName, system: String, back: String }
         "{name} tests {system}, and boots {back} at its next restart: `nix8s node rebuild {name} --action switch` keeps the new system";
@@ -28,6 +29,7 @@ macro_rules! add_upkeep_reasons {
     [ShutDown] IsSilentInShutdown { name: MachineName }
         "nix8s could not log in to {name}, so the machine may still be running: switch it off by hand";
     [Silent] IsPoweredOff { name: MachineName } "{name} was shut down, and does not answer yet: switch the machine on if it is still off";
+    [Silent] MayBeSwitchedOff { name: MachineName } "{name} does not answer yet: switch the machine on if it is still off";
     [Earlier] AwaitsOtherNodes { name: MachineName, other: MachineName }
         "{name} stays cordoned until {other} is Ready, for at most 10 minutes, so that pods spread over all nodes";
 

@@ -26,6 +26,16 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
     if cx.approval.task.is_none() {
         return;
     }
+    if super::power_control::is_started_without_state(cx) {
+        let is_missing = |view: &&MachineView<'_>| view.situation == Situation::NotThereYet;
+        for view in cx.views.values().filter(is_missing) {
+            let has_turn_later =
+                out.has(EffectKind::PowerOn) && view.machine.is_some_and(|it| it.power.is_some());
+            if !has_turn_later {
+                out.wait(Some(view.name), Reason::MayBeSwitchedOff { name: view.name.clone() });
+            }
+        }
+    }
     // The reconciler that usually reports these machines has no part in a task.
     for view in list_installed(cx).filter(|view| cx.is_named(view.name)) {
         if let Some(reason) = waiting::find_wait_reason(view, cx).filter(|_| !out.brings_up(view.name)) {

@@ -44,6 +44,10 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
             return;
         }
     }
+    // `nix8s start` asks for no approval.
+    if cx.approval.task == Some(Task::Start) {
+        return;
+    }
     for (effect, purpose) in silent.iter().filter_map(|view| cycle_power(cx, view, silent.len())) {
         out.step(Risk::Interrupts, effect, purpose);
     }
@@ -52,18 +56,25 @@ pub(super) fn plan(cx: &PlanContext<'_>, out: &mut PlanBuilder<'_, '_>) {
 /// A machine that someone else has switched off stays off until the user runs `nix8s start`.
 fn switch_on(cx: &PlanContext<'_>, view: &MachineView<'_>) -> Option<PlannedEffect> {
     let machine = view.machine.filter(|machine| machine.power.is_some())?;
+    let is_start = cx.approval.task == Some(Task::Start);
+    // A power cycle leaves a machine alone that is switched off.
+    let was_tried = view.history.power_attempt.is_some_and(|kind| kind == EffectKind::PowerOn || !is_start);
     let purpose = match view.situation {
-        _ if view.history.power_attempt.is_some() || !is_unreachable(view) => return None,
+        _ if was_tried || !is_unreachable(view) => return None,
+        Situation::NotThereYet if is_started_without_state(cx) => Purpose::StartWasRequested,
         Situation::NotThereYet if cx.approval.task.is_none() => Purpose::IsToBeInstalled,
-        Situation::Silent if view.history.is_powered_off || cx.approval.task == Some(Task::Start) => {
-            Purpose::StartWasRequested
-        }
+        Situation::Silent if view.history.is_powered_off || is_start => Purpose::StartWasRequested,
         _ => return None,
     };
-    let netboot = view.situation == Situation::NotThereYet
+    let netboot = purpose == Purpose::IsToBeInstalled
         && machine.provisioner == Provisioner::Pxe
         && machine.bmc().is_some();
     Some((Effect::PowerOn { machine: view.name.clone(), uuid: find_unique_uuid(cx, view), netboot }, purpose))
+}
+
+/// Whether `nix8s start` runs on a computer that knows no machine. The machines can tell about themselves only when they are on.
+pub(super) fn is_started_without_state(cx: &PlanContext<'_>) -> bool {
+    cx.approval.task == Some(Task::Start) && !cx.views.values().any(|view| view.was_provisioned())
 }
 
 /// `silent` is the number of machines that do not answer. If there are several, the network is the more likely cause.

@@ -136,7 +136,7 @@ fn joined(
 
 fn sight(name: &MachineName, machine: &MachineSeen, history: &MachineHistory, changes: &mut Vec<What>) {
     match machine.reach {
-        Reach::Answered if history.silent_since.is_some() => {
+        Reach::Answered if history.silent_since.is_some() || history.power_attempt.is_some() => {
             changes.push(What::Sighted { machine: name.clone() });
         }
         // Only machines that once answered count as silent; the others were not expected to answer yet.

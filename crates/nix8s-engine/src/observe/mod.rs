@@ -96,6 +96,13 @@ pub async fn observe(
         hear.hear(&Progress::Warning { text });
     }
     let changes: Vec<What> = changes::detect_changes(world, &seen);
+    if let Some(hold) = seen.history.hold.as_ref().filter(|_| changes.contains(&What::HoldEnded)) {
+        let text = format!(
+            "the configuration has changed, so the hold at run {} ends: all machines get the configured systems, including the changes that were rolled back",
+            hold.run
+        );
+        hear.hear(&Progress::Warning { text });
+    }
     if !changes.is_empty() {
         journal.record(changes)?;
         seen.history = journal.history().clone();

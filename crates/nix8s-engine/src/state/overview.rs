@@ -340,7 +340,7 @@ fn overview(
         (name.clone(), machine)
     });
     let probes = || seen.machines.values().filter_map(|machine| machine.probe.as_ref());
-    Overview {
+    let mut overview = Overview {
         git: None,
         schema: SCHEMA,
         place,
@@ -357,7 +357,11 @@ fn overview(
         backup_schedule_s: cluster.backup.schedule.map(|schedule| schedule.as_secs()),
         authority_end: probes().filter_map(|probe| probe.authority_end).min(),
         nixos_releases: probes().filter_map(|probe| probe.os.nixos_release()).map(str::to_owned).collect(),
+    };
+    if seen.history.is_shut_down {
+        overview.note_shutdown();
     }
+    overview
 }
 
 /// The configured scripts that have run, in their order.

@@ -20,8 +20,7 @@ const POWER_OFF: &str = "`nix8s shutdown` switches off a whole cluster. For one 
 const DELETE: &str = "`nix8s node delete NODE` removes a machine from its cluster; `nix8s destroy CLUSTER` \
                       removes a whole cluster, after asking for its name.";
 const ONE_MACHINE: &str = "Commands for one machine are in `nix8s node --help`.";
-const LOCK: &str =
-    "A lock is released when the process that holds it ends: `nix8s apply` names that process.";
+const LOCK: &str = "A lock is released when the process that holds it ends: `nix8s apply` names that process. `nix8s start` unlocks encrypted disks.";
 
 /// Words in place of a command, with their equivalents.
 pub const COMMANDS: &[(&[&str], &str)] = &[
@@ -62,6 +61,7 @@ pub const COMMANDS: &[(&[&str], &str)] = &[
         &["resume", "uncordon", "undrain"],
         "`nix8s node undrain NODE` resumes a machine after `nix8s node drain NODE`.",
     ),
+    (&["reboot", "restart"], "Use `nix8s reboot NODE`, which is not part of `nix8s node`."),
     (&["halt", "poweroff", "stop"], POWER_OFF),
     (&["delete", "remove", "rm"], DELETE),
     (

@@ -28,6 +28,7 @@ use crate::operations::task::TaskRequest;
 use crate::operations::task::lock_cluster;
 use crate::operations::task::run_task;
 use crate::report::names::pluralise;
+use crate::report::summary;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -74,7 +75,8 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
         .iter()
         .map(|name| What::Reboot { machine: name.clone(), batch: (!cancel).then(|| batch.clone()) })
         .collect();
-    if *later || *cancel {
+    if *cancel {
+        summary::describe_cordons(&locked.state).iter().for_each(|line| cx.out.say(line));
         drop(locked);
         return record_requests(cx, &machines, events);
     }
@@ -88,6 +90,11 @@ pub fn run(cx: &Cx<'_>, args: &RebootArgs) -> Result<Exit, CliError> {
             pluralise(machines.len(), "machine")
         ));
     }
+    if *later {
+        drop(locked);
+        return if left > 0 { Ok(Exit::Done) } else { record_requests(cx, &machines, events) };
+    }
+    locked.ensure_not_shut_down()?;
     let closing_line = format!("The reboot of {} has finished.", pluralise(machines.len(), "machine"));
     let events = if left > 0 { Vec::new() } else { events };
     let exit = run_task(

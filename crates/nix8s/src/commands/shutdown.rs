@@ -47,6 +47,9 @@ pub struct StartArgs {
     /// Show the plan, and change nothing
     #[arg(long)]
     dry_run: bool,
+    /// Accepted as with `shutdown`; `start` asks no question
+    #[arg(short, long, hide = true)]
+    yes: bool,
 }
 
 /// Shuts a cluster down.
@@ -63,7 +66,7 @@ pub fn shut_down(cx: &Cx<'_>, args: &ShutdownArgs) -> Result<Exit, CliError> {
 
 /// Starts a cluster.
 pub fn start(cx: &Cx<'_>, args: &StartArgs) -> Result<Exit, CliError> {
-    let StartArgs { cluster, dry_run } = args;
+    let StartArgs { cluster, dry_run, yes: _ } = args;
     let cluster = project::select_cluster(&project::load_fleet(cx)?, cluster.as_deref())?;
     let closing_line = format!("{} is running.", cluster.name);
     let request = TaskRequest { task: Task::Start, machines: None, events: Vec::new(), closing_line };

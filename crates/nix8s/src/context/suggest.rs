@@ -10,7 +10,7 @@ use crate::report::words;
 pub fn suggest_node_flag(name: &str, cluster: &str) -> String {
     format!(
         "{name} is a machine of {cluster}: select it with `--node {name}` in `apply` and `plan`, or see \
-         `nix8s node --help`."
+         `nix8s node --help`. Most other commands act on a whole cluster."
     )
 }
 

@@ -117,7 +117,7 @@ pub fn converge_cluster(
             took_ms: screen.took_ms(),
             real: began.elapsed(),
             state,
-            is_saved,
+            is_specific: is_saved || task.is_some(),
         };
         summary::print(cx.out, &run);
         if report.ending == Ending::Converged

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use nix8s_core::approval::Approval;
 use nix8s_core::earlier_run::EarlierRun;
 use nix8s_core::earlier_run::find_previous_run;
+use nix8s_core::earlier_run::find_reenrolled_machine;
 use nix8s_core::earlier_run::list_earlier_runs;
 use nix8s_core::earlier_run::list_prepared_systems;
 use nix8s_core::event::Event;
@@ -22,6 +23,7 @@ use crate::context::state_dir;
 use crate::error::CliError;
 use crate::error::ErrorKind;
 use crate::operations::task::LockedCluster;
+use crate::report::status::format_date;
 
 /// The whole event log.
 pub fn read_all_events(state: &StateDir) -> Result<Vec<Event>, CliError> {
@@ -31,17 +33,16 @@ pub fn read_all_events(state: &StateDir) -> Result<Vec<Event>, CliError> {
         .map_err(|error| state_dir::explain_io_error(state, error))
 }
 
-/// The hold at the run with this number, or at the previous run. An unfinished rollback is continued instead of going further back.
+/// The hold at the run with this number, or at the previous run. A held cluster stays at its run, so that a user who repeats an
+/// interrupted command never goes further back.
 pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> Result<Arc<Hold>, CliError> {
     let LockedCluster { cluster, state, history } = locked;
-    let is_unfinished = |hold: &&Arc<Hold>| {
-        hold.machines.iter().any(|(name, held)| {
-            history.machines.get(name).is_some_and(|it| it.good.as_ref() != Some(&held.system.path))
-        })
-    };
-    if let Some(hold) =
-        history.hold.as_ref().filter(|hold| number.is_none() && (is_unfinished(hold) || history.is_under_way))
-    {
+    locked.ensure_not_shut_down()?;
+    if let Some(hold) = history.hold.as_ref().filter(|_| number.is_none()) {
+        cx.out.say(&format!(
+            "{} is already held at run {}. `--to` chooses another run.",
+            cluster.name, hold.run
+        ));
         return Ok(Arc::clone(hold));
     }
     let events = read_all_events(state)?;
@@ -61,6 +62,15 @@ pub fn choose_hold(cx: &Cx<'_>, locked: &LockedCluster, number: Option<u32>) -> 
         )
         .hint("`nix8s rollback --list` shows the runs.")
     })?;
+    if let Some(machine) = find_reenrolled_machine(&events, run) {
+        let message = format!(
+            "could not return to run {}: the disks of {machine} have got another unlock method since",
+            run.number
+        );
+        return Err(CliError::new(ErrorKind::Rule, message)
+            .hint("Restore the earlier configuration, and run `nix8s apply`."));
+    }
+    cx.out.say(&format!("Returning to run {} of {}.", run.number, format_date(run.at)));
     let overview = overview::read(&**state).map_err(|error| state_dir::explain_io_error(state, error))?;
     let last_seen =
         overview.iter().filter(|_| history.hold.is_none()).flat_map(|overview| &overview.machines);

@@ -66,11 +66,34 @@ pub fn lock_cluster(cx: &Cx<'_>, cluster: Arc<Cluster>, task: Task) -> Result<Lo
     catch_up::import_latest_record(cx, &cluster, &state)?;
     let history = state_dir::read_history(&state)?;
     // The machines of a cluster that is shut down cannot tell a new computer about themselves.
-    if task != Task::Start && history.machines.values().all(|machine| machine.provisioned.is_none()) {
-        let message = format!("{} has no installed machines", cluster.name);
-        return Err(CliError::new(ErrorKind::NotKnownYet, message).hint("Run `nix8s apply` first."));
+    if task != Task::Start {
+        ensure_installed(
+            &cluster,
+            &history,
+            "Run `nix8s apply` first. If the cluster is shut down, run `nix8s start`.",
+        )?;
     }
     Ok(LockedCluster { cluster, state, history })
+}
+
+impl LockedCluster {
+    /// A request for a cluster that is shut down would surprise the user after the next start.
+    pub fn ensure_not_shut_down(&self) -> Result<(), CliError> {
+        if !self.history.is_shut_down {
+            return Ok(());
+        }
+        let name = &self.cluster.name;
+        Err(CliError::new(ErrorKind::Rule, format!("{name} is shut down"))
+            .hint(format!("Run `nix8s start {name}` first.")))
+    }
+}
+
+fn ensure_installed(cluster: &Cluster, history: &History, hint: &str) -> Result<(), CliError> {
+    if history.machines.values().any(|machine| machine.provisioned.is_some()) {
+        return Ok(());
+    }
+    Err(CliError::new(ErrorKind::NotKnownYet, format!("{} has no installed machines", cluster.name))
+        .hint(hint))
 }
 
 /// Carries a task out. The command itself approves the interruptions, so `policy` does not apply.
@@ -81,9 +104,13 @@ pub fn run_task(
     args: TaskArgs,
 ) -> Result<Exit, CliError> {
     let LockedCluster { cluster, state, .. } = locked;
-    let TaskRequest { task, machines, events, closing_line } = request;
-    let approval =
-        Approval { task: Some(task), nodes: machines, max_affected: Some(u32::MAX), ..Approval::default() };
+    let TaskRequest { task, machines: selected, events, closing_line } = request;
+    let approval = Approval {
+        task: Some(task),
+        nodes: selected.clone(),
+        max_affected: Some(u32::MAX),
+        ..Approval::default()
+    };
     let planned = plan_task(cx, cluster, &approval, &events)?;
     if args.dry_run || !planned.plan.is_empty() {
         print_plans(cx, &[planned.view(cluster)]);
@@ -102,7 +129,16 @@ pub fn run_task(
     }
     record_events(state, planned.plan.at, task.as_str(), events)?;
     let report = converge_cluster(cx, cluster, state, RunApproval::confirmed(approval, Risk::Interrupts))?;
-    let exit = choose_exit_code(&report, asked, cluster)?;
+    let mut exit = choose_exit_code(&report, asked, cluster)?;
+    if exit == Exit::Done {
+        let history = state_dir::read_history(state)?;
+        ensure_installed(cluster, &history, "Run `nix8s apply` first.")?;
+        // A paused machine is only a note in the plan.
+        let is_left = |name| history.machines.get(name).is_some_and(|machine| machine.reboot.is_some());
+        if task == Task::Reboot && selected.iter().flatten().any(is_left) {
+            exit = Exit::Failed;
+        }
+    }
     if exit == Exit::Done && cx.out.format == Format::Text {
         cx.out.data(&format!("{closing_line}\n"));
     }

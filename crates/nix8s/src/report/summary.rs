@@ -32,8 +32,8 @@ pub struct Run<'a> {
     /// Its real duration.
     pub real: Duration,
     pub state: &'a StateDir,
-    /// Whether the run followed a saved plan.
-    pub is_saved: bool,
+    /// Whether the run followed a saved plan or did one task, so that a plain `apply` would not resume the run.
+    pub is_specific: bool,
 }
 
 /// Prints how a run ended.
@@ -137,7 +137,7 @@ fn text(output: &Output, run: &Run<'_>) -> String {
             }
         }
         Ending::Interrupted => {
-            let command = if run.is_saved { "The same command" } else { "`nix8s apply`" };
+            let command = if run.is_specific { "The same command" } else { "`nix8s apply`" };
             let _ = writeln!(out, "{command} resumes; `nix8s status` shows where everything is.");
         }
         Ending::InPart { .. }

@@ -111,3 +111,14 @@ fn unusable_settings_are_refused() {
         assert!(ran.code != 0 && output.contains(expected) && !output.contains("hunter2"), "{output}");
     }
 }
+
+#[test]
+fn a_computer_without_state_starts_the_cluster() {
+    let project = install_cluster();
+    run_checked(&project, "shutdown --simulate --yes");
+    crate::team::change_computer(&project);
+    run_checked(&project, "start --simulate");
+    assert_eq!(list_done(&project, "power-on").len(), 3);
+    assert_converged(&project);
+    assert_ne!(run(&Project::new(SMALL), "start --simulate").code, 0);
+}

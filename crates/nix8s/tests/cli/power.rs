@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use crate::project::Project;
+use crate::project::SMALL;
 use crate::recover::copy_project;
 use crate::recover::install_cluster;
 use crate::recover::run;
@@ -97,6 +98,7 @@ fn a_reboot_that_is_not_confirmed_leaves_no_request() {
     run_checked(&project, "reboot w1 --simulate --dry-run");
     assert_converged(&project);
     run_checked(&project, "reboot role:worker --later --simulate");
+    assert!(run_checked(&project, "status --simulate").contains("prod-w1 will be rebooted"));
     run_checked(&project, "apply --yes --simulate");
     assert_eq!(list_done(&project, "reboot"), ["prod-w1"]);
 }
@@ -151,4 +153,38 @@ fn a_selector_must_match_and_may_not_approve_several_erasures() {
         run_checked(&project, "node retry role:control-plane --simulate").matches("retried").count(),
         3
     );
+}
+
+#[test]
+fn a_cluster_that_is_shut_down_says_so_and_takes_no_request() {
+    let project = install_cluster("k3s", 1);
+    run_checked(&project, "shutdown --yes --simulate");
+    for line in ["status", "reboot --all --yes", "rollback --yes"] {
+        let output = run(&project, &format!("{line} --simulate")).all();
+        assert!(output.contains("prod is shut down") && output.contains("nix8s start prod"), "{output}");
+    }
+}
+
+#[test]
+fn the_cordon_of_a_shutdown_does_not_let_a_worker_reboot_while_another_worker_is_down() {
+    let project = Project::new(SMALL);
+    for line in ["apply --yes", "reboot w1 --later", "shutdown --yes"] {
+        run_checked(&project, &format!("{line} --simulate"));
+    }
+    assert_eq!(run(&project, "start --simulate").code, 1);
+    run_checked(&project, "simulate power-on cp1");
+    run_checked(&project, "simulate power-on w1");
+    let applied = run(&project, "apply --yes --simulate");
+    assert_eq!((applied.code, list_done(&project, "drain").len()), (1, 0), "{}", applied.all());
+    run_checked(&project, "simulate power-on w2");
+    run_checked(&project, "apply --yes --simulate");
+    assert_eq!(list_done(&project, "reboot"), ["prod-w1"]);
+}
+
+#[test]
+fn the_reboot_of_a_paused_machine_is_no_success() {
+    let project = install_cluster("k3s", 3);
+    run_checked(&project, "node drain cp2 --simulate");
+    let reboot = run(&project, "reboot cp2 --yes --simulate");
+    assert!(reboot.code == 1 && !reboot.stdout.contains("has finished"), "{}", reboot.all());
 }

@@ -3,6 +3,7 @@
 use crate::power::kill_at_each_moment;
 use crate::power::list_done;
 use crate::project::Project;
+use crate::project::SMALL;
 use crate::recover::install_cluster;
 use crate::recover::run;
 use crate::recover::run_checked;
@@ -45,6 +46,7 @@ fn a_rollback_builds_nothing_and_holds_until_the_configuration_changes() {
         assert_eq!((list_systems(&project), list_done(&project, "build").len()), (first.clone(), builds));
 
         edit_configuration(&project, "[one]", "[two]");
+        assert!(run(&project, "plan --simulate").stderr.contains("the hold at run 1 ends"));
         run_checked(&project, "apply --yes --simulate");
         assert!(!run_checked(&project, "plan --simulate").contains("held"));
         assert_ne!(list_systems(&project), first);
@@ -67,8 +69,9 @@ fn a_released_cluster_returns_to_the_configured_systems() {
     let (project, _) = update_cluster("k3s");
     let second = list_systems(&project);
     run_checked(&project, ROLLBACK);
-    assert!(run(&project, ROLLBACK).stderr.contains("no earlier run"));
+    assert!(run(&project, ROLLBACK).stderr.contains("is already held at run 1"));
     run_checked(&project, "rollback --release --simulate");
+    assert!(!run_checked(&project, "status --simulate").contains("is held"));
     run_checked(&project, "apply --yes --simulate");
     assert_eq!(list_systems(&project), second);
 }
@@ -91,4 +94,27 @@ fn a_machine_that_was_down_follows_the_rollback_when_it_answers_again() {
     run_checked(&project, "simulate power-on w1");
     run_checked(&project, "apply --yes --simulate");
     assert_eq!(list_systems(&project), first);
+}
+
+#[test]
+fn a_control_plane_that_was_silent_during_the_rollback_is_not_downgraded() {
+    let project = install_cluster("k3s", 3);
+    edit_configuration(&project, "'1.35'", "'1.36'");
+    run_checked(&project, "apply --yes --simulate --node cp1");
+    let upgraded = list_systems(&project);
+    run_checked(&project, "simulate cut cp1");
+    run(&project, ROLLBACK);
+    run_checked(&project, "simulate reconnect cp1");
+    assert!(run_checked(&project, "plan --simulate").contains("is held"));
+    let applied = run(&project, "apply --yes --simulate");
+    assert_eq!(list_systems(&project), upgraded, "{}", applied.all());
+}
+
+#[test]
+fn a_rollback_does_not_cross_a_change_of_the_unlock_method() {
+    let project = Project::new(&SMALL.replace("/dev/sda", "/dev/sda, encryption: { unlock: ssh }"));
+    run_checked(&project, "apply --yes --simulate");
+    edit_configuration(&project, "unlock: ssh", "unlock: tpm");
+    run_checked(&project, "apply --yes --simulate");
+    assert!(run(&project, ROLLBACK).stderr.contains("another unlock method"));
 }

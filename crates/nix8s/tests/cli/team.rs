@@ -12,7 +12,7 @@ fn run(project: &Project, command: &str, code: i32) -> String {
 }
 
 /// Deletes all state but the simulated machines.
-fn change_computer(project: &Project) {
+pub fn change_computer(project: &Project) {
     let files = project.state("prod.sim").into_keys();
     files
         .filter(|path| !path.ends_with("world.jsonl") && !path.ends_with("kind"))

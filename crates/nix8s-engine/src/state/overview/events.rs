@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use nix8s_core::authority::Goal;
+use nix8s_core::effect::Cause;
 use nix8s_core::effect::Effect;
 use nix8s_core::effect::ResolvedBy;
 use nix8s_core::event::Event;
@@ -55,6 +56,11 @@ impl Overview {
             }
             What::Done { effect, .. } => {
                 self.moves(effect, stage_after(effect), event.at);
+                match effect {
+                    Effect::BeginShutdown => self.note_shutdown(),
+                    Effect::EndShutdown => self.waits.retain(|wait| wait.cause != Cause::ShutDown),
+                    _ => {}
+                }
                 if let Effect::Procedure { action: ProcedureAction::Record(record), .. } = effect {
                     self.take_in_record(record);
                 }
@@ -87,6 +93,19 @@ impl Overview {
                 let (class, message) = (failure.class, failure.message.clone());
                 machine.errors.push(ErrorOverview { step, count: count + 1, last: event.at, class, message });
             }
+            What::Reboot { machine, batch } => {
+                let request = Wait::new(
+                    Some(machine.clone()),
+                    Reason::RebootIsRequested { name: machine.clone() },
+                    None,
+                );
+                let is_outdated = |wait: &Wait| {
+                    wait.text == request.text || batch.is_none() && wait.cause.ends() == ResolvedBy::Time
+                };
+                self.waits.retain(|wait| wait.machine != request.machine || !is_outdated(wait));
+                self.waits.extend(batch.is_some().then_some(request));
+            }
+            What::HoldEnded => self.waits.retain(|wait| !wait.text.ends_with("--release`")),
             What::MarkedDelete { machine, .. } => self.set_leaves(machine, true),
             What::Undeleted { machine } => self.set_leaves(machine, false),
             What::Ready { machine } => self.stage(machine, Stage::Ready, event.at),
@@ -106,13 +125,22 @@ impl Overview {
             | What::WaitBegan { .. }
             | What::WaitEnded { .. }
             | What::HoldBegan { .. }
-            | What::HoldEnded
             | What::HooksKnown { .. }
             | What::Rebuild { .. }
             | What::Reinstall { .. }
-            | What::Reboot { .. }
             | What::Renew { .. }
             | What::Migrated { .. } => {}
+        }
+    }
+
+    /// The plans of `nix8s shutdown` itself do not wait for a start, so they lack this reminder.
+    pub(super) fn note_shutdown(&mut self) {
+        if !self.waits.iter().any(|wait| wait.cause == Cause::ShutDown && wait.machine.is_none()) {
+            self.waits.push(Wait::new(
+                None,
+                Reason::ClusterIsShutDown { cluster: self.cluster.to_string() },
+                None,
+            ));
         }
     }
 

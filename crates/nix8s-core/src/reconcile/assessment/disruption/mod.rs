@@ -20,6 +20,7 @@ use super::unattended;
 use super::upkeep;
 use super::view::MachineView;
 use crate::approval::Task;
+use crate::effect::Cause;
 use crate::model::MachineName;
 use crate::model::Role;
 use crate::observed::Reach;
@@ -149,7 +150,9 @@ fn await_console(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Reason> {
 /// An update that is refused halfway is uncordoned. A removal cannot be taken back, and a lost machine has nothing to interrupt.
 fn await_window(cx: &Machines<'_>, c: &Candidate<'_, '_>) -> Option<Refusal> {
     let is_exempt = c.kind == Disruption::Leave && (c.begun || c.view.history.lost || c.view.node_absent());
-    unattended::await_window(cx, c.view).filter(|_| !is_exempt)
+    let window = unattended::await_window(cx, c.view).filter(|_| !is_exempt)?;
+    // The next window would not help a machine that was given up.
+    rollout::await_preparation(cx, c).filter(|refusal| refusal.cause() == Cause::GivenUp).or(Some(window))
 }
 
 fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -> Vec<Candidate<'c, 'a>> {
@@ -166,11 +169,23 @@ fn candidates<'c, 'a>(cx: &'c Machines<'a>, disruptions: &mut Disruptions<'a>) -
             disruptions.refused.insert(view.name, reason.into());
             continue;
         }
+        // The cordon of a shutdown has reserved no place in a rollout, so the node is uncordoned first.
+        if kind != Disruption::Leave && has_cordon_of_shutdown(cx, view) {
+            continue;
+        }
         let role = view.role_now().or_else(|| view.machine.map(|m| m.role));
         let control_plane = role == Some(Role::ControlPlane) || cx.member(view.name).is_some();
         candidates.push(Candidate { view, kind, control_plane, begun: view.is_our_cordon() });
     }
     candidates
+}
+
+fn has_cordon_of_shutdown(cx: &Machines<'_>, view: &MachineView<'_>) -> bool {
+    let is_older_than_start = cx.seen.history.started_at.is_some() && view.history.cordoned_at.is_none();
+    is_older_than_start
+        && !cx.foresee
+        && view.is_our_cordon()
+        && view.node_seen().is_some_and(|node| node.ready)
 }
 
 /// Why a machine has to be interrupted, if it has to be.
