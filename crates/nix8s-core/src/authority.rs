@@ -61,7 +61,7 @@ pub struct Rotation {
 
 /// Machines that have not followed the new authority, so the old one is still needed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{} {} not followed the new ones yet", list(.0), if .0.len() == 1 { "has" } else { "have" })]
+#[error("{} {} not switched to the new CAs yet", list(.0), if .0.len() == 1 { "has" } else { "have" })]
 pub struct StillNeeded(pub Vec<MachineName>);
 
 fn list(names: &[MachineName]) -> String {
@@ -145,11 +145,11 @@ mod tests {
         assert_eq!(next(["n/n", "n/no", "n/no"], "n/no"), "cp2, cp3, w1");
         assert_eq!(next(["n/n", "n/n", "n/n"], "n/no"), "w1");
         for behind in ["o/o", "?"] {
-            assert_eq!(next(["n/no", "n/no", "n/no"], behind), "w1 has not followed the new ones yet");
+            assert_eq!(next(["n/no", "n/no", "n/no"], behind), "w1 has not switched to the new CAs yet");
         }
-        let why = "cp1, cp3 have not followed the new ones yet";
+        let why = "cp1, cp3 have not switched to the new CAs yet";
         assert_eq!(next(["o/o", "n/no", "o/o"], "n/no"), why);
         assert_eq!(next(["n/n", "n/n", "n/n"], "n/n"), "");
-        assert_eq!(next(["?", "?", "?"], "n/n"), "cp1, cp2, cp3, w1 have not followed the new ones yet");
+        assert_eq!(next(["?", "?", "?"], "n/n"), "cp1, cp2, cp3, w1 have not switched to the new CAs yet");
     }
 }

@@ -189,7 +189,7 @@ pub fn find_newest<'n>(
 pub fn check_restorable(manifest: &Manifest, cluster: &Cluster, installed: &Version) -> Option<String> {
     let Manifest { version, cluster: of, distribution, kubernetes, .. } = manifest;
     if *version > FORMAT {
-        return Some("it was made by a newer nix8s: restore it with that version".to_owned());
+        return Some("a newer version of nix8s made the backup: use that version to restore it".to_owned());
     }
     if *of != cluster.name {
         return Some(format!("it is a backup of {of}, not of {}", cluster.name));
@@ -202,7 +202,7 @@ pub fn check_restorable(manifest: &Manifest, cluster: &Cluster, installed: &Vers
     }
     (kubernetes.minor > installed.minor).then(|| {
         format!(
-            "it comes from Kubernetes {kubernetes}, and {installed} is installed, which cannot read it: set `version: \"{}\"`",
+            "the backup is from Kubernetes {kubernetes}, which is newer than the installed {installed}: set `version: \"{}\"`",
             kubernetes.minor_only()
         )
     })

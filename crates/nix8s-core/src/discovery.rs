@@ -46,10 +46,10 @@ const FACTS: &[(&str, Reads)] = &[
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoRule {
     /// It names a fact that nix8s does not know.
-    #[error("{0:?} is not a known property of machines; there are {known}", known = names())]
+    #[error("{0:?} is not a known property of machines; known properties: {known}", known = names())]
     Unknown(String),
     /// The fact is a number, and the rule compares it with something else.
-    #[error("{0}: {1:?} is not a number, with or without >=, <=, > or < before it")]
+    #[error("{0}: {1:?} is not a number, or a comparison such as >=4 (with >=, <=, > or <)")]
     Number(String, String),
     /// The fact is a truth value, and the rule compares it with something else.
     #[error("{0}: {1:?} is neither true nor false")]
@@ -206,13 +206,12 @@ mod tests {
         assert_eq!(find_template(&rules[2..], &machine()), Ok(Some("any")));
         let wrong =
             |key, value| find_template(&[rule(&[(key, value)], "x")], &machine()).unwrap_err().to_string();
-        assert!(
-            wrong("memory", "1")
-                .starts_with("\"memory\" is not a known property of machines; there are memoryGb, cores")
-        );
+        assert!(wrong("memory", "1").starts_with(
+            "\"memory\" is not a known property of machines; known properties: memoryGb, cores"
+        ));
         assert_eq!(
             wrong("disks", "many"),
-            "disks: \"many\" is not a number, with or without >=, <=, > or < before it"
+            "disks: \"many\" is not a number, or a comparison such as >=4 (with >=, <=, > or <)"
         );
         assert_eq!(wrong("gpu", "nvidia"), "gpu: \"nvidia\" is neither true nor false");
     }

@@ -38,7 +38,7 @@ const ALERTS: &[Alert] = &[
         r#"nix8s_converged == 0 unless ignoring (cause) nix8s_waits{cause="window"} > 0"#,
         "6h",
         "warning",
-        "the cluster has not been as configured for hours",
+        "the cluster has differed from its configuration for hours",
     ),
     alert(
         "Nix8sConfigurationInvalid",
@@ -108,7 +108,7 @@ const ALERTS: &[Alert] = &[
         "nico_clusters_by_phase{phase=\"Failed\"} > 0",
         "15m",
         "warning",
-        "the operator cannot continue with a cluster: its conditions say why",
+        "the operator cannot continue with a cluster: see the conditions of the KubernetesCluster",
     ),
     alert(
         "Nix8sMachineSilent",
@@ -122,7 +122,7 @@ const ALERTS: &[Alert] = &[
         "increase(nico_cluster_reconcile_errors_total[1h]) > 10",
         "15m",
         "warning",
-        "the operator keeps failing: its log says why",
+        "the operator keeps failing: see the operator's log",
     ),
 ];
 

@@ -165,7 +165,7 @@ fn two_machines_with_one_address_are_reported() {
     let (document, left_out) = convert::build_inventory(&machines);
     assert_eq!(
         left_out["cp-02"][0].to_string(),
-        "spec.ipAddress: 192.168.1.101 is the address of the Machine cp-01, too"
+        "spec.ipAddress: the Machine cp-01 already has the address 192.168.1.101"
     );
     fleet(&document);
 }
@@ -256,7 +256,7 @@ fn machines_are_looked_at_with_their_own_ssh_settings_and_a_wrong_one_is_left_ou
 fn nothing_runs_in_the_operators_pod_or_uses_its_files() {
     let mut cluster = objects::<KubernetesCluster>(NICO, "KubernetesCluster").remove(2);
     let own = |settings: Value| json!({ "cluster": settings });
-    let (runs, outside) = ("would run a command", "is not in the directory");
+    let (runs, outside) = ("would run a command", "is not in the project directory");
     for (configuration, why) in [
         (own(json!({ "gates": { "script": [{ "run": ["id"] }] } })), runs),
         (

@@ -88,7 +88,7 @@ fn warn_about_empty_entries(document: &Tree, report: &mut Report) {
     let mut none = |entry: &Entry, path: &Path<'_>| {
         let message =
             "is empty, and counts as not configured: a machine with this name is removed".to_owned();
-        let help = Some("configure it, or remove its line".to_owned());
+        let help = Some("add settings to the entry, or remove the entry".to_owned());
         report.warning(Problem { code: code::NO_EFFECT, span: entry.key_span, path, message, help });
     };
     let above = Path::Root.key("clusters");
@@ -113,7 +113,7 @@ fn warn_about_erase_policy(document: &Tree, report: &mut Report) {
     };
     let above = Path::Root.key("policy");
     let message = "has no effect: a machine is erased only if you name it".to_owned();
-    let help = Some("name it with --erase NODE, or with nix8s node reinstall NODE".to_owned());
+    let help = Some("to erase a machine, use --erase NODE or nix8s node reinstall NODE".to_owned());
     let path = &above.key("erase");
     report.warning(Problem { code: code::NO_EFFECT, span: erase.span, path, message, help });
 }

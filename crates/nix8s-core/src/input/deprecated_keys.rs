@@ -224,9 +224,11 @@ fn put(tree: &mut Tree, from: &[&str], to: &[&str], mut entry: Entry, path: &Pat
 
 fn twice(entry: &Entry, [from, to]: [&[&str]; 2], now: Span, path: &Path<'_>, report: &mut Report) {
     let to = to.join(".");
-    let message =
-        format!("is an older spelling of {to}, which is also given {}; that one is used", report.show(now));
-    let help = Some("remove this one".to_owned());
+    let message = format!(
+        "is an older spelling of {to}, which is also given {} and takes precedence",
+        report.show(now)
+    );
+    let help = Some("remove the older key".to_owned());
     let path = format!("{path}.{}", from.join("."));
     let path = &Path::Printed(&path);
     report.warning(Problem { code: code::OLDER_SPELLING, span: entry.key_span, path, message, help });

@@ -136,7 +136,7 @@ pub fn suggest_name<'n>(name: &str, known: impl Iterator<Item = &'n str> + Clone
         return Some(format!("did you mean {near}?"));
     }
     let some: Vec<&str> = known.take(10).collect();
-    if some.is_empty() { None } else { Some(format!("there are: {}", some.join(", "))) }
+    if some.is_empty() { None } else { Some(format!("known names: {}", some.join(", "))) }
 }
 
 fn report_cycle(chain: &[&Entry], report: &mut Report) {

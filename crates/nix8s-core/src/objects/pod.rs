@@ -25,16 +25,13 @@ fn of_pod(status: &Value) -> Option<String> {
     let is_unplaced =
         |condition: &&Value| condition["type"] == "PodScheduled" && condition["status"] == "False";
     if let Some(condition) = items("conditions").find(is_unplaced) {
-        return Some(format!("no node can take it: {}", text(&condition["message"])));
+        return Some(format!("cannot be scheduled: {}", text(&condition["message"])));
     }
     let is_unready =
         |container: &&Value| container["ready"] != true && container["state"]["running"].is_object();
     items("initContainerStatuses").chain(items("containerStatuses")).find_map(of_container).or_else(|| {
         let container = items("containerStatuses").find(is_unready)?;
-        Some(format!(
-            "its container {} runs, and does not pass its readiness probe",
-            text(&container["name"])
-        ))
+        Some(format!("its container {} is running, but fails its readiness probe", text(&container["name"])))
     })
 }
 
@@ -112,7 +109,7 @@ mod tests {
         assert!(why(&json!({ "state": { "running": {} } })).unwrap().ends_with("readiness probe"));
         let condition = json!({ "type": "PodScheduled", "status": "False", "message": "Insufficient cpu" });
         let pending = json!({ "metadata": { "name": "a" }, "status": { "conditions": [condition] } });
-        assert_eq!(find_pod_problem(&[pending]).unwrap(), "pod a: no node can take it: Insufficient cpu");
+        assert_eq!(find_pod_problem(&[pending]).unwrap(), "pod a: cannot be scheduled: Insufficient cpu");
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
     let status = &live["status"];
     let observed = status["observedGeneration"].as_i64();
     if observed.is_some_and(|seen| live["metadata"]["generation"].as_i64().is_some_and(|now| seen < now)) {
-        return Some("its controller has not seen it yet".to_owned());
+        return Some("its controller has not observed the latest generation yet".to_owned());
     }
     let number = |value: &Value| value.as_i64().unwrap_or_default();
     let enough = |has: i64, wants: i64| (has < wants).then(|| format!("{has} of {wants} pods are ready"));
@@ -75,7 +75,7 @@ pub fn check_readiness(id: &ObjectId, live: &Value) -> Option<String> {
             }
         }
         ("apps", "DaemonSet") if status["desiredNumberScheduled"].is_null() => {
-            Some("its controller has not seen it yet".to_owned())
+            Some("its controller has not observed the latest generation yet".to_owned())
         }
         ("apps", "DaemonSet") => {
             let ready = number(&status["updatedNumberScheduled"]).min(number(&status["numberAvailable"]));
@@ -116,7 +116,7 @@ fn failed(status: &Value) -> Option<String> {
 
 fn message_of(condition: &Value) -> String {
     let text = |key: &str| condition[key].as_str().filter(|text| !text.is_empty());
-    text("message").or_else(|| text("reason")).unwrap_or("it does not say why").to_owned()
+    text("message").or_else(|| text("reason")).unwrap_or("no reason is given").to_owned()
 }
 
 #[cfg(test)]
@@ -143,7 +143,10 @@ mod tests {
         assert_eq!(why("apps/v1", "Deployment", broken).as_deref(), Some("0 of 2 pods are ready"));
         let mut old = of(2, 2);
         old["metadata"]["generation"] = json!(3);
-        assert_eq!(why("apps/v1", "Deployment", old).as_deref(), Some("its controller has not seen it yet"));
+        assert_eq!(
+            why("apps/v1", "Deployment", old).as_deref(),
+            Some("its controller has not observed the latest generation yet")
+        );
         let mut failed = of(0, 0);
         failed["status"]["conditions"] =
             json!([{ "type": "ReplicaFailure", "status": "True", "message": "exceeded quota" }]);

@@ -140,12 +140,13 @@ impl View<'_> {
             return Some(format!("{name} has not left the cluster {other} yet"));
         }
         if self.busy.contains(name) {
-            return Some(format!("{name} has a NixosConfiguration of its own"));
+            return Some(format!("{name} already has a NixosConfiguration"));
         }
         if machine.is_leaving() {
             return Some(format!("{name} is being deleted"));
         }
-        (!machine.status.discoverable).then(|| format!("{name} does not answer: its Machine says why"))
+        (!machine.status.discoverable)
+            .then(|| format!("{name} does not answer: see the conditions of its Machine"))
     }
 
     /// Whether a machine is or was in the cluster: it has not left yet, or the cluster's object was restored without its status.
@@ -210,7 +211,7 @@ fn by_count(wanted: &Wanted<'_>, view: &View<'_>) -> Chosen {
     let mut lacks = Vec::new();
     if new.len() < more {
         lacks.push(format!(
-            "{} more machines are needed, and {} that match answer and are free",
+            "{} more machines are needed, but only {} matching machines are reachable and unclaimed",
             more,
             new.len()
         ));
@@ -283,7 +284,7 @@ mod tests {
         assert_eq!(all.len(), 8);
         assert_eq!(
             claims["b"].workers.lacks,
-            ["9 more machines are needed, and 3 that match answer and are free"]
+            ["9 more machines are needed, but only 3 matching machines are reachable and unclaimed"]
         );
     }
 
@@ -384,6 +385,6 @@ mod tests {
         let mut machines = machines();
         machines.insert("cp9".to_owned(), machine("cp", true));
         let lacks = &assign_machines(&[&prod, &other], &machines, &busy)["prod"].control_planes.lacks;
-        assert_eq!(*lacks, ["cp1 belongs to the cluster other", "cp9 has a NixosConfiguration of its own"]);
+        assert_eq!(*lacks, ["cp1 belongs to the cluster other", "cp9 already has a NixosConfiguration"]);
     }
 }

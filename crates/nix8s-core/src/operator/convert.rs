@@ -64,8 +64,7 @@ pub fn build_cluster_document(
     check_form(&form::LABEL, name, "metadata.name", &mut refusals);
     let mut written = cluster.spec.configuration.clone();
     if written.contains_key("clusters") {
-        let message =
-            "the settings of this cluster are under `cluster`, and other clusters are other objects";
+        let message = "put this cluster's settings under `cluster`, and create a KubernetesCluster for each other cluster";
         refusals.push(Refusal::own("spec.configuration.clusters", message));
     }
     let settings = written.remove("cluster").unwrap_or_else(|| json!({}));
@@ -89,8 +88,8 @@ pub fn build_cluster_document(
             let Some(machine) = machines.get(name) else {
                 // How it was reached is in the state of the cluster, which is enough to take it down.
                 if !cluster.is_leaving() {
-                    let message = "the cluster has this machine, and its object is gone: create it again, and delete it \
-                                   afterwards if the machine is to leave";
+                    let message = "this machine is still in the cluster, but its Machine object is gone: create the object again. \
+                                   To remove the machine, delete the object afterwards";
                     let refusal = Refusal::own("metadata.name", message);
                     refusals.push(Refusal { object: Some(format!("Machine {name}")), ..refusal });
                 }
@@ -165,10 +164,10 @@ pub fn build_inventory(machines: &BTreeMap<String, Machine>) -> (Value, BTreeMap
         let mut refusals = check_machine_spec(name, &machine.spec);
         let address = machine.spec.ip_address.as_ref().or(machine.spec.hostname.as_ref());
         match address {
-            None => refusals.push(Refusal::own("spec.ipAddress", "neither it nor hostname is set")),
+            None => refusals.push(Refusal::own("spec.ipAddress", "set either ipAddress or hostname")),
             Some(address) => {
                 if let Some(other) = taken.get(address) {
-                    let message = format!("{address} is the address of the Machine {other}, too");
+                    let message = format!("the Machine {other} already has the address {address}");
                     refusals.push(Refusal::own("spec.ipAddress", message));
                 }
                 taken.entry(address.clone()).or_insert(name);

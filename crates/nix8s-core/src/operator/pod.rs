@@ -23,7 +23,7 @@ pub fn check_forbidden_settings(cluster: &Cluster) -> Vec<String> {
             || file.split('/').any(|part| part == "..")
     };
     let outside = files(cluster).into_iter().filter(is_outside);
-    let outside = outside.map(|file| format!("{file} is not in the directory of the configuration"));
+    let outside = outside.map(|file| format!("{file} is not in the project directory"));
     commands(cluster)
         .into_iter()
         .map(runs)

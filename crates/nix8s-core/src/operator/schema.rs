@@ -22,15 +22,15 @@ struct Rule(&'static str, &'static str);
 const MACHINE: &[Rule] =
     &[Rule("has(self.hostname) || has(self.ipAddress)", "either hostname or ipAddress is needed")];
 
-const CONFIGURATION: &[Rule] = &[Rule("has(self.machineRef)", "machineRef names the machine")];
+const CONFIGURATION: &[Rule] = &[Rule("has(self.machineRef)", "machineRef is required")];
 
 const FILE: &[Rule] = &[
     Rule(
         "!self.path.startsWith('/') && !self.path.startsWith('~') && !('..' in self.path.split('/'))",
-        "the path has to stay inside of the repository",
+        "the path must be inside the repository",
     ),
-    Rule("self.valueType != 'Inline' || has(self.inline)", "Inline needs `inline`, the content"),
-    Rule("self.valueType != 'SecretRef' || has(self.secretRef)", "SecretRef needs `secretRef`"),
+    Rule("self.valueType != 'Inline' || has(self.inline)", "valueType Inline requires `inline`"),
+    Rule("self.valueType != 'SecretRef' || has(self.secretRef)", "valueType SecretRef requires `secretRef`"),
 ];
 
 const CLUSTER: &[Rule] = &[
@@ -41,7 +41,7 @@ const CLUSTER: &[Rule] = &[
     Rule(
         "!has(self.controlPlane) || !has(self.dataPlane) || !has(self.controlPlane.machines) || !has(self.dataPlane.machines) \
      || self.controlPlane.machines.all(name, !(name in self.dataPlane.machines))",
-        "a machine is a control plane or a worker, and not both",
+        "a machine cannot be both a control plane and a worker",
     ),
     Rule(
         "!has(self.procedure) || has(self.procedure.backup) == (self.procedure.action == 'Restore')",

@@ -86,7 +86,7 @@ pub fn read_file_content(
 ) -> Result<crate::redacted::Redacted, String> {
     match file.value_type {
         ValueType::Inline => {
-            let text = file.inline.clone().ok_or("`inline` is missing, which is the content")?;
+            let text = file.inline.clone().ok_or("`inline` is missing: set it to the file's content")?;
             Ok(text.into())
         }
         ValueType::NixosFacter => {
@@ -96,7 +96,10 @@ pub fn read_file_content(
             Ok(serde_json::to_string_pretty(facts).expect("it was JSON").into())
         }
         ValueType::SecretRef => {
-            let wanted = file.secret_ref.as_ref().ok_or("`secretRef` is missing, which names the Secret")?;
+            let wanted = file
+                .secret_ref
+                .as_ref()
+                .ok_or("`secretRef` is missing: set it to the Secret with the file's content")?;
             let data = secret.ok_or_else(|| format!("there is no Secret {}", wanted.name))?;
             let found = match &wanted.key {
                 Some(key) => data.get(key),
@@ -130,7 +133,7 @@ pub fn build_document(
         refusals.extend(convert::check_machine_spec(machine_name, &machine.spec));
         let others = machine.spec.configuration.keys().filter(|key| !REACHING.contains(&key.as_str()));
         for key in others.filter(|_| base.is_some()) {
-            let message = "the system is that of the flake, which has such settings itself";
+            let message = "the flake defines this machine's system: move this setting into the flake";
             let refusal = Refusal::own(format!("spec.configuration.{key}"), message);
             refusals.push(Refusal { object: Some(format!("Machine {machine_name}")), ..refusal });
         }
@@ -282,7 +285,7 @@ mod tests {
         let refusals = super::build_document(&own, &machines(&settings), base(json!({}))).unwrap_err();
         assert_eq!(
             refusals[0].to_string(),
-            "Machine m1: spec.configuration.nixos: the system is that of the flake, which has such settings itself"
+            "Machine m1: spec.configuration.nixos: the flake defines this machine's system: move this setting into the flake"
         );
     }
 }

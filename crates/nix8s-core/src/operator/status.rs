@@ -102,7 +102,8 @@ pub fn build_cluster_status(
         .map(|plan| summarize_plan(plan, advised))
         .filter(|plan| *plan != PlanStatus::default());
     if let Some(word) = annotation::find_missing_destroy_approval(cluster) {
-        let blocked = vec!["its object is deleted, and taking the cluster down removes its data".to_owned()];
+        let blocked =
+            vec!["the KubernetesCluster is deleted, and taking the cluster down removes its data".to_owned()];
         status.plan = Some(PlanStatus { steps: Vec::new(), blocked, approve: vec![word] });
     }
     status.phase = phase(cluster, &status, seen);
@@ -231,10 +232,10 @@ fn paused(cluster: &KubernetesCluster, seen: &ClusterSeen) -> Finding {
         return Finding::new("Paused", false, "NotPaused", "");
     }
     if seen.is_running {
-        return Finding::new("Paused", false, "Pausing", "The running steps are being finished.");
+        return Finding::new("Paused", false, "Pausing", "Waiting for the running steps to finish.");
     }
     let message = match cluster.metadata.annotations.get(EXEC) {
-        Some(holder) => format!("`nix8s operator exec` has its state: {holder}"),
+        Some(holder) => format!("`nix8s operator exec` is using the cluster's state: {holder}"),
         None => "Nothing is changed until the pause ends.".to_owned(),
     };
     Finding::new("Paused", true, "Paused", message)

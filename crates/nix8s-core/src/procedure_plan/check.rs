@@ -128,7 +128,7 @@ impl Check<'_> {
         let restarted = committed.and_then(|record| self.survey.find(&record.on));
         let runs_already =
             restarted.is_some_and(|first| first.name() != machine && first.probe.sees_quorum());
-        (!is_proven && !runs_already).then(|| "nothing has shown that the replacement works".to_owned())
+        (!is_proven && !runs_already).then(|| "the replacement data has not been verified".to_owned())
     }
 
     fn find_lockout(&self, step: &Step, machine: &MachineName, action: &Action) -> Option<String> {
@@ -155,6 +155,6 @@ impl Check<'_> {
             }
             _ => None,
         };
-        locked_out.map(|name| format!("{name} may not have the replacement"))
+        locked_out.map(|name| format!("{name} may not have the new credentials yet"))
     }
 }

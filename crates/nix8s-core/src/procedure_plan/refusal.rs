@@ -83,13 +83,13 @@ impl Refusal {
     pub fn advise(&self, cluster: &ClusterName) -> String {
         match self {
             Self::NoControlPlane { .. } | Self::QuestionFailed { .. } => "Nothing was changed. Fix the cause, and run the same command again.".to_owned(),
-            Self::MayStillRun { command, .. } => format!("Start them again; or, if they are switched off for good: `{command}`."),
+            Self::MayStillRun { command, .. } => format!("Start these machines again; or, if they are switched off for good: `{command}`."),
             Self::Unavailable { .. } | Self::Unhealthy(_) => "Nothing was changed. Repair or remove the machine first: see `nix8s doctor`. If an unfinished rotation \
                 blocks the repair, run the same command with `--cancel`.".to_owned(),
-            Self::LostButAnswers(_) => "Leave out its `--lost`, and the machine joins again; or switch the machine off.".to_owned(),
+            Self::LostButAnswers(_) => "To let the machine join again, leave out its `--lost`. Otherwise, switch the machine off.".to_owned(),
             Self::LeftOut(machines) => {
                 let commands = List::of(machines.iter().map(|name| format!("`nix8s node delete --lost {name}`")));
-                format!("Remove them with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
+                format!("Remove these machines with `nix8s apply`, or add them to the configuration again. If they are switched off for good: {commands}.")
             }
             Self::Unfinished(record) => format!("Finish it first, with `{}`.", record.finishing_command()),
             Self::HasOwnAuthority => "Rotate the CA by hand: https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/".to_owned(),
@@ -102,16 +102,16 @@ impl Refusal {
             Self::NoData(_) => format!("`nix8s restore {cluster} --from newest` restores a backup."),
             Self::Diverged { first, other } => format!("Choose the data to keep: add `--on {first}` or `--on {other}`."),
             Self::NotInstalled { machine, is_apply_blocked: true } => format!("Add `--lost {machine}`, and install the machine with `nix8s apply` afterwards."),
-            Self::NotInstalled { machine, is_apply_blocked: false } => format!("Install it with `nix8s apply`, after `nix8s node replace {machine}` if the disk is new. If that creates an empty cluster, this command replaces it."),
+            Self::NotInstalled { machine, is_apply_blocked: false } => format!("Install the machine with `nix8s apply`. If its disk is new, run `nix8s node replace {machine}` first. If the installation creates an empty cluster, this command replaces that cluster."),
             Self::UnfitBackup { .. } => "`nix8s backup list` shows the other backups.".to_owned(),
             Self::OtherCluster(_) => format!(
-                "`nix8s backup list` shows others. If {cluster} was created again to take that cluster's place, add `--other-cluster`."
+                "`nix8s backup list` shows the other backups. If you recreated {cluster} to replace that cluster, add `--other-cluster`."
             ),
             Self::AlreadyRestored { on, .. } => format!(
                 "`nix8s apply` lets the control planes join. To restore the backup again, and lose all changes since the restore, add `--on {on}`."
             ),
             Self::KeysDiffer => "Copy the newest `encryption-provider-config` file to all control planes.".to_owned(),
-            Self::WouldStayNewer(name) => format!("Start it again; or, if it is gone for good, run `nix8s node delete --lost {name}`."),
+            Self::WouldStayNewer(name) => format!("Start the machine again; or, if it is gone for good, run `nix8s node delete --lost {name}`."),
             Self::NoEarlierSystem { .. } => "`nix8s plan` shows what is wrong with the configuration.".to_owned(),
             Self::NoCluster => "`nix8s apply` installs the cluster.".to_owned(),
             Self::StillNeeded(_) => format!(

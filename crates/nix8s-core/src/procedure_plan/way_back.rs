@@ -47,7 +47,7 @@ pub fn plan_way_back(cluster: &Cluster, seen: &Observed, last: &MachineName) -> 
             continue;
         };
         let Some(system) = seen.wanted.known().and_then(|systems| systems.get(name)) else {
-            let why = seen.no_systems.clone().unwrap_or_else(|| "it could not be evaluated".to_owned());
+            let why = seen.no_systems.clone().unwrap_or_else(|| "the evaluation failed".to_owned());
             return Err(Refusal::NoEarlierSystem { name: name.clone(), why });
         };
         let runs = probe.running.as_ref().and_then(|running| running.version.as_ref());

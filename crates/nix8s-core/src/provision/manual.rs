@@ -6,9 +6,9 @@ use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
 use super::SystemDisk;
-use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
+use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_or;
 
@@ -22,11 +22,15 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
     needs_mac: false,
     learns_address: false,
     creates: false,
-    expects: "install NixOS on it by hand, so that `ssh.user` can log in at its address; nix8s goes on when it answers",
+    expects: "install NixOS on it by hand, so that `ssh.user` can log in at its address; nix8s continues when the machine answers",
 };
 
 const SETTINGS: &[Key] = &[
     key_or("waitForSsh", Kind::Flag, "true", "Wait until the machines answer."),
     key_or("validateNixos", Kind::Flag, "true", "Check that the machines run NixOS."),
-    key("expectedNixosVersion", Kind::Text(&form::STATE_VERSION), "The release of NixOS that the machines must run."),
+    key(
+        "expectedNixosVersion",
+        Kind::Text(&form::STATE_VERSION),
+        "The release of NixOS that the machines must run.",
+    ),
 ];

@@ -136,7 +136,7 @@ pub fn parse_secrets(cluster: &ClusterName, text: &Redacted) -> Result<ClusterSe
         });
         let wrong: Vec<Wrong> = wrong.collect();
         return Err(if wrong.is_empty() {
-            vec![Wrong { line: 1, what: "it is empty".to_owned() }]
+            vec![Wrong { line: 1, what: "the document is empty".to_owned() }]
         } else {
             wrong
         });
@@ -158,12 +158,12 @@ impl Reader {
 
     fn document(&mut self, cluster: &ClusterName, tree: &Tree) {
         if tree.get("version").and_then(Tree::integer) != Some(VERSION) {
-            self.wrong(tree, format!("it has no `version: {VERSION}`, or that of another nix8s"));
+            self.wrong(tree, format!("expected `version: {VERSION}`: the key is missing, or another version of nix8s wrote the file"));
         }
         if tree.get("cluster").and_then(Tree::text).as_deref() != Some(cluster.as_str()) {
             self.wrong(
                 tree,
-                format!("it does not say `cluster: {cluster}`: are these the secrets of another cluster?"),
+                format!("expected `cluster: {cluster}`: are these the secrets of another cluster?"),
             );
         }
         for Entry { key, tree, key_span } in tree.entries() {
@@ -185,7 +185,7 @@ impl Reader {
                 "recoveryKeys" => self.read_machine_secrets(Secret::RecoveryKey, tree),
                 "initrdKeys" => self.read_machine_secrets(Secret::InitrdKey, tree),
                 _ => {
-                    let what = "there is no such key here; there are version, cluster, recipients, user, token, agentToken, deployKey, hostKeys, recoveryKeys, initrdKeys and formerTokens";
+                    let what = "unknown key; the known keys are version, cluster, recipients, user, token, agentToken, deployKey, hostKeys, recoveryKeys, initrdKeys and formerTokens";
                     self.wrong.push(Wrong { line: key_span.line, what: what.to_owned() });
                 }
             }
@@ -204,7 +204,7 @@ impl Reader {
     fn secret(&mut self, secret: Secret, tree: &Tree) {
         let known = ["value", "made", "before"];
         if let Some(entry) = tree.entries().iter().find(|entry| !known.contains(&&*entry.key)) {
-            let what = "there is no such key here; there are value, made and before";
+            let what = "unknown key; the known keys are value, made and before";
             self.wrong.push(Wrong { line: entry.key_span.line, what: what.to_owned() });
         }
         let Some(text) = self.value(&secret, tree.get("value").unwrap_or(tree)) else { return };
@@ -232,8 +232,10 @@ impl Reader {
     fn former_token(&mut self, tree: &Tree) {
         let (Some(value), Some(until), 2) = (tree.get("value"), tree.get("until"), tree.entries().len())
         else {
-            return self
-                .wrong(tree, "a former token has value and until, the time until which it was in force");
+            return self.wrong(
+                tree,
+                "a former token must have exactly the keys value and until (the end of its validity)",
+            );
         };
         if let (Some(text), Some(until)) = (self.value(&Secret::Token, value), self.time(until)) {
             self.kept.former_tokens.push(FormerToken { text, until });
@@ -286,9 +288,9 @@ pub fn check_token(text: &str) -> Option<&'static str> {
     if text.is_empty() {
         Some("is empty")
     } else if text.contains(':') {
-        Some("has a colon: k3s needs the short form here, which is the password at its end")
+        Some("has a colon: k3s needs the short form of the token, which is the password after the last colon")
     } else if !text.bytes().all(|b| b.is_ascii_graphic()) {
-        Some("has blanks or characters that are not ASCII")
+        Some("has spaces or characters that are not ASCII")
     } else {
         None
     }

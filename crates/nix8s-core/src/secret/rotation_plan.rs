@@ -50,13 +50,13 @@ pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<F
     if !tokens.is_empty() {
         follow(
             servers.clone(),
-            "check that each reports every etcd member as healthy; otherwise nothing is changed".to_owned(),
+            "check that each control plane reports every etcd member as healthy; otherwise nothing is changed".to_owned(),
         );
     }
     if changed.contains(&Secret::Token) {
         follow(
             servers,
-            "on the first that has the datastore, change token there, which encrypts what is kept in it"
+            "on the first control plane with the datastore, change the token that encrypts the bootstrap data"
                 .to_owned(),
         );
     }
@@ -70,13 +70,14 @@ pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<F
     }
     follow(
         restarts(Role::ControlPlane),
-        "restart k3s, one at a time, each while etcd can do without its vote".to_owned(),
+        "restart k3s, one at a time, and only while etcd keeps its quorum".to_owned(),
     );
     follow(restarts(Role::Worker), "restart k3s, one at a time; pods keep running".to_owned());
     if changed.contains(&Secret::DeployKey) {
         follow(
             those(&|_| true),
-            "once all have it, write the authorized keys without the previous deploy key".to_owned(),
+            "once all machines accept the new deploy key, remove the previous key from the authorized keys"
+                .to_owned(),
         );
     }
     all
@@ -84,11 +85,11 @@ pub fn list_consequences(cluster: &Cluster, changed: &BTreeSet<Secret>) -> Vec<F
 
 fn writes(what: &[&Secret]) -> String {
     let name = |secret: &&Secret| match secret {
-        Secret::DeployKey => format!("the public half of {secret}"),
+        Secret::DeployKey => format!("the public key of {secret}"),
         _ => secret.to_string(),
     };
     if what.is_empty() {
-        return "write the keys as they are".to_owned();
+        return "write the unchanged keys".to_owned();
     }
     let list = List::of(what.iter().map(name));
     match what.iter().any(|secret| matches!(secret, Secret::HostKey(_))) {

@@ -80,10 +80,10 @@ pub enum Unchanged {
     #[error("does not exist")]
     Missing,
     /// The previous value is still needed: some machines may have only that.
-    #[error("was changed before, and the machines may still have the value from before that")]
+    #[error("has an undelivered change, so the machines may still have the previous value")]
     NotDelivered,
     /// It has no previous value.
-    #[error("replaces nothing")]
+    #[error("has no previous value")]
     NothingBefore,
 }
 

@@ -58,7 +58,7 @@ forms! {
     /// A network in CIDR notation.
     CIDR = "a network such as 10.42.0.0/16", cidr;
     /// One network, or one IPv4 and one IPv6 network.
-    CIDRS = "a network such as 10.42.0.0/16, or one of IPv4 and one of IPv6 such as 10.42.0.0/16,fd00:42::/56", cidrs;
+    CIDRS = "a network such as 10.42.0.0/16, or an IPv4 and an IPv6 network such as 10.42.0.0/16,fd00:42::/56", cidrs;
     /// An address with its prefix length.
     ADDRESS = "an address with its prefix length such as 10.0.30.10/24", |t| only(t.parse::<IpNet>().is_ok());
     /// A range of addresses.
@@ -218,7 +218,7 @@ fn ip(text: &str) -> Result<(), Option<String>> {
         return Ok(());
     }
     let address = text.split_once('/').map(|(address, _)| address).filter(|a| a.parse::<IpAddr>().is_ok());
-    Err(address.map(|address| format!("write {address}; the prefix length has a key of its own")))
+    Err(address.map(|address| format!("write {address}; the prefix length has a separate key")))
 }
 
 /// One address, or one IPv4 and one IPv6 address.
@@ -249,7 +249,7 @@ pub fn parse_address_range(text: &str) -> Option<(IpAddr, IpAddr)> {
 /// A number alone is refused, with the unit that such a setting most likely has.
 fn duration(text: &str, least: Duration, unit: &str) -> Result<(), Option<String>> {
     match parse_duration(text) {
-        Err(NotAnAmount::TooLong(_)) => Err(Some("the longest is 365d".to_owned())),
+        Err(NotAnAmount::TooLong(_)) => Err(Some("the maximum is 365d".to_owned())),
         Ok(duration) => only(duration >= least),
         Err(_) if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) => {
             Err(Some(format!("write the unit, for example {text}{unit}")))
@@ -286,7 +286,7 @@ fn schedule(text: &str) -> Result<(), Option<String>> {
         _ => {
             duration(text, Duration::from_millis(1), "h")?;
             let is_long = parse_duration(text).is_ok_and(|duration| duration >= LEAST);
-            let why = "each backup is a full copy and only the newest are kept, so all would be of the last few minutes";
+            let why = "each backup is a full copy and only the newest are kept, so the backups would cover only a few minutes";
             return if is_long { Ok(()) } else { Err(Some(why.to_owned())) };
         }
     };
@@ -362,13 +362,11 @@ fn public_key(text: &str) -> Result<(), Option<String>> {
     }
     if text.starts_with("SHA256:") {
         return Err(Some(
-            "this is its fingerprint: write the key itself, as `ssh-keyscan` shows it".to_owned(),
+            "this is a fingerprint: write the key itself, as `ssh-keyscan` shows it".to_owned(),
         ));
     }
     if text.starts_with(['~', '/', '.']) || text.ends_with(".pub") {
-        return Err(Some(
-            "this is a file: write the key that is in it, as [\"ssh-ed25519 AAAA…\"]".to_owned(),
-        ));
+        return Err(Some("this is a file name: write the key itself, as [\"ssh-ed25519 AAAA…\"]".to_owned()));
     }
     // A line of known_hosts begins with a host, and one of authorized_keys may begin with options.
     let has_one = KINDS.iter().any(|kind| text.contains(&format!(" {kind}")));

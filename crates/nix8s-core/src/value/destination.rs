@@ -31,7 +31,7 @@ pub enum Destination {
 
 /// Why a string is not a destination.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no directory, ssh://user@host/directory or s3://bucket/prefix")]
+#[error("{0:?} is not a directory, ssh://user@host/directory or s3://bucket/prefix")]
 pub struct NoDestination(String);
 
 impl Destination {

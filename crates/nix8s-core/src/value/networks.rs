@@ -19,7 +19,7 @@ pub struct Networks {
 
 /// Why a string does not name networks.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is neither a network nor one of IPv4 and one of IPv6")]
+#[error("{text:?} is neither a network nor a pair of an IPv4 and an IPv6 network")]
 pub struct NotNetworks {
     text: String,
 }

@@ -9,7 +9,7 @@ pub enum NotAnAmount {
     #[error("{0:?} is not a duration such as 90s, 5m or 1h30m")]
     Duration(String),
     /// Longer than any setting can mean; sums of durations must not overflow.
-    #[error("{0:?} is too long: the longest is 365d")]
+    #[error("{0:?} is too long: the maximum is 365d")]
     TooLong(String),
     /// Not a size.
     #[error("{0:?} is not a size such as 512M, 16G or 4GiB")]

@@ -159,7 +159,7 @@ fn a_backup_that_does_not_fit_is_refused_with_the_reason() {
     let of_kubeadm = Manifest { distribution: Kubeadm, ..fits.clone() };
     assert_eq!(why(&of_kubeadm), "it is a backup of kubeadm, and prod is configured for k3s");
     let of_newer = Manifest { kubernetes: "v1.35.0".parse().unwrap(), ..fits.clone() };
-    assert!(why(&of_newer).ends_with("which cannot read it: set `version: \"1.35\"`"), "{}", why(&of_newer));
+    assert!(why(&of_newer).ends_with(": set `version: \"1.35\"`"), "{}", why(&of_newer));
     let by_newer = Manifest { version: 2, ..fits };
-    assert_eq!(why(&by_newer), "it was made by a newer nix8s: restore it with that version");
+    assert_eq!(why(&by_newer), "a newer version of nix8s made the backup: use that version to restore it");
 }

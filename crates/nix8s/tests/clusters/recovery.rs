@@ -111,7 +111,7 @@ pub fn comes_back_from_a_backup(lab: &Lab, nodes: &[&str], distribution: Distrib
     for (key, value, reason) in [
         ("cluster", "other", "it is a backup of other, not of prod"),
         ("uid", "00000000-0000-0000-0000-000000000000", "a backup of another cluster with this name"),
-        ("kubernetes", "v1.99.0", "it comes from Kubernetes v1.99.0"),
+        ("kubernetes", "v1.99.0", "the backup is from Kubernetes v1.99.0"),
     ] {
         let other = described(lab, &bytes, key, value);
         let output = nix8s(lab, &["restore", "prod", "--from", &other, "--confirm", "prod"], 4);

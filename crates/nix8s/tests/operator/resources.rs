@@ -50,14 +50,14 @@ fn resources_of_the_older_operators_are_taken_and_hostile_ones_refused() {
             "NixosConfiguration",
             "nio",
             "{ machineRef: { name: a }, additionalFiles: [{ path: a/../../b, valueType: Inline, inline: x }] }",
-            "inside of the repository",
+            "inside the repository",
         ),
         ("KubernetesCluster", "nico", "{ controlPlane: { count: 0 } }", "spec.controlPlane.count"),
         (
             "KubernetesCluster",
             "nico",
             "{ controlPlane: { machines: [a] }, dataPlane: { machines: [a] } }",
-            "a control plane or a worker",
+            "both a control plane and a worker",
         ),
     ];
     for (kind, group, spec, field) in refused {

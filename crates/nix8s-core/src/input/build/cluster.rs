@@ -184,7 +184,8 @@ fn read_version(
             return default();
         }
         let message = format!("no version is given; {usual} is used");
-        let help = Some(format!("write version: \"{usual}\", so that a newer nix8s changes nothing"));
+        let help =
+            Some(format!("write version: \"{usual}\", so that updating nix8s does not upgrade Kubernetes"));
         report.warning(Problem { code: code::NO_VERSION, span: entry.key_span, path, message, help });
         return default();
     };
@@ -192,10 +193,13 @@ fn read_version(
         Ok(version) => {
             if !check::version::is_offered(&version, distribution) {
                 let (oldest, newest) = distribution.row().offered;
-                let message =
-                    format!("this nix8s has no {distribution} {version}: there are 1.{oldest} to 1.{newest}");
-                let help =
-                    Some("use one of these, or a flake with a package or nixpkgs that has it".to_owned());
+                let message = format!(
+                    "this nix8s does not provide {distribution} {version}, only 1.{oldest} to 1.{newest}"
+                );
+                let help = Some(
+                    "use one of these versions, or a flake whose package or nixpkgs provides your version"
+                        .to_owned(),
+                );
                 let path = &path.key("version");
                 report.warning(Problem { code: code::NOT_OFFERED, span: written.span, path, message, help });
             }
@@ -326,14 +330,14 @@ fn read_platform(
     let Some(release) = platform::find_release(&written) else {
         let known: Vec<&str> = platform::RELEASES.iter().map(|release| release.version).collect();
         let message = format!("Cozystack {written} is not known to this nix8s");
-        let help = Some(format!("there are: {}, or latest", known.join(", ")));
+        let help = Some(format!("known versions: {}, or latest", known.join(", ")));
         report.error(Problem { code: code::COZYSTACK_VERSION, span, path, message, help });
         return None;
     };
     if kubernetes.minor < release.kubernetes {
         let message =
             format!("Cozystack {} needs Kubernetes 1.{} or newer", release.version, release.kubernetes);
-        let help = Some("write a newer version for the cluster".to_owned());
+        let help = Some("set the cluster's version to a newer Kubernetes release".to_owned());
         report.warning(Problem { code: code::UNFIT, span, path, message, help });
     }
     cozystack::is_installed(tree).then(|| platform::build_installer(release, facts.endpoint))

@@ -282,8 +282,10 @@ impl<'d> Common<'_, 'd> {
         if self.provisioner.is_none() && self.cluster.tree.get("provisioner").is_none() {
             let configured = self.cx.document.get("provisioning").map(Tree::entries).unwrap_or_default();
             let configured: Vec<&str> = configured.iter().map(|entry| &*entry.key).collect();
-            let message =
-                format!("{} are configured, and none is chosen for this machine", configured.join(" and "));
+            let message = format!(
+                "the provisioners {} are configured, but this machine does not choose one",
+                configured.join(" and ")
+            );
             let help = Some("set provisioner on the member or its cluster".to_owned());
             let tables = [*path, *self.cluster.path, Path::Root.key("provisioning")];
             let span = entry.key_span;
@@ -299,7 +301,7 @@ impl<'d> Common<'_, 'd> {
         let name = format!("{}-{}", self.name, entry.key);
         if name.len() > 63 && entry.key.parse::<MachineName>().is_ok() {
             let message =
-                format!("its name {name} has {} characters; a host name has at most 63", name.len());
+                format!("the machine name {name} has {} characters; a host name has at most 63", name.len());
             let help = Some("set name to something shorter".to_owned());
             report.error(Problem { code: code::NAME, span: entry.key_span, path, message, help });
         }
@@ -340,7 +342,7 @@ fn read_ip(
     let Some(written) = entry.tree.get("ip") else {
         if !assigns {
             let message = "has no ip".to_owned();
-            let help = Some("set ip to its address in the cluster's network".to_owned());
+            let help = Some("set ip to the machine's address in the cluster's network".to_owned());
             let span = entry.key_span;
             report.missing(&[*path], Problem { code: code::NO_IP, span, path, message, help });
         }
@@ -350,7 +352,7 @@ fn read_ip(
         let able: Vec<&str> =
             ROWS.iter().rev().filter(|row| row.learns_address).map(|row| row.name).collect();
         let message =
-            format!("ip: auto needs a provisioner that learns addresses: {}", format_alternatives(&able));
+            format!("ip: auto needs a provisioner that discovers addresses: {}", format_alternatives(&able));
         report.error(Problem {
             code: code::NO_IP,
             span: written.span,
@@ -368,7 +370,7 @@ fn read_ip(
         let message =
             "has two addresses of the same IP version, and a node has at most one of each".to_owned();
         let help = Some(
-            "keep the one in the cluster's network; configure a second card under network.interfaces"
+            "keep the address in the cluster's network; configure a second card under network.interfaces"
                 .to_owned(),
         );
         report.error(Problem { code: code::NO_IP, span: written.span, path: &path.key("ip"), message, help });

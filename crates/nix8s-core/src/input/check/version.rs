@@ -41,7 +41,7 @@ pub fn parse_version(text: &str, distribution: Distribution) -> Result<Version, 
             )
         } else {
             let (oldest, newest) = distribution.row().offered;
-            format!("there are 1.{oldest} to 1.{newest}")
+            format!("available versions: 1.{oldest} to 1.{newest}")
         };
         return Err((format!("there is no {distribution} {version}"), Some(help)));
     }

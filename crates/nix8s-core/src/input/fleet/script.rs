@@ -181,7 +181,7 @@ impl Reader<'_, '_> {
         if let (Some(key), Some(named)) = (key, &named)
             && key != named
         {
-            self.no_effect(tree, path, "name", &format!("the script is called {key}, as its key says"));
+            self.no_effect(tree, path, "name", &format!("the script is named after its key, {key}"));
         }
         let Some(name) = key.map(str::to_owned).or(named) else { return };
         let Some(body) = tree.get("run").or_else(|| tree.get("text")).and_then(body) else { return };
@@ -229,7 +229,12 @@ impl Reader<'_, '_> {
         let when = get::text(tree, &["when"]);
         if let Some(when) = when.as_deref().filter(|when| *when != "phase") {
             if tree.get("phase").is_some() {
-                self.no_effect(tree, path, "phase", &format!("it runs {when}, in whatever phase that is"));
+                self.no_effect(
+                    tree,
+                    path,
+                    "phase",
+                    &format!("a script with `when: {when}` runs in any phase"),
+                );
             }
             return MOMENTS.iter().find(|(word, _)| *word == when).map(|(_, moment)| moment.clone());
         }
@@ -264,7 +269,7 @@ impl Reader<'_, '_> {
         let written = get::word(tree, &["scope"], &[("cluster", Scope::Cluster), ("node", Scope::Node)]);
         match (owner, written) {
             (Owner::Member(_), Some(Scope::Cluster)) => {
-                self.no_effect(tree, path, "scope", "the scripts of a member are about its machine");
+                self.no_effect(tree, path, "scope", "a member's scripts always have the scope node");
                 Scope::Node
             }
             (Owner::Member(_), _) => Scope::Node,

@@ -62,7 +62,7 @@ pub fn read_secret_files(
         if files.iter().any(|other| other.path == file.path && !other.machines.is_disjoint(&file.machines)) {
             refuse(
                 code::UNUSABLE_SECRET,
-                format!("has the path {}, which another file has on the same machine", file.path),
+                format!("has the same path, {}, as another file on the same machine", file.path),
             );
         }
         files.push(file);

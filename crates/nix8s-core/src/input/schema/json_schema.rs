@@ -121,7 +121,7 @@ fn property(key: &Key, sentences: Sentences) -> Value {
         Note::Now => {}
         Note::Older(now) => {
             schema["deprecated"] = true.into();
-            sentences.push(format!("An older spelling; today: {now}."));
+            sentences.push(format!("An older spelling, replaced by {now}."));
         }
         Note::Secret => {
             schema["writeOnly"] = true.into();

@@ -56,7 +56,8 @@ pub fn advise_on_unknown_key(entry: &Entry, tables: &[&'static [Key]], path: &Pa
         return merge_key(&entry.tree, path);
     }
     if matches!(key, "apiVersion" | "kind") && list_path_keys(path).len() < 3 {
-        return "manifests of Kubernetes have it, and configurations do not: remove the line".to_owned();
+        return "this key belongs in Kubernetes manifests, not in a nix8s configuration: remove the line"
+            .to_owned();
     }
     if let Some(help) = own_name(entry, path) {
         return help;
@@ -186,8 +187,7 @@ fn machines(entry: &Entry, path: &Path<'_>) -> Option<String> {
         _ => None,
     };
     let first = first.filter(|name| (form::LABEL.check)(name).is_ok()).unwrap_or_else(|| NAME.into());
-    let templates =
-        if &*entry.key == "nodes" { "; nodes, at the top of the document, has templates" } else { "" };
+    let templates = if &*entry.key == "nodes" { "; the top-level key nodes is for templates" } else { "" };
     Some(format!(
         "machines belong under {cluster}.members: {{ {first}: {{ node: TEMPLATE, ip: … }} }}{templates}"
     ))
@@ -201,7 +201,9 @@ fn own_name(entry: &Entry, path: &Path<'_>) -> Option<String> {
             let name = name.filter(|name| (form::LABEL.check)(name).is_ok());
             Some(format!("write clusters: {{ {}: {{ … }} }}", name.as_deref().unwrap_or(NAME)))
         }
-        (["clusters", name], "name") => Some(format!("its name is the key, {name}: remove this line")),
+        (["clusters", name], "name") => {
+            Some(format!("the cluster is named after its key, {name}: remove this line"))
+        }
         _ => None,
     }
 }
@@ -222,14 +224,14 @@ fn by_value(entry: &Entry, path: &Path<'_>) -> Option<String> {
 
 /// YAML 1.2 has no merge keys. Machines can use templates; other settings have to be written out.
 fn merge_key(merged: &Tree, path: &Path<'_>) -> String {
-    let why = "merge keys belong to YAML 1.1";
+    let why = "YAML 1.2 has no merge keys";
     match list_path_keys(path).as_slice() {
         ["nodes", _] => {
-            return format!("{why}: name the template that it takes the rest from, as extends: {NAME}");
+            return format!("{why}: to inherit from another template, write extends: {NAME}");
         }
         ["clusters", _, "members", _] => {
             return format!(
-                "{why}: put what machines share into a template under nodes, and name it, as node: {NAME}"
+                "{why}: put the shared settings into a template under nodes, and refer to it with node: {NAME}"
             );
         }
         _ => {}
@@ -241,7 +243,7 @@ fn merge_key(merged: &Tree, path: &Path<'_>) -> String {
             format!("; an alias can replace a whole value, as in {}: *{}", entry.key, entry.key)
         });
     match keys.as_slice() {
-        [] => format!("{why}: write out what it means"),
+        [] => format!("{why}: write the merged keys here"),
         [only] => format!("{why}: write {only} here{}", whole.unwrap_or_default()),
         [first @ .., last] => {
             format!("{why}: write {} and {last} here{}", first.join(", "), whole.unwrap_or_default())

@@ -77,7 +77,7 @@ pub fn check_value(tree: &Tree, kind: &Kind, path: &Path<'_>, report: &mut Repor
 fn not_a_name(entry: &Entry, help: String, path: &Path<'_>, report: &mut Report) {
     let message = match &*entry.key {
         "<<" => "unknown key \"<<\"".to_owned(),
-        key => format!("{path} contains names, and {key} is a setting"),
+        key => format!("the keys of {path} must be names, but {key} is a setting"),
     };
     let table = &path.key(&entry.key);
     let problem =

@@ -62,12 +62,16 @@ pub fn build_machine_status(
         }
         Reach::WrongKey { fingerprint } => {
             status.host_key = Some(fingerprint.clone());
-            finding(Truth::False, "WrongHostKey", &format!("It shows another SSH host key: {fingerprint}"))
+            finding(
+                Truth::False,
+                "WrongHostKey",
+                &format!("The machine presents a different SSH host key: {fingerprint}"),
+            )
         }
         Reach::UnknownKey { fingerprint } => {
             status.host_key = Some(fingerprint.clone());
             let message = format!(
-                "Its SSH host key is not known: compare {fingerprint} with its console, and set spec.hostKey"
+                "The SSH host key is not known: verify {fingerprint} on the machine's console, and set spec.hostKey"
             );
             finding(Truth::False, "UnknownHostKey", &message)
         }
@@ -78,7 +82,7 @@ pub fn build_machine_status(
                 // Nothing is reported until it has been silent for a while.
                 return MachineStatus { conditions: before.conditions.clone(), ..status };
             }
-            finding(Truth::Unknown, "NoAnswer", "It does not answer over SSH.")
+            finding(Truth::Unknown, "NoAnswer", "The machine does not answer over SSH.")
         }
     };
     status.discoverable = found.status == Truth::True;
