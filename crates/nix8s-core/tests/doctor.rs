@@ -272,7 +272,10 @@ fn state_that_cannot_be_read_or_written_is_a_finding() {
         ]
         .join("\n")
     );
-    assert_eq!(state(|state| state.held_by = Some("another nix8s works on this cluster".to_owned())), "");
+    assert_eq!(
+        state(|state| state.held_by = Some("another nix8s is working on this cluster".to_owned())),
+        ""
+    );
 }
 
 #[test]

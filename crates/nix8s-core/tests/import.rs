@@ -298,7 +298,7 @@ fn swap_and_mount_options_that_cannot_work_are_named() {
 fn an_invalid_address_has_a_note() {
     let every = imported(Design::ClusterConfig, &fixture(Design::ClusterConfig, "every-key"));
     let note = note_at(&every, "networking.interfaces.kubernetes.ipv4.addresses[0]");
-    assert_eq!((note.why, note.message.as_str()), (Why::Left, "10.0.300.10 is no IP address"));
+    assert_eq!((note.why, note.message.as_str()), (Why::Left, "10.0.300.10 is not an IP address"));
     assert!(!every.document.to_string().contains("10.0.300.10"));
 }
 
@@ -444,5 +444,5 @@ fn machines_of_every_provisioner_are_imported_or_have_a_note() {
     let members = &imported.document["clusters"]["lab"]["members"];
     assert_eq!(members["cp1"]["lima"], json!({ "cpus": 2, "memory": "4GiB" }));
     let notes = show(&imported.notes);
-    assert!(notes.contains("provisioners.libvirt.nodes.w1: is a machine of libvirt"), "{notes}");
+    assert!(notes.contains("provisioners.libvirt.nodes.w1: the machine is not imported"), "{notes}");
 }

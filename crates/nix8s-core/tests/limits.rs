@@ -24,10 +24,7 @@ fn problems_of(sources: &[Source]) -> Vec<String> {
 
 #[test]
 fn a_file_of_100_mb_is_refused_at_once() {
-    assert_eq!(
-        problems(vec![b'a'; 100_000_000]),
-        ["x.yaml:1:1 N8S-0003 is 95 MiB large; the limit is 64 MiB"]
-    );
+    assert_eq!(problems(vec![b'a'; 100_000_000]), ["x.yaml:1:1 N8S-0003 is 95 MiB; the limit is 64 MiB"]);
 }
 
 #[test]

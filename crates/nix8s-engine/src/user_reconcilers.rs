@@ -220,7 +220,7 @@ impl<'a> Supervised<'a> {
         let ran = self.outcome.began.map_or(Duration::ZERO, |began| now.duration_since(began).unsigned_abs());
         let (status, message) = match result {
             Ok(output) => (Some(output.status), last_lines(&output.stderr)),
-            Err(ExecError::TimedOut) => (None, format!("it did not end within {} s", ONE_SHOT.as_secs())),
+            Err(ExecError::TimedOut) => (None, format!("timed out after {} s", ONE_SHOT.as_secs())),
             Err(error) => (None, error.to_string()),
         };
         let well = status == Some(0) && !long;

@@ -121,7 +121,7 @@ pub fn read_backup(plain: impl Read) -> io::Result<BackupContent> {
             Some(CONFIGURATION) => configuration = serde_json::from_reader(&mut entry)?,
             Some(ETCD) => {
                 if !is_whole(&mut entry, size)? {
-                    return Err(wrong("etcd's data in it is damaged"));
+                    return Err(wrong("the etcd snapshot in the backup is damaged"));
                 }
                 etcd = Some(size);
             }
@@ -144,7 +144,7 @@ pub fn read_backup(plain: impl Read) -> io::Result<BackupContent> {
     io::copy(rest.get_mut(), &mut io::sink())?;
     match (manifest, etcd) {
         (Some(manifest), Some(etcd)) => Ok(BackupContent { manifest, configuration, etcd, token, keys }),
-        _ => Err(wrong("it is no backup of nix8s: there is no backup.json or no etcd.db in it")),
+        _ => Err(wrong("the file is not a nix8s backup: backup.json or etcd.db is missing")),
     }
 }
 
@@ -153,7 +153,7 @@ fn read_manifest(entry: impl Read) -> io::Result<Manifest> {
     let manifest: Value = serde_json::from_reader(entry)?;
     let is_newer = manifest["version"].as_u64() > Some(nix8s_core::backup::FORMAT.into());
     serde_json::from_value(manifest).map_err(|error| match is_newer {
-        true => io::Error::new(io::ErrorKind::Unsupported, "it was made by a newer nix8s"),
+        true => io::Error::new(io::ErrorKind::Unsupported, "the backup was created by a newer nix8s"),
         false => error.into(),
     })
 }

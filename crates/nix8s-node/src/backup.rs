@@ -108,7 +108,9 @@ pub fn back_up(machine: &Machine, wanted: &BackupRequest) -> Result<(), NodeErro
     }
     // The alarm is part of the data, and Kubernetes could not start on it.
     if probe.etcd_data.is_some_and(|data| data.is_full) {
-        return Err(failed("etcd is full, and could not be restored like this: `nix8s apply` makes room"));
+        return Err(failed(
+            "etcd is full, so its backup could not be restored: run `nix8s apply` to free space",
+        ));
     }
     if wanted.distribution == Distribution::K3s && !crate::own_kubernetes::is_installed(machine) {
         same_token(machine)?;
@@ -182,8 +184,8 @@ fn same_token(machine: &Machine) -> Result<(), NodeError> {
         return Ok(());
     }
     Err(failed(
-        "k3s still runs with its previous token, and its data may have the new one: `nix8s secrets deliver` \
-         restarts it",
+        "k3s still runs with its previous token, but its data may use the new token: `nix8s secrets deliver` \
+         restarts k3s",
     ))
 }
 
@@ -195,7 +197,7 @@ fn text(path: &Path) -> String {
 /// the snapshot.
 fn snapshot_of_k3s(machine: &Machine, directory: &Directory) -> Result<PathBuf, NodeError> {
     let (saved, kept) = (directory.at("k3s"), directory.at("snapshot"));
-    let cannot = |error: io::Error| failed("could not find the snapshot of k3s").because(error);
+    let cannot = |error: io::Error| failed("could not find the k3s snapshot").because(error);
     fs::create_dir(&saved).map_err(cannot)?;
     let dir = format!("--etcd-snapshot-dir={}", text(&saved));
     // `etcd-snapshot-compress` in the server's configuration would make an archive of it.

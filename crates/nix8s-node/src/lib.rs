@@ -319,8 +319,8 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
         Verb::MissingPaths => {
             transfer::print_missing_paths(&machine, &from_stdin::<Vec<_>>("a list of paths")?)
         }
-        Verb::SendPaths => transfer::send_paths(from_stdin("an order for a transfer")?),
-        Verb::ReceivePaths => transfer::receive_paths(&machine, from_stdin("an order for a transfer")?),
+        Verb::SendPaths => transfer::send_paths(from_stdin("a transfer request")?),
+        Verb::ReceivePaths => transfer::receive_paths(&machine, from_stdin("a transfer request")?),
         Verb::Switch(args) => switch::switch_system(&machine, args),
         Verb::ConfirmSwitch { nonce } => switch::confirm_switch(&machine, nonce),
         Verb::ConfirmBoot { system } => switch::confirm_boot(&machine, system),
@@ -348,7 +348,7 @@ pub fn run(args: &OnNodeArgs) -> Result<(), NodeError> {
             kubernetes::clean_distribution(&machine, *distribution)?;
             restore::delete_cluster_records(&machine)
         }
-        Verb::BackUp => backup::back_up(&machine, &from_stdin("an order for a backup")?),
+        Verb::BackUp => backup::back_up(&machine, &from_stdin("a backup request")?),
         Verb::CheckBackup => restore::verify_backup(&machine),
         Verb::Restore(Again { distribution, node }) => restore::restore_backup(&machine, *distribution, node),
         Verb::EncryptionKeys { check: true } => {

@@ -86,11 +86,12 @@ fn send(to: &Receiver<'_>, body: &str) -> io::Result<Next> {
     stream.write_all(format!("POST {path} HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes())?;
     let mut answer = String::new();
     stream.take(ANSWER_MAX).read_to_string(&mut answer)?;
-    let why = answer.split_once("\r\n\r\n").map_or("it does not answer", |(_, body)| body.trim());
+    let why =
+        answer.split_once("\r\n\r\n").map_or("the boot server does not answer", |(_, body)| body.trim());
     match answer.split(' ').nth(1) {
         Some("204") => Ok(Next::Wait),
         Some("205") => {
-            Ok(Next::Reboot("it is installed, and installing it again is not approved".to_owned()))
+            Ok(Next::Reboot("it is already installed, and a reinstallation is not approved".to_owned()))
         }
         // The next boot gets a new token. In a large rack, the downloads alone can outlast one.
         Some("403") => Ok(Next::Reboot(why.to_owned())),

@@ -59,7 +59,7 @@ impl ServerCertVerifier for Pinned {
             return Ok(ServerCertVerified::assertion());
         }
         Err(Error::General(
-            "its certificate is not that of the server that this machine booted from".to_owned(),
+            "the TLS certificate does not belong to the server that this machine booted from".to_owned(),
         ))
     }
 

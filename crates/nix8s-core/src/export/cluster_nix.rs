@@ -24,8 +24,8 @@ pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported 
         notes.push(Note { path, why: Why::Left, message: message.to_owned(), help: help.to_owned() });
     };
     if cluster["distribution"].as_str() != Some("k3s") {
-        let help = "that flake cannot run this cluster";
-        left(format!("{path}.distribution"), "cluster.nix is about k3s only", help);
+        let help = "the NICO flake cannot run this cluster";
+        left(format!("{path}.distribution"), "cluster.nix supports only k3s", help);
     }
     let mut text = format!("{{\n  name = {};\n", quote_string(name));
     match cluster["ha"]["vip"].as_str() {
@@ -46,7 +46,7 @@ pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported 
                         quote_string(ip)
                     ));
                 }
-                None => left(path.clone(), "its address is unknown until it is created", "set ip"),
+                None => left(path.clone(), "the machine has no address until it is created", "set ip"),
             }
         }
         text.push_str("  ];\n");
@@ -55,7 +55,11 @@ pub fn export_cluster(name: &str, cluster: &Value, written: &Value) -> Exported 
     for (key, member) in &members {
         let path = format!("{path}.members.{key}");
         if member["role"].as_str() == Some("none") {
-            left(path.clone(), "cluster.nix has control planes and workers only", "configure it elsewhere");
+            left(
+                path.clone(),
+                "cluster.nix has control planes and workers only",
+                "configure this machine elsewhere",
+            );
         }
     }
     super::unknown(name, written, &KNOWN, &mut notes);

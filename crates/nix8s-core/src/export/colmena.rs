@@ -60,10 +60,9 @@ pub fn export_hive(name: &str, cluster: &Value, written: &Value) -> Exported {
     notes.push(Note {
         path: format!("clusters.{name}"),
         why: Why::Left,
-        message:
-            "Kubernetes, users and disks are not in this hive: deploying it removes them from the machines"
-                .to_owned(),
-        help: "deploy the output `colmena` of a flake with nix8s, which has all of it".to_owned(),
+        message: "deploying this hive removes Kubernetes, users and disk settings from the machines"
+            .to_owned(),
+        help: "for a complete hive, use the output `colmena` of a flake with nix8s".to_owned(),
     });
     super::unknown(name, written, &KNOWN, &mut notes);
     notes.sort();
@@ -113,8 +112,8 @@ fn machine(cluster: &str, member: &Value, remote: bool, path: &str, notes: &mut 
         notes.push(Note {
             path: format!("{path}.{above}.{key}"),
             why: Why::Left,
-            message: "is not written into a hive".to_owned(),
-            help: "write its options of NixOS into a module".to_owned(),
+            message: "is not exported to a hive".to_owned(),
+            help: "set the equivalent NixOS options in a module".to_owned(),
         });
     }
     for (key, value) in &options {
@@ -129,7 +128,7 @@ fn deployment(cluster: &str, member: &Value, remote: bool, path: &str, notes: &m
     let host = known(&ssh["host"]).or_else(|| known(&member["ip"]));
     let mut all = json!({ "tags": [cluster, member["role"]], "buildOnTarget": remote, "targetHost": host });
     if host.is_none() {
-        let message = "its address is unknown until it is created".to_owned();
+        let message = "the machine has no address until it is created".to_owned();
         notes.push(Note {
             path: format!("{path}.ip"),
             why: Why::Missing,
@@ -160,7 +159,7 @@ fn deployment(cluster: &str, member: &Value, remote: bool, path: &str, notes: &m
             path: format!("{path}.ssh.{key}"),
             why: Why::Left,
             message: "a hive has no such setting".to_owned(),
-            help: "write it into ssh_config for that host".to_owned(),
+            help: "add the setting to your ssh_config for this host".to_owned(),
         });
     }
     all

@@ -67,7 +67,7 @@ fn others(map: &Value, path: &str, carried: &[&str], tool: &str, notes: &mut Vec
     for (key, _) in entries.filter(|(key, value)| !carried.contains(&key.as_str()) && !value.is_null()) {
         let path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
         let message = format!("{tool} has no such setting");
-        let help = "keep the configuration of nix8s next to it".to_owned();
+        let help = "keep the nix8s configuration next to the exported file".to_owned();
         notes.push(Note { path, why: Why::Left, message, help });
     }
 }

@@ -49,11 +49,11 @@ pub fn import_cluster(source: &mut Source, draft: &mut Draft) {
 fn name(all: &mut Part<'_>) -> String {
     let Some(name) = all.text(&["name"]) else {
         let help = "rename clusters.cluster before the first apply";
-        all.note(Why::Missing, &["name"], "the cluster has no name and is called cluster", help);
+        all.note(Why::Missing, &["name"], "the cluster has no name, so nix8s names it `cluster`", help);
         return "cluster".to_owned();
     };
     if (form::LABEL.check)(&name).is_err() {
-        let message = format!("{name:?} is no DNS label; the cluster is called cluster");
+        let message = format!("{name:?} is not a DNS label, so the cluster is renamed to `cluster`");
         all.note(Why::Changed, &["name"], message, "rename clusters.cluster before the first apply");
         return "cluster".to_owned();
     }
@@ -62,7 +62,7 @@ fn name(all: &mut Part<'_>) -> String {
 
 fn availability(all: &mut Part<'_>, at: &[&str], draft: &mut Draft) {
     let Some(vip) = all.value(&["vip"]) else {
-        let message = "there is no address for the API that several control planes share";
+        let message = "the Kubernetes API has no virtual IP";
         all.note(Why::Missing, &["vip"], message, "set ha.vip, if there is more than one control plane");
         return;
     };
@@ -81,7 +81,7 @@ fn member(
 ) -> Option<String> {
     let Some(name) = part.text(&["name"]) else {
         for key in part.keys() {
-            part.leave(&[&key], "the machine has no name", "give it one");
+            part.leave(&[&key], "the machine has no name", "set the machine's name");
         }
         return None;
     };
@@ -128,16 +128,16 @@ fn fixed(all: &mut Part<'_>, addresses: &[std::net::Ipv4Addr]) {
     let gateway = if is_at_gateway(addresses) {
         "gateway 192.168.1.1"
     } else {
-        "no gateway: its own is of another network"
+        "no gateway (the flake's gateway is in another subnet)"
     };
     let message = format!(
-        "is in other files of the NICO flake, and was taken from there: disk /dev/sda with 10G for the system and a \
+        "contains the values that the NICO flake hard-codes: disk /dev/sda with 10G for the system and a \
          thin pool on the rest, interface eth0 with /24, {gateway}, DNS 8.8.8.8"
     );
-    let help = "look at nodes.metal, and name disks by /dev/disk/by-id/…, before the first apply";
+    let help = "before the first apply, check nodes.metal, and name disks by /dev/disk/by-id/…";
     all.note(Why::Added, &["nodes"], message, help);
-    let message = "the machines are reached with the key that stood next to cluster.nix; its path is ./machine-ssh-private-key";
-    let help = "keep that file out of the repository, where everyone who can read it knows its key";
+    let message = "nix8s logs in with the SSH key next to cluster.nix: ./machine-ssh-private-key";
+    let help = "keep the private key out of the repository";
     all.note(Why::Added, &["machine-ssh-private-key"], message, help);
 }
 
@@ -147,9 +147,8 @@ fn secrets(all: &mut Part<'_>) {
         let Some(text) = all.peek(&[&key]).and_then(|tree| tree.text().map(String::from)) else { continue };
         if super::secret::is_secret(&key, &text) {
             all.take(&[&key]);
-            let message = "is a secret in the configuration; its value was not carried over";
-            let help =
-                "everyone who can read that file knows it: nix8s makes its own secrets and encrypts them";
+            let message = "is a secret in the configuration; its value was not imported";
+            let help = "everyone who can read the source file knows this secret; nix8s generates and encrypts its own secrets";
             all.note(Why::Secret, &[&key], message, help);
         }
     }

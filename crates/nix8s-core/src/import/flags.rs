@@ -54,12 +54,7 @@ pub fn take_flags(part: &mut Part<'_>, path: &[&str]) -> Vec<Flag> {
     let (flags, others) = flags::parse_arguments(words.iter().map(String::as_str));
     if !others.is_empty() {
         let message = format!("{} belongs to no flag, and is left out", others.join(" "));
-        part.note(
-            Why::Left,
-            path,
-            message,
-            "write the flag that was meant under k3s.extraArgs of the cluster",
-        );
+        part.note(Why::Left, path, message, "add the intended flag to the cluster's k3s.extraArgs");
     }
     flags
 }
@@ -114,8 +109,13 @@ pub fn import_machine_flags(
                 part.note(Why::Left, AT, format!("--{name} is left out: {why}"), "nothing to do");
             }
             name if is_secret(name, value) => {
-                let message = format!("--{name} is a secret in clear text; its value was not carried over");
-                part.note(Why::Secret, AT, message, "keep it in a file on the machine, and name that");
+                let message = format!("--{name} is a secret in clear text; its value was not imported");
+                part.note(
+                    Why::Secret,
+                    AT,
+                    message,
+                    "store the secret in a file on the machine, and pass the file's path",
+                );
             }
             _ => left.push(flag),
         }
@@ -160,7 +160,10 @@ pub fn import_shared_flags(machines: &[Machine], cluster: &[&str], all: &mut Par
             if rest.is_empty() {
                 continue;
             }
-            let message = format!("{} is only set on this machine, and stays there", rest.join(" "));
+            let message = format!(
+                "{} is set only on this machine, and is imported for this machine only",
+                rest.join(" ")
+            );
             let help = "see nixos.services.k3s.extraFlags of the member";
             all.note(Why::Changed, &[&machine.key, "services", "k3s", "extraFlags"], message, help);
             let at = ["members", &machine.key, "nixos", "services", "k3s", "extraFlags"];

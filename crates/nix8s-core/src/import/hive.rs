@@ -47,20 +47,28 @@ const NEEDED: &[&str] = &["ssh", "stateVersion"];
 /// Features of colmena that nix8s replaces.
 const LEFT: &[(&[&str], &str, &str)] = &[
     (&["deployment", "allowLocalDeployment"], "nix8s reaches every machine over SSH", "nothing to do"),
-    (&["deployment", "replaceUnknownProfiles"], "nix8s asks the machine what runs on it", "nothing to do"),
-    (&["deployment", "sshOptions"], "options of SSH belong in your own ssh_config", "write them there"),
-    (&["deployment", "tags"], "there are no tags", "select with --node, or with exec --role"),
-    (&["services", "k3s", "package"], "the version of the cluster says which k3s runs", "set version"),
-    (&["services", "k3s", "serverAddr"], "nix8s knows where to join", "nothing to do"),
+    (
+        &["deployment", "replaceUnknownProfiles"],
+        "nix8s detects which system the machine runs",
+        "nothing to do",
+    ),
+    (
+        &["deployment", "sshOptions"],
+        "nix8s has no setting for arbitrary SSH options",
+        "add the options to your ssh_config",
+    ),
+    (&["deployment", "tags"], "nix8s has no tags", "select machines with --node, or with exec --role"),
+    (&["services", "k3s", "package"], "the cluster's `version` selects the k3s package", "set version"),
+    (&["services", "k3s", "serverAddr"], "nix8s sets the server address itself", "nothing to do"),
     (
         &["services", "k3s", "configPath"],
-        "files on machines are not read",
-        "write its settings under k3s.config of the cluster",
+        "the import does not read files on machines",
+        "copy the file's settings to the cluster's k3s.config",
     ),
     (
         &["services", "k3s", "environmentFile"],
-        "files on machines are not read",
-        "write what it sets under nixos.systemd.services.k3s",
+        "the import does not read files on machines",
+        "set the file's variables under nixos.systemd.services.k3s",
     ),
 ];
 
@@ -69,7 +77,7 @@ pub fn import_hive(source: &mut Source, draft: &mut Draft) {
     let mut all = source.all();
     meta(&mut all);
     draft.put(&[CLUSTER, &["distribution"]].concat(), "k3s");
-    let message = "a hive has no name for the cluster; it is called hive";
+    let message = "a hive has no cluster name, so nix8s names the cluster `hive`";
     all.note(Why::Added, &["meta", "name"], message, "rename clusters.hive before the first apply");
     let mut found = Found::default();
     for key in all.keys().into_iter().filter(|key| key != "meta" && key != "network" && key != "defaults") {
@@ -98,19 +106,19 @@ struct Found {
 fn meta(all: &mut Part<'_>) {
     for at in ["meta", "network"] {
         let help = "set nixpkgs: nixos-26.11, or the release that the hive pins";
-        all.leave(&[at, "nixpkgs"], "the release is now given by name", help);
+        all.leave(&[at, "nixpkgs"], "nix8s selects nixpkgs by the name of a release", help);
         for key in ["description", "name"] {
-            all.leave(&[at, key], "nothing shows it", "write it as a comment");
+            all.leave(&[at, key], "nix8s has no such setting", "keep the text as a comment");
         }
         for key in ["specialArgs", "nodeSpecialArgs", "nodeNixpkgs"] {
             all.leave(
                 &[at, key],
-                "modules get what nix8s gives them",
-                "write it into a module under nixosModules",
+                "nix8s sets the arguments of modules itself",
+                "move the setting to a module under nixosModules",
             );
         }
         let help = "configure nix.buildMachines where nix8s runs";
-        all.leave(&[at, "machinesFile"], "builders are a matter of the computer that builds", help);
+        all.leave(&[at, "machinesFile"], "remote builders are not part of a nix8s configuration", help);
     }
 }
 
@@ -127,7 +135,7 @@ fn sudo(all: &mut Part<'_>, draft: &mut Draft) {
             continue;
         }
         draft.put(&[&own[..], &["ssh", "sudo"]].concat(), "passwordless");
-        let message = "colmena becomes root by sudo; ssh.sudo is passwordless";
+        let message = "colmena uses sudo, so ssh.sudo is set to passwordless";
         let help = "if sudo asks for a password, set ssh.sudo: password";
         all.note(Why::Added, &[key, "deployment", "targetUser"], message, help);
     }
@@ -182,7 +190,7 @@ fn machine(all: &mut Part<'_>, key: &str, draft: &mut Draft, found: &mut Found) 
     }
     if part.flag(&["deployment", "buildOnTarget"]) == Some(true) {
         let (message, help) = (
-            "nix8s chooses where to build for a whole cluster",
+            "nix8s sets the build location per cluster, not per machine",
             "set `build: remote` in the cluster to build on its machines",
         );
         part.note(Why::Changed, &["deployment", "buildOnTarget"], message, help);
@@ -205,7 +213,7 @@ fn note_k3s_options(part: &mut Part<'_>) {
         .iter()
         .any(|key| !["enable", "role", "_nix8s"].contains(&key.as_str()))
     {
-        let message = "stays in the machine's file, and nix8s configures k3s as well";
+        let message = "the machine's file and nix8s now both configure k3s";
         part.note(Why::Changed, &["services", "k3s"], message, "keep only enable and role in the file");
     }
 }
@@ -283,8 +291,8 @@ fn address(part: &mut Part<'_>, own: &[&str], rest: Rest, node_ip: Option<String
                 part.note(
                     Why::Left,
                     &at,
-                    "is no part of an address here",
-                    "write it under nixos of the machine",
+                    "only address and prefixLength are imported",
+                    "set the option under the machine's `nixos` key",
                 );
             }
         }
@@ -341,8 +349,8 @@ fn settings(part: &mut Part<'_>, own: &[&str], rest: Rest, draft: &mut Draft) {
     }
     for key in part.below(&["deployment", "keys"]).keys() {
         part.take(&["deployment", "keys", &key]);
-        let message = "secrets of a hive are not imported; its value was not carried over";
-        let help = "keep it in a file and deliver that with a script after provisioning";
+        let message = "the secrets of a hive are not imported";
+        let help = "store the secret in a file, and copy the file with a script after provisioning";
         part.note(Why::Secret, &["deployment", "keys", &key], message, help);
     }
 }
@@ -368,7 +376,7 @@ fn role(
         Some("agent") => "worker",
         Some("server") | None => "control-plane",
         Some(other) => {
-            let message = format!("k3s has no role {other:?}; the machine is a control plane");
+            let message = format!("k3s has no role {other:?}; the machine is imported as a control plane");
             part.note(Why::Changed, &["services", "k3s", "role"], message, "set its role");
             "control-plane"
         }
@@ -403,7 +411,7 @@ fn token(part: &mut Part<'_>) {
                 "is not imported: nix8s keeps the cluster's tokens itself, and copies them to the machines",
             )
         } else {
-            (Why::Secret, "is a secret in the configuration; its value was not carried over")
+            (Why::Secret, "is a secret in the configuration; its value was not imported")
         };
         part.note(
             why,
@@ -417,9 +425,9 @@ fn token(part: &mut Part<'_>) {
 /// Notes that the token of a running cluster has to be kept: k3s does not start with another one.
 fn bring_token(all: &mut Part<'_>, found: &Found) {
     if found.flags.iter().any(|machine| machine.role == "control-plane") {
-        let message = "if this cluster already runs, import its token: k3s starts with no other, and nix8s would make a new one";
-        let help = "before the first apply: print it on a server (`sudo cat /var/lib/rancher/k3s/server/token`), run \
-                    `nix8s secrets generate`, and put it at `token` with `nix8s secrets edit`";
+        let message = "if this cluster already runs, import its token: otherwise nix8s generates a new token, and k3s does not start";
+        let help = "before the first apply, print the token on a server (`sudo cat /var/lib/rancher/k3s/server/token`), run \
+                    `nix8s secrets generate`, and store the token as `token` with `nix8s secrets edit`";
         all.note(Why::Missing, &["clusters", "hive", "secrets"], message, help);
     }
 }
@@ -438,8 +446,8 @@ fn options(part: &mut Part<'_>, to: &[&str], draft: &mut Draft) {
                 Value::String(_) => draft.push(&[above, &["nixosModules"]].concat(), path),
                 Value::Object(_) => draft.put(to, path),
                 Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) => {
-                    let help = "name a file, or write its options here";
-                    part.note(Why::Left, &[&format!("imports[{index}]")], "is no module", help);
+                    let help = "use the path of a file, or a map of NixOS options";
+                    part.note(Why::Left, &[&format!("imports[{index}]")], "is not a NixOS module", help);
                 }
             }
         }

@@ -40,8 +40,8 @@ pub fn build_already_imported_error() -> Diagnostic {
         severity: Severity::Error,
         place: None,
         path: String::new(),
-        message: "this is already a configuration of nix8s, and needs no import".to_owned(),
-        help: Some("name it with `--config`, as it is".to_owned()),
+        message: "this is already a nix8s configuration, and needs no import".to_owned(),
+        help: Some("pass the file to nix8s with `--config`".to_owned()),
     }
 }
 
@@ -104,8 +104,10 @@ impl Source {
         let mut left = Vec::new();
         leftovers(&self.root, "", &self.empty, &mut left);
         for path in left {
-            let message = "is a key that this import does not know".to_owned();
-            let help = "see what it did there; NixOS options go below nixos of a template".to_owned();
+            let message = "the import does not know this key".to_owned();
+            let help =
+                "check whether you still need the key; NixOS options go under a template's `nixos` key"
+                    .to_owned();
             self.notes.push(Note { path, why: Why::Left, message, help });
         }
         self.notes.sort();
@@ -297,7 +299,12 @@ impl Part<'_> {
                 None => kept.push(item),
                 Some(why) => {
                     let key = format!("{last}[{index}]");
-                    self.note(Why::Left, &[above, &[&key]].concat(), why, "write what was meant");
+                    self.note(
+                        Why::Left,
+                        &[above, &[&key]].concat(),
+                        why,
+                        "add a valid value if you need one",
+                    );
                 }
             }
         }
@@ -332,7 +339,7 @@ pub fn read_mark(tree: &Tree) -> Option<String> {
 fn carry(tree: &Tree, key: &str, path: &str, notes: &mut Vec<Note>) -> Option<Json> {
     if let Some(what) = read_mark(tree) {
         let message = format!("is {what}, which YAML cannot represent");
-        let help = "write it into a Nix module and name that under nixosModules".to_owned();
+        let help = "move the value to a Nix module, and list the module under nixosModules".to_owned();
         notes.push(Note { path: path.to_owned(), why: Why::Left, message, help });
         return None;
     }
@@ -369,8 +376,8 @@ fn carry_text(text: &str, key: &str, path: &str, notes: &mut Vec<Note>) -> Optio
     if is_secret(key, text) {
         note(
             Why::Secret,
-            "is a secret in the configuration; its value was not carried over",
-            "everyone who can read that file knows it: make a new one in a separate file, and name that file",
+            "is a secret in the configuration; its value was not imported",
+            "everyone who can read the source file knows this secret: put a new secret in a separate file, and refer to that file",
         );
         return None;
     }
@@ -386,8 +393,8 @@ fn carry_text(text: &str, key: &str, path: &str, notes: &mut Vec<Note>) -> Optio
     }
     note(
         Why::Left,
-        "is a copy in the Nix store, which every user of that computer can read: Nix copied it there when it evaluated a path",
-        "write the path of the file itself; if it is a private key, make a new one",
+        "Nix has copied this file to the Nix store, which every user of that computer can read",
+        "use the path of the original file; if the file is a private key, replace the key",
     );
     None
 }

@@ -58,8 +58,8 @@ pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration 
                 why: Why::Secret,
                 ..left(
                     path,
-                    "it lets machines join, and is not carried over",
-                    "delete it: nix8s makes one when it is needed, and stores none",
+                    "the file contains join credentials, and is not imported",
+                    "delete the file: nix8s creates join credentials on demand, and does not store them",
                 )
             }),
             Read::Silent => {}
@@ -71,8 +71,8 @@ pub fn migrate_files(cluster: &Cluster, from: &str, files: &Files) -> Migration 
             continue;
         }
         let Some(name) = today(cluster, &older) else {
-            let message = "it is not a machine of this cluster in the current configuration";
-            let help = "nix8s does not manage it: add it to the configuration and migrate again, or remove it yourself";
+            let message = "the current configuration of this cluster does not contain the machine";
+            let help = "nix8s does not manage the machine: add it to the configuration and migrate again, or remove it yourself";
             notes.push(left(&format!("nodes/{older}"), message, help));
             continue;
         };
@@ -151,7 +151,10 @@ fn read<'a>(path: &'a str, text: &str) -> Read<'a> {
         | ["k8s", "ca-hash"]
         | ["ca-hash"]
         | ["pids" | "reconcilers" | "pxe-ready", ..] => Read::Silent,
-        _ => Read::Left("nix8s does not know what it is", "keep the directory as long as you may need it"),
+        _ => Read::Left(
+            "nix8s does not know this file",
+            "keep the old directory if you may still need the file",
+        ),
     }
 }
 

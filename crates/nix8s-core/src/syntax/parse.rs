@@ -91,19 +91,19 @@ fn text_of<'b>(file: u16, bytes: &'b [u8], report: &mut Report) -> Option<Cow<'b
         None
     };
     if bytes.len() > SOURCE_MAX {
-        let message = format!("is {} MiB large; the limit is {} MiB", bytes.len() >> 20, SOURCE_MAX >> 20);
-        return refuse(code::TOO_LARGE, (1, 1), message, "split it into a directory of sources");
+        let message = format!("is {} MiB; the limit is {} MiB", bytes.len() >> 20, SOURCE_MAX >> 20);
+        return refuse(
+            code::TOO_LARGE,
+            (1, 1),
+            message,
+            "split the file into several files in one directory",
+        );
     }
     let text = match text::decode(bytes) {
         Ok(text) => text,
         Err(error) if !bytes[..bytes.len().min(4096)].contains(&0) => {
             let message = format!("is not {}", error.encoding);
-            return refuse(
-                code::NOT_UTF8,
-                (error.line, error.column),
-                message,
-                "save the file in the encoding UTF-8",
-            );
+            return refuse(code::NOT_UTF8, (error.line, error.column), message, "save the file as UTF-8");
         }
         // Binary data, or UTF-16 without a byte-order mark: the NUL byte is reported below.
         Err(_) => String::from_utf8_lossy(bytes),
@@ -261,7 +261,7 @@ impl<'r> Builder<'r> {
         at: Span,
     ) -> Option<()> {
         if text.contains('\0') {
-            let help = "no machine can hold it in a setting".to_owned();
+            let help = "remove the character: settings cannot contain NUL".to_owned();
             return self.refuse(code::NUL, at, "contains a NUL character".to_owned(), Some(help));
         }
         if style == ScalarStyle::Plain && tag.is_none() && kubernetes::is_read_differently(text) {

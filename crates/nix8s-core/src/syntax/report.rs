@@ -274,7 +274,7 @@ impl Report {
             let message = format!("{} more problems are not shown", self.dropped);
             let severity = if self.errors > 0 { Severity::Error } else { Severity::Warning };
             let code = super::code::TOO_MANY_PROBLEMS;
-            let help = Some("fix those above first".to_owned());
+            let help = Some("fix the problems above first".to_owned());
             all.push(Diagnostic { severity, code, place: None, path: String::new(), message, help });
         }
         all

@@ -295,7 +295,7 @@ impl<'t> Around<'t> {
             .filter(|entry| entry.kind == "swap")
             .partition(|entry| entry.device.starts_with("/dev/mapper/dev-"));
         if !new_key.is_empty() {
-            undetermined.push(("which swap it encrypts again each time", "swapDevices"));
+            undetermined.push(("which swap devices are encrypted with a random key", "swapDevices"));
         }
         if !swap.is_empty() {
             let swap: Vec<String> =
@@ -323,7 +323,7 @@ impl<'t> Around<'t> {
 
         let loader = self.loader();
         if loader.is_empty() {
-            undetermined.push(("what starts it", "boot.loader"));
+            undetermined.push(("its boot loader", "boot.loader"));
         }
         settings.extend(loader);
         (settings, undetermined)

@@ -73,11 +73,13 @@ fn label(whose: &str) -> String {
 pub fn ensure_image_belongs_to(begin: &[u8], whose: &str) -> Result<(), String> {
     let marked = begin.get(32_769..32_774).is_some_and(|mark| mark == b"CD001");
     let found = begin.get(HEADER..HEADER + LABEL).filter(|_| marked);
-    let found = found.ok_or_else(|| "it is no ISO image".to_owned())?;
+    let found = found.ok_or_else(|| "the file is not an ISO image".to_owned())?;
     let found = String::from_utf8_lossy(found).trim_end_matches([' ', '\0']).to_owned();
     match found == label(whose) {
         true => Ok(()),
-        false => Err(format!("its label is {found}, and that of {whose} is {}", label(whose))),
+        false => {
+            Err(format!("the image has the label {found}, but the label of {whose} is {}", label(whose)))
+        }
     }
 }
 
@@ -95,8 +97,8 @@ mod tests {
         };
         assert_eq!(ensure_image_belongs_to(&image("NIX8S-PROD-W1"), "prod-w1"), Ok(()));
         let other = ensure_image_belongs_to(&image("NIXOS-ISO"), "prod-w1").unwrap_err();
-        assert_eq!(other, "its label is NIXOS-ISO, and that of prod-w1 is NIX8S-PROD-W1");
-        assert_eq!(ensure_image_belongs_to(b"PK", "prod-w1").unwrap_err(), "it is no ISO image");
+        assert_eq!(other, "the image has the label NIXOS-ISO, but the label of prod-w1 is NIX8S-PROD-W1");
+        assert_eq!(ensure_image_belongs_to(b"PK", "prod-w1").unwrap_err(), "the file is not an ISO image");
         let long = "a-rather-long-cluster-name-worker-12";
         let of_long = image("NIX8S-A-RATHER-LONG-CLU-022D0D95");
         assert_eq!(ensure_image_belongs_to(&of_long, long), Ok(()));

@@ -51,7 +51,7 @@ pub fn parse_token(stdout: &str) -> Result<Redacted, NotUnderstood> {
     if token.starts_with("H4sI") && token.bytes().all(is_plain) {
         Ok(Redacted::new(token))
     } else {
-        Err(NotUnderstood { program: "k0s token create", why: "it is no token".to_owned() })
+        Err(NotUnderstood { program: "k0s token create", why: "the output is not a token".to_owned() })
     }
 }
 
@@ -103,7 +103,7 @@ pub const LOGS_IN: &str =
 /// Known error messages of k0s.
 pub const MESSAGES: &[ErrorMessage] = &[transient(
     "failed to get k0s status",
-    "k0s is still starting on the control plane that makes the token: nix8s tries again",
+    "k0s is still starting on the control plane that creates the join token: nix8s tries again",
 )];
 
 #[cfg(test)]

@@ -138,7 +138,7 @@ pub fn render_join_configuration(arguments: &[&str], base: Option<&str>) -> Resu
             "--node-labels" => labels = Some(value()?),
             "--control-plane" => control_plane = true,
             other if other.starts_with('-') => {
-                return Err(wrong("it has an option that nix8s does not know"));
+                return Err(wrong("the join command has an option that nix8s does not know"));
             }
             other => endpoint = Some(other),
         }
@@ -296,8 +296,8 @@ mv pki/.ca.crt pki/ca.crt
 systemctl restart kubelet.service"#;
 
 /// The hint if kubeadm is already running: it contains the name of [`UNIT`].
-const WAITED_FOR: &str = "another kubeadm still runs there, and nix8s waits for it. On the machine, `journalctl -u nix8s-runs-kubeadm` shows \
-    what it does, and `systemctl stop nix8s-runs-kubeadm` ends one that hangs";
+const WAITED_FOR: &str = "nix8s waits for another kubeadm process to finish. On the machine, `journalctl -u nix8s-runs-kubeadm` shows \
+    the log, and `systemctl stop nix8s-runs-kubeadm` stops kubeadm if it hangs";
 
 /// Known error messages of kubeadm.
 pub const MESSAGES: &[ErrorMessage] = &[
@@ -311,11 +311,11 @@ pub const MESSAGES: &[ErrorMessage] = &[
     permanent("[ERROR NumCPU]", "a control plane needs two CPUs"),
     permanent("[ERROR Mem]", "a control plane needs 1700 MB of memory"),
     // From nix/distributions/kubeadm/etcd/goes-on.sh
-    permanent("etcd is older than 3.5.26", "update every member to that version, then `nix8s node retry`"),
+    permanent("etcd is older than 3.5.26", "update every etcd member to 3.5.26, then `nix8s node retry`"),
     transient("[ERROR ImagePull]", "check whether the machine can reach the image registry"),
     transient(
         "could not find a JWS signature",
-        "the join token expired in between: a new one is made next time",
+        "the join token has expired: nix8s creates a new token for the next attempt",
     ),
 ];
 

@@ -263,7 +263,7 @@ pub(super) const MESSAGES: &[ErrorMessage] = &[
     permanent("QEMU binary", "install QEMU"),
     permanent("must not run as the root user", "run nix8s as a user: Lima does not run as root"),
     permanent("UNIX_PATH_MAX", "give the machine a shorter `name`, or set $LIMA_HOME to a shorter path"),
-    transient("already in use", "another program has this port"),
+    transient("already in use", "another program is using this port"),
 ];
 
 #[cfg(test)]

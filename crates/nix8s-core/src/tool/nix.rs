@@ -293,8 +293,7 @@ pub const MESSAGES: &[ErrorMessage] = &[
     permanent("Required system: ", NO_BUILDER),
 ];
 
-const NO_BUILDER: &str =
-    "set `build: remote` in the cluster, or give Nix a builder for that system, then `nix8s node retry`";
+const NO_BUILDER: &str = "set `build: remote` in the cluster, or configure a remote Nix builder for that architecture, then `nix8s node retry`";
 
 /// Known error messages of a build on a machine.
 pub const MESSAGES_ON_MACHINE: &[ErrorMessage] = &[

@@ -244,12 +244,12 @@ const TAKES: &[(&str, usize)] = &[
 
 /// The flags that nix8s sets itself.
 const RESERVED_FLAGS: &[(&str, &str)] = &[
-    ("--ssh-option", "which host keys count, and by which way a machine is reached, is in its ssh"),
-    ("--flake", "the system is that of the machine"),
-    ("-f", "the system is that of the machine"),
-    ("--store-paths", "the system is that of the machine"),
-    ("-s", "the system is that of the machine"),
-    ("--target-host", "the machine is the one that is planned"),
+    ("--ssh-option", "set host keys and jump hosts in the machine's `ssh` settings"),
+    ("--flake", "nix8s installs the machine's configured system"),
+    ("-f", "nix8s installs the machine's configured system"),
+    ("--store-paths", "nix8s installs the machine's configured system"),
+    ("-s", "nix8s installs the machine's configured system"),
+    ("--target-host", "nix8s connects to the machine in the plan"),
     ("-i", "set ssh.keyFile"),
     ("-p", "set ssh.port"),
     ("--ssh-port", "set ssh.port"),
@@ -261,12 +261,12 @@ const RESERVED_FLAGS: &[(&str, &str)] = &[
     ("--stop-after-disko", "set phases"),
     ("--build-on", "set build"),
     ("--build-on-remote", "set build"),
-    ("--extra-files", "what a machine is given comes from its secrets"),
-    ("--chown", "what a machine is given belongs to root"),
+    ("--extra-files", "nix8s copies the extra files from the machine's secrets"),
+    ("--chown", "the files that nix8s copies belong to root"),
     ("--disk-encryption-keys", "set install.encryption.keyFile"),
-    ("--generate-hardware-config", "`nix8s node hardware` writes it"),
-    ("--vm-test", "nothing is installed by it"),
-    ("--disko-mode", "disks are laid out again, or left alone by way of phases"),
+    ("--generate-hardware-config", "run `nix8s node hardware` instead"),
+    ("--vm-test", "a VM test does not install the machine"),
+    ("--disko-mode", "set phases to choose whether the disks are formatted"),
 ];
 
 /// Looks up who may set a flag.
@@ -288,7 +288,7 @@ pub const MESSAGES: &[ErrorMessage] = &[
     permanent("Permission denied (publickey", "put the deploy key on the machine, then `nix8s node retry`"),
     transient(
         "Connection timed out during banner exchange",
-        "the machine answers but is overloaded, or the network is",
+        "the machine answers, but the machine or the network is overloaded",
     ),
 ];
 

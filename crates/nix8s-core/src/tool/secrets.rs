@@ -220,7 +220,7 @@ pub fn parse_first_boot(stdout: &Redacted) -> Result<BTreeMap<MachineName, Redac
 /// Known error messages of `nix8s secrets`.
 pub(super) const MESSAGES: &[ErrorMessage] = &[permanent(
     "no recipient is given for the secrets",
-    "`nix8s secrets generate` makes an identity for you; or name recipients in `secrets.recipients`",
+    "run `nix8s secrets generate` to create an identity, or list recipients in `secrets.recipients`",
 )];
 
 /// Compares the stored kubeconfig of a cluster with its API server.

@@ -96,10 +96,10 @@ impl Why {
                 Some("Install sops, or set `secrets.provider: age`, which needs no program.")
             }
             Self::NoIdentity => Some(
-                "Check that your identity is among its recipients. A person who can read it can add you: `sops updatekeys FILE`.",
+                "Check that your identity is among the file's recipients. Anyone who can decrypt the file can add you: `sops updatekeys FILE`.",
             ),
             Self::Changed => {
-                Some("It was changed without sops: restore the last good version from version control.")
+                Some("The file was changed without sops: restore the last good version from version control.")
             }
             Self::NoRecipients => {
                 Some("Name recipients in `secrets.recipients`, or give `.sops.yaml` a rule for this file.")

@@ -13,7 +13,7 @@ pub enum Unusable {
     #[error("{0}")]
     NotYaml(String),
     /// No rule matches this file.
-    #[error("none of its rules is for this file")]
+    #[error("no rule matches this file")]
     NoRule,
     /// A pattern is invalid.
     #[error("its pattern {0:?} cannot be read")]

@@ -264,18 +264,21 @@ pub fn suggest_unlock_command(command: &Command, stderr: &str) -> Option<String>
 pub(super) const MESSAGES: &[ErrorMessage] = &[
     transient(
         "Error acquiring the state lock",
-        "another process uses this state, or was killed while it did",
+        "another process holds the state lock, or was killed while holding the lock",
     ),
     transient("Saved plan is stale", "the state has changed since the plan: nix8s plans again"),
     permanent(
         "Error handling -chdir option",
-        "`provisioning.terraform.dir` is the directory with your files",
+        "set `provisioning.terraform.dir` to the directory with your Terraform files",
     ),
-    permanent("No configuration files", "`provisioning.terraform.dir` is the directory with your files"),
+    permanent(
+        "No configuration files",
+        "set `provisioning.terraform.dir` to the directory with your Terraform files",
+    ),
     permanent("encountered problems during initiali", "correct your Terraform files"),
     permanent(
         "Output \"machines\" not found",
-        "your files need an output `machines`: addresses by the names of machines (docs/guides/terraform.md)",
+        "your files need an output `machines`: a map from machine names to addresses (docs/guides/terraform.md)",
     ),
     permanent(
         "undeclared input variable",

@@ -62,13 +62,13 @@ const SYSTEM: &[&str] =
 pub enum NotWritten {
     #[error("{path} is a {kind}, not a whole disk: name the disk")]
     NoDisk { path: String, kind: String },
-    #[error("this computer runs from {path}: {place} is on it")]
+    #[error("{path} is a system disk of this computer: it contains {place}")]
     SystemDisk { path: String, place: String },
-    #[error("{path} is in use at {place}: unmount that first (`umount {place}`)")]
+    #[error("{path} is in use at {place}: unmount it first (`umount {place}`)")]
     InUse { path: String, place: String },
     #[error("{path} is read-only: check it for a write-protect switch")]
     ReadOnly { path: String },
-    #[error("{path} holds {has} MB, and the image has {needs} MB: use a larger one")]
+    #[error("{path} holds {has} MB, but the image needs {needs} MB: use a larger device")]
     TooSmall { path: String, has: u64, needs: u64 },
 }
 
@@ -150,15 +150,15 @@ mod tests {
         let refusal_of = |device: Device| device.takes(2 * GB).unwrap_err().to_string();
         assert_eq!(
             refusal_of(device("disk", 16 * GB, &on("/"))),
-            "this computer runs from /dev/sdb: / is on it"
+            "/dev/sdb is a system disk of this computer: it contains /"
         );
         assert_eq!(
             refusal_of(device("disk", 16 * GB, &on("[SWAP]"))),
-            "this computer runs from /dev/sdb: [SWAP] is on it"
+            "/dev/sdb is a system disk of this computer: it contains [SWAP]"
         );
         assert_eq!(
             refusal_of(device("disk", 16 * GB, &on("/media/me/OLD"))),
-            "/dev/sdb is in use at /media/me/OLD: unmount that first (`umount /media/me/OLD`)"
+            "/dev/sdb is in use at /media/me/OLD: unmount it first (`umount /media/me/OLD`)"
         );
         assert_eq!(
             refusal_of(device("part", 16 * GB, &json!([]))),
@@ -166,7 +166,7 @@ mod tests {
         );
         assert_eq!(
             refusal_of(device("disk", GB, &json!([]))),
-            "/dev/sdb holds 1000 MB, and the image has 2000 MB: use a larger one"
+            "/dev/sdb holds 1000 MB, but the image needs 2000 MB: use a larger device"
         );
         assert!(parse_device("{\"blockdevices\":[]}").is_err());
     }

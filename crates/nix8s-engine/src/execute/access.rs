@@ -20,7 +20,7 @@ pub fn find_machine<'a>(world: &'a World, name: &MachineName) -> Result<&'a Arc<
             permanent(format!("the address of {name} is neither in the configuration nor in the state"));
         with_hint(
             lost,
-            format!("add it to the configuration again, or run `nix8s node delete --lost {name}`"),
+            format!("add the machine to the configuration again, or run `nix8s node delete --lost {name}`"),
         )
     })
 }

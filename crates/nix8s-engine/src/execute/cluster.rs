@@ -69,7 +69,7 @@ pub async fn back_up(world: &World, via: &MachineName) -> StepResult {
     let made = backup::parse_created_backup(&output.stdout).map_err(|error| transient(error.to_string()))?;
     let last = record_backup(observe::last_backup(world), made);
     note(world, &last)
-        .map_err(|error| transient(format!("it was made, but could not be recorded: {error}")))?;
+        .map_err(|error| transient(format!("the backup was created, but could not be recorded: {error}")))?;
     Ok(Some(format!("{} in {}", last.name, last.places.join(" and "))))
 }
 
@@ -80,7 +80,9 @@ pub async fn check_backup(world: &World) -> StepResult {
     let message = format!("{} can be restored: {} keys", checked.name, checked.keys);
     let last = record_check(observe::last_backup(world), checked);
     let noted = last.map_or(Ok(()), |last| note(world, &last));
-    noted.map_err(|error| transient(format!("it is good, but that could not be recorded: {error}")))?;
+    noted.map_err(|error| {
+        transient(format!("the backup is valid, but the result could not be recorded: {error}"))
+    })?;
     Ok(Some(message))
 }
 

@@ -50,7 +50,7 @@ pub async fn plan_machines(
     let names: BTreeSet<&MachineName> = machines.keys().collect();
     ran(world, "preparing Terraform", &at.init(), &[0]).await?;
     let command = secrets::ask_first_boot(&world.cluster.name, &names);
-    let output = run(world, "making the keys of new machines", &command).await?;
+    let output = run(world, "generating the keys of new machines", &command).await?;
     let user_data = secrets::parse_first_boot(&output.stdout.into()).map_err(|e| transient(e.to_string()))?;
     let planning = at.plan(&world.cluster.name, &machines, &user_data);
     let planned = ran(world, "planning with Terraform", &planning, &[0, CHANGES]).await?;
@@ -78,12 +78,12 @@ pub async fn plan_machines(
         let count = changes.len();
         let planned = Some(TerraformPlan { digest: digest.to_owned(), changes, known, dir: at.dir });
         update_record(world, |record| (record.asked, record.planned) = (asked, planned))?;
-        return Ok(Some(format!("it would change {count} of its resources")));
+        return Ok(Some(format!("Terraform would change {count} of its resources")));
     }
     record_outputs(world, &at, &machines).await?;
     let applied = Some(digest.to_owned());
     update_record(world, |record| (record.asked, record.applied, record.planned) = (asked, applied, None))?;
-    Ok(Some("everything is there".to_owned()))
+    Ok(Some("Terraform has nothing to change".to_owned()))
 }
 
 /// Lets Terraform carry out its plan, and records where the machines are. After a failure, it is asked again.
@@ -248,7 +248,8 @@ async fn ran(world: &World, doing: &str, command: &Command, good: &[i32]) -> Res
     Err(match find_known_message(command, &output) {
         Some(known) => {
             let unlock = terraform::suggest_unlock_command(command, &output.stderr);
-            let advice = unlock.map(|unlock| format!("{}: if none does now, run `{unlock}`", known.hint));
+            let advice = unlock
+                .map(|unlock| format!("{}: if no other process is running, run `{unlock}`", known.hint));
             Failure { class: known.class, ..with_hint(failure, advice.as_deref().unwrap_or(known.hint)) }
         }
         None => failure,

@@ -44,7 +44,7 @@ pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
         }
         ExecError::WrongKey { .. } | ExecError::UnknownKey { .. } => with_hint(
             permanent(message),
-            "compare it with what the machine's console shows; then run again with `--accept-host-key NODE=FINGERPRINT`",
+            "compare the fingerprint with the host key on the machine's console, then run again with `--accept-host-key NODE=FINGERPRINT`",
         ),
         ExecError::Denied { message: ssh_message } => {
             with_hint(permanent(message), nix8s_core::tool::ssh::choose_denied_hint(ssh_message))
@@ -61,9 +61,10 @@ pub fn no_answer(doing: &str, error: &ExecError) -> Failure {
 pub fn from_kube(doing: &str, error: &KubeError) -> Failure {
     let failure = transient(format!("{doing}: {error}"));
     match error {
-        KubeError::NotAccepted { .. } => {
-            with_hint(failure, "its certificate may have expired: `nix8s kubeconfig` fetches a new one")
-        }
+        KubeError::NotAccepted { .. } => with_hint(
+            failure,
+            "the client certificate may have expired: run `nix8s kubeconfig` to fetch a new kubeconfig",
+        ),
         KubeError::Forbidden { .. } => with_hint(
             failure,
             "use the administrator's kubeconfig (`nix8s kubeconfig` fetches it), and check the cluster's admission policies",

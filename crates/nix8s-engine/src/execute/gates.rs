@@ -76,7 +76,7 @@ async fn each(world: &World, machine: &Machine) -> Vec<HealthCheck> {
     let probe = match probe(world, machine).await {
         Ok(probe) if matches!(probe.os, Os::NixOs { .. }) => probe,
         // A machine without NixOS is not asked, because that would mean copying nix8s to it.
-        Ok(_) => return vec![gate("installed", Answer::No("it does not run NixOS".to_owned()))],
+        Ok(_) => return vec![gate("installed", Answer::No("the machine does not run NixOS".to_owned()))],
         Err(why) => return vec![gate("installed", Answer::NotAsked(why))],
     };
     let mut all = vec![gate("installed", Answer::Yes)];
@@ -109,7 +109,7 @@ pub async fn wait_until_healthy(
     let machine = find_machine(world, name)?;
     let gates = &world.cluster.gates;
     let tries = gates.retries.max(1);
-    let mut last = Answer::NotAsked("it was not asked".to_owned());
+    let mut last = Answer::NotAsked("no check was started".to_owned());
     for _ in 0..tries {
         last = one_try(world, machine, hold).await;
         if matches!(last, Answer::Yes) {
@@ -224,7 +224,7 @@ fn votes(probe: &Probe, name: &MachineName) -> Answer {
     if !probe.kubelet {
         Answer::No("its kubelet is not running".to_owned())
     } else if probe.datastore && !probe.sqlite && !votes() {
-        Answer::No("its etcd does not vote".to_owned())
+        Answer::No("its etcd is not a healthy voting member".to_owned())
     } else {
         Answer::Yes
     }
@@ -256,13 +256,13 @@ mod tests {
         r#"cp1 b.service: NotAsked("exit code 1: no such program")"#,
         r#"cp1 http://localhost: NotAsked("exit code 1: no such program")"#,
         r#"cp1 Ready: No("the API server shows no such node")"#,
-        r#"cp1 etcd: No("its etcd does not vote")"#,
+        r#"cp1 etcd: No("its etcd is not a healthy voting member")"#,
         "w1 installed: Yes",
         "w1 a.service: Yes",
         r#"w1 b.service: No("failed")"#,
         "w1 http://localhost: Yes",
         "w1 Ready: Yes",
-        r#"w2 installed: No("it does not run NixOS")"#,
+        r#"w2 installed: No("the machine does not run NixOS")"#,
         r#"w3 installed: NotAsked("connection refused")"#,
     ];
 
@@ -272,7 +272,7 @@ mod tests {
             let name = "cp1".parse().unwrap();
             votes(&Probe { kubelet, datastore, sqlite, etcd, ..crate::testing::probe("cp1") }, &name)
         };
-        let no = Answer::No("its etcd does not vote".to_owned());
+        let no = Answer::No("its etcd is not a healthy voting member".to_owned());
         assert_eq!(of(true, true, false, Some(vec![member("cp1", true)])), Answer::Yes);
         assert_eq!(of(true, true, false, None), no);
         // etcd lists its members even without a majority, and even on a machine that is no longer one of them.

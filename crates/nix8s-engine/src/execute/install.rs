@@ -132,7 +132,7 @@ async fn boot_installer(
 ) -> Result<Machine, Failure> {
     if host_key.is_empty() {
         let message =
-            "it has no SSH host key in /etc/ssh, and an installer would show a new one, which is not known";
+            "the machine has no SSH host key in /etc/ssh, so nix8s could not verify the installer's host key";
         return Err(with_hint(permanent(message), "boot an installer yourself, then `nix8s node retry`"));
     }
     // The installer uses the machine's host key, at a port for which none may be known. The machine reported the key
@@ -227,7 +227,7 @@ fn logged(world: &World, name: &MachineName, failure: Failure) -> Failure {
     let log = layout::install_log(name);
     match world.ports.store.exists(&log) {
         Ok(true) => {
-            let message = format!("{}; all of it is in {}/{log}", failure.message, world.state_dir());
+            let message = format!("{}; the full log is in {}/{log}", failure.message, world.state_dir());
             Failure { message, ..failure }
         }
         Ok(false) | Err(_) => failure,
@@ -245,7 +245,7 @@ async fn confirm(world: &World, machine: &Machine, install: &Install<'_>) -> Res
         mark: install.again.then(|| mark(world, &machine.name, install.installation)),
         any_mark: world.approval.erase.contains_key(&machine.name),
     };
-    let doing = "confirming that it is the planned machine";
+    let doing = "verifying the machine's identity";
     // The previous system stopped when the installer booted, and its shared connection with it.
     let command = on_node::confirm_identity(machine, &expected);
     let command = if install.kexec { command.over_new_connection() } else { command };
@@ -283,7 +283,7 @@ pub async fn adopt_machine(
         mark: Some(mark.clone()),
         any_mark: false,
     };
-    let doing = "confirming that it is the planned machine";
+    let doing = "verifying the machine's identity";
     match world.exec(&on_node::confirm_identity(machine, &expected)).await {
         Ok(output) if output.status == 0 => {}
         Ok(output) if output.status == on_node::NOT_CONFIRMED => {

@@ -42,8 +42,8 @@ const ASKS_WHY: Duration = Duration::from_secs(60);
 /// Initialises the cluster, unless the machine turns out to have a datastore (rule 3, checked again right before).
 pub async fn init_cluster(world: &World, name: &MachineName) -> StepResult {
     let machine = find_machine(world, name)?;
-    if probed(world, machine, "checking whether it has a datastore").await?.datastore {
-        return Err(transient("a datastore has appeared since the plan was made, and is used"));
+    if probed(world, machine, "checking the machine for a datastore").await?.datastore {
+        return Err(transient("a datastore has appeared since the plan was made, and nix8s keeps it"));
     }
     ensure_images_are_reachable(world, machine).await?;
     match world.cluster.distribution {
@@ -145,7 +145,7 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
         return Ok(());
     }
     if machine.role == Role::ControlPlane && !probe.datastore {
-        let message = "its k3s uses an external database, which nix8s does not support";
+        let message = "k3s on this machine uses an external database, which nix8s does not support";
         return Err(with_hint(
             permanent(message),
             "move the cluster to etcd first, or leave the machine alone: `skip: true`",
@@ -155,9 +155,9 @@ async fn stay_in_k3s(world: &World, machine: &Machine, token: Option<&File>) -> 
         && let Ok(answer) = world.exec(&k3s::test_token(machine, &token.text)).await
         && k3s::is_accepted(answer.stdout.trim()) == Some(false)
     {
-        let message = "the token of the running cluster is not the one in its secrets";
+        let message = "the token in the secrets differs from the token of the running cluster";
         let advice = format!(
-            "replace it with the one in /var/lib/rancher/k3s/server/token: `nix8s secrets edit {}`",
+            "copy the token from /var/lib/rancher/k3s/server/token into the secrets: `nix8s secrets edit {}`",
             world.cluster.name
         );
         return Err(with_hint(permanent(message), advice));
@@ -220,13 +220,13 @@ async fn join_kubeadm(world: &World, machine: &Machine, role: Role, via: &Machin
                     run(world, &doing, &on_node::read_file(via, kubeadm::ENCRYPTION_FILE)).await?.stdout;
                 run(world, &doing, &on_node::write_file(machine, kubeadm::ENCRYPTION_FILE, keys)).await?;
             }
-            let doing = format!("making a certificate key on {}", via.name);
+            let doing = format!("creating a certificate key on {}", via.name);
             let output = run(world, &doing, &kubeadm::upload_certs(via)).await?;
             Some(kubeadm::parse_certificate_key(&output.stdout).map_err(not_understood)?)
         }
         Role::Worker | Role::None => None,
     };
-    let doing = format!("making a join token on {}", via.name);
+    let doing = format!("creating a join token on {}", via.name);
     let output = run(world, &doing, &kubeadm::make_token(via)).await?;
     let arguments = kubeadm::parse_join_arguments(&output.stdout).map_err(not_understood)?;
     run(world, "kubeadm join", &kubeadm::join(machine, role, arguments, key.as_deref())).await?;
@@ -256,7 +256,7 @@ async fn join_k0s(world: &World, machine: &Machine, role: Role, via: &Machine) -
 
 /// Has a control plane of k0s make a join token.
 pub async fn token_of_k0s(world: &World, via: &Machine, role: Role) -> Result<Redacted, Failure> {
-    let doing = format!("making a join token on {}", via.name);
+    let doing = format!("creating a join token on {}", via.name);
     let output = run(world, &doing, &k0s::make_token(via, role)).await?;
     k0s::parse_token(&output.stdout).map_err(|error| transient(error.to_string()))
 }
@@ -275,7 +275,7 @@ fn advice(world: &World, name: &MachineName, refusal: &str) -> String {
     }
     let cluster = &world.cluster.name;
     format!(
-        "the token in the secrets is not that of the cluster: replace it with the one in /var/lib/rancher/k3s/server/agent-token of a control plane (`nix8s secrets edit {cluster}`), then `nix8s secrets deliver {cluster}`"
+        "the cluster rejects the token in the secrets: copy the token from /var/lib/rancher/k3s/server/agent-token on a control plane into the secrets (`nix8s secrets edit {cluster}`), then run `nix8s secrets deliver {cluster}`"
     )
 }
 
@@ -312,15 +312,15 @@ async fn appears(world: &World, name: &MachineName, first: Option<&MachineName>)
                 && before == now
             {
                 let program = world.cluster.distribution;
-                let failure = transient(format!("it does not join; its {program} says: {now}"));
+                let failure = transient(format!("the machine cannot join; {program} reports: {now}"));
                 return Err(with_hint(failure, advice(world, name, now)));
             }
             (refused, observation) = (now, world.ports.clock.now() + ASKS_WHY);
         }
         if world.ports.clock.now() >= deadline {
             let last = if last.is_empty() { last } else { format!(" ({last})") };
-            let failure = transient(format!("it did not appear within 10 minutes: {seen}{last}"));
-            return Err(with_hint(failure, format!("`nix8s logs {name}` shows what its kubelet says")));
+            let failure = transient(format!("the Node did not register within 10 minutes: {seen}{last}"));
+            return Err(with_hint(failure, format!("`nix8s logs {name}` shows the kubelet's log")));
         }
         // Control planes join one at a time, so every second between two checks prolongs a restore.
         let is_control_plane = world.machine(name).is_some_and(|machine| machine.role == Role::ControlPlane);

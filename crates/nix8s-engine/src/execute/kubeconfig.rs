@@ -19,14 +19,18 @@ use crate::world::World;
 pub async fn fetch_kubeconfig(world: &World, via: &MachineName) -> StepResult {
     let text = fetched_kubeconfig(world, via).await?;
     if matches!(world.ports.store.read(KUBECONFIG), Ok(Some(kept)) if kept == text.as_bytes()) {
-        let same = transient(format!("the kubeconfig on {via} is the one that does not work"));
+        let same = transient(format!(
+            "the kubeconfig on {via} is the same as the local kubeconfig, which does not work"
+        ));
         let renews = match world.cluster.distribution {
             Distribution::Kubeadm => {
-                "`kubeadm certs renew all` there renews it, as `nix8s apply` does 30 days before it expires"
+                "run `kubeadm certs renew all` on that machine (`nix8s apply` renews certificates 30 days before they expire)"
             }
-            Distribution::K3s | Distribution::K0s => "restarting it there renews it",
+            Distribution::K3s | Distribution::K0s => {
+                "restart the distribution on that machine to renew the certificate"
+            }
         };
-        return Err(with_hint(same, format!("its certificate may have expired: {renews}")));
+        return Err(with_hint(same, format!("the client certificate may have expired: {renews}")));
     }
     let written = world.ports.store.write(KUBECONFIG, text.as_bytes());
     written.map_err(|e| transient(format!("writing {KUBECONFIG} into the state directory: {e}")))?;

@@ -19,14 +19,13 @@ use crate::world::World;
 /// during a CA rotation may not match this machine's `ca.key`.
 pub async fn renew_certificate(world: &World, machine: &Machine) -> Result<(), Failure> {
     let signers = if machine.role == Role::ControlPlane { vec![machine] } else { list_signers(world).await };
-    let mut failure =
-        transient("no control plane with an etcd quorum can make a certificate for its kubelet");
+    let mut failure = transient("no control plane with an etcd quorum can issue a kubelet certificate");
     for via in signers {
-        let doing = format!("making a certificate for its kubelet on {}", via.name);
+        let doing = format!("issuing a kubelet certificate on {}", via.name);
         match run(world, &doing, &kubeadm::issue_kubelet_certificate(via, &machine.name)).await {
             Ok(made) => {
                 let take = kubeadm::install_kubelet_certificate(machine, made.stdout);
-                return run(world, "giving its kubelet a new certificate", &take).await.map(drop);
+                return run(world, "installing the new kubelet certificate", &take).await.map(drop);
             }
             Err(why) => failure = why,
         }

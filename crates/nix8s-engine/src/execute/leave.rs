@@ -35,7 +35,7 @@ pub async fn leave_etcd(world: &World, name: &MachineName, via: &MachineName, th
                 .await?;
             }
             let result = world.kube(LEAVES, world.ports.kube.remove_etcd_member(name)).await;
-            result.map_err(|e| from_kube("removing it from etcd", &e))?;
+            result.map_err(|e| from_kube("removing the machine from etcd", &e))?;
             Ok(None)
         }
         Distribution::Kubeadm | Distribution::K0s => leave_by_etcdctl(world, name, via).await,
@@ -50,7 +50,7 @@ async fn leave_by_etcdctl(world: &World, name: &MachineName, via: &MachineName) 
         return Err(transient(format!("etcd on {} does not list its members", via.name)));
     };
     let Some(member) = members.iter().find(|member| member.name == name.as_str()) else {
-        return Ok(Some("it was no longer a member of etcd".to_owned()));
+        return Ok(Some("the machine was no longer an etcd member".to_owned()));
     };
     let doing = format!("removing etcd member {} through {}", member.id, via.name);
     run(world, &doing, &etcd::remove_member(via, &member.id)).await?;
@@ -81,8 +81,9 @@ pub async fn delete_node(world: &World, name: &MachineName, uid: &str) -> StepRe
         if world.ports.clock.now() >= deadline {
             let failure =
                 transient("the node is deleted, but a finalizer has kept it for a minute".to_owned());
-            let advice =
-                format!("`kubectl get node {name} -o yaml` shows which; its controller has to remove it");
+            let advice = format!(
+                "`kubectl get node {name} -o yaml` shows the finalizer, which its controller has to remove"
+            );
             return Err(with_hint(failure, advice));
         }
         world.sleep(Duration::from_secs(1)).await;

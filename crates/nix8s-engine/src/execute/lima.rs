@@ -22,24 +22,24 @@ use crate::world::World;
 
 /// Creates a machine, or starts it.
 pub async fn start_machine(world: &World, name: &MachineName, settings: &VmSettings) -> StepResult {
-    let listed = run(world, "asking Lima for its machines", &lima::list_vms()).await?;
+    let listed = run(world, "listing Lima's VMs", &lima::list_vms()).await?;
     let all = lima::parse_vms(&listed.stdout).map_err(|error| transient(error.to_string()))?;
     if !all.contains_key(name) {
         create(world, name, settings).await?;
     } else if !read_record(world)?.machines.contains_key(name) {
         let ports = lima::parse_ports(&listed.stdout, name);
-        let ports = ports.ok_or_else(|| permanent(format!("Lima names no port of SSH for {name}")))?;
+        let ports = ports.ok_or_else(|| permanent(format!("Lima reports no SSH port for {name}")))?;
         update_record(world, |record| drop(record.machines.insert(name.clone(), machine(ports, settings))))?;
     }
     let known = read_record(world)?.machines.remove(name).unwrap_or_default().settings;
     if all.get(name) == Some(&VmState::Stopped) && lima::has_other_size(&known, settings) {
-        run(world, "changing its size with Lima", &lima::resize_vm(name, settings)).await?;
+        run(world, "resizing the VM with Lima", &lima::resize_vm(name, settings)).await?;
         update_record(world, |record| {
             record.machines.entry(name.clone()).and_modify(|machine| machine.settings = settings.clone());
         })?;
     }
     if all.get(name) != Some(&VmState::Runs) {
-        run(world, "starting it with Lima", &lima::start_vm(name)).await?;
+        run(world, "starting the VM with Lima", &lima::start_vm(name)).await?;
     }
     accept_host_keys(world).await?;
     Ok(None)
@@ -58,7 +58,7 @@ fn machine(ports: Ports, settings: &VmSettings) -> CreatedMachine {
 
 async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Result<(), Failure> {
     let command = secrets::ask_first_boot(&world.cluster.name, &BTreeSet::from([name]));
-    let output = run(world, "making its first host key", &command).await?;
+    let output = run(world, "generating the VM's first host key", &command).await?;
     let mut scripts =
         secrets::parse_first_boot(&output.stdout.into()).map_err(|error| transient(error.to_string()))?;
     let record = read_record(world)?;
@@ -71,13 +71,13 @@ async fn create(world: &World, name: &MachineName, settings: &VmSettings) -> Res
         record.ordered.insert(name.clone());
         record.machines.insert(name.clone(), machine);
     })?;
-    run(world, "creating it with Lima", &lima::create_vm(name, instance)).await?;
+    run(world, "creating the VM with Lima", &lima::create_vm(name, instance)).await?;
     Ok(())
 }
 
 /// Destroys a machine, with its disks.
 pub async fn delete_machine(world: &World, name: &MachineName) -> StepResult {
-    run(world, "destroying it with Lima", &lima::delete_vm(name)).await?;
+    run(world, "destroying the VM with Lima", &lima::delete_vm(name)).await?;
     update_record(world, |record| drop(record.machines.remove(name)))?;
     Ok(None)
 }

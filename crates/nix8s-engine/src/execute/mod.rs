@@ -199,7 +199,7 @@ fn begin(
             begun.push((index, step, StepPhase::default()));
             continue;
         }
-        for (step, why) in schedule.drop_with_followers(index, "it needs more approval than was given") {
+        for (step, why) in schedule.drop_with_followers(index, "the step is not approved") {
             carried.skipped += 1;
             hear.hear(&Progress::StepSkipped { step, why });
         }

@@ -84,7 +84,7 @@ pub async fn apply_set(
     };
     let before = read_inventory(world, name)
         .await
-        .map_err(|error| from_kube(&format!("reading what {name} has applied"), &error))?
+        .map_err(|error| from_kube(&format!("reading the inventory of {name}"), &error))?
         .unwrap_or_default();
     let mut kept = with(&before, &wanted, set, settings);
     kept.doubt(planned.changes.iter().map(|change| &change.object));
@@ -121,7 +121,7 @@ pub async fn apply_set(
 async fn save_inventory(world: &World, set: &str, inventory: &Inventory) -> Result<(), Failure> {
     store_inventory(world, set, Some(inventory))
         .await
-        .map_err(|error| from_kube(&format!("recording what {set} applies"), &error))
+        .map_err(|error| from_kube(&format!("recording the objects of {set}"), &error))
 }
 
 async fn apply_directly(

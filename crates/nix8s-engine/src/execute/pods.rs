@@ -124,7 +124,7 @@ async fn evict_all(
         };
         if world.ports.clock.now() + POLL > deadline {
             let message = format!("not drained within {} s: {obstacle}", timeout.as_secs());
-            let advice = "raise upgrade.drainTimeout, or let the budget allow a disruption";
+            let advice = "raise upgrade.drainTimeout, or relax the PodDisruptionBudget";
             return Err(with_hint(transient(message), advice));
         }
         hold.is(&obstacle, world.ports.clock.now());
@@ -206,7 +206,7 @@ async fn queued<'p>(
 
 fn blocked(pod: &Pod) -> Failure {
     let id = format!("{}/{}", pod.namespace, pod.name);
-    let message = format!("pod {id} has no controller: evicting it would lose it");
+    let message = format!("pod {id} has no controller: nothing would recreate it after an eviction");
     with_hint(
         transient(message),
         format!("delete it yourself: kubectl delete pod -n {} {}", pod.namespace, pod.name),

@@ -110,8 +110,11 @@ pub fn ensure_planned_system(
     for file in [layout::evaluations_path(name), layout::EVALUATED.to_owned()] {
         let _ = world.ports.store.remove(&file);
     }
-    let message = format!("evaluating gave {planned} and building gave {built}");
-    Err(with_hint(permanent(message), "make the configuration pure if it is not, then `nix8s node retry`"))
+    let message = format!("the plan has the system {planned}, but the build produced {built}");
+    Err(with_hint(
+        permanent(message),
+        "check that the configuration evaluates reproducibly, then `nix8s node retry`",
+    ))
 }
 
 /// Activates a copied system with automatic rollback: unless it is confirmed over a new connection, the machine rolls
@@ -148,8 +151,12 @@ pub async fn switch_system(
 
 /// Makes a copied system the one that boots next.
 pub async fn set_boot(world: &World, name: &MachineName, system: &StorePath) -> StepResult {
-    run(world, "making it the system to boot", &on_node::set_boot(find_machine(world, name)?, system))
-        .await?;
+    run(
+        world,
+        "selecting the system for the next boot",
+        &on_node::set_boot(find_machine(world, name)?, system),
+    )
+    .await?;
     Ok(None)
 }
 
@@ -266,12 +273,12 @@ pub async fn restart_kubernetes(world: &World, machine: &Machine, probe: &Probe,
     if world.cluster.distribution == Distribution::Kubeadm && (is_expired || renew) {
         renew_certificate(world, machine).await?;
     }
-    Ok(is_expired.then(|| "the certificate of its kubelet had expired, and is renewed".to_owned()))
+    Ok(is_expired.then(|| "renewed the expired kubelet certificate".to_owned()))
 }
 
 /// A join token of k0s for a worker, from the first control plane that makes one.
 async fn worker_token(world: &World) -> Result<Redacted, Failure> {
-    let mut failure = transient("no control plane can make a token for its kubelet");
+    let mut failure = transient("no control plane can create a join token for the kubelet");
     for via in world.cluster.managed_control_planes() {
         match super::join::token_of_k0s(world, via, Role::Worker).await {
             Ok(token) => return Ok(token),
@@ -336,12 +343,12 @@ async fn why_not(
         own => own,
     };
     match members {
-        Some(members) if is_needed_for_quorum(&members, name) => Some("its vote in etcd is needed"),
+        Some(members) if is_needed_for_quorum(&members, name) => Some("etcd needs this member for quorum"),
         // The plan was made when the state of etcd was known. If it was unknown, the restart was planned for that
         // reason.
-        None if voted => {
-            Some("its vote in etcd may be needed, and no control plane can report the state of etcd any more")
-        }
+        None if voted => Some(
+            "etcd may need this member for quorum, and no control plane can report the state of etcd any more",
+        ),
         Some(_) | None => None,
     }
 }

@@ -289,18 +289,22 @@ impl Comparison<'_> {
                 (false, true) => Found::Lacks(format!("{id}: {message}")),
                 (false, false) => {
                     let is_conflict = message.contains("Apply failed with");
-                    let advice = if is_conflict { "; `forceConflicts: true` takes them over" } else { "" };
+                    let advice = if is_conflict {
+                        "; set `forceConflicts: true` to take over these fields"
+                    } else {
+                        ""
+                    };
                     Found::Refused(format!("{id}: {message}{advice}"))
                 }
             };
         };
         let is_replaced = !is_untried;
         if is_replaced && id.is_precious() {
-            let why = "nix8s never deletes it, because what belongs to it would be deleted, too";
+            let why = "nix8s never replaces this object, because its contents would be deleted too";
             return Found::Refused(format!("{id} cannot be changed: {message}; {why}"));
         }
         if is_replaced && !self.settings.replace && !Hook::is(&wanted.object) {
-            let advice = "with `replace: true` it is deleted and created again";
+            let advice = "set `replace: true` to delete and recreate the object";
             return Found::Refused(format!("{id} cannot be changed: {message}; {advice}"));
         }
         // Only the wanted fields are known, not those that the API server would add.
@@ -333,7 +337,7 @@ pub fn is_taken_over(
     match find_release(live) {
         release @ Some(_) if release == own => Ok(true),
         Some((namespace, name)) => Err(format!(
-            "{id} belongs to the Helm release {name} in {namespace}; `forceConflicts: true` takes it over"
+            "{id} belongs to the Helm release {name} in {namespace}; set `forceConflicts: true` to take over the object"
         )),
         None => Ok(false),
     }

@@ -135,7 +135,7 @@ fn assign_owners(
             {
                 yielded.insert((other, position));
             } else if owner == other {
-                sets[owner].problems.push(format!("{id} is in it twice"));
+                sets[owner].problems.push(format!("{id} is defined twice"));
             } else {
                 // Neither set is applied: it is not clear which object the user wants.
                 for (one, another) in [(owner, other), (other, owner)] {

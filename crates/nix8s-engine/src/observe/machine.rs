@@ -19,7 +19,7 @@ pub async fn inspect_machine(world: &World, name: &MachineName) -> MachineSeen {
 pub async fn inspect_with_cause(world: &World, name: &MachineName) -> (MachineSeen, Option<String>) {
     let nothing = |reach, why| (MachineSeen { reach, probe: None }, why);
     let Some(machine) = world.machine(name) else {
-        return nothing(Reach::Unknown, Some("it is not known how to reach it".to_owned()));
+        return nothing(Reach::Unknown, Some("nix8s does not know how to reach the machine".to_owned()));
     };
     let reach = match world.exec(&on_node::probe(machine)).await {
         Ok(output) if output.status == 0 => match on_node::parse_probe(&output.stdout) {

@@ -125,8 +125,8 @@ pub fn warn_about_other_release(configured: &Version, systems: &Systems) -> Opti
     let mut packages = systems.values().filter_map(|system| system.version.as_ref());
     let package = packages.find(|package| !configured.is_met_by(package))?;
     Some(format!(
-        "Kubernetes {configured} is configured, and nixpkgs has {package}, which the machines run: set `version` to \
-         that, or use a nixpkgs with {configured}"
+        "Kubernetes {configured} is configured, but the machines run {package} from nixpkgs: set `version` to \
+         {package}, or use a nixpkgs with {configured}"
     ))
 }
 

@@ -90,7 +90,7 @@ fn a_patch_release_that_nixpkgs_does_not_have_is_reported() {
     assert_eq!(["1.35", "v1.35.2", "v1.35.2+k3s1"].map(warning), [const { None }; 3]);
     let message = warning("v1.35.99+k3s1").unwrap();
     assert!(
-        message.starts_with("Kubernetes v1.35.99+k3s1 is configured, and nixpkgs has v1.35.2+k3s1"),
+        message.starts_with("Kubernetes v1.35.99+k3s1 is configured, but the machines run v1.35.2+k3s1"),
         "{message}"
     );
 }

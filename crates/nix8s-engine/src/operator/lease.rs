@@ -67,7 +67,7 @@ impl Election {
         loop {
             let text = match self.attempt(&mut seen).await {
                 Ok(Ok(held)) => return held,
-                Ok(Err(holder)) => format!("{holder} leads; this instance waits."),
+                Ok(Err(holder)) => format!("{holder} is the leader; this instance waits."),
                 Err(error) => format!("The lease {} cannot be taken: {error}", self.name),
             };
             if text != last_message {
@@ -116,7 +116,7 @@ impl Election {
             match tokio::time::timeout((DURATION - MARGIN).saturating_sub(renewed.elapsed()), renewal).await {
                 Ok((asked, Ok(Renewal::Done))) => renewed = asked,
                 Ok((_, Ok(Renewal::Again))) => {}
-                Ok((_, Ok(Renewal::Lost))) => return "another instance leads".to_owned(),
+                Ok((_, Ok(Renewal::Lost))) => return "another instance is the leader".to_owned(),
                 Ok((_, Err(error))) => why = error.to_string(),
                 Err(_) => return format!("the lease {} could not be renewed: {why}", self.name),
             }

@@ -360,8 +360,9 @@ impl SavedState {
         };
         match found {
             Some(secret) if !is_managed(&secret) => {
-                let message =
-                    format!("the Secret {name} is of an earlier object with this name: it is deleted soon");
+                let message = format!(
+                    "the Secret {name} belongs to an earlier object with the same name, and will be deleted soon"
+                );
                 Err(io::Error::other(message))
             }
             found => Ok(found),
@@ -494,7 +495,7 @@ fn content<'a>(secret: &'a Secret, key: &str) -> &'a [u8] {
 }
 
 fn failed(name: &str, error: &kube::Error) -> io::Error {
-    let conflict = "another instance has written it";
+    let conflict = "another instance has changed the Secret";
     let why = if is_conflict(error) { conflict.to_owned() } else { failure::format_error_chain(error) };
     io::Error::other(format!("the state in the Secret {name} could not be used: {why}"))
 }

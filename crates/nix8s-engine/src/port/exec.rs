@@ -47,13 +47,13 @@ pub enum ExecError {
     #[error("no answer")]
     TimedOut,
     /// The machine shows another host key than the known one.
-    #[error("the machine shows another host key: {fingerprint}")]
+    #[error("the machine presents a different host key: {fingerprint}")]
     WrongKey {
         /// The key that it showed, as `SHA256:…`.
         fingerprint: String,
     },
     /// No host key is known for the machine.
-    #[error("its SSH host key is not known yet: it shows {fingerprint}")]
+    #[error("the machine's SSH host key is not known yet: {fingerprint}")]
     UnknownKey {
         /// The key that it showed, as `SHA256:…`.
         fingerprint: String,

@@ -19,7 +19,7 @@ pub enum KubeError {
         message: String,
     },
     /// The API server accepts the credentials, and does not allow the request (403).
-    #[error("the API server forbids it: {message}")]
+    #[error("the API server forbids the request: {message}")]
     Forbidden {
         /// Its message.
         message: String,

@@ -86,7 +86,7 @@ impl Agent {
             Ok(Ok(output)) if output.status == 0 => Ok(()),
             Ok(Ok(output)) => Err(refused(&output.stderr)),
             Ok(Err(error)) => Err(refused(&error.to_string())),
-            Err(_) => Err(refused("it does not answer")),
+            Err(_) => Err(refused("its socket does not answer")),
         }
     }
 

@@ -134,7 +134,7 @@ async fn load(here: &Processes, command: &Command) -> DeployKey {
         Ok(Ok(output)) if output.status == 0 => output,
         Ok(Ok(output)) => return DeployKey::Nothing(Some(last_lines(&output.stderr))),
         Ok(Err(error)) => return DeployKey::Nothing(Some(error.to_string())),
-        Err(_) => return DeployKey::Nothing(Some("reading the secrets takes too long".to_owned())),
+        Err(_) => return DeployKey::Nothing(Some("reading the secrets timed out".to_owned())),
     };
     let keys = match secrets::parse_logins(&output.stdout.into()) {
         Ok(keys) if keys.is_empty() => return DeployKey::Nothing(None),

@@ -107,7 +107,7 @@ impl Machines {
         let target = Target { name, ssh, host };
         let program = match self.own() {
             Ok(own) => own.name.as_str(),
-            Err(error) => return Some(Ok(cannot("read its own program", &error))),
+            Err(error) => return Some(Ok(cannot("read its own binary", &error))),
         };
         let password = match self.login.sudo_password(name, ssh) {
             Ok(password) => password,
@@ -211,7 +211,7 @@ impl Machines {
         };
         let file = match File::open(&program.path) {
             Ok(file) => file,
-            Err(error) => return Some(Ok(cannot("read its own program", &error))),
+            Err(error) => return Some(Ok(cannot("read its own binary", &error))),
         };
         let password = self.login.sudo_password(target.name, target.ssh).ok().flatten();
         let Remote { line, input } =
@@ -227,7 +227,7 @@ impl Machines {
         Some(match self.reach(target, errand, stop).await? {
             Ok(output) if output.status == 255 => Err(ExecError::Lost),
             Ok(output) => Ok(Output {
-                stderr: format!("nix8s could not be put into {}: {}", remote::PROGRAMS, output.stderr),
+                stderr: format!("could not copy nix8s to {}: {}", remote::PROGRAMS, output.stderr),
                 ..output
             }),
             Err(error) => Err(error),
@@ -347,7 +347,7 @@ impl Exec for Machines {
                     self.login.noted(command).await;
                     outcome
                 }
-                Err(error) => Some(Ok(cannot("read the host keys that it knows", &error))),
+                Err(error) => Some(Ok(cannot("read the known host keys", &error))),
             },
             Host::Machine { name, ssh } => match &command.upload {
                 // Both arms can be dropped: the machine discards an incomplete file.

@@ -73,7 +73,7 @@ impl Passwords {
             Err(error) => return Some(format!("{file} could not be read: {error}")),
         };
         if !["password", "keyboard-interactive"].iter().any(|way| offers.contains(way)) {
-            return Some(format!("it accepts no password, so {file} does not help"));
+            return Some(format!("the machine does not allow password login, so {file} cannot be used"));
         }
         let salt = SystemRng.next();
         let program = format!("{REFUSED}{salt} {}\nexit 1\n", salted(&salt.to_string(), &password));
@@ -157,7 +157,7 @@ mod tests {
         fs::write(directory.path().join("pass"), "new").unwrap();
         assert_eq!(answer(), "new");
         let message = passwords.refused(&name, &ssh, "Permission denied (publickey).").unwrap();
-        assert!(message.contains("accepts no password"), "{message}");
+        assert!(message.contains("does not allow password login"), "{message}");
         assert_eq!(answer(), "new");
     }
 

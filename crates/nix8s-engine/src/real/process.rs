@@ -145,11 +145,11 @@ impl Processes {
         };
         let log = match self.log(command) {
             Ok(log) => log,
-            Err(error) => return failed(format!("could not write its log: {error}")),
+            Err(error) => return failed(format!("could not create the command's log: {error}")),
         };
         let saved = match command.saves.as_ref().map(save).transpose() {
             Ok(saved) => saved,
-            Err(error) => return failed(format!("could not write what it prints: {error}")),
+            Err(error) => return failed(format!("could not save the command's output: {error}")),
         };
         match Running::start(command, input, &self.directory, self.record.as_ref()) {
             Ok(running) => {

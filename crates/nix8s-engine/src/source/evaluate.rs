@@ -18,7 +18,7 @@ pub enum EvaluateError {
     #[error("could not run nix")]
     Exec(#[source] ExecError),
     /// It took too long.
-    #[error("nix was not done after {minutes} minutes")]
+    #[error("nix did not finish within {minutes} minutes")]
     TooLong {
         /// The limit.
         minutes: u64,
@@ -131,7 +131,7 @@ mod tests {
         let command = nix::evaluate_document("/x");
         let to_message = |error: EvaluateError| error.to_string();
         let slow = run_evaluation(&command, &Odd(None)).await.map_err(to_message);
-        assert_eq!(slow, Err("nix was not done after 30 minutes".to_owned()));
+        assert_eq!(slow, Err("nix did not finish within 30 minutes".to_owned()));
         let large = run_evaluation(&command, &Odd(Some(SOURCE_MAX + 1))).await.map_err(to_message);
         assert_eq!(large, Err("the document is larger than the limit of 64 MiB".to_owned()));
     }

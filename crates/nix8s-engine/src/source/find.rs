@@ -339,7 +339,7 @@ fn is_blank(bytes: &[u8]) -> bool {
 fn unread(path: &Path, shown: &Path, source: io::Error) -> SourceError {
     let source = match fs::read_link(path) {
         Ok(to) if source.kind() == io::ErrorKind::NotFound => {
-            io::Error::new(source.kind(), format!("it is a link to {}, and nothing is there", to.display()))
+            io::Error::new(source.kind(), format!("it is a broken link to {}", to.display()))
         }
         _ => source,
     };

@@ -99,7 +99,7 @@ fn what_cannot_be_read_is_an_error_and_never_passed_over() {
             let error = find_configuration(&search, &mut io::empty()).expect_err("it cannot be read");
             assert!(error.to_string().ends_with(name), "{error}");
             let why = std::error::Error::source(&error).expect("it says why").to_string();
-            assert_eq!(why, format!("it is a link to {nowhere}, and nothing is there"));
+            assert_eq!(why, format!("it is a broken link to {nowhere}"));
         }
     }
     let dir = tempfile::tempdir().expect("a directory");

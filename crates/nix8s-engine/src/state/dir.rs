@@ -48,7 +48,7 @@ pub enum Access {
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// The directory has the other kind of state.
-    #[error("{dir} keeps the state of {found}, and this command is for {wanted}")]
+    #[error("{dir} contains the state of {found}, but this command is for {wanted}")]
     OtherKind {
         /// The directory.
         dir: PathBuf,
@@ -189,7 +189,7 @@ impl StateDir {
         if is_marker || is_call || is_ask {
             return Ok(());
         }
-        let message = format!("{path} is written by the process that holds the lock");
+        let message = format!("only the process that holds the lock may write {path}");
         Err(io::Error::new(io::ErrorKind::PermissionDenied, message))
     }
 
@@ -203,7 +203,7 @@ impl StateDir {
             )
         } else {
             format!(
-                "{path} is damaged in {damage}; restore it from a backup, or remove the damage and what follows it (`sed -i '{from},$d' {path}`): \
+                "{path} is damaged in {damage}; restore it from a backup, or delete the damaged line and all later lines (`sed -i '{from},$d' {path}`): \
                  nix8s then checks the machines for what is missing"
             )
         };
@@ -224,7 +224,7 @@ impl StateDir {
         if self.events_after(StoreLocation::default())?.1.seq == end.unwrap_or_default().seq {
             return Ok(());
         }
-        let message = format!("{} was changed by another program while this process worked", path.display());
+        let message = format!("{} was changed by another program during this run", path.display());
         Err(io::Error::other(message))
     }
 
@@ -289,7 +289,7 @@ impl Store for StateDir {
 
     fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         let mut bytes = Vec::new();
-        let short = || io::Error::new(io::ErrorKind::InvalidData, "the event log ends before this place");
+        let short = || io::Error::new(io::ErrorKind::InvalidData, "the event log is shorter than expected");
         match File::open(self.root.join(layout::LOG)) {
             Ok(mut file) => {
                 if place.offset > 0 {
@@ -314,7 +314,7 @@ impl Store for StateDir {
             let (torn, seq) = (decoded.torn, decoded.end.seq);
             drop(log);
             self.warn(format!(
-                "the event log's last line was torn ({torn} bytes after event {seq}) and is dropped"
+                "the event log's last line was incomplete ({torn} bytes after event {seq}) and is dropped"
             ));
         }
         Ok((decoded.events, decoded.end))

@@ -35,7 +35,7 @@ pub fn resolve_below(root: &Path, path: &str) -> io::Result<PathBuf> {
     if path.split('/').all(plain) {
         Ok(root.join(path))
     } else {
-        let message = format!("{path:?} is no path in a state directory");
+        let message = format!("{path:?} is not a valid path in a state directory");
         Err(io::Error::new(io::ErrorKind::InvalidInput, message))
     }
 }

@@ -59,7 +59,7 @@ pub fn put_aside(state: &StateDir, directory: &Path) -> io::Result<Vec<String>> 
     if directory.exists() {
         return Err(io::Error::new(
             io::ErrorKind::AlreadyExists,
-            format!("{} is there already", directory.display()),
+            format!("{} already exists", directory.display()),
         ));
     }
     file::make_directory(directory)?;

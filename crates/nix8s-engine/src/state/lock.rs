@@ -55,10 +55,10 @@ fn describe_holder(holder: Option<&Holder>) -> String {
     match holder {
         Some(Holder { pid, host, command, since }) => {
             format!(
-                "another nix8s works on this cluster: `nix8s {command}`, process {pid} on {host}, since {since}"
+                "another nix8s is working on this cluster: `nix8s {command}`, process {pid} on {host}, since {since}"
             )
         }
-        None => "another nix8s works on this cluster".to_owned(),
+        None => "another nix8s is working on this cluster".to_owned(),
     }
 }
 

@@ -104,7 +104,7 @@ fn one(text: &[u8], line: u64) -> Result<Event, Damage> {
         Damage { line, why, is_newer }
     })?;
     if event.seq != line {
-        return Err(Damage::at(line, format!("event {} is where event {line} belongs", event.seq)));
+        return Err(Damage::at(line, format!("found event {}, but expected event {line}", event.seq)));
     }
     Ok(event)
 }

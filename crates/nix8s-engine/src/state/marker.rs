@@ -69,7 +69,7 @@ pub fn record_request(store: &dyn Store, name: &str, whats: &[What]) -> io::Resu
     if let Some(other) = whats.iter().find(|what| !is_ask(what)) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
-            format!("{other:?} is not for a person to ask"),
+            format!("{other:?} cannot be requested by a user"),
         ));
     }
     store.write(&layout::request_path(name), &serde_json::to_vec(whats).map_err(io::Error::other)?)?;

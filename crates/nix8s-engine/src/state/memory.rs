@@ -118,7 +118,7 @@ impl Store for Memory {
     fn events_after(&self, place: StoreLocation) -> io::Result<(Vec<Event>, StoreLocation)> {
         let inner = self.lock();
         let Some(bytes) = inner.log.get(place.offset as usize..) else {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the log ends before this place"));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "the event log is shorter than expected"));
         };
         let decoded = log::decode(bytes, place)?;
         Ok((decoded.events, decoded.end))

@@ -39,7 +39,7 @@ fn below(dir: &Path, above: &str, depth: usize, files: &mut Files) -> io::Result
             files.insert(path, String::new());
         }
         if files.len() > FILES_MAX {
-            return Err(io::Error::other("it holds more files than any state directory"));
+            return Err(io::Error::other("it contains too many files to be a state directory"));
         }
     }
     Ok(())

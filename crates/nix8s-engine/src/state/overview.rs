@@ -212,7 +212,7 @@ pub fn read(store: &dyn Store) -> io::Result<Option<Overview>> {
     let overview = serde_json::from_slice::<Overview>(&bytes).ok();
     let Some(mut overview) = overview.filter(|overview| overview.schema == SCHEMA) else {
         let path = store.root().map_or_else(|| layout::OVERVIEW.into(), |root| root.join(layout::OVERVIEW));
-        store.warn(format!("{} cannot be understood: `nix8s apply` writes it again", path.display()));
+        store.warn(format!("{} cannot be parsed: `nix8s apply` rewrites the file", path.display()));
         return Ok(None);
     };
     for event in &read_events_since(store, overview.place)? {

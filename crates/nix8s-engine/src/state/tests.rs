@@ -145,7 +145,7 @@ fn a_shortened_log_is_reported_once_and_repeats_no_request() {
     }
     let warnings = store.take_warnings();
     let [warning] = warnings.as_slice() else { panic!("{warnings:?}") };
-    assert!(warning.contains("c/events.jsonl ends with event 3, and there were 90"), "{warning}");
+    assert!(warning.contains("c/events.jsonl ends with event 3, but had 90 events before"), "{warning}");
     assert!(warning.contains("`nix8s node reinstall m1`, `nix8s node delete m3`"), "{warning}");
     // The log is repaired: new requests count.
     journal(&store).record([asked]).unwrap();
@@ -166,8 +166,8 @@ fn damage_in_the_middle_says_file_line_and_what_to_do() {
     let one = |seq| line(&log::encode(&events(seq, 1)));
     let cases = [
         ("no JSON", format!("{}rubbish\n{}", one(1), one(3)), "line 2"),
-        ("a gap", format!("{}{}{}", one(1), one(3), one(4)), "event 3 is where event 2 belongs"),
-        ("a repeat", format!("{}{}{}", one(1), one(1), one(2)), "event 1 is where event 2 belongs"),
+        ("a gap", format!("{}{}{}", one(1), one(3), one(4)), "found event 3, but expected event 2"),
+        ("a repeat", format!("{}{}{}", one(1), one(1), one(2)), "found event 1, but expected event 2"),
     ];
     for (case, text, expected) in cases {
         let base = TempDir::new().unwrap();

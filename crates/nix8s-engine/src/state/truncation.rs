@@ -50,8 +50,8 @@ pub fn warn_about_truncation(store: &dyn Store, known: u64, end: StoreLocation, 
     let log = store.root().map_or_else(|| layout::LOG.into(), |root| root.join(layout::LOG));
     let log = log.display();
     let is = match end.seq {
-        0 => format!("{log} is gone or empty, and there were {known} events"),
-        seq => format!("{log} ends with event {seq}, and there were {known}"),
+        0 => format!("{log} is missing or empty, but had {known} events before"),
+        seq => format!("{log} ends with event {seq}, but had {known} events before"),
     };
     let named = |what: &What| match what {
         What::Reinstall { machine, .. } => Some(format!("`nix8s node reinstall {machine}`")),

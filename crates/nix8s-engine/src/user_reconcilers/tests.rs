@@ -151,5 +151,5 @@ async fn a_one_shot_that_hangs_is_ended() {
     let world = fakes.world(with(&[("sync", one_shot("./sync", 60))]));
     let outcome = run_one_shots(&world, &mpsc::channel(MESSAGES).0).await;
     assert_eq!(outcome[0].state, State::Failed);
-    assert_eq!(outcome[0].message.as_deref(), Some("it did not end within 3600 s"));
+    assert_eq!(outcome[0].message.as_deref(), Some("timed out after 3600 s"));
 }

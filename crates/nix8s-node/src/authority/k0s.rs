@@ -26,7 +26,7 @@ const AUTHORITIES: [(&str, &str); 3] =
 pub fn print_new_authorities() -> Result<(), NodeError> {
     let mut files = BTreeMap::new();
     for (file, name) in AUTHORITIES {
-        let cannot = |error| failed(format!("could not create the authority {name}")).because(error);
+        let cannot = |error| failed(format!("could not create the CA {name}")).because(error);
         let (certificate, key) = certificate::create_unrelated_authority(name).map_err(cannot)?;
         files.insert(format!("{file}.crt"), Redacted::new(certificate));
         files.insert(format!("{file}.key"), key);
@@ -38,7 +38,7 @@ pub fn print_new_authorities() -> Result<(), NodeError> {
 
 /// Stops k0s and puts the authorities that were sent here in place. k0s makes all other certificates from them when it starts.
 pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
-    let missing = || failed(format!("{NEXT_AUTHORITIES} has no authorities: run `nix8s certs rotate` again"));
+    let missing = || failed(format!("{NEXT_AUTHORITIES} contains no CAs: run `nix8s certs rotate` again"));
     let sent = fs::read_to_string(machine.at(NEXT_AUTHORITIES)).map_err(|error| missing().because(error))?;
     let files: BTreeMap<String, String> = serde_json::from_str(&sent).map_err(|_| missing())?;
     machine.run(&["systemctl", "stop", "k0s.service"])?;

@@ -43,7 +43,7 @@ pub fn replace_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeErro
             fs::read_to_string(machine.at(&path)).map_err(cannot(format!("read {path}")))
         };
         let (certificates, key) = next(goal, &read("crt")?, Redacted::new(read("key")?), called)
-            .map_err(|error| failed(format!("could not change the authority {name}")).because(error))?;
+            .map_err(|error| failed(format!("could not change the CA {name}")).because(error))?;
         for (ending, text) in [("crt", certificates.as_str()), ("key", key.expose())] {
             let at = directory.at(&format!("tls/{name}.{ending}"));
             fs::write(&at, text).map_err(cannot(format!("write {}", at.display())))?;
@@ -66,10 +66,10 @@ fn names_no_authority(machine: &Machine) -> Result<(), NodeError> {
         fs::read_to_string(machine.at(path)).is_ok_and(|token| token.trim_start().starts_with("K10"))
     };
     let Some(path) = TOKENS.iter().find(names_one) else { return Ok(()) };
-    let message =
-        format!("the token in {path} pins the current authority, so machines would not accept a new one");
-    Err(failed(message)
-        .hint("Replace it with `nix8s secrets rotate --only token,agent-token` and `nix8s secrets deliver`."))
+    let message = format!("the token in {path} pins the current CA, so machines would not accept a new CA");
+    Err(failed(message).hint(
+        "Replace the token with `nix8s secrets rotate --only token,agent-token` and `nix8s secrets deliver`.",
+    ))
 }
 
 /// The certificates and the key of an authority for this goal.

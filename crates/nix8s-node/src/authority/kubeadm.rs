@@ -77,10 +77,10 @@ pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeEr
     for Authority { file, name, .. } in AUTHORITIES {
         let Some(certificates) = read(machine, &format!("{PKI}/{file}.crt"))? else { continue };
         let Some(key) = read(machine, &format!("{PKI}/{file}.key"))? else {
-            let message = format!("the key of the authority {PKI}/{file}.crt is not on this machine");
+            let message = format!("the key of the CA {PKI}/{file}.crt is not on this machine");
             return Err(failed(message).hint(
-                "Replace this authority by hand, where its key is kept: nix8s cannot \
-                                      sign without it.",
+                "Replace this CA by hand, where its key is kept: nix8s cannot \
+                                      sign without the key.",
             ));
         };
         let is_rotated = Trust::of(&certificates).is_some_and(|trust| trust.former);
@@ -91,7 +91,7 @@ pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeEr
                 .map(|own| (own, Redacted::new(key))),
             (Goal::New, true) | (Goal::NewAlone, false) => Ok((certificates, Redacted::new(key))),
         }
-        .map_err(|error| failed(format!("could not change the authority {PKI}/{file}.crt")).because(error))?;
+        .map_err(|error| failed(format!("could not change the CA {PKI}/{file}.crt")).because(error))?;
         files.insert(format!("{file}.crt"), Redacted::new(certificates));
         files.insert(format!("{file}.key"), key);
     }
@@ -105,9 +105,8 @@ pub fn print_new_authorities(machine: &Machine, goal: Goal) -> Result<(), NodeEr
 /// renewal that this machine does not use the new ones yet.
 pub fn install_authorities(machine: &Machine) -> Result<(), NodeError> {
     let Some(sent) = read(machine, NEXT_AUTHORITIES)? else { return Ok(()) };
-    let files: BTreeMap<String, String> = serde_json::from_str(&sent).map_err(|_| {
-        failed(format!("{NEXT_AUTHORITIES} has no authorities: run `nix8s certs rotate` again"))
-    })?;
+    let files: BTreeMap<String, String> = serde_json::from_str(&sent)
+        .map_err(|_| failed(format!("{NEXT_AUTHORITIES} contains no CAs: run `nix8s certs rotate` again")))?;
     if read(machine, FORMER_AUTHORITY)?.is_none()
         && let Some(former) = read(machine, &format!("{PKI}/ca.crt"))?
     {

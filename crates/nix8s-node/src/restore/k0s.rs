@@ -81,5 +81,5 @@ pub fn reset_etcd_membership(machine: &Machine, name: &str) -> Result<(), NodeEr
     let forgot = machine.run(&["timeout", "600", "sh", "-c", &script, "sh", &root, name]);
     // k0s is started again even if that failed.
     go_on(machine)?;
-    forgot.map_err(|_| failed("etcd did not continue with this member alone"))
+    forgot.map_err(|_| failed("etcd did not restart as a single-member cluster"))
 }

@@ -127,7 +127,7 @@ const PUBLIC: u32 = 0o644;
 
 /// Copies the authorities from a backup to their directory. The distribution creates everything else from them.
 fn put_authorities(machine: &Machine, directory: &Directory, pki: &str) -> Result<(), NodeError> {
-    let cannot = |error: io::Error| failed("could not restore the authorities of the cluster").because(error);
+    let cannot = |error: io::Error| failed("could not restore the cluster's CAs").because(error);
     let kept = directory.at(archive::FILES).join(pki.trim_start_matches('/'));
     for name in ["", "etcd"] {
         for entry in fs::read_dir(kept.join(name)).map_err(cannot)?.filter_map(Result::ok) {

@@ -364,7 +364,7 @@ fn confirm(world: &World, name: &MachineName, expected: &str) -> Output {
     }
     let mark = host.installed.as_ref().and_then(|i| i.mark.as_ref());
     if !expected.any_mark && mark.is_some() && mark != expected.mark.as_ref() {
-        return no("there is an installation of nix8s on this machine".to_owned());
+        return no("this machine already has a nix8s installation".to_owned());
     }
     for path in &expected.erase {
         let at = |hardware: &Hardware| hardware.disks.iter().find(|d| d.paths.contains(path)).cloned();
@@ -375,10 +375,10 @@ fn confirm(world: &World, name: &MachineName, expected: &str) -> Output {
             return no(format!("{path} is the disk {}, not {}", found.serial, planned.serial));
         }
         if found.content == DiskContent::Foreign && !expected.foreign {
-            return no(format!("there is data of another system on {path}"));
+            return no(format!("{path} contains data of another system"));
         }
         if found.content == DiskContent::Managed && !expected.managed {
-            return no(format!("there is an installation of nix8s on {path}"));
+            return no(format!("{path} contains the partitions of a nix8s installation"));
         }
     }
     prints("ssh-ed25519 c2ltdWxhdGVk\n")

@@ -85,7 +85,7 @@ fn list_missing(world: &World, name: &MachineName, order: &str) -> Output {
 
 fn receive(world: &mut World, name: &MachineName, order: &str) -> Output {
     let Ok((transfer, _)) = serde_json::from_str::<(Transfer, String)>(order) else {
-        return complained(64, "error: stdin is not an order for a transfer");
+        return complained(64, "error: stdin is not a transfer request");
     };
     let now = world.now;
     let is_connected =

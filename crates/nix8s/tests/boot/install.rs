@@ -117,9 +117,9 @@ fn a_bios_machine_is_approved_in_the_terminal_and_keeps_its_system_when_the_stat
     run(&rack.lab, "rm -r ../state/prod/*");
     rack.browser.wait_for_state("prod-cp1", "it was never installed");
     let mut machine = rack.lab.console(Command::new("power-on").args(["bios", CARD]));
-    machine.until("it is installed, and installing it again is not approved");
+    machine.until("it is already installed, and a reinstallation is not approved");
     machine.until("prod-cp1 runs from its disk");
-    rack.browser.wait_for_state("prod-cp1", "its disk has a system of nix8s");
+    rack.browser.wait_for_state("prod-cp1", "its disk has a nix8s installation");
 }
 
 #[test]

@@ -74,11 +74,11 @@ fn an_installer_tells_nothing_to_a_server_with_another_certificate() {
         kill -KILL $server; wait $server || true
         echo damaged >state/boot.d/tls.pem
         serve --files files
-        report 2>&1 | grep -o 'not that of the server that this machine booted from'
+        report 2>&1 | grep -o 'not belong to the server that this machine booted from'
         test ! -e state/lab/known_hosts
     "#;
     let Some(output) = place.run(&["openssl"], &[BEGIN, script].concat()) else { return };
-    assert_eq!(output, "1\nnot that of the server that this machine booted from\n");
+    assert_eq!(output, "1\nnot belong to the server that this machine booted from\n");
 }
 
 /// It is asked for the host key that it has reported, so that another machine at its address does not count.

@@ -413,7 +413,7 @@ fn a_locked_cluster_does_not_block_others_and_determines_the_exit_code() {
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
     let ran = project.run(&["apply", "--simulate", "--yes"]);
     assert_eq!(ran.code, 4, "{}", ran.all());
-    assert!(ran.stderr.contains("another nix8s works on this cluster"), "{}", ran.all());
+    assert!(ran.stderr.contains("another nix8s is working on this cluster"), "{}", ran.all());
     assert!(ran.stdout.contains("prod is as configured"), "{}", ran.all());
 }
 

@@ -45,7 +45,7 @@ fn a_hive_becomes_a_configuration_of_today() {
 fn a_configuration_of_today_needs_no_import() {
     for design in ["cluster-config", "cluster-nix", "hive"] {
         let ran = import(&Project::new(crate::project::SMALL), design, "nix8s.yaml");
-        let message = "this is already a configuration of nix8s, and needs no import";
+        let message = "this is already a nix8s configuration, and needs no import";
         assert!(ran.code == 3 && ran.stderr.contains(message), "{design}: {}", ran.all());
     }
 }

@@ -41,8 +41,8 @@ fn nothing_is_written_to_an_unfit_disk_from_a_wrong_image_or_without_approval() 
     let approved: &[&str] = &["--write", "stick", "--yes"];
     for (label, disk, flags, reason) in [
         ("NIX8S-PROD-W2", json!({}), approved, "w1.iso is not the image of prod-w1"),
-        ("NIX8S-PROD-W1", json!({ "size": 1_000_000 }), approved, "holds 1 MB, and the image has 2 MB"),
-        ("NIX8S-PROD-W1", json!({ "mountpoints": ["/"] }), approved, "this computer runs from stick"),
+        ("NIX8S-PROD-W1", json!({ "size": 1_000_000 }), approved, "holds 1 MB, but the image needs 2 MB"),
+        ("NIX8S-PROD-W1", json!({ "mountpoints": ["/"] }), approved, "stick is a system disk"),
         ("NIX8S-PROD-W1", json!({ "tran": "sata" }), approved, "is built into this computer"),
         ("NIX8S-PROD-W1", json!({}), &approved[..2], "there is no terminal to ask for approval"),
     ] {

@@ -429,5 +429,5 @@ fn rule_2_a_machine_refuses_when_it_is_not_the_planned_one() {
     let mark = r#"{"cluster":"prod","machine":"prod-w1","installation":"i1","booted":true}"#;
     project.write("var/lib/nix8s/identity.json", mark.as_bytes());
     let ran = on_node(&project, &["confirm"], &expected("4c4c4544-0001"));
-    assert!(ran.stderr.contains("there is an installation of nix8s"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("already has a nix8s installation"), "{}", ran.stderr);
 }

@@ -66,7 +66,7 @@ fn a_run_that_holds_the_lock_is_not_disturbed() {
     rustix::fs::flock(&lock, rustix::fs::FlockOperation::LockExclusive).unwrap();
     let ran = project.run(&["reset", "prod", "--simulate", "--confirm", "prod"]);
     assert_eq!(ran.code, 4, "{}", ran.all());
-    assert!(ran.stderr.contains("another nix8s works on this cluster"), "{}", ran.all());
+    assert!(ran.stderr.contains("another nix8s is working on this cluster"), "{}", ran.all());
 }
 
 #[test]

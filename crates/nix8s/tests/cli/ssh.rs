@@ -177,7 +177,7 @@ fn what_a_machine_is_made_of_becomes_a_file_of_the_project() {
     let hardware = || run(&project, &["node", "hardware", "w1"]);
     let ran = hardware();
     assert_eq!(ran.code, 1, "{}", ran.stderr);
-    assert!(ran.stderr.contains("It must run NixOS"), "{}", ran.stderr);
+    assert!(ran.stderr.contains("must run NixOS"), "{}", ran.stderr);
 
     project.programs(&[("nixos-generate-config", "echo '# no words'; echo \"{ said = \\\"$*\\\"; }\"")]);
     let ran = hardware();
@@ -192,7 +192,11 @@ fn what_a_machine_is_made_of_becomes_a_file_of_the_project() {
     project.write("nix8s.yaml", yaml.replace("disk: /dev/sda", "enable: false").as_bytes());
     let ran = hardware();
     assert_eq!(ran.code, 0, "{}", ran.stderr);
-    assert!(ran.stderr.contains("prod-w1 does not report what starts it: set boot.loader"), "{}", ran.stderr);
+    assert!(
+        ran.stderr.contains("prod-w1 does not report its boot loader: set boot.loader"),
+        "{}",
+        ran.stderr
+    );
     let decrypted = "boot.initrd.luks.devices.\"crypted\".device = \"/dev/disk/by-uuid/c0ffee\";";
     assert!(written().contains(decrypted), "{}", written());
 
@@ -206,13 +210,13 @@ fn what_a_machine_is_made_of_becomes_a_file_of_the_project() {
 fn flags_that_ssh_logs_and_exec_cannot_honour_are_refused() {
     let project = Project::new(crate::project::SMALL);
     for (args, why) in [
-        (&["ssh", "w1", "--simulate"][..], "runs no programs"),
+        (&["ssh", "w1", "--simulate"][..], "run no programs"),
         (&["ssh", "w1", "-o", "json"], "not JSON"),
         (&["logs", "w1", "-o", "json"], "not JSON"),
-        (&["exec", "--simulate", "--", "id"], "runs no programs"),
+        (&["exec", "--simulate", "--", "id"], "run no programs"),
         (&["exec", "--role", "none", "--", "id"], "no such machines"),
         (&["exec"], "required"),
-        (&["node", "hardware", "w1", "--simulate"], "runs no programs"),
+        (&["node", "hardware", "w1", "--simulate"], "run no programs"),
         (&["ssh", "wq"], "there is no machine \"wq\""),
     ] {
         let ran = project.run(args);

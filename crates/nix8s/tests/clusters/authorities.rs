@@ -95,7 +95,7 @@ fn authorities_are_replaced(distribution: Distribution) {
     nix8s(&lab, &["backup", "now"], 0);
     assert_eq!(former.len(), 1, "{former:?}");
     let output = nix8s(&lab, &["certs", "rotate", "prod"], 4);
-    assert!(output.contains("The former ones stay trusted"), "{output}");
+    assert!(output.contains("The old CAs stay trusted"), "{output}");
 
     deliver_with_interruptions(&lab, distribution);
 
@@ -160,6 +160,6 @@ fn a_cluster_of_kubeadm_that_was_switched_off_for_a_year_comes_back() {
         host.reboot();
     }
     let output = nix8s(&lab, &["apply", "--yes"], 0);
-    assert_eq!(output.matches("the certificate of its kubelet had expired").count(), 2, "{output}");
+    assert_eq!(output.matches("renewed the expired kubelet certificate").count(), 2, "{output}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::Kubeadm.version(FIRST));
 }

@@ -235,7 +235,7 @@ fn a_token_that_the_cluster_refuses_is_reported() {
     w1.sh("rm /usr/local/bin/date");
 
     apply.wait_for("not authorized");
-    apply.wait_for("the token in the secrets is not that of the cluster: replace it with the one in");
+    apply.wait_for("the cluster rejects the token in the secrets: copy the token from");
     println!("{}", apply.output());
     drop(apply);
 

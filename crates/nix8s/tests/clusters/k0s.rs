@@ -54,7 +54,7 @@ fn machines_of_k0s_that_were_switched_off_for_a_year_come_back() {
     }
     lab.hosts().for_each(|host| host.reboot());
     let output = nix8s(&lab, &["apply", "--yes"], 0);
-    assert_eq!(output.matches("the certificate of its kubelet had expired").count(), 2, "{output}");
+    assert_eq!(output.matches("renewed the expired kubelet certificate").count(), 2, "{output}");
     is_well(&lab, &["prod-cp1", "prod-w1"], &Distribution::K0s.on_nodes(FIRST));
 }
 

@@ -78,7 +78,7 @@ pub fn import_member(part: &mut Part<'_>, kind: &str, key: &str, cx: &mut Import
     if matches!(kind, "nixos-rebuild" | "manual") && !has_root(cx, &at) {
         let message =
             "the machine's root file system is not configured, and nix8s did not partition its disk";
-        let help = format!("`nix8s node hardware {name}` writes it down");
+        let help = format!("run `nix8s node hardware {name}` to detect the file systems");
         part.note(Why::Missing, &["disko"], message, &help);
     }
     if kind == "lima" {
@@ -130,7 +130,7 @@ pub fn add_default_sudo(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
     let of = |key| cx.draft.get(&[at, &["ssh", key]].concat());
     if of("sudo").is_none() && of("user").is_some_and(|user| user != "root") {
         cx.draft.put(&[at, &["ssh", "sudo"]].concat(), "passwordless");
-        let message = "becomes root by sudo; ssh.sudo is passwordless";
+        let message = "this user needs sudo, so ssh.sudo is set to passwordless";
         part.note(
             Why::Added,
             &["ssh", "user"],
@@ -178,7 +178,7 @@ fn nixos(part: &mut Part<'_>, key: &str, at: &[&str], cx: &mut Import<'_>) {
     }
     for (name, module) in [("sops", "sops-nix"), ("age", "agenix")] {
         let message = format!("these options belong to {module}, which nix8s does not include");
-        let help = format!("write them into a module under nixosModules that imports {module}");
+        let help = format!("move the options to a module under nixosModules that imports {module}");
         part.below(&[key]).leave(&[name], &message, &help);
     }
     addresses(&mut part.below(&[key, "networking"]));
@@ -197,7 +197,10 @@ fn addresses(networking: &mut Part<'_>) {
             let at = ["interfaces", &interface, family, "addresses"];
             networking.retain(&at, |item| {
                 let address = item.get("address")?.text()?;
-                address.parse::<std::net::IpAddr>().is_err().then(|| format!("{address} is no IP address"))
+                address
+                    .parse::<std::net::IpAddr>()
+                    .is_err()
+                    .then(|| format!("{address} is not an IP address"))
             });
         }
     }
@@ -213,7 +216,7 @@ fn disko(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
         for key in part.keys().into_iter().filter(|key| key != "rawConfig") {
             part.leave(
                 &[&key],
-                "has no effect next to rawConfig, which describes the whole layout",
+                "has no effect, because rawConfig describes the whole disk layout",
                 "remove it",
             );
         }
@@ -228,8 +231,8 @@ fn disko(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
         }
     }
     if let Some(size) = part.text(&["partitions", "swap"]) {
-        let message = format!("swap of {size} is left out: kubeadm's kubelet does not start with it");
-        part.note(Why::Changed, &["partitions", "swap"], message, "nothing to do: it was switched off again");
+        let message = format!("swap of {size} is left out: kubeadm's kubelet does not start with swap");
+        part.note(Why::Changed, &["partitions", "swap"], message, "nothing to do: the swap was not in use");
     }
     if let Some(size) = part.text(&["partitions", "root"]) {
         put(&["install", "rootSize"], if size == "100%" { "rest".into() } else { size.into() });
@@ -241,7 +244,12 @@ fn file_system(root: &mut Part<'_>, put: &mut dyn FnMut(&[&str], Value)) {
     let kind = root.text(&["type"]);
     if kind.as_deref() == Some("zfs") {
         put(&["install", "profile"], "zfs".into());
-        root.note(Why::Changed, &["type"], "ZFS is a layout of its own: profile is zfs", "nothing to do");
+        root.note(
+            Why::Changed,
+            &["type"],
+            "ZFS has its own disk layout, so install.profile is set to zfs",
+            "nothing to do",
+        );
     } else if let Some(kind) = &kind {
         put(&["install", "filesystem", "type"], kind.as_str().into());
     }

@@ -94,14 +94,19 @@ fn name(part: &mut Part<'_>) -> String {
         Some(name) => {
             let today = names::to_dns_label(&name);
             if today != name {
-                let message = format!("{name:?} is no DNS label; the cluster is called {today}");
-                part.note(Why::Changed, &["name"], message, "to rename it, do so before the first apply");
+                let message = format!("{name:?} is not a DNS label, so the cluster is renamed to {today}");
+                part.note(
+                    Why::Changed,
+                    &["name"],
+                    message,
+                    "if you want another name, change it before the first apply",
+                );
             }
             today
         }
         None => {
             let help = "rename clusters.cluster before the first apply";
-            part.note(Why::Missing, &["name"], "the cluster has no name and is called cluster", help);
+            part.note(Why::Missing, &["name"], "the cluster has no name, so nix8s names it `cluster`", help);
             "cluster".to_owned()
         }
     }
@@ -134,7 +139,7 @@ fn availability(part: &mut Part<'_>, cx: &mut Import<'_>) {
     if enabled == Some(false) {
         cx.put(&["ha", "mode"], "none");
         for key in part.below(AT).keys() {
-            let help = "set ha.vip instead of ha.mode: none to switch high availability on";
+            let help = "to enable high availability, remove `ha.mode: none` and set ha.vip";
             part.below(AT).leave(&[&key], "has no effect: ha.enabled is false", help);
         }
         return;
@@ -149,7 +154,7 @@ fn availability(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
     if enabled == Some(true) && cx.draft.get(&["clusters", &cx.cluster, "ha", "vip"]).is_none() {
         let help = "set ha.vip to a free address of the machines' network";
-        part.note(Why::Missing, &["ha", "loadBalancer", "vip"], "high availability needs an address", help);
+        part.note(Why::Missing, &["ha", "loadBalancer", "vip"], "high availability needs a virtual IP", help);
     }
 }
 
@@ -188,16 +193,21 @@ fn rules(discovery: &mut Part<'_>, cx: &mut Import<'_>) {
         let mut rule = discovery.below(&["autoConfiguration", &item]);
         let Some(assign) = rule.text(&["assign"]) else { continue };
         let Some(template) = cx.templates.today(&assign).map(str::to_owned) else {
-            let message = format!("assigns {assign}, which is no node configuration; the rule is left out");
-            rule.note(Why::Left, &[], message, "name a template of nodes and add the rule again");
+            let message = format!("the rule is left out: the node configuration {assign} does not exist");
+            rule.note(
+                Why::Left,
+                &[],
+                message,
+                "add the rule again with the name of a template under `nodes`",
+            );
             rule.take(&["match"]);
             continue;
         };
         let mut found = match rule.value(&["match", "hardware"]) {
             Some(Value::Object(conditions)) => conditions,
             Some(_) => {
-                let help = "write it as a map, such as memoryGb: \">= 64\"";
-                rule.note(Why::Left, &["match", "hardware"], "is no map of conditions", help);
+                let help = "write the conditions as a map, such as memoryGb: \">= 64\"";
+                rule.note(Why::Left, &["match", "hardware"], "is not a map of conditions", help);
                 Map::new()
             }
             None => Map::new(),

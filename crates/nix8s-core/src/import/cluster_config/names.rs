@@ -64,12 +64,12 @@ fn add(part: &mut Part<'_>, path: &[&str], names: &mut Names) {
         }
         let today = names.add(&key).to_owned();
         if today != key {
-            let message = format!("is no DNS label; it is called {today}");
+            let message = format!("is not a DNS label, and is renamed to {today}");
             part.below(path).note(
                 Why::Changed,
                 &[&key],
                 message,
-                "to rename it, do so before the first apply",
+                "if you want another name, change it before the first apply",
             );
         }
     }

@@ -73,7 +73,11 @@ fn parallel(part: &mut Part<'_>, cx: &mut Import<'_>) {
 fn machine(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     let Some(name) = cx.machines.today(key).map(str::to_owned) else {
         for setting in part.keys() {
-            part.leave(&[&setting], &format!("there is no machine {key}"), "remove it, or add the machine");
+            part.leave(
+                &[&setting],
+                &format!("there is no machine {key}"),
+                "remove the setting, or add the machine",
+            );
         }
         return;
     };
@@ -83,9 +87,9 @@ fn machine(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     match part.flag(&["skip"]) {
         Some(true) => {
             cx.member(&name, &["skip"], true);
-            let help = "remove skip from the member as soon as nix8s is to manage it";
+            let help = "remove `skip` from the member when you want nix8s to manage the machine";
             let message =
-                "there, only the installation was skipped; nix8s leaves the machine alone altogether";
+                "cozystack-bootstrap skipped only the installation, but nix8s skips the machine entirely";
             part.note(Why::Changed, &["skip"], message, help);
         }
         Some(false) => cx.member(&name, &["skip"], Value::Bool(false)),

@@ -62,8 +62,8 @@ pub fn import_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
         }
         for key in own.below(&["nodes"]).keys() {
             if seen.contains(&key) {
-                let help = "a machine has one provisioner: choose";
-                let message = "the machine is listed under another provisioner, too, and that one is used";
+                let help = "list the machine under only one provisioner";
+                let message = "the machine is also listed under another provisioner, which takes precedence";
                 own.leave(&["nodes", &key], message, help);
                 continue;
             }
@@ -92,8 +92,7 @@ fn import_other_provisioners(part: &mut Part<'_>, cx: &mut Import<'_>) {
             continue;
         }
         for key in part.below(&["provisioners", &kind, "nodes"]).keys() {
-            let message =
-                format!("is a machine of {kind}, which nix8s does not install: it is not in the result");
+            let message = format!("the machine is not imported, because nix8s has no provisioner {kind}");
             let help = "give the provisioner a program in `package` or `run`, or add the machine with provisioner: manual";
             part.note(Why::Left, &["provisioners", &kind, "nodes", &key], message, help);
             part.take(&["provisioners", &kind, "nodes", &key]);
@@ -178,14 +177,18 @@ fn pxe(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
     part.leave(
         &["server", "enable"],
-        "the server runs while it is needed",
-        "start it with `nix8s pxe serve`, or while installing with `nix8s apply --serve`",
+        "the boot server runs only on demand",
+        "start the boot server with `nix8s pxe serve` or `nix8s apply --serve`",
     );
-    part.leave(&["tftp", "root"], "no directory is served", "nothing to do: the files come from nix8s");
-    part.leave(&["http", "enable"], "installing over the network needs it always", "nothing to do");
+    part.leave(
+        &["tftp", "root"],
+        "the boot server does not serve a directory",
+        "nothing to do: nix8s provides the boot files",
+    );
+    part.leave(&["http", "enable"], "network boot always needs the HTTP server", "nothing to do");
     let help = "open provisioning.pxe.http.port in the firewall instead of the callback's port";
-    part.leave(&["callback", "enable"], "machines always report back, signed, over HTTP", help);
-    part.leave(&["callback", "port"], "machines report back to the port of HTTP", help);
+    part.leave(&["callback", "enable"], "machines always send a signed report over HTTP", help);
+    part.leave(&["callback", "port"], "machines send their reports to the HTTP port", help);
 }
 
 fn nixos_rebuild(part: &mut Part<'_>, cx: &mut Import<'_>) {
@@ -198,7 +201,7 @@ fn nixos_rebuild(part: &mut Part<'_>, cx: &mut Import<'_>) {
     }
     if let Some(timeout) = seconds(part, &["rollback", "timeout"]) {
         cx.put(&["gates", "timeout"], timeout);
-        let help = "look at gates.timeout, which applies to every machine of the cluster";
-        part.note(Why::Changed, &["rollback", "timeout"], "it is the cluster's gates.timeout today", help);
+        let help = "check gates.timeout, which applies to every machine of the cluster";
+        part.note(Why::Changed, &["rollback", "timeout"], "is imported as the cluster's gates.timeout", help);
     }
 }

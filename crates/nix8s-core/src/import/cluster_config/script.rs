@@ -75,12 +75,12 @@ pub fn import_hooks(part: &mut Part<'_>, cx: &mut Import<'_>) {
         let (path, before) = (["reconciler", "hooks", key], cx.hooks);
         import_hook(part, &path, when, &Of::Cluster, cx);
         if cx.hooks > before {
-            let message = "these run once for the cluster, on this computer";
+            let message = "these hooks run once per cluster, on this computer";
             part.note(
                 Why::Changed,
                 &path,
                 message,
-                "set `scope: node` for those that should run for each machine",
+                "set `scope: node` on hooks that should run for each machine",
             );
         }
     }
@@ -166,20 +166,22 @@ fn scripts(part: &mut Part<'_>, at: &[&str], cx: &mut Import<'_>) {
                 continue;
             }
             let message = match ITS_OWN.contains(&dep.as_str()) {
-                true => format!("{dep} is a built-in step there, which nix8s does by itself"),
+                true => {
+                    format!("{dep} is a built-in step of cozystack-bootstrap, which nix8s runs automatically")
+                }
                 false => format!("there is no script {dep}"),
             };
-            let help = "make sure that the phase of the script comes after it: phases are barriers";
+            let help = "put the script in a later phase than its dependency: phases run in order";
             own.note(Why::Left, &[&format!("deps[{index}]")], message, help);
         }
-        let help = "nothing to do: it is shown in the plan";
-        own.leave(&["supportsDryRun"], "a dry run runs no script", help);
+        let help = "nothing to do: the plan shows the script";
+        own.leave(&["supportsDryRun"], "a dry run never runs scripts", help);
     }
 }
 
 fn reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
     if let Some((_, managed)) = RECONCILERS.iter().find(|(name, _)| *name == key) {
-        let message = format!("is a built-in reconciler there, which nix8s does by itself ({managed})");
+        let message = format!("belongs to a reconciler that is built into nix8s ({managed})");
         for setting in part.keys() {
             part.leave(&[&setting], &message, "nothing to do");
         }
@@ -194,7 +196,7 @@ fn reconciler(part: &mut Part<'_>, key: &str, cx: &mut Import<'_>) {
         for setting in part.keys() {
             part.leave(
                 &[&setting],
-                "its program was not carried over, and nothing is left without it",
+                "the reconciler is left out, because its program could not be imported",
                 "set run",
             );
         }

@@ -25,9 +25,9 @@ pub fn list_typographic_characters(file: u16, text: &str) -> Vec<(Span, String)>
         for (at, c) in line.chars().enumerate() {
             let (what, instead) = match c {
                 '#' => break,
-                '\u{a0}' | '\u{202f}' => ("a no-break space", "an ordinary one"),
+                '\u{a0}' | '\u{202f}' => ("a no-break space", "an ordinary space"),
                 '\u{1680}' | '\u{2000}'..='\u{200b}' | '\u{205f}' | '\u{3000}' => {
-                    ("a space of another width", "an ordinary one")
+                    ("a space of another width", "an ordinary space")
                 }
                 '\u{2018}'..='\u{201f}' => ("a typographic quote", "\" or '"),
                 _ => continue,
@@ -68,16 +68,16 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
     if let Some(index) = text.lines().position(is_marker) {
         return Some(Cause {
             span: place(index, 0),
-            message: "the file has conflicts of a merge in Git".to_owned(),
+            message: "the file has unresolved merge conflicts".to_owned(),
             help:
-                "choose one side of each, and remove the lines that begin with <<<<<<<, ======= and >>>>>>>"
+                "choose one side of each conflict, and remove the lines that begin with <<<<<<<, ======= and >>>>>>>"
                     .to_owned(),
         });
     }
     if let Some((index, line)) = near().find(|(_, line)| line.trim_start().starts_with("```")) {
         return Some(Cause {
             span: place(index, indentation(line)),
-            message: "a fence of Markdown is not YAML".to_owned(),
+            message: "the file contains a Markdown code fence".to_owned(),
             help: "remove the lines that begin with ```".to_owned(),
         });
     }
@@ -106,7 +106,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
     if let Some((span, help)) =
         near().find_map(|(index, _)| odd.iter().find(|(span, _)| span.line as usize == index + 1))
     {
-        let message = "cannot be read: a character looks like another one".to_owned();
+        let message = "cannot be read, because of a lookalike character".to_owned();
         return Some(Cause { span: *span, message, help: help.clone() });
     }
     if is_flow {
@@ -132,13 +132,13 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
         return Some(Cause {
             span: place(index, column),
             message: format!("the {open} here has no {close}"),
-            help: format!("write {close} at its end"),
+            help: format!("add the closing {close}"),
         });
     }
     if let Some(index) = near().map(|(index, _)| index).find(|index| is_lone_dash(&lines, *index)) {
         return Some(Cause {
             span: place(index, indentation(lines[index])),
-            message: "a line with a dash is among lines without".to_owned(),
+            message: "this line begins with a dash, but the lines next to it do not".to_owned(),
             help: "remove the dash".to_owned(),
         });
     }
@@ -153,7 +153,7 @@ pub fn find(text: &str, at: Span) -> Option<Cause> {
             index + 1,
             spaces(own)
         ),
-        help: format!("indent it by {}", spaces(adjacent)),
+        help: format!("indent the line by {}", spaces(adjacent)),
     })
 }
 
@@ -263,9 +263,9 @@ mod tests {
     #[test]
     fn the_line_with_the_mistake_is_named_and_not_the_one_after_it() {
         let quote = "clusters:\n  prod:\n    version: \"1.34\n    members: {}\n";
-        assert_eq!(found(quote, 4), (3, "write \" at its end".to_owned()));
+        assert_eq!(found(quote, 4), (3, "add the closing \"".to_owned()));
         let brace = "nodes:\n  cp: { role: worker\n  w: { role: worker }\n";
-        assert_eq!(found(brace, 3), (2, "write } at its end".to_owned()));
+        assert_eq!(found(brace, 3), (2, "add the closing }".to_owned()));
         let space = "clusters:\n  prod:\n    version:\"1.34\"\n    members: {}\n";
         assert_eq!(found(space, 4), (3, "write a space after version:".to_owned()));
         let merge = "a: 1\n<<<<<<< HEAD\nb: 1\n=======\nb: 2\n>>>>>>> other\n";

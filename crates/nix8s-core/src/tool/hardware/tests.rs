@@ -112,7 +112,7 @@ fn the_boot_loader_is_described() {
     for around in ["disks {\"blockdevices\":[]}\n", "disks {\"blockdevices\":[]}\nsystemd-boot  \n"] {
         let found = described("k3s", around);
         assert!(!found.module.contains("boot.loader"), "{}", found.module);
-        assert_eq!(found.undetermined, [("what starts it", "boot.loader")]);
+        assert_eq!(found.undetermined, [("its boot loader", "boot.loader")]);
     }
 }
 

@@ -42,7 +42,7 @@ impl Expected {
             differs.push("this machine has none of the planned machine's network cards".to_owned());
         }
         if !self.any_mark && found.mark.is_some() && found.mark != self.mark {
-            differs.push("there is an installation of nix8s on this machine".to_owned());
+            differs.push("this machine already has a nix8s installation".to_owned());
         }
         for path in &self.erase {
             differs.extend(self.disk_differs(path, here));
@@ -67,7 +67,7 @@ impl Expected {
             |hardware: &Hardware| hardware.disks.iter().find(|d| d.paths.iter().any(|p| p == path)).cloned();
         let Some(found) = at(here) else { return Some(format!("there is no disk {path}")) };
         let Some(planned) = at(&self.hardware) else {
-            return Some(format!("there was no disk {path} when it was planned, and there is one now"));
+            return Some(format!("the disk {path} has appeared since the plan was made"));
         };
         if found.serial != planned.serial {
             return Some(format!("{path} is the disk {:?}, not {:?}", found.serial, planned.serial));
@@ -76,11 +76,9 @@ impl Expected {
             return Some(format!("{path} has {} bytes, not {}", found.size, planned.size));
         }
         match found.content {
-            DiskContent::Foreign if !self.foreign => {
-                Some(format!("there is data of another system on {path}"))
-            }
+            DiskContent::Foreign if !self.foreign => Some(format!("{path} contains data of another system")),
             DiskContent::Managed if !self.managed => {
-                Some(format!("there is the layout of an installation of nix8s on {path}"))
+                Some(format!("{path} contains the partitions of a nix8s installation"))
             }
             DiskContent::Empty | DiskContent::Foreign | DiskContent::Managed => None,
         }
@@ -140,11 +138,11 @@ mod tests {
         );
         assert_eq!(
             differs(disk("S1", DiskContent::Foreign)),
-            "there is data of another system on /dev/disk/by-id/ata"
+            "/dev/disk/by-id/ata contains data of another system"
         );
         let renamed = Disk { paths: vec!["/dev/sda".to_owned()], ..disk("S1", DiskContent::Empty) };
         assert_eq!(differs(renamed), "there is no disk /dev/disk/by-id/ata");
-        let layout = "there is the layout of an installation of nix8s on /dev/disk/by-id/ata";
+        let layout = "/dev/disk/by-id/ata contains the partitions of a nix8s installation";
         assert_eq!(differs(disk("S1", DiskContent::Managed)), layout);
         let managed = Expected { managed: true, ..expected() };
         assert!(managed.differs(&found(hardware(disk("S1", DiskContent::Managed)), None)).is_empty());
@@ -161,7 +159,7 @@ mod tests {
         let none = ["this machine has none of the planned machine's network cards"];
         assert_eq!(expected().differs(&found(cards, None)), none);
         let marked = found(here, Some(mark()));
-        assert_eq!(expected().differs(&marked), ["there is an installation of nix8s on this machine"]);
+        assert_eq!(expected().differs(&marked), ["this machine already has a nix8s installation"]);
         assert!(Expected { any_mark: true, ..expected() }.differs(&marked).is_empty());
         assert!(Expected { mark: Some(mark()), ..expected() }.differs(&marked).is_empty());
     }

@@ -135,7 +135,11 @@ impl<'a> Facts<'a> {
                 sections.entry(name).or_default().push(line);
             }
         }
-        if sections.contains_key("end") { Ok(Self { sections }) } else { Err(wrong("it ends in the middle")) }
+        if sections.contains_key("end") {
+            Ok(Self { sections })
+        } else {
+            Err(wrong("the output is truncated"))
+        }
     }
 
     fn has(&self, section: &str) -> bool {
@@ -340,7 +344,7 @@ mod tests {
         assert_eq!(disks[0].content, DiskContent::Foreign);
         let torn = parse_script_output(&format!("{FIRST}\n= mark\n {{\"cluster\":\n= end\n")).unwrap_err();
         assert!(torn.to_string().contains("the identity mark"), "{torn}");
-        assert!(parse_script_output(&format!("{FIRST}\n= uuid\n 1\n")).is_err(), "it ends in the middle");
+        assert!(parse_script_output(&format!("{FIRST}\n= uuid\n 1\n")).is_err(), "the output is truncated");
         assert!(parse_script_output("Welcome!\n").is_err());
     }
 

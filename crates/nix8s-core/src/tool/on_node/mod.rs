@@ -255,5 +255,8 @@ pub const MESSAGES: &[ErrorMessage] = &[
         "machines need the static program nix8s-node",
         "install nix8s again, then run `nix8s node retry`",
     ),
-    permanent("nix8s: command not found", "nix8s is not on the machine: its system was not made by nix8s"),
+    permanent(
+        "nix8s: command not found",
+        "nix8s is not installed on the machine, because nix8s did not build the machine's system",
+    ),
 ];

@@ -54,7 +54,7 @@ pub fn remove_host(pattern: &str, file: &str) -> Command {
 /// The hint for a machine whose host key differs from the known one.
 pub fn format_changed_key_hint(name: &MachineName, host: &str, fingerprint: &str) -> String {
     format!(
-        "If you changed it: `nix8s apply --accept-host-key {name}={fingerprint}`; if not, another machine answers at {host}."
+        "If you changed the host key, run `nix8s apply --accept-host-key {name}={fingerprint}`. Otherwise, another machine answers at {host}."
     )
 }
 

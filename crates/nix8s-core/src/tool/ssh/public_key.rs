@@ -32,7 +32,7 @@ impl TryFrom<String> for PublicKey {
         match (words.next(), words.next().filter(|key| is_base64(key))) {
             // The rest of the line is a comment.
             (Some(KIND), Some(key)) => Ok(Self(format!("{KIND} {key}"))),
-            _ => Err(format!("it is no key of the kind {KIND}")),
+            _ => Err(format!("it is not an {KIND} key")),
         }
     }
 }

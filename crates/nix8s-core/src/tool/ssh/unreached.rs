@@ -71,10 +71,7 @@ const KEYS: &[(&str, &str)] = &[
         super::passphrase::LOCKED,
         "nix8s cannot ask for the passphrase. Add the key to your agent with `ssh-add`, and run the command again",
     ),
-    (
-        "not accessible: No such file",
-        "correct `ssh.keyFile`: it is relative to the directory of the configuration",
-    ),
+    ("not accessible: No such file", "correct `ssh.keyFile`: the path is relative to the project directory"),
     (": bad permissions", "OpenSSH refuses a key that others can read: run `chmod 600` on the file"),
     (
         "Load key ",
@@ -149,14 +146,14 @@ impl Why {
             Self::Refused => {
                 "the machine answers, but no SSH server listens at this port: check the port and sshd"
             }
-            Self::TimedOut => "check that the machine is on, and that this is its address",
+            Self::TimedOut => "check that the machine is on, and that the address is correct",
             Self::NoAddress => "set the member's `ip`, or add its name to DNS",
             Self::WrongKey => {
-                "if you changed it, `nix8s doctor` says how the new one is accepted; if not, another machine answers at its address"
+                "if you changed the host key, `nix8s doctor` shows how to accept the new key; otherwise, another machine answers at this address"
             }
             Self::UnknownKey => "log in once with `nix8s ssh` and compare the fingerprint that is shown",
             Self::Denied => {
-                "check `ssh.user` and the authorized keys there; a key with a passphrase must be in your ssh-agent"
+                "check `ssh.user` and the machine's authorized keys; a key with a passphrase must be in your ssh-agent"
             }
             Self::Closed | Self::ClosedUnseen | Self::Other => {
                 "try again; if that does not help, check the machine's console"
@@ -176,7 +173,7 @@ pub fn choose_denied_hint(message: &str) -> &'static str {
     if message.starts_with(SUDO_ASKS) {
         "run again with `--ask-sudo-password`, or allow sudo without a password and set `ssh.sudo: passwordless`"
     } else if message.starts_with(SUDO_REFUSES) {
-        "it is not tried again in this run, so that no account is locked: run again with the right password"
+        "run again with the correct password; nix8s does not retry a password, to avoid locking the account"
     } else {
         find_connection_hint(message).unwrap_or_else(|| Why::Denied.advice())
     }
@@ -188,12 +185,12 @@ pub fn find_connection_hint(message: &str) -> Option<&'static str> {
         Some(advice)
     } else if message.contains(FORBIDDEN) {
         Some(
-            "its jump host has to forward connections there (`AllowTcpForwarding` and `PermitOpen` of sshd_config(5))",
+            "the jump host must allow forwarding to the machine (`AllowTcpForwarding` and `PermitOpen` of sshd_config(5))",
         )
     } else if message.starts_with(JUMP_HOST) {
         Some("check that your own `ssh` can log in to the jump host: nix8s connects in the same way")
     } else if message.starts_with("Unable to negotiate") {
-        Some("your OpenSSH and its SSH server have no algorithm in common: update the older one")
+        Some("your SSH client and the machine's SSH server have no algorithm in common: update the older one")
     } else {
         None
     }

@@ -51,7 +51,7 @@ pub struct LeftoverObjects<'p> {
 
 /// Deletes objects that are no longer configured, in the reverse order of their creation, and stops tracking them.
 pub async fn delete_objects(world: &World, name: &str, gone: LeftoverObjects<'_>) -> StepResult {
-    let noted = |error: KubeError| from_kube(&format!("recording what is left of {name}"), &error);
+    let noted = |error: KubeError| from_kube(&format!("recording the remaining objects of {name}"), &error);
     let before = read_inventory(world, name).await.map_err(noted)?;
     if let Some(Inventory { release: Some(log), objects, .. }) = before.as_ref().filter(|_| gone.ends) {
         let wanted = world.objects();
@@ -177,7 +177,7 @@ async fn delete_object(
         Err(error) => return Err(doing(error)),
     };
     if live["metadata"]["annotations"][KEEP] == "keep" {
-        return Ok(Some(format!("{id} stays: its annotation {KEEP} says so")));
+        return Ok(Some(format!("{id} stays: it has the annotation {KEEP}: keep")));
     }
     if !belongs_to_set(&live, set) {
         return Ok(Some(format!("{id} stays: another program has created it again")));

@@ -97,7 +97,7 @@ async fn unready(world: &World, objects: &[&WantedObject]) -> Result<Option<(Str
                 }
             }
             None if is_deleted_when_finished(object) => {}
-            None => return Ok(Some((format!("{id}: it has been deleted"), false))),
+            None => return Ok(Some((format!("{id}: the object has been deleted"), false))),
         }
     }
     Ok(None)

@@ -109,7 +109,7 @@ async fn a_k3s_that_is_taken_over_keeps_running_unless_its_cluster_has_another_t
     assert_eq!(taken_over(true, "405").await, (Ok(None), 1, 1));
     assert_eq!(taken_over(false, "000").await, (Ok(None), 0, 1));
     let (done, written, adopted) = taken_over(true, "401").await;
-    assert!(done.as_ref().is_err_and(|why| why.contains("is not the one in its secrets")), "{done:?}");
+    assert!(done.as_ref().is_err_and(|why| why.contains("the token in the secrets differs")), "{done:?}");
     assert_eq!((written, adopted), (0, 0));
 }
 
@@ -378,7 +378,7 @@ async fn a_kubelet_that_was_off_for_too_long_gets_a_certificate_of_a_control_pla
     let (note, ran) = run_with("2999-01-01T00:00:00Z").await;
     assert_eq!((note, ran.len()), (None, 2), "a running kubelet renews its own");
     let (note, ran) = run_with("1960-01-01T00:00:00Z").await;
-    assert!(note.unwrap().contains("had expired"));
+    assert!(note.unwrap().contains("expired kubelet certificate"));
     let hosts: Vec<&str> = ran.iter().filter_map(|ran| ran.split(':').next()).collect();
     assert_eq!(hosts, ["w1", "w1", "cp1", "cp1", "w1"], "cp1 is probed before it signs: {ran:?}");
 }

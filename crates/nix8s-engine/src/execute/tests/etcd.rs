@@ -32,7 +32,7 @@ async fn a_control_plane_passes_its_health_checks_when_it_votes_whatever_its_nod
         fakes.api.set("cp1", node("u1"));
         let result = run(&fakes, Distribution::K3s, check()).await;
         let outcome = result.map_err(|failure| (failure.bad_system, failure.message));
-        let no = "its health checks fail after 3 tries: its etcd does not vote".to_owned();
+        let no = "its health checks fail after 3 tries: its etcd is not a healthy voting member".to_owned();
         assert_eq!(outcome, if votes { Ok(None) } else { Err((Some(system("b")), no)) });
     }
 }
@@ -98,7 +98,7 @@ async fn a_member_of_etcd_that_works_again_is_not_restarted() {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_whose_vote_has_become_needed_is_not_restarted() {
-    let needed = left_alone("its vote in etcd is needed");
+    let needed = left_alone("etcd needs this member for quorum");
     assert_eq!(restarted(true, Some([true, false, true]), None).await, needed);
     // It no longer answers, and the others see that it votes.
     assert_eq!(restarted(false, None, Some([true, false, true])).await, needed);
@@ -109,7 +109,7 @@ async fn a_member_whose_vote_has_become_needed_is_not_restarted() {
 #[tokio::test(start_paused = true)]
 async fn a_member_that_voted_is_not_restarted_when_the_state_of_etcd_is_unknown() {
     let unknown =
-        "its vote in etcd may be needed, and no control plane can report the state of etcd any more";
+        "etcd may need this member for quorum, and no control plane can report the state of etcd any more";
     assert_eq!(restarted(true, None, None).await, left_alone(unknown));
     // It was unknown when the plan was made, too, and the restart was planned for that reason.
     assert_eq!(restarted(false, None, None).await, (Ok(None), 1));

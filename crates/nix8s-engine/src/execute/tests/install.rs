@@ -156,7 +156,7 @@ async fn an_installation_that_failed_names_its_log() {
     fakes.store.write("nodes/w1/install.log", b"all of it").unwrap();
     let failure = failure(run(&fakes, Distribution::K3s, install()).await);
     assert!(
-        failure.message.ends_with("disko broke off; all of it is in /nodes/w1/install.log"),
+        failure.message.ends_with("disko broke off; the full log is in /nodes/w1/install.log"),
         "{failure:?}"
     );
 }

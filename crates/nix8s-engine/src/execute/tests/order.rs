@@ -161,10 +161,7 @@ async fn no_step_above_the_approved_risk_starts() {
     let limits = Limits { covered: Risk::None, ..ANYTHING };
     let (carried, heard) = carry_out(&world, &plan, limits, &mut Stop::never()).await;
     assert_eq!((carried.done, carried.skipped), (1, 2));
-    assert!(
-        heard.contains(&"skipped cordon:w1: it needs more approval than was given".to_owned()),
-        "{heard:?}"
-    );
+    assert!(heard.contains(&"skipped cordon:w1: the step is not approved".to_owned()), "{heard:?}");
     assert_eq!(kinds(&fakes), ["started copy:w2", "done copy:w2"]);
 }
 

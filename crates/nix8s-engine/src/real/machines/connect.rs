@@ -209,7 +209,7 @@ impl Machines {
             let mut command = make(argv);
             match self.passwords.environment(target.name, target.ssh) {
                 Ok(variables) => command.environment.extend(variables),
-                Err(error) => return Some(Ok(cannot("let OpenSSH have the password", &error))),
+                Err(error) => return Some(Ok(cannot("pass the password to OpenSSH", &error))),
             }
             let mut running = std::pin::pin!(self.here.feed(&command, input, &mut *stop));
             let ended = match tokio::time::timeout(CONNECT_TIMEOUT, &mut running).await {

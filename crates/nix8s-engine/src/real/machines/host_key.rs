@@ -101,16 +101,16 @@ pub enum NotAccepted {
     #[error("{0}")]
     Exec(ExecError),
     /// It showed no host key.
-    #[error("the machine shows no host key: it does not answer")]
+    #[error("the machine does not answer, so its host key cannot be read")]
     Silent,
     /// It shows another one.
-    #[error("the machine shows {fingerprint}")]
+    #[error("the machine presents the host key {fingerprint}")]
     Other {
         /// The fingerprint of that key.
         fingerprint: String,
     },
     /// The configuration already sets its host key.
-    #[error("its key is pinned in `ssh.hostKey`: change the key there")]
+    #[error("the host key is pinned in `ssh.hostKey`: change the key there")]
     Configured,
     /// A file could not be read or written.
     #[error("{0}")]
