@@ -6,9 +6,9 @@ use super::FirstSystem;
 use super::Provisioner;
 use super::ProvisionerRow;
 use super::SystemDisk;
+use crate::setting::form;
 use crate::setting::Key;
 use crate::setting::Kind;
-use crate::setting::form;
 use crate::setting::key;
 use crate::setting::key_or;
 
@@ -28,9 +28,5 @@ pub(super) const ROW: ProvisionerRow = ProvisionerRow {
 const SETTINGS: &[Key] = &[
     key_or("waitForSsh", Kind::Flag, "true", "Wait until the machines answer."),
     key_or("validateNixos", Kind::Flag, "true", "Check that the machines run NixOS."),
-    key(
-        "expectedNixosVersion",
-        Kind::Text(&form::STATE_VERSION),
-        "The release of NixOS that the machines must run.",
-    ),
+    key("expectedNixosVersion", Kind::Text(&form::STATE_VERSION), "The release of NixOS that the machines must run."),
 ];
